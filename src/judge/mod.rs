@@ -6,6 +6,7 @@
 )]
 
 mod audit;
+mod clocks;
 mod duplicate_writes;
 mod evidence;
 mod history;
@@ -93,6 +94,7 @@ impl StoredRun {
             leaders: leaders(evidence.leaders),
             starved: machine.starved,
             busy: machine.busy,
+            wrong_clocks: clocks::wrong_clocks(&self.plan, &self.history.events),
             ..expectations(&self.plan)
         };
         let mut judged = self.history.judge(&expectations)?;
@@ -182,10 +184,8 @@ pub fn general_expectations() -> Expectations {
         names.push(kind.name);
     }
     let effects = FAULTS.iter().map(|kind| (kind.name, effect(kind)));
-    let changes_clocks = FAULTS.iter().filter(|kind| kind.needs_clocks);
     Expectations {
         fault_effects: effects.collect(),
-        clock_faults: changes_clocks.map(|kind| kind.name).collect(),
         ..Expectations::new(ending)
     }
 }

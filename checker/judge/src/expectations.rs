@@ -34,8 +34,8 @@ pub struct Expectations {
     pub ending_faults: EndingFaults,
     /// What the faults do to the cluster, by name. Of others, and of an operator's steps, it is not known.
     pub fault_effects: Vec<(&'static str, FaultEffect)>,
-    /// The faults that change clocks of nodes, by name.
-    pub clock_faults: Vec<&'static str>,
+    /// When nodes had wrong clocks, and by how much.
+    pub wrong_clocks: Vec<WrongClock>,
     /// The number of members at the beginning; `None` for a history without its plan. Service is asked for during
     /// faults only where it is known.
     pub members: Option<u16>,
@@ -55,6 +55,16 @@ pub struct StarvedTime {
     /// When it began, in nanoseconds since the run began.
     pub from_ns: u64,
     pub until_ns: u64,
+}
+
+/// A time in which a fault changed the clocks of nodes, with their greatest errors in that time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WrongClock {
+    /// When it began, in nanoseconds since the run began.
+    pub from_ns: u64,
+    pub until_ns: u64,
+    pub ahead_ns: u64,
+    pub behind_ns: u64,
 }
 
 /// The name of a fault in its title, which may have details: `power-loss like ext4, draw 8`.
@@ -124,7 +134,7 @@ impl Expectations {
             has_objects: false,
             ending_faults,
             fault_effects: Vec::new(),
-            clock_faults: Vec::new(),
+            wrong_clocks: Vec::new(),
             members: None,
             member_changes: BTreeMap::new(),
             leaders: Vec::new(),

@@ -67,7 +67,7 @@ use rustc_hash::FxHashSet;
 
 pub use certified::{Certified, Judged};
 pub use expectations::{
-    EndingFaults, Expectations, FaultEffect, Leadership, MemberChange, StarvedTime,
+    EndingFaults, Expectations, FaultEffect, Leadership, MemberChange, StarvedTime, WrongClock,
 };
 pub use finding::{Finding, Location};
 pub use invariant::Invariant;

@@ -18,7 +18,7 @@ use crate::calm::Calms;
 use crate::due::DueTimes;
 use crate::duplicates::{Duplicates, unanswered};
 use crate::expectations::Expectations;
-use crate::expiry::WrongClocks;
+use crate::expiry::without_skewed_expiry;
 use crate::finding::{Finding, Location};
 use crate::former_leader::{FaultTimes, may_explain, without_late_reads};
 use crate::halted::HaltedTimes;
@@ -205,14 +205,13 @@ impl ObjectHistory {
             }
             deletions::MODEL => (deletions::judge(INVARIANT.id, &self.path)?, true),
             _ => {
-                let wrong_clocks = WrongClocks::of(run.events, expectations);
-                let verdict = match wrong_clocks.without_expiry(&self.path)? {
+                let verdict = match without_skewed_expiry(&self.path, &expectations.wrong_clocks)? {
                     Some((rest, left_out)) => {
                         let rest = Reader::from_read(Cursor::new(rest), &self.path, None)?;
                         let mut verdict = self.by_model(rest)?;
                         let left_out = count(left_out, "operation");
                         verdict.reason += &format!(
-                            " ({left_out} on what expires not judged, as clocks were wrong)"
+                            " ({left_out} not judged: closer to an expiry than the clocks were wrong)"
                         );
                         verdict
                     }

@@ -10,6 +10,7 @@ use super::down::bring_up_all;
 use super::{clock_change, join};
 use crate::fault::{Context, Fault, ResolvedTarget};
 use crate::kind::FaultKind;
+use crate::planned::PlannedFault;
 
 pub static CLOCK: FaultKind = FaultKind {
     name: "clock",
@@ -24,6 +25,12 @@ pub static CLOCK: FaultKind = FaultKind {
     describe: clock_change::describe,
     ..FaultKind::HELD
 };
+
+/// The change of clocks that this entry of a plan makes; `None` for other faults.
+pub fn planned_clock_change(planned: &PlannedFault) -> Option<ClockChange> {
+    let is_of_clocks = planned.kind == &CLOCK;
+    is_of_clocks.then(|| clock_change::read(&planned.details).ok())?
+}
 
 pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     Box::new(WrongClocks {

@@ -35,7 +35,7 @@ use crate::fault::{Context, Fault, HEAL_WITHIN, ResolvedTarget};
 use crate::kind::FaultKind;
 
 pub use bit_flip::BIT_FLIP;
-pub use clock::CLOCK;
+pub use clock::{CLOCK, planned_clock_change};
 pub use crash_loop::CRASH_LOOP;
 pub use disk_error::DISK_ERROR;
 pub use disk_slow::DISK_SLOW;

@@ -6,6 +6,7 @@ mod consequences;
 mod consistency;
 mod deletions;
 mod durability;
+mod expiry;
 mod former_leader;
 mod json;
 mod last_tries;

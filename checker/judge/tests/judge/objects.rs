@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use elle_rs::history::{Event, FaultEvent, FaultStep, Phase, PhaseEvent};
+use elle_rs::history::{Event, Phase, PhaseEvent};
 use keyquake_judge::{
     Expectations, Finding, InvariantVerdict, ObjectHistory, Verdict, judge_objects,
 };
@@ -131,71 +131,6 @@ fn an_element_that_is_there_twice_explains_the_lengths_and_nothing_else() {
     let found = findings(&[&known[..], &[gone]].concat());
     assert_eq!(found.len(), 2, "{found:?}");
     assert_eq!(found[0], duplicate);
-}
-
-#[test]
-fn what_expires_is_not_judged_once_clocks_were_wrong() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("2.jsonl");
-    let entry = |second: u64, process: u32, node: &str, f: &str, element: u64, kind: &str| {
-        let value = match (f, kind) {
-            ("contains", "ok") => "false".to_owned(),
-            ("add", "ok") => "null".to_owned(),
-            _ => element.to_string(),
-        };
-        format!(
-            "{{\"time\":{second}000000000,\"key\":5,\"process\":{process},{node}\"f\":\"{f}\",\
-             \"type\":\"{kind}\",\"value\":{value}}}\n"
-        )
-    };
-    // Each element is added, missing a second later, and to expire after five.
-    let life = |element: u64, second: u64, expires: bool| {
-        let (process, n1) = (element as u32 * 10, "\"node\":\"n1\",");
-        let mut text = entry(second, process, n1, "add", element, "invoke");
-        text += &entry(second, process, n1, "add", element, "ok");
-        text += &entry(second + 1, process + 1, n1, "contains", element, "invoke");
-        text += &entry(second + 1, process + 1, n1, "contains", element, "ok");
-        if expires {
-            text += &entry(second + 4, process + 2, "", "remove", element, "invoke");
-            text += &entry(second + 5, process + 3, "", "contains", element, "invoke");
-            text += &entry(second + 5, process + 3, "", "contains", element, "ok");
-        }
-        text
-    };
-    let step = |step, second: u64| {
-        Event::Fault(FaultEvent {
-            index: second,
-            time_ns: second * 1_000_000_000,
-            fault: 0,
-            name: "clock offset 30s".to_owned(),
-            nodes: vec![0],
-            step,
-            evidence: String::new(),
-        })
-    };
-    let events = [step(FaultStep::Armed, 10), step(FaultStep::Healed, 20)];
-    let expectations = Expectations {
-        clock_faults: vec!["clock"],
-        ..Expectations::new(Default::default())
-    };
-    let lost = |text: String| {
-        fs::write(&path, text).unwrap();
-        let history = [history("set", &path, "expiry")];
-        let judged = judge_objects(&history, &events, &expectations).invariants;
-        let objects = judged.into_iter().find(|one| one.id == "OBJ").unwrap();
-        (objects.verdict, objects.reason)
-    };
-    let kept = life(4, 1, false).replace("false", "true");
-    let (verdict, reason) = lost(kept + &life(1, 12, true) + &life(2, 22, true));
-    assert_eq!(verdict, Verdict::Valid, "{reason}");
-    assert!(
-        reason.ends_with("(8 operations on what expires not judged, as clocks were wrong)"),
-        "{reason}"
-    );
-    // What was to go before is judged, and so is what stays.
-    for text in [life(1, 1, true), life(3, 12, false)] {
-        assert_eq!(lost(text.clone()).0, Verdict::Violated, "{text}");
-    }
 }
 
 #[test]

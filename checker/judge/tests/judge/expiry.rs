@@ -1,0 +1,87 @@
+//! Expiring elements are judged by the clocks that the nodes had.
+
+use std::fs;
+
+use keyquake_judge::{Expectations, ObjectHistory, Verdict, WrongClock, judge_objects};
+use serde_json::json;
+
+const SECOND: u64 = 1_000_000_000;
+
+/// The verdict on an element that is added at 20 s, may go at 30 s and must be gone at 32 s, with reads of it: their
+/// seconds, and whether they found it.
+fn verdict(reads: &[(u64, bool)], clocks: &[WrongClock]) -> Verdict {
+    let mut operations = vec![
+        (20, Some("n1"), "add", Some(json!(null))),
+        (30, None, "remove", None),
+        (32, None, "contains", Some(json!(false))),
+    ];
+    let read =
+        |&(second, found): &(u64, bool)| (second, Some("n2"), "contains", Some(json!(found)));
+    operations.extend(reads.iter().map(read));
+    operations.sort_by_key(|operation| operation.0);
+    let mut text = String::new();
+    for (process, (second, node, f, answer)) in operations.into_iter().enumerate() {
+        let completion = answer.map(|answer| ("ok", answer));
+        for (kind, value) in [("invoke", json!(1))].into_iter().chain(completion) {
+            let line = json!({
+                "time": second * SECOND, "key": 5, "process": process, "node": node, "f": f, "type": kind, "value": value,
+            });
+            text += &format!("{line}\n");
+        }
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let history = ObjectHistory {
+        workload: "expiry",
+        path: folder.path().join("2.jsonl"),
+        name: "2.jsonl".to_owned(),
+        model: "set".to_owned(),
+        total: None,
+    };
+    fs::write(&history.path, text).unwrap();
+    let expectations = Expectations {
+        wrong_clocks: clocks.to_vec(),
+        ..Expectations::new(Default::default())
+    };
+    let judged = judge_objects(&[history], &[], &expectations).invariants;
+    judged.iter().find(|one| one.id == "OBJ").unwrap().verdict
+}
+
+fn wrong((from, until): (u64, u64), ahead: u64, behind: u64) -> WrongClock {
+    WrongClock {
+        from_ns: from * SECOND,
+        until_ns: until * SECOND,
+        ahead_ns: ahead * SECOND,
+        behind_ns: behind * SECOND,
+    }
+}
+
+#[test]
+fn a_lifetime_is_widened_by_the_difference_of_the_clocks_and_no_more() {
+    let clocks = [wrong((19, 22), 2, 0), wrong((21, 50), 0, 3)];
+    for within in [
+        &[(25, false)][..],
+        &[(37, true)],
+        &[(28, false), (31, true)],
+    ] {
+        assert_eq!(verdict(within, &[]), Verdict::Violated, "{within:?}");
+        assert_eq!(verdict(within, &clocks), Verdict::Valid, "{within:?}");
+    }
+    assert_eq!(verdict(&[(24, true), (38, false)], &clocks), Verdict::Valid);
+    for outside in [(24, false), (38, true)] {
+        assert_eq!(verdict(&[outside], &clocks), Verdict::Violated);
+    }
+}
+
+#[test]
+fn clocks_excuse_only_what_they_can_have_changed() {
+    let early = [(29, false)];
+    assert_eq!(verdict(&early, &[wrong((5, 10), 0, 60)]), Verdict::Violated);
+    assert_eq!(
+        verdict(&early, &[wrong((40, 45), 60, 0)]),
+        Verdict::Violated
+    );
+    // A store whose time never goes back is ahead for as long as a clock was.
+    let late = [(36, true)];
+    assert_eq!(verdict(&late, &[wrong((5, 10), 9, 0)]), Verdict::Violated);
+    assert_eq!(verdict(&late, &[wrong((5, 10), 15, 0)]), Verdict::Valid);
+}
