@@ -1,7 +1,7 @@
 //! The interface of a store to the client loop: a client per connection, and a way to make one.
 
 use async_trait::async_trait;
-use elle_rs::history::{Action, Value};
+use elle_rs::history::{Action, Kind, Value};
 use serde::{Deserialize, Serialize};
 
 use crate::object::ObjectAction;
@@ -30,6 +30,15 @@ pub enum Completion<A = Action> {
 }
 
 impl<A> Completion<A> {
+    /// How the history records it.
+    pub(crate) fn kind(&self) -> Kind {
+        match self {
+            Completion::Ok(_) | Completion::Corrupt { .. } => Kind::Ok,
+            Completion::Fail(_) => Kind::Fail,
+            Completion::Info(_) => Kind::Info,
+        }
+    }
+
     /// Converts the action.
     pub fn map<B>(self, to: impl FnOnce(A) -> B) -> Completion<B> {
         match self {

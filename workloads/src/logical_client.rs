@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use elle_rs::history::{Key, Kind};
 use futures_util::FutureExt;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::client::{Client, Completion, Connect, Protocol};
@@ -41,12 +42,14 @@ impl ClientContext {
     /// The store itself removes an element that expires, unless a client was first. The history has
     /// that as a removal without an answer; and once it must be over, as a look that finds nothing. A store
     /// that lets elements outlive their time promises only that none goes too early.
+    ///
+    /// Called before the request is sent, since its answer may come later than the element expires. The result takes the
+    /// outcome of the request, and its time.
     fn expect_expiry(
         self: &Arc<Self>,
         action: &ObjectAction,
-        outcome: &Completion<Operation>,
-        sent: Instant,
-    ) {
+    ) -> Option<oneshot::Sender<(Kind, Instant)>> {
+        let sent = Instant::now();
         let ObjectAction::Add {
             to,
             element,
@@ -54,12 +57,7 @@ impl ClientContext {
             ..
         } = *action
         else {
-            return;
-        };
-        let is_there = match outcome {
-            Completion::Fail(_) => return,
-            Completion::Info(_) => false,
-            Completion::Ok(_) | Completion::Corrupt { .. } => true,
+            return None;
         };
         let removal = ObjectAction::Remove {
             from: to,
@@ -73,7 +71,7 @@ impl ClientContext {
             present: Some(false),
         };
         let lifetime = Duration::from_millis(lifetime_ms);
-        let last = Instant::now() + lifetime + EXPIRY_SLACK;
+        let (outcome, mut answered) = oneshot::channel();
         let context = self.clone();
         tokio::spawn(async move {
             let record = |process, kind, action| {
@@ -90,9 +88,18 @@ impl ClientContext {
             // The removal has to be written before any client finds the element gone, and a busy
             // machine wakes this task late.
             tokio::time::sleep_until(sent + lifetime / 2).await;
+            let mut answer = answered.try_recv().ok();
+            if matches!(answer, Some((Kind::Fail, _))) {
+                return Ok(());
+            }
             record(context.recorder.fresh_process(), Kind::Invoke, removal)?;
-            if is_there && !context.late_expiry {
-                tokio::time::sleep_until(last).await;
+            if answer.is_none() {
+                answer = answered.await.ok();
+            }
+            if let Some((Kind::Ok, answered_at)) = answer
+                && !context.late_expiry
+            {
+                tokio::time::sleep_until(answered_at + lifetime + EXPIRY_SLACK).await;
                 let process = context.recorder.fresh_process();
                 record(process, Kind::Invoke, nothing.clone())?;
                 record(process, Kind::Ok, nothing)?;
@@ -100,6 +107,7 @@ impl ClientContext {
             // Recording fails once the history is closed: the run is over.
             Ok::<_, RecordError>(())
         });
+        Some(outcome)
     }
 }
 
@@ -148,7 +156,6 @@ impl LogicalClient {
         let connection = self.connections[usize::from(node)].get_or_insert_with(|| {
             Validated(self.context.connect.connect(self.context.protocol, node))
         });
-        let sent = Instant::now();
         let operation = operation.into();
         let command = match &operation {
             Operation::Action(_) => None,
@@ -158,6 +165,10 @@ impl LogicalClient {
         let invocation =
             recorder.invoke_as(workload, self.process, operation, Some(node), command)?;
         let operation = invocation.operation();
+        let expiry = match operation {
+            Operation::Action(_) => None,
+            Operation::Object(action) => self.context.expect_expiry(action),
+        };
         let attempt = async {
             match operation {
                 Operation::Action(action) => connection.invoke(action).await.map(Operation::Action),
@@ -178,8 +189,9 @@ impl LogicalClient {
                 humantime::format_duration(self.op_timeout)
             )),
         };
-        if let Operation::Object(action) = operation {
-            self.context.expect_expiry(action, &outcome, sent);
+        if let Some(expiry) = expiry {
+            // The receiver is gone once the history is closed.
+            let _ = expiry.send((outcome.kind(), Instant::now()));
         }
         let ok = self.learn_from(&outcome, node);
         let is_info = matches!(outcome, Completion::Info(_));

@@ -268,11 +268,11 @@ impl Recorder {
         invocation: Invocation,
         outcome: Completion<A>,
     ) -> Result<u64, RecordError> {
-        let (kind, answer, error) = match outcome {
-            Completion::Ok(action) => (Kind::Ok, Some(action), None),
-            Completion::Corrupt { action, note } => (Kind::Ok, Some(action), Some(note)),
-            Completion::Fail(text) => (Kind::Fail, None, Some(text)),
-            Completion::Info(text) => (Kind::Info, None, Some(text)),
+        let kind = outcome.kind();
+        let (answer, error) = match outcome {
+            Completion::Ok(action) => (Some(action), None),
+            Completion::Corrupt { action, note } => (Some(action), Some(note)),
+            Completion::Fail(text) | Completion::Info(text) => (None, Some(text)),
         };
         let (process, node) = (invocation.process, invocation.node);
         let name = OpName::of(&invocation.operation);

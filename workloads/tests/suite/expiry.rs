@@ -1,0 +1,80 @@
+//! The entries that mark the lifetime of an expiring string in a history.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use elle_rs::history::Action;
+use keyquake_workloads::{
+    Capabilities, Client, Completion, Connect, EXPIRY, HISTORIES, ObjectAction, Protocol, Recorder,
+    Setup, WorkloadOptions, object_history, run,
+};
+use serde_json::Value;
+use tokio::sync::watch;
+
+use super::memory::Fixed;
+
+/// Longer than half of any lifetime, from when on a string may be gone.
+const LATE: Duration = Duration::from_secs(2);
+
+/// A store that acknowledges expiring strings late, and refuses everything else.
+struct LateStore;
+
+impl Connect for LateStore {
+    fn connect(&self, _: Protocol, _: u16) -> Box<dyn Client> {
+        Box::new(LateStore)
+    }
+
+    fn capabilities(&self, _: Protocol) -> Capabilities {
+        Capabilities {
+            registers: true,
+            objects: true,
+            ..Capabilities::NONE
+        }
+    }
+}
+
+#[async_trait]
+impl Client for LateStore {
+    async fn invoke(&mut self, _: &Action) -> Completion {
+        Completion::Fail("refused: no registers".to_owned())
+    }
+
+    async fn invoke_object(&mut self, action: &ObjectAction) -> Completion<ObjectAction> {
+        match action {
+            ObjectAction::Add { lifetime_ms, .. } if lifetime_ms.is_some() => {
+                tokio::time::sleep(LATE).await;
+                Completion::Ok(action.clone())
+            }
+            _ => Completion::Fail("refused: does not expire".to_owned()),
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_string_may_expire_before_its_writer_has_the_answer() {
+    let folder = tempfile::tempdir().unwrap();
+    let recorder = Recorder::create(&folder.path().join("history.kqh"), Instant::now()).unwrap();
+    let setup = Setup {
+        options: vec![WorkloadOptions {
+            op_timeout: 2 * LATE,
+            ..WorkloadOptions::of(&EXPIRY)
+        }],
+        seed: 11,
+        connect: Arc::new(LateStore),
+        leader: Arc::new(Fixed(None)),
+        nodes: 1,
+        recorder: recorder.clone(),
+    };
+    let (_stop, stopped) = watch::channel(false);
+    run(&setup, stopped, LATE / 4).await.unwrap();
+    recorder.close().await.unwrap();
+
+    let path = folder.path().join(HISTORIES).join(object_history(0));
+    let text = std::fs::read_to_string(path).unwrap();
+    let entries: Vec<Value> = text.lines().map(|line| line.parse().unwrap()).collect();
+    let first = |is_meant: fn(&Value) -> bool| entries.iter().position(is_meant).expect(&text);
+    let may_go = first(|entry| entry["f"] == "remove" && entry["node"].is_null());
+    let acknowledged = first(|entry| entry["f"] == "add" && entry["type"] == "ok");
+    assert!(may_go < acknowledged, "{text}");
+}
