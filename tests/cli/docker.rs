@@ -100,6 +100,41 @@ fn members_are_added_triggers_fire_and_power_is_lost_in_containers() {
     assert!(folder.join("saved/n2/kept/keys/sidecar.json").exists());
 }
 
+/// The second fault of single answers names a method that no node calls.
+const LINKS_AND_CLOCKS: &str = r#"
+format = 1
+seed = 1
+time = "8s"
+faults = [
+  { at = "1s", for = "1s", fault = "network-hold", target = "leader", answers-to = "/keyquake.node.Forward/Execute" },
+  { at = "3s", for = "1s", fault = "network-degraded", target = "all", delay = "20ms" },
+  { at = "3s", for = "1s", fault = "clock", target = "leader", offset = "-1s" },
+  { at = "5s", for = "1s", fault = "network-hold", target = "leader", answers-to = "/keyquake.node.Forward/Unknown" },
+]
+[cluster]
+system = "reference"
+runtime = "docker"
+nodes = 3
+[[workloads]]
+name = "register"
+rate = 50.0
+"#;
+
+#[test]
+fn answers_are_withheld_and_a_miss_is_noticed_in_containers() {
+    if !is_here() {
+        return;
+    }
+    let scene = Scene::new();
+    let plan = scene.file("plan.toml", LINKS_AND_CLOCKS);
+    let said = scene.say(&["run", "--json", "--plan", &plan]);
+    assert_eq!(said.code, 3, "{}", said.stderr);
+    assert_eq!(said.json()["stats"]["faults"]["effective"], 3);
+    let missed = "no node answered /keyquake.node.Forward/Unknown there";
+    let report = std::fs::read_to_string(scene.run_folder().join("report.html"));
+    assert!(report.expect("a report").contains(missed));
+}
+
 #[test]
 fn an_engine_that_is_not_there_is_named() {
     let scene = Scene::new();
