@@ -80,7 +80,7 @@ fn clocks_excuse_only_what_they_can_have_changed() {
         verdict(&early, &[wrong((40, 45), 60, 0)]),
         Verdict::Violated
     );
-    // A store whose time never goes back is ahead for as long as a clock was.
+    // A store may keep its time from going back, and then stays ahead for as long as a clock was.
     let late = [(36, true)];
     assert_eq!(verdict(&late, &[wrong((5, 10), 9, 0)]), Verdict::Violated);
     assert_eq!(verdict(&late, &[wrong((5, 10), 15, 0)]), Verdict::Valid);
