@@ -265,7 +265,7 @@ bugs! {
     LateAnswerTaken "late-answer-taken" breaks "LIN":
         "a node numbers the commands that it has passed on and frees all numbers when another node leads, so that a late answer of the leader before is taken for that to a later command",
     LostAnswerRepeated "lost-answer-repeated" breaks "SSER":
-        "a node that gets no answer to a command that it passed on sends the command again as long as the same leader leads, though that may have carried it out",
+        "a node passes a command on again if its connection to the leader is reset and the same leader leads, though only the answer may be lost",
     SlowSnapshotForgotten "slow-snapshot-forgotten" breaks "CONV":
         "a leader gives up a snapshot that takes over 300 ms to send, and sends that member nothing more",
 }

@@ -3,6 +3,8 @@
 //! whatever happens goes back to the client, once, and nothing is ever tried again.
 
 use std::collections::HashMap;
+use std::error::Error as _;
+use std::iter::successors;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -50,6 +52,8 @@ pub enum ExecuteError {
         code: Code,
         /// The call's text.
         text: String,
+        /// Whether the connection was reset.
+        is_reset: bool,
     },
     /// The state could not be read.
     #[error(transparent)]
@@ -71,6 +75,8 @@ impl From<Status> for ExecuteError {
                 _ => Code::Unavailable,
             },
             text: status.message().to_owned(),
+            is_reset: successors(status.source(), |&error| error.source())
+                .any(|cause| cause.to_string().contains("connection reset")),
         }
     }
 }

@@ -36,7 +36,7 @@ impl Executor {
 
     /// `lost-answer-repeated`: whether a command that was sent in a term, and ended so, is to be sent again.
     pub(in crate::api) fn repeats(&self, term: u64, outcome: &ExecuteResult) -> bool {
-        matches!(outcome, Err(ExecuteError::Call { .. }))
+        matches!(outcome, Err(ExecuteError::Call { is_reset: true, .. }))
             && self.node.status().term == term
             && bugs::acts(Bug::LostAnswerRepeated)
     }
