@@ -35,7 +35,7 @@ impl NodePaths {
     }
 }
 
-/// The log indexes that the store answered for its cutovers.
+/// The log indexes that the store answered for cutovers before the workloads.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Answered {
     /// Phase 1's.

@@ -27,6 +27,10 @@ struct Barrier {
 
 impl Judge for Barrier {
     fn see(&mut self, look: &Look<'_>, findings: &mut Findings) {
+        // No write has waited for a cutover that came before the clients.
+        if look.known.subject.answered.raft.is_some() {
+            return;
+        }
         let cutover = look.known.raft_cutover;
         let behind = cutover + 1..=cutover + BEHIND_CUTOVER;
         let entries = look.entries().filter(|(_, entry)| {

@@ -530,6 +530,10 @@ fn a_write_that_stands_twice_behind_the_cutover_is_found() {
         ["proposed-twice"],
         "{audit}"
     );
+    let mut before_the_clients = disks.subject();
+    before_the_clients.answered.raft = Some(RAFT_CUTOVER);
+    let audit = keyquake_audit::audit(&before_the_clients).unwrap();
+    assert!(anomalies(&audit, "ROL-BARRIER").is_empty(), "{audit}");
 }
 
 #[test]
