@@ -125,7 +125,14 @@ fn log_keeps(at: &Look<'_>, state: Option<&State<'_>>, had: Option<u64>, finding
         .max()
         .unwrap_or_default()
         .max(found.log_begins_behind);
-    let now = state.map(|state| state.applied);
+    // elastickv puts a snapshot that it has received into its state first, and then into its log. A copy of a running
+    // node may lie in between.
+    let is_running = !at.node.is_down && !at.node.is_final();
+    let may_be_installing =
+        |applied: u64| is_running && found.snapshots.iter().any(|one| one.index >= applied);
+    let now = state
+        .map(|state| state.applied)
+        .filter(|applied| !may_be_installing(*applied));
     let (applied, when) = match (now, had) {
         (Some(now), _) if end < now => (now, "has applied"),
         (_, Some(had)) if end < had => (had, "had applied before"),

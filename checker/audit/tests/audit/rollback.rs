@@ -237,6 +237,28 @@ fn an_older_log_is_found() {
     assert_eq!(disks.audit().verdict, Verdict::Valid);
 }
 
+#[test]
+fn a_running_node_may_have_a_snapshot_in_its_state_before_its_log() {
+    for (is_down, expected) in [(false, &[][..]), (true, &["log-went-back"])] {
+        let disks = registered();
+        disks.edit_log("n3", |rows| {
+            (VALUES - 9..=VALUES + 1).for_each(|index| rows.remove(log_key(index)).unwrap());
+        });
+        disks.edit_table("n3", |rows| {
+            rows.insert(APPLIED, VALUES.to_le_bytes()).unwrap()
+        });
+        let mut evidence = evidence();
+        evidence.index.collections = vec![copy(&disks, "n3", "1", is_down)];
+        for folder in ["wal", "fsm.db"] {
+            put(
+                &disks.data_dir("n1").join(folder),
+                &disks.data_dir("n3").join(folder),
+            );
+        }
+        assert_eq!(anomalies(&audited(&disks, evidence), "CONV"), expected);
+    }
+}
+
 /// The real node's disk, audited with an earlier copy of itself.
 fn of_real(real: &Real, change: impl FnOnce(&Real), begun_ns: u64) -> Audit {
     let mut subject = real.subject();
