@@ -1,5 +1,6 @@
 //! Draws the plan of a seed, within the options of the command line.
 
+mod clocks;
 mod events;
 mod length;
 mod long_fault;
@@ -171,6 +172,9 @@ fn plan_that_takes(
             if missing.len() <= untried.len() {
                 (untried, faults) = (missing, others);
             }
+        }
+        if !operator {
+            clocks::over_next_faults(&mut faults);
         }
         if !plan.cluster.runtime.is_process() {
             // Only links between containers can be impaired.

@@ -1,0 +1,58 @@
+//! Lets drawn faults of clocks last over the next fault. A wrong clock does harm mostly together with another one: a lease
+//! is too long only for a leader that is cut off.
+
+use std::time::Duration;
+
+use keyquake_nemesis::{PlannedFault, planned_clock_change};
+
+/// The clocks are healed this long after the other fault, which is less than the calm before the next one.
+const HEALED_AFTER: Duration = Duration::from_millis(500);
+
+/// Takes a schedule of faults that come one after another.
+pub fn over_next_faults(schedule: &mut [PlannedFault]) {
+    for place in 1..schedule.len() {
+        let next = &schedule[place];
+        let (end, is_of_clocks) = (next.at + next.hold, next.kind.needs_clocks);
+        let planned = &mut schedule[place - 1];
+        // Healing a fast monotonic clock takes longer the longer it was fast, and would hold up the schedule.
+        let heals_at_once =
+            planned_clock_change(planned).is_some_and(|change| change.monotonic_drift <= 0.0);
+        if heals_at_once && !is_of_clocks {
+            planned.hold = end + HEALED_AFTER - planned.at;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use keyquake_nemesis::draw::draw;
+    use keyquake_nemesis::{CLOCK, KILL, NETWORK_HOLD, validate};
+
+    use super::*;
+
+    #[test]
+    fn only_faults_of_clocks_last_over_another() {
+        let mut overlaps = 0;
+        for seed in 0..50 {
+            let mut schedule = draw(
+                seed,
+                Duration::from_secs(40),
+                3,
+                &[&CLOCK, &KILL, &NETWORK_HOLD],
+            );
+            over_next_faults(&mut schedule);
+            validate(&schedule, 3, 0).unwrap();
+            for pair in schedule
+                .windows(2)
+                .filter(|pair| pair[0].at + pair[0].hold > pair[1].at)
+            {
+                assert!(
+                    pair[0].kind.needs_clocks && !pair[1].kind.needs_clocks,
+                    "{seed}"
+                );
+                overlaps += 1;
+            }
+        }
+        assert!(overlaps > 50, "{overlaps}");
+    }
+}
