@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use keyquake_systems::{System, SystemName};
 use keyquake_workloads::{
-    APPEND, DELETION, INSERTS, Load, Protocol, REGISTER, WORKLOADS, WorkloadOptions,
+    APPEND, DELETION, INSERTS, LENGTH_MAX, Load, Protocol, REGISTER, WORKLOADS, WorkloadOptions,
 };
 
 const LOADS: [Load; 4] = [Load::Steady, Load::Bursts, Load::Ramp, Load::Pauses];
@@ -112,6 +112,15 @@ pub fn workloads(
         rate: LARGE_RATE,
         ..WorkloadOptions::of(&REGISTER)
     });
+    // Only values that are uploaded in several parts may be longer.
+    let in_parts = WorkloadOptions {
+        protocol: Protocol::S3,
+        large_values: true,
+        longest_value: LENGTH_MAX,
+        rate: LARGE_RATE,
+        ..WorkloadOptions::of(&REGISTER)
+    };
+    second.extend(Some(in_parts).filter(can));
     second.retain(|_| protocol.is_none());
     // One turn more than there are choices: that plan has no second register workload.
     let turn = (seed % (second.len() as u64 + 1)) as usize;

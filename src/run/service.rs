@@ -77,10 +77,10 @@ async fn protocols(
     until: Instant,
 ) -> BTreeMap<String, Option<String>> {
     let is_used = |protocol| plan.workloads.iter().any(|one| one.protocol == protocol);
-    // DynamoDB's tables are made by the workloads that use them.
+    // Tables and buckets are made by the workloads that use them.
     let asked = Protocol::ALL.iter().copied().filter(|&protocol| {
         connect.capabilities(protocol).registers
-            && (protocol != Protocol::Dynamo || is_used(protocol))
+            && (matches!(protocol, Protocol::Grpc | Protocol::Resp) || is_used(protocol))
     });
     let answers = asked.map(|protocol| async move {
         let answer = unanswered(connect, protocol, node, until).await;

@@ -54,17 +54,23 @@ impl<'a> ValueReader<'a> {
 
     pub(super) fn value(&mut self, key: Key, bytes: &[u8]) -> Value {
         let value = value_of(self.canary, key, bytes);
-        value
-            .filter(|value| *value != CORRUPT_VALUE)
-            .unwrap_or_else(|| {
-                let shown = &bytes[..bytes.len().min(SHOWN_MAX)];
-                self.corrupt.push(format!(
-                    "{:?} ({} bytes)",
-                    String::from_utf8_lossy(shown),
-                    bytes.len()
-                ));
-                CORRUPT_VALUE
-            })
+        let value = value.filter(|value| *value != CORRUPT_VALUE);
+        value.unwrap_or_else(|| self.corrupt(bytes))
+    }
+
+    /// Reads bytes that only one value was ever written as.
+    pub(super) fn expect(&mut self, key: Key, expected: Value, bytes: &[u8]) {
+        if value_of(self.canary, key, bytes) != Some(expected) {
+            self.corrupt(bytes);
+        }
+    }
+
+    /// Notes bytes that were never written where they were read.
+    pub(super) fn corrupt(&mut self, bytes: &[u8]) -> Value {
+        let shown = String::from_utf8_lossy(&bytes[..bytes.len().min(SHOWN_MAX)]);
+        self.corrupt
+            .push(format!("{shown:?} ({} bytes)", bytes.len()));
+        CORRUPT_VALUE
     }
 
     /// The completion of an operation that took effect, with the values that were read.

@@ -12,7 +12,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use elle_rs::history::{Action, Step};
-use keyquake_workloads::Completion;
+use keyquake_workloads::{Completion, ObjectAction};
 use redis_protocol::resp2::types::BytesFrame;
 use tonic::{Code, Status};
 
@@ -28,6 +28,13 @@ impl Effect {
             Action::Read { .. } => Effect::None,
             Action::Write { .. } | Action::Swap { .. } | Action::Cas { .. } => Effect::Possible,
             Action::Txn { steps } => Effect::of_steps(steps),
+        }
+    }
+
+    pub fn of_object(action: &ObjectAction) -> Effect {
+        match action.changes() {
+            true => Effect::Possible,
+            false => Effect::None,
         }
     }
 

@@ -5,6 +5,7 @@
 //! protocol, the meaning of errors) stands beside them.
 
 mod addresses;
+mod aws;
 mod channel;
 mod described;
 pub mod duration_text;

@@ -77,7 +77,7 @@ pub(crate) fn absolute(dir: &Path) -> Result<PathBuf, SystemError> {
 pub(crate) fn own_protocol(protocol: Protocol, all: Capabilities) -> Capabilities {
     match protocol {
         Protocol::Resp => all,
-        Protocol::Grpc | Protocol::Dynamo => Capabilities::NONE,
+        Protocol::Grpc | Protocol::Dynamo | Protocol::S3 | Protocol::Sqs => Capabilities::NONE,
     }
 }
 

@@ -155,7 +155,7 @@ fn error(status: u16, kind: &str) -> Answer {
 
 #[tokio::test]
 async fn each_action_is_one_request_and_its_answer() {
-    let item = |value: u64| json!({"k": {"S": "kq-r-1"}, "v": text(1, value)});
+    let item = |value: u64| json!({"k": {"S": "kq-r-1"}, "v": text(1, value), "t": {"NULL": true}});
     let elements = json!({"Item": {"l": {"L": [text(1, 5), text(1, 6)]}}});
     let two = vec![
         APPEND,
@@ -168,16 +168,16 @@ async fn each_action_is_one_request_and_its_answer() {
         (
             read(None),
             "GetItem",
-            json!({"Item": item(7)}),
-            read(Some(7)),
+            json!({"Item": item(4)}),
+            read(Some(4)),
         ),
         (WRITE, "PutItem", json!({}), WRITE),
         (swap(None), "PutItem", json!({}), swap(None)),
         (
             swap(None),
             "PutItem",
-            json!({"Attributes": item(9)}),
-            swap(Some(9)),
+            json!({"Attributes": item(14)}),
+            swap(Some(14)),
         ),
         (cas(false), "PutItem", json!({}), cas(true)),
         (
@@ -204,8 +204,13 @@ async fn each_action_is_one_request_and_its_answer() {
         assert_eq!(client.invoke(&asked).await, Completion::Ok(expected));
         let requests = requests.lock().unwrap();
         let operations: Vec<&str> = requests.iter().map(|(name, _)| name.as_str()).collect();
-        assert_eq!(operations, ["CreateTable", operation]);
-        let body = &requests[1].1;
+        // Two lists are in two tables.
+        let tables = 1 + usize::from(operation.starts_with("Transact"));
+        assert_eq!(
+            operations,
+            [vec!["CreateTable"; tables], vec![operation]].concat()
+        );
+        let body = &requests[tables].1;
         if operation == "GetItem" {
             assert_eq!(body["ConsistentRead"], json!(true));
         }
@@ -314,7 +319,9 @@ async fn serve_one(mut stream: TcpStream, requests: Requests) {
 async fn a_write_that_meets_a_closing_connection_is_sent_once() {
     let (mut client, requests) = client_of(serve_one).await;
     let mut answered = Vec::new();
-    for value in 1..=500 {
+    // These values are put, and none is an update.
+    let values = (1..=500).map(|number| 20 * number);
+    for value in values.clone() {
         match client.invoke(&Action::Write { key: 1, value }).await {
             Completion::Ok(_) => answered.push(true),
             Completion::Info(text) if text.starts_with("connection: ") => answered.push(false),
@@ -326,7 +333,7 @@ async fn a_write_that_meets_a_closing_connection_is_sent_once() {
         "no write met a closing connection"
     );
     let requests = requests.lock().unwrap();
-    for (value, answered) in (1..).zip(answered) {
+    for (value, answered) in values.zip(answered) {
         let value = text(1, value);
         let sent = requests
             .iter()

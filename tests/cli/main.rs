@@ -4,6 +4,7 @@
 mod admin;
 mod arguments;
 mod audit;
+mod aws;
 mod bad_input;
 mod bugs;
 mod campaign;

@@ -60,6 +60,8 @@ pub enum Protocol {
     Grpc,
     Resp,
     Dynamo,
+    S3,
+    Sqs,
 }
 
 /// One connection's worth of a store's client.
@@ -96,7 +98,13 @@ pub struct Capabilities {
     pub transactions: bool,
     /// Counters, collections, strings that expire, and transactions on several kinds of objects.
     pub objects: bool,
+    /// Reads of several keys in one atomic step, and transfers between two.
+    pub multi_key: bool,
     pub streams: bool,
+    /// Items that are added and removed by name, and listed by a prefix or partition.
+    pub listings: bool,
+    /// Queues with visibility timeouts.
+    pub queues: bool,
     /// Whether one transaction may both append and read.
     pub mixed_transactions: bool,
     /// Reads that may give an older value.
@@ -118,7 +126,10 @@ impl Capabilities {
         lists: false,
         transactions: false,
         objects: false,
+        multi_key: false,
         streams: false,
+        listings: false,
+        queues: false,
         mixed_transactions: false,
         late_reads: false,
         inserts: false,

@@ -9,6 +9,8 @@ use elle_rs::history::Key;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::drain::drain;
+use crate::generator::QUEUE;
 use crate::logical_client::{ClientContext, LogicalClient};
 use crate::runner::{RunError, RunSummary, Setup};
 use crate::workload::WorkloadOptions;
@@ -30,8 +32,8 @@ pub struct FinalSummary {
 /// Reads every key of every workload through every node, for at most `limit`.
 ///
 /// First each key through one node, then through the others; then keys that no node has given
-/// are asked for again, as new operations, until each was read once or the time is up. Records
-/// operations only: the caller records the phase, before.
+/// are asked for again, as new operations, until each was read once or the time is up. Queues are
+/// drained. Records operations only: the caller records the phase, before.
 pub async fn final_reads(
     setup: &Setup,
     summary: &RunSummary,
@@ -44,6 +46,11 @@ pub async fn final_reads(
         let queue = Arc::new(ReadQueue::new(workload.keys.clone(), setup.nodes));
         queues.push((position, queue.clone()));
         let context = setup.context(position);
+        if workload.name == &QUEUE {
+            for key in workload.keys.clone() {
+                tasks.spawn(drain(context.clone(), key, deadline));
+            }
+        }
         for reader in 0..setup.options[usize::from(position)].clients {
             let (queue, context) = (queue.clone(), context.clone());
             let options = setup.options[usize::from(position)].clone();

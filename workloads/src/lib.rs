@@ -6,6 +6,7 @@
 //! through [`Connect`] and [`Client`].
 
 mod client;
+mod drain;
 mod final_reads;
 pub mod generator;
 mod listeners;
@@ -27,11 +28,13 @@ mod workload;
 pub use client::{CORRUPT_VALUE, Capabilities, Client, Completion, Connect, LeaderHint, Protocol};
 pub use final_reads::{FinalSummary, final_reads};
 pub use generator::{
-    APPEND, BANK, COLLECTION, COUNTER, DELETION, EXPIRY, INSERTS, LONG_FORK, REGISTER, STREAM,
-    TRANSACTION, WATCH, WORKLOADS,
+    APPEND, BANK, COLLECTION, COUNTER, DELETION, EXPIRY, INSERTS, LISTING, LONG_FORK, QUEUE,
+    QueueKind, REGISTER, STREAM, TRANSACTION, WATCH, WORKLOADS,
 };
 pub use load::Load;
-pub use object::{Collection, CollectionKind, OPENING_BALANCE, ObjectAction, PutIf, RegisterStep};
+pub use object::{
+    Collection, CollectionKind, Delivery, OPENING_BALANCE, ObjectAction, PutIf, RegisterStep,
+};
 pub use operation::Operation;
 pub use options::OptionsError;
 pub use recorder::{
@@ -39,7 +42,7 @@ pub use recorder::{
     Summary, WorkloadLive, object_history,
 };
 pub use runner::{RunError, RunSummary, Setup, WorkloadSummary, run};
-pub use sizes::{EMPTY_VALUE, with_letters};
+pub use sizes::{EMPTY_VALUE, LENGTH_MAX, with_letters};
 pub use target::Target;
 pub use validated::Validated;
 pub use workload::{Generator, Workload, WorkloadOptions};

@@ -200,6 +200,7 @@ impl LogicalClient {
             self.process = self.context.recorder.fresh_process();
         }
         if !ok {
+            self.seen.forget_objects();
             tokio::time::sleep(REST).await;
         }
         Ok(ok)
@@ -229,7 +230,15 @@ impl LogicalClient {
                 self.seen.note(action);
                 true
             }
-            Completion::Ok(Operation::Object(_)) | Completion::Corrupt { .. } => true,
+            Completion::Ok(Operation::Object(action))
+            | Completion::Corrupt {
+                action: Operation::Object(action),
+                ..
+            } => {
+                self.seen.note_object(action);
+                true
+            }
+            Completion::Corrupt { .. } => true,
             Completion::Fail(_) => false,
             Completion::Info(text) => {
                 self.connections[usize::from(node)] = None;

@@ -51,6 +51,16 @@ pub enum RegisterStep {
     },
 }
 
+/// A message that a queue has given to a client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Delivery {
+    pub message: Value,
+    /// The store's name for the message.
+    pub id: String,
+    /// The store's name for this delivery, by which the client acknowledges it.
+    pub receipt: String,
+}
+
 /// An operation on an object, with its results once it is done.
 ///
 /// Stores have several commands for one purpose: `way` picks among them.
@@ -154,6 +164,27 @@ pub enum ObjectAction {
         /// Each account with its balance.
         accounts: Vec<(Key, Option<i64>)>,
     },
+    /// Puts a message into a queue.
+    Send {
+        queue: Key,
+        message: Value,
+        /// The messages of a FIFO queue keep their order within their group.
+        group: Option<u64>,
+    },
+    /// Takes up to `most` messages of a queue, and hides them from others for some seconds.
+    Receive {
+        queue: Key,
+        most: u64,
+        visibility_s: u64,
+        /// Whether the client goes on to acknowledge them.
+        acknowledges: bool,
+        deliveries: Option<Vec<Delivery>>,
+    },
+    /// Deletes a message that was received.
+    Acknowledge {
+        queue: Key,
+        delivery: Delivery,
+    },
 }
 
 impl ObjectAction {
@@ -179,6 +210,9 @@ impl ObjectAction {
             },
             Self::Txn { .. } | Self::Watched { .. } => "txn",
             Self::Transfer { .. } => "transfer",
+            Self::Send { .. } => "send",
+            Self::Receive { .. } => "receive",
+            Self::Acknowledge { .. } => "acknowledge",
         }
     }
 
@@ -192,7 +226,10 @@ impl ObjectAction {
             | Self::Renew { .. }
             | Self::Put { .. }
             | Self::Write { .. }
-            | Self::Transfer { .. } => true,
+            | Self::Transfer { .. }
+            | Self::Send { .. }
+            | Self::Acknowledge { .. } => true,
+            Self::Receive { visibility_s, .. } => *visibility_s > 0,
             Self::Count { .. }
             | Self::Contains { .. }
             | Self::Elements { .. }
@@ -216,7 +253,10 @@ impl ObjectAction {
             Self::Increment { key, .. }
             | Self::Count { key, .. }
             | Self::Write { key, .. }
-            | Self::LateRead { key, .. } => Some(*key),
+            | Self::LateRead { key, .. }
+            | Self::Send { queue: key, .. }
+            | Self::Receive { queue: key, .. }
+            | Self::Acknowledge { queue: key, .. } => Some(*key),
             Self::Add { to: of, .. }
             | Self::Insert { to: of, .. }
             | Self::Remove { from: of, .. }
@@ -267,6 +307,9 @@ impl ObjectAction {
             Self::Transfer { from, to, amount } => {
                 json!({"from": from, "to": to, "amount": amount})
             }
+            Self::Send { message, group, .. } => json!({"message": message, "group": group}),
+            Self::Receive { visibility_s, .. } => json!({"visibility-ms": visibility_s * 1_000}),
+            Self::Acknowledge { delivery, .. } => json!({"message": delivery.message}),
         }
     }
 
@@ -287,7 +330,14 @@ impl ObjectAction {
             Self::Write { .. }
             | Self::Insert { .. }
             | Self::Renew { .. }
-            | Self::Transfer { .. } => self.asked(),
+            | Self::Transfer { .. }
+            | Self::Send { .. }
+            | Self::Acknowledge { .. } => self.asked(),
+            Self::Receive { deliveries, .. } => deliveries
+                .iter()
+                .flatten()
+                .map(|one| json!({"message": one.message, "id": one.id}))
+                .collect(),
             Self::Balances { accounts } => accounts
                 .iter()
                 .map(|(account, balance)| (account.to_string(), json!(balance)))

@@ -21,7 +21,7 @@ use crate::client::{Capabilities, Protocol};
 use crate::generator::WORKLOADS;
 use crate::load::Load;
 use crate::quitters::QUITTERS_MAX;
-use crate::sizes::LENGTH_MAX;
+use crate::sizes::{LENGTH_MAX, LENGTH_USUAL_MAX};
 use crate::target::Target;
 use crate::workload::{
     APPENDS_PER_KEY, CAS, LARGE_VALUES, LONGEST_VALUE, Workload, WorkloadOptions,
@@ -112,7 +112,7 @@ impl WorkloadOptions {
         }
         if self.longest_value > LENGTH_MAX {
             let found = self.longest_value.to_string();
-            return bad(LONGEST_VALUE, found, "at most 12582912 bytes");
+            return bad(LONGEST_VALUE, found, "at most 20971520 bytes");
         }
         if !(1..=100_000).contains(&self.appends_per_key) {
             return bad(
@@ -240,7 +240,8 @@ impl From<WorkloadOptions> for OptionsText {
             load: (options.load != Load::Steady).then_some(options.load),
             cas: has(CAS).then_some(options.cas),
             large_values: options.large_values.then_some(true),
-            longest_value: (options.longest_value < LENGTH_MAX).then_some(options.longest_value),
+            longest_value: (options.longest_value != LENGTH_USUAL_MAX)
+                .then_some(options.longest_value),
             quitters: (options.quitters > 0).then_some(options.quitters),
             appends_per_key: has(APPENDS_PER_KEY).then_some(options.appends_per_key),
         }
@@ -328,7 +329,10 @@ macro_rules! named {
     };
 }
 
-named!(Protocol, "protocol", "grpc, resp, dynamo", Grpc => "grpc", Resp => "resp", Dynamo => "dynamo");
+named!(
+    Protocol, "protocol", "grpc, resp, dynamo, s3, sqs",
+    Grpc => "grpc", Resp => "resp", Dynamo => "dynamo", S3 => "s3", Sqs => "sqs"
+);
 named!(
     Target, "target", "any, leader, each, first-leader",
     Any => "any", Leader => "leader", Each => "each", FirstLeader => "first-leader"
@@ -396,8 +400,8 @@ mod tests {
             ("name = \"append\"\nrelays = 9", "relays is 9"),
             ("name = \"append\"\nquitters = 301", "quitters is 301"),
             (
-                "name = \"register\"\nlongest-value = 12582913",
-                "longest-value is 12582913",
+                "name = \"register\"\nlongest-value = 20971521",
+                "longest-value is 20971521",
             ),
             (
                 "name = \"append\"\ncas = true",

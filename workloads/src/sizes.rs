@@ -6,13 +6,21 @@ use elle_rs::history::Value;
 
 /// Numbers below this are values of the usual length; each further range has a length of its own.
 const RANGE: Value = 1_000_000_000;
-/// Lengths in bytes of the ranges behind the first.
-const LENGTHS: [usize; 4] = [1 << 10, 64 << 10, 1 << 20, LENGTH_MAX as usize];
-/// The length of the longest values.
-pub(crate) const LENGTH_MAX: u64 = 12 << 20;
+/// The length of the longest values, unless a plan allows longer ones.
+pub(crate) const LENGTH_USUAL_MAX: u64 = 12 << 20;
+/// The length of the longest values that a plan may allow.
+pub const LENGTH_MAX: u64 = 20 << 20;
+/// The ranges behind the first, with their lengths in bytes. The one of [`EMPTY_VALUE`] is left out.
+const LENGTHS: [(Value, u64); 5] = [
+    (1, 1 << 10),
+    (2, 64 << 10),
+    (3, 1 << 20),
+    (4, LENGTH_USUAL_MAX),
+    (6, LENGTH_MAX),
+];
 /// A value of each length is written about once in so many seconds, whatever the rate: until it is
 /// replaced, each read of its key carries it.
-const EVERY_S: [f64; 4] = [0.5, 2.0, 10.0, 25.0];
+const EVERY_S: [f64; 5] = [0.5, 2.0, 10.0, 25.0, 35.0];
 /// The approximate share of writes among the operations.
 const WRITES: f64 = 0.55;
 
@@ -38,8 +46,8 @@ pub fn with_letters(text: String, value: Value) -> Vec<u8> {
 
 /// The length of a value, unless it is the usual one.
 fn value_length(value: Value) -> Option<usize> {
-    let range = usize::try_from(value / RANGE).ok()?.checked_sub(1)?;
-    LENGTHS.get(range).copied()
+    let (_, length) = LENGTHS.iter().find(|(range, _)| *range == value / RANGE)?;
+    Some(*length as usize)
 }
 
 /// The value of this number, with the length that its turn gives it at this rate of operations, if that is not
@@ -50,9 +58,9 @@ pub(crate) fn with_length(number: Value, rate: f64, longest: u64) -> Value {
         number % every == every / 2
     };
     // The longest first: they are the rarest.
-    let allowed = LENGTHS.partition_point(|&length| length as u64 <= longest);
+    let allowed = LENGTHS.partition_point(|&(_, length)| length <= longest);
     let range = EVERY_S[..allowed].iter().rposition(is_turn);
-    range.map_or(number, |range| (range as Value + 1) * RANGE + number)
+    range.map_or(number, |place| LENGTHS[place].0 * RANGE + number)
 }
 
 #[cfg(test)]
@@ -73,10 +81,10 @@ mod tests {
         for rate in [10.0, 300.0, 5_000.0] {
             let numbers = 1..=(rate * WRITES * 30.0) as Value;
             let lengths: Vec<_> = numbers
-                .filter_map(|number| value_length(with_length(number, rate, LENGTH_MAX)))
+                .filter_map(|number| value_length(with_length(number, rate, LENGTH_USUAL_MAX)))
                 .collect();
-            for length in LENGTHS {
-                assert!(lengths.contains(&length), "{length} at {rate}");
+            for &(_, length) in &LENGTHS[..4] {
+                assert!(lengths.contains(&(length as usize)), "{length} at {rate}");
             }
             let bytes: usize = lengths.iter().sum();
             assert!(bytes < 30 << 20, "{bytes} at {rate}");
@@ -84,6 +92,10 @@ mod tests {
             let bounded =
                 numbers.filter_map(|number| value_length(with_length(number, rate, 1 << 20)));
             assert_eq!(bounded.max(), Some(1 << 20), "at {rate}");
+            let numbers = 1..=(rate * WRITES * 30.0) as Value;
+            let longest =
+                numbers.filter_map(|number| value_length(with_length(number, rate, LENGTH_MAX)));
+            assert_eq!(longest.max(), Some(20 << 20), "at {rate}");
         }
     }
 }

@@ -75,6 +75,7 @@ impl Request for ObjectAction {
             | Self::Delete { existed: said, .. }
             | Self::Put { done: said, .. } => said.take().is_some(),
             Self::Elements { elements, .. } => elements.take().is_some(),
+            Self::Receive { deliveries, .. } => deliveries.take().is_some(),
             Self::Size { size, .. } => size.take().is_some(),
             Self::Balances { accounts } => take_all(accounts.iter_mut().map(|(_, held)| held)),
             Self::Add { added: said, .. } | Self::Remove { removed: said, .. } => {
@@ -97,7 +98,9 @@ impl Request for ObjectAction {
             Self::Write { .. }
             | Self::Insert { .. }
             | Self::Renew { .. }
-            | Self::Transfer { .. } => true,
+            | Self::Transfer { .. }
+            | Self::Send { .. }
+            | Self::Acknowledge { .. } => true,
         }
     }
 }

@@ -1,6 +1,6 @@
 //! A workload: its complete description, in one value beside its generator, and its options.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
@@ -11,8 +11,9 @@ use serde::{Serialize, Serializer};
 
 use crate::client::{Capabilities, Protocol};
 use crate::load::Load;
+use crate::object::{Delivery, ObjectAction};
 use crate::operation::Operation;
-use crate::sizes::LENGTH_MAX;
+use crate::sizes::LENGTH_USUAL_MAX;
 use crate::target::Target;
 
 /// A workload. A new one is a file with such a value in it, and a line in
@@ -75,9 +76,16 @@ pub trait Generator: Send {
     fn keys(&self) -> Range<Key>;
 }
 
-/// The last value of each key that one client knows of.
+/// What one client has learned from its operations.
 #[derive(Clone, Debug, Default)]
-pub struct KnownValues(HashMap<Key, Value>);
+pub struct KnownValues {
+    /// The last value of each key.
+    values: HashMap<Key, Value>,
+    /// The element that the client added last to each collection, unless it has tried to remove that.
+    added: HashMap<Key, Value>,
+    /// The messages that the client is to acknowledge, with their queues.
+    unacknowledged: VecDeque<(Key, Delivery)>,
+}
 
 impl KnownValues {
     /// Notes an operation that came back `ok`.
@@ -95,18 +103,56 @@ impl KnownValues {
                 swapped: true,
                 ..
             } => {
-                self.0.insert(*key, *value);
+                self.values.insert(*key, *value);
             }
             // Another client wrote since: the known value is out of date.
             Action::Cas { key, .. } | Action::Read { key, .. } => {
-                self.0.remove(key);
+                self.values.remove(key);
             }
             Action::Txn { .. } => {}
         }
     }
 
     pub fn value(&self, key: Key) -> Option<Value> {
-        self.0.get(&key).copied()
+        self.values.get(&key).copied()
+    }
+
+    /// Notes an operation on an object that came back `ok`.
+    pub(crate) fn note_object(&mut self, action: &ObjectAction) {
+        match action {
+            ObjectAction::Receive {
+                queue,
+                acknowledges: true,
+                deliveries: Some(deliveries),
+                ..
+            } => self
+                .unacknowledged
+                .extend(deliveries.iter().map(|one| (*queue, one.clone()))),
+            ObjectAction::Add {
+                to,
+                element,
+                added: Some(true),
+                ..
+            } => drop(self.added.insert(to.key, *element)),
+            ObjectAction::Remove { from, .. } => drop(self.added.remove(&from.key)),
+            ObjectAction::Acknowledge { .. } => drop(self.unacknowledged.pop_front()),
+            _ => {}
+        }
+    }
+
+    /// After an error the client leaves its elements and messages alone, as one does that has crashed.
+    pub(crate) fn forget_objects(&mut self) {
+        self.added.clear();
+        self.unacknowledged.clear();
+    }
+
+    pub(crate) fn last_added(&self, collection: Key) -> Option<Value> {
+        self.added.get(&collection).copied()
+    }
+
+    pub(crate) fn next_acknowledgement(&self) -> Option<Operation> {
+        let (queue, delivery) = self.unacknowledged.front()?.clone();
+        Some(ObjectAction::Acknowledge { queue, delivery }.into())
     }
 }
 
@@ -165,7 +211,7 @@ impl WorkloadOptions {
             load: Load::Steady,
             cas: false,
             large_values: false,
-            longest_value: LENGTH_MAX,
+            longest_value: LENGTH_USUAL_MAX,
             quitters: 0,
             appends_per_key: 64,
         }

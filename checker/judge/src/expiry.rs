@@ -35,7 +35,7 @@ struct OperationLines {
 }
 
 /// The most by which two clocks can have differed between these times.
-fn skew_ns(clocks: &[WrongClock], from_ns: u64, until_ns: u64) -> u64 {
+pub(crate) fn skew_ns(clocks: &[WrongClock], from_ns: u64, until_ns: u64) -> u64 {
     // A store may keep its time from going back. It then stays ahead after the fault, until the right time has caught up.
     let overlaps = |clock: &&WrongClock| {
         clock.from_ns <= until_ns && from_ns <= clock.until_ns.saturating_add(clock.ahead_ns)

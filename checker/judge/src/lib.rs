@@ -44,6 +44,7 @@ mod objects;
 mod outages;
 mod pace;
 mod place;
+mod queues;
 mod recorded;
 mod restart;
 mod rollout;

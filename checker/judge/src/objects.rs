@@ -32,11 +32,11 @@ use crate::service_stop::{ServiceKind, ServiceStop};
 use crate::stats::Counting;
 use crate::unserved::{ServiceEntry, UnservedTime};
 use crate::unserved_majority::UnservedMajority;
-use crate::{availability, by_model, deletions, late_reads, nonempty};
+use crate::{availability, by_model, deletions, late_reads, nonempty, queues};
 
 pub(crate) const INVARIANT: Invariant = Invariant {
     id: "OBJ",
-    meaning: "counters, collections, expiring strings, accounts and groups of registers behave as if their \
+    meaning: "counters, collections, expiring strings, queues, accounts and groups of registers behave as if their \
               operations ran one at a time, in real-time order",
 };
 
@@ -203,6 +203,10 @@ impl ObjectHistory {
                 let verdict = late_reads::judge(INVARIANT.id, &self.path, due.calms, bound_ns)?;
                 (verdict, true)
             }
+            queues::MODEL => {
+                let verdict = queues::judge(INVARIANT.id, &self.path, &expectations.wrong_clocks)?;
+                (verdict, true)
+            }
             deletions::MODEL => (deletions::judge(INVARIANT.id, &self.path)?, true),
             _ => {
                 let verdict = match without_skewed_expiry(&self.path, &expectations.wrong_clocks)? {
@@ -307,9 +311,9 @@ impl Survey {
             let Some(node) = &line.node else { continue };
             let reads = matches!(
                 &*line.function,
-                "read" | "contains" | "size" | "txn" | "add-and-get"
+                "read" | "contains" | "size" | "txn" | "add-and-get" | "receive"
             );
-            let writes = !matches!(&*line.function, "read" | "contains" | "size");
+            let writes = !matches!(&*line.function, "read" | "contains" | "size" | "receive");
             let entry = ServiceEntry {
                 index: line.index,
                 time_ns: line.time_ns,

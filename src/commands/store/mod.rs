@@ -96,9 +96,11 @@ async fn try_one(one: &TestCluster) -> anyhow::Result<()> {
         outcome.with_context(|| format!("this is not so: {what}"))?;
         passed(begun, what);
     }
-    let begun = Instant::now();
-    let writes = writes::during_a_kill(one).await?;
-    passed(begun, &writes);
+    if capabilities.registers {
+        let begun = Instant::now();
+        let writes = writes::during_a_kill(one).await?;
+        passed(begun, &writes);
+    }
     Ok(())
 }
 

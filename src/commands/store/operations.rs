@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::{Context, bail, ensure};
 use elle_rs::history::{Action, Key, Step, words};
-use keyquake_workloads::{Capabilities, Client, Completion, Connect, Protocol};
+use keyquake_workloads::{Capabilities, Client, Completion, Connect, ObjectAction, Protocol};
 use tokio::time::timeout;
 
 /// An idle store needs no longer.
@@ -12,6 +12,8 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
 /// Keys that a check has for itself.
 const REGISTER: Key = 1;
 const LIST: Key = 2;
+/// A standard queue.
+const QUEUE: Key = 3;
 
 /// Each operation with its outcome, up to the first that is wrong.
 pub(super) async fn each(
@@ -28,7 +30,48 @@ pub(super) async fn each(
             break;
         }
     }
+    if can.queues {
+        outcomes.push((
+            "a queue gives the message that was sent",
+            message(&mut *client).await,
+        ));
+    }
     outcomes
+}
+
+async fn message(client: &mut dyn Client) -> anyhow::Result<()> {
+    let send = ObjectAction::Send {
+        queue: QUEUE,
+        message: 1,
+        group: None,
+    };
+    let receive = ObjectAction::Receive {
+        queue: QUEUE,
+        most: 1,
+        visibility_s: 0,
+        acknowledges: false,
+        deliveries: None,
+    };
+    for action in [send, receive] {
+        let answer = timeout(ANSWERS_WITHIN, client.invoke_object(&action)).await;
+        let answer =
+            answer.with_context(|| format!("there was no answer within {ANSWERS_WITHIN:?}"))?;
+        match answer {
+            Completion::Ok(ObjectAction::Receive { deliveries, .. }) => {
+                ensure!(
+                    deliveries.is_some_and(|all| all.len() == 1),
+                    "the queue was empty"
+                );
+            }
+            Completion::Ok(_) => {}
+            Completion::Corrupt { note: text, .. }
+            | Completion::Fail(text)
+            | Completion::Info(text) => {
+                bail!("{}: {text}", action.name())
+            }
+        }
+    }
+    Ok(())
 }
 
 async fn one(client: &mut dyn Client, asked: &Action, right: &Action) -> anyhow::Result<()> {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use keyquake_operator::MemberChange;
 use serde::{Deserialize, Serialize};
 
+use crate::aws::Service;
 use crate::duration_text;
 
 /// The version of the format that is read here.
@@ -173,6 +174,20 @@ pub enum Speaks {
     Redis,
     Nats,
     Etcd,
+    Dynamo,
+    S3,
+    Sqs,
+}
+
+impl Speaks {
+    pub(super) fn service(self) -> Option<Service> {
+        match self {
+            Speaks::Redis | Speaks::Nats | Speaks::Etcd => None,
+            Speaks::Dynamo => Some(Service::DynamoDb),
+            Speaks::S3 => Some(Service::S3),
+            Speaks::Sqs => Some(Service::Sqs),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

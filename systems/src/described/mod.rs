@@ -25,7 +25,7 @@ use futures_util::future::join_all;
 use keyquake_cluster::{NetworkKind, NodeSpec};
 use keyquake_formats::canary::Canary;
 use keyquake_operator::{Maintenance, Operator};
-use keyquake_workloads::{Capabilities, Completion, Connect, Protocol};
+use keyquake_workloads::{Capabilities, Completion, Connect, ObjectAction, Protocol};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use self::adapter::{Adapter, AdapterConnect};
@@ -34,7 +34,7 @@ use self::names::NodeText;
 use self::text::{Names, fill};
 use crate::programs::Programs;
 use crate::system::{NODES, System, SystemError, SystemOptions, absolute, own_protocol};
-use crate::{SystemName, addresses, etcd, nats, resp};
+use crate::{SystemName, addresses, aws, etcd, nats, resp};
 
 pub(crate) use store::named;
 pub use store::{Store, in_folder};
@@ -48,6 +48,13 @@ const WRITES_WITHIN: Duration = Duration::from_secs(1);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// The register that is written to see whether the store serves. No workload uses it.
 const PROBED: Key = Key::MAX;
+const PROBED_QUEUE: ObjectAction = ObjectAction::Receive {
+    queue: PROBED,
+    most: 1,
+    visibility_s: 0,
+    acknowledges: false,
+    deliveries: None,
+};
 
 pub(crate) struct DescribedSystem {
     store: Store,
@@ -138,8 +145,15 @@ impl DescribedSystem {
     async fn probe(&self, nodes: &[NodeSpec], place: u16, action: Action) -> Result<(), String> {
         let connect = self.connect(nodes, Canary::of_seed(0));
         let mut client = connect.connect(Protocol::Resp, place);
-        match timeout(WRITES_WITHIN, client.invoke(&action)).await {
-            Ok(Completion::Ok(_) | Completion::Corrupt { .. }) => Ok(()),
+        let asking = async {
+            match self.capabilities(Protocol::Resp).queues {
+                // A store of queues has no registers. Each new client makes its queue, which is a write.
+                true => client.invoke_object(&PROBED_QUEUE).await.map(drop),
+                false => client.invoke(&action).await.map(drop),
+            }
+        };
+        match timeout(WRITES_WITHIN, asking).await {
+            Ok(Completion::Ok(()) | Completion::Corrupt { .. }) => Ok(()),
             Ok(Completion::Fail(text) | Completion::Info(text)) => Err(text),
             Err(_) => Err(format!("no answer within {WRITES_WITHIN:?}")),
         }
@@ -345,7 +359,10 @@ impl System for DescribedSystem {
             (Some(Speaks::Redis), _) => resp::connector(addresses, canary, capabilities),
             (Some(Speaks::Nats), _) => nats::connector(addresses, canary, capabilities),
             (Some(Speaks::Etcd), _) => etcd::connector(addresses, canary, capabilities),
-            (None, command) => {
+            (Some(speaks), _) if let Some(service) = speaks.service() => {
+                aws::connector(service, addresses, canary, capabilities)
+            }
+            (_, command) => {
                 let adapter = self
                     .adapter
                     .get_or_init(|| self.make_adapter(command, nodes));
@@ -363,7 +380,8 @@ impl System for DescribedSystem {
             Some(Speaks::Redis) => resp::CAPABILITIES,
             Some(Speaks::Nats) => nats::CAPABILITIES,
             Some(Speaks::Etcd) => etcd::CAPABILITIES,
-            None => Capabilities {
+            Some(speaks) if let Some(service) = speaks.service() => service.capabilities(),
+            _ => Capabilities {
                 registers: true,
                 compare_and_set: can(Can::Cas),
                 lists: can(Can::Txn),
@@ -380,7 +398,11 @@ impl System for DescribedSystem {
                 ..Capabilities::NONE
             },
         };
-        own_protocol(protocol, promised)
+        let service = speaks.and_then(Speaks::service);
+        own_protocol(
+            service.map_or(protocol, |service| service.as_own(protocol)),
+            promised,
+        )
     }
 
     fn recovery_bound(&self) -> Duration {

@@ -1,62 +1,42 @@
 //! Makes clients of running nodes.
 
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-
 use keyquake_cluster::NodeSpec;
 use keyquake_formats::canary::Canary;
 use keyquake_workloads::{Capabilities, Client, Connect, Protocol};
 
-use super::dynamo::DynamoClient;
 use super::grpc::GrpcClient;
 use crate::SystemName;
-use crate::addresses::{self, DYNAMO, GRPC, RESP};
-use crate::resp::RespClient;
+use crate::addresses::{self, DYNAMO, GRPC, RESP, S3, SQS};
+use crate::aws::{AwsClients, Service};
+use crate::resp::{self, RespClient};
 
 pub(super) struct Connector {
     store: SystemName,
-    nodes: Vec<Addresses>,
+    nodes: Vec<NodeSpec>,
     canary: Canary,
-    /// Whether the table of the clients over DynamoDB's protocol exists.
-    has_table: Arc<AtomicBool>,
-}
-
-struct Addresses {
-    grpc: SocketAddr,
-    resp: SocketAddr,
-    dynamo: SocketAddr,
+    aws: AwsClients,
 }
 
 impl Connector {
     pub(super) fn new(store: SystemName, nodes: &[NodeSpec], canary: Canary) -> Self {
         Self {
             store,
+            nodes: nodes.to_vec(),
+            aws: AwsClients::new(canary.clone()),
             canary,
-            has_table: Arc::default(),
-            nodes: nodes
-                .iter()
-                .map(|node| Addresses {
-                    grpc: addresses::of(node, GRPC),
-                    resp: addresses::of(node, RESP),
-                    dynamo: addresses::of(node, DYNAMO),
-                })
-                .collect(),
         }
     }
 }
 
 impl Connect for Connector {
     fn connect(&self, protocol: Protocol, node: u16) -> Box<dyn Client> {
-        let addresses = &self.nodes[usize::from(node)];
+        let at = |port| addresses::of(&self.nodes[usize::from(node)], port);
         match protocol {
-            Protocol::Grpc => Box::new(GrpcClient::new(addresses.grpc, self.canary.clone())),
-            Protocol::Resp => Box::new(RespClient::new(addresses.resp, self.canary.clone())),
-            Protocol::Dynamo => Box::new(DynamoClient::new(
-                addresses.dynamo,
-                self.canary.clone(),
-                self.has_table.clone(),
-            )),
+            Protocol::Grpc => Box::new(GrpcClient::new(at(GRPC), self.canary.clone())),
+            Protocol::Resp => Box::new(RespClient::new(at(RESP), self.canary.clone())),
+            Protocol::Dynamo => self.aws.client(Service::DynamoDb, at(DYNAMO)),
+            Protocol::S3 => self.aws.client(Service::S3, at(S3)),
+            Protocol::Sqs => self.aws.client(Service::Sqs, at(SQS)),
         }
     }
 
@@ -65,23 +45,21 @@ impl Connect for Connector {
     }
 }
 
-/// gRPC has single-key calls only, and the reference store has neither streams nor DynamoDB.
+/// gRPC has single-key calls only, and the reference store has neither streams nor the protocols of AWS.
 pub(super) fn capabilities(store: SystemName, protocol: Protocol) -> Capabilities {
     let is_reference = store == SystemName::Reference;
-    let resp = protocol == Protocol::Resp;
-    let all = resp || (protocol == Protocol::Dynamo && !is_reference);
-    Capabilities {
-        registers: all || protocol == Protocol::Grpc,
-        swap: all,
-        compare_and_set: all,
-        lists: all,
-        transactions: all,
-        mixed_transactions: resp,
-        late_reads: protocol == Protocol::Dynamo && !is_reference,
-        objects: resp,
-        streams: resp && !is_reference,
-        inserts: false,
-        watches: false,
-        late_expiry: false,
+    match protocol {
+        Protocol::Grpc => Capabilities {
+            registers: true,
+            ..Capabilities::NONE
+        },
+        Protocol::Resp => Capabilities {
+            streams: !is_reference,
+            ..resp::CAPABILITIES
+        },
+        _ if is_reference => Capabilities::NONE,
+        Protocol::Dynamo => Service::DynamoDb.capabilities(),
+        Protocol::S3 => Service::S3.capabilities(),
+        Protocol::Sqs => Service::Sqs.capabilities(),
     }
 }

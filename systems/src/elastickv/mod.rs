@@ -18,7 +18,6 @@ use crate::system::{System, SystemError, SystemOptions};
 mod change;
 mod connect;
 pub mod disk;
-mod dynamo;
 pub mod encryption;
 pub mod exit_reason;
 mod grpc;

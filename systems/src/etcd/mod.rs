@@ -38,13 +38,14 @@ pub(super) const CAPABILITIES: Capabilities = Capabilities {
     compare_and_set: true,
     transactions: true,
     objects: true,
-    streams: false,
+    multi_key: true,
     mixed_transactions: true,
     late_reads: true,
     inserts: true,
     watches: true,
     // A new leader gives all leases their whole time again.
     late_expiry: true,
+    ..Capabilities::NONE
 };
 
 /// Clients of the nodes at these addresses, in the order of their positions.

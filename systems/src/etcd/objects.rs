@@ -118,9 +118,7 @@ pub(super) async fn perform(
             let pair = answer.kvs.first();
             *value = pair.map(|pair| reader.value(*key, &pair.value));
         }
-        ObjectAction::Insert { .. } | ObjectAction::Watched { .. } => {
-            return Ok(Completion::Fail("unsupported: nothing was sent".to_owned()));
-        }
+        _ => return Ok(Completion::Fail("unsupported: nothing was sent".to_owned())),
     }
     Ok(reader.completion(action))
 }

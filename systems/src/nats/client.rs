@@ -89,10 +89,7 @@ impl Client for NatsClient {
     }
 
     async fn invoke_object(&mut self, action: &ObjectAction) -> Completion<ObjectAction> {
-        let effect = match action.changes() {
-            true => Effect::Possible,
-            false => Effect::None,
-        };
+        let effect = Effect::of_object(action);
         let mut connection = match self.prepare(effect).await {
             Ok(connection) => connection,
             Err(unsent) => return unsent,

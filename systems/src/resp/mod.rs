@@ -54,12 +54,10 @@ pub(super) const CAPABILITIES: Capabilities = Capabilities {
     lists: true,
     transactions: true,
     objects: true,
+    multi_key: true,
     streams: true,
     mixed_transactions: true,
-    late_reads: false,
-    inserts: false,
-    watches: false,
-    late_expiry: false,
+    ..Capabilities::NONE
 };
 
 /// Clients of the nodes at these addresses, for a store that speaks Redis' protocol only.

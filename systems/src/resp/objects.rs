@@ -31,13 +31,14 @@ pub(super) async fn invoke(
     canary: &Canary,
     action: &ObjectAction,
 ) -> Completion<ObjectAction> {
-    let effect = match action.changes() {
-        true => Effect::Possible,
-        false => Effect::None,
-    };
+    let effect = Effect::of_object(action);
     if matches!(
         action,
-        ObjectAction::Insert { .. } | ObjectAction::Watched { .. }
+        ObjectAction::Insert { .. }
+            | ObjectAction::Watched { .. }
+            | ObjectAction::Send { .. }
+            | ObjectAction::Receive { .. }
+            | ObjectAction::Acknowledge { .. }
     ) {
         return Completion::Fail("unsupported: nothing was sent".to_owned());
     }
@@ -160,11 +161,7 @@ impl Commands<'_> {
                 }
             }
             // Sent as several commands, or not at all.
-            ObjectAction::Txn { .. }
-            | ObjectAction::Insert { .. }
-            | ObjectAction::Watched { .. }
-            | ObjectAction::Balances { .. }
-            | ObjectAction::Renew { .. } => Command::default(),
+            _ => Command::default(),
         }
     }
 

@@ -174,11 +174,7 @@ impl<'a> Replies<'a> {
                 BytesFrame::Integer(0 | 1) => {}
                 _ => return None,
             },
-            ObjectAction::Txn { .. }
-            | ObjectAction::Insert { .. }
-            | ObjectAction::Watched { .. }
-            | ObjectAction::Balances { .. }
-            | ObjectAction::Renew { .. } => return None,
+            _ => return None,
         }
         Some(())
     }

@@ -164,6 +164,14 @@ const NOT_RUN: &[(&str, &str)] = &[
         "needs cargo-fuzz, and does not end",
     ),
     (
+        "keyquake run --system elastickv --binary ./elastickv --workload listing,queue",
+        "needs a build of elastickv; `aws` runs these workloads on moto",
+    ),
+    (
+        "keyquake run --system elastickv --binary ./elastickv --workload register,append,bank --protocol dynamo --cas",
+        "needs a build of elastickv; `aws` runs these workloads on moto",
+    ),
+    (
         "docker build -t elastickv:head ./elastickv",
         "needs the sources of elastickv",
     ),

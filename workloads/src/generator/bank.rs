@@ -18,7 +18,7 @@ pub static BANK: Workload = Workload {
     clients: 6,
     keys: 5,
     own_options: &[],
-    lacks: |_, store| (!store.objects).then_some(("script", "")),
+    lacks: |_, store| (!store.multi_key).then_some(("script", "")),
     generator: |options, _, first_key, rng| {
         let accounts = first_key..first_key + u64::from(options.keys);
         Box::new(Bank { rng, accounts })

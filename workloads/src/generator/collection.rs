@@ -61,6 +61,25 @@ pub static EXPIRY: Workload = Workload {
     model: Some("set"),
 };
 
+/// `listing`: objects of S3 or items of DynamoDB that are created, deleted and listed.
+pub static LISTING: Workload = Workload {
+    name: "listing",
+    protocol: Protocol::S3,
+    rate: 60.0,
+    clients: 6,
+    keys: 8,
+    own_options: &[],
+    lacks: |_, store| (!store.listings).then_some(("listing", "")),
+    generator: |options, _, first_key, rng| {
+        Box::new(Elements {
+            is_listing: true,
+            ..Elements::new(options, listing, first_key, rng)
+        })
+    },
+    read: |_, key, turn| read(listing(key), turn).into(),
+    model: Some("set"),
+};
+
 /// A collection is replaced by a fresh one after so many elements.
 const ELEMENTS: u64 = 32;
 /// Strings expire after this many milliseconds; a run of a few seconds sees it.
@@ -80,6 +99,11 @@ fn collection(key: Key) -> Collection {
 
 fn stream(key: Key) -> Collection {
     let kind = CollectionKind::Stream;
+    Collection { kind, key }
+}
+
+fn listing(key: Key) -> Collection {
+    let kind = CollectionKind::Set;
     Collection { kind, key }
 }
 
@@ -120,6 +144,9 @@ struct Elements {
     active: Vec<Active>,
     range: Range<Key>,
     next_key: Key,
+    /// In a listing, some elements are added a second time, which the store must refuse while they are there. A client
+    /// removes only an element that it has added itself, as S3 does not say whether a deleted object was there.
+    is_listing: bool,
 }
 
 struct Active {
@@ -143,6 +170,7 @@ impl Elements {
             active: active.collect(),
             range: first_key..first_key + KEYS_PER_WORKLOAD,
             next_key,
+            is_listing: false,
         }
     }
 
@@ -174,19 +202,36 @@ impl Elements {
 }
 
 impl Generator for Elements {
-    fn next(&mut self, _: &KnownValues) -> Option<Operation> {
+    fn next(&mut self, seen: &KnownValues) -> Option<Operation> {
         let place = below(&mut self.rng, self.active.len() as u64) as usize;
         let percent = below(&mut self.rng, 100);
         let turn = self.rng.next_u64();
         let active = &self.active[place];
         let of = (self.collection)(active.key);
+        let removable = match self.is_listing {
+            true => seen.last_added(of.key),
+            false => turn.checked_rem(active.elements).map(|place| 1 + place),
+        };
         let action = match percent {
             0..40 => self.add(place)?,
-            40..50 if !only_grows(of) && active.elements > 0 => ObjectAction::Remove {
-                from: of,
-                element: 1 + turn % active.elements,
-                removed: None,
-            },
+            40..50
+                if !only_grows(of)
+                    && let Some(element) = removable =>
+            {
+                ObjectAction::Remove {
+                    from: of,
+                    element,
+                    removed: None,
+                }
+            }
+            50..60 if self.is_listing && !only_grows(of) && active.elements > 0 => {
+                ObjectAction::Add {
+                    to: of,
+                    element: 1 + turn % active.elements,
+                    lifetime_ms: None,
+                    added: None,
+                }
+            }
             // Mostly asks for elements that may be in the collection.
             50..90 if !only_grows(of) && active.elements > 0 => {
                 let way = turn / ELEMENTS * ELEMENTS;

@@ -18,17 +18,20 @@ mod counter;
 mod deletion;
 mod inserts;
 mod late_reads;
+mod queue;
 mod register;
 mod registers;
 mod watch;
 
 pub use append::{APPEND, Append};
 pub use bank::BANK;
-pub use collection::{COLLECTION, EXPIRY, STREAM};
+pub use collection::{COLLECTION, EXPIRY, LISTING, STREAM};
 pub use counter::COUNTER;
 pub use deletion::DELETION;
 pub use inserts::INSERTS;
 pub use late_reads::LATE_READS;
+pub use queue::{QUEUE, QueueKind};
+pub(crate) use queue::{VISIBILITY_S, receive};
 pub use register::{REGISTER, Register};
 pub use registers::{LONG_FORK, TRANSACTION};
 pub use watch::WATCH;
@@ -47,6 +50,8 @@ pub static WORKLOADS: &[&Workload] = &[
     &DELETION,
     &INSERTS,
     &WATCH,
+    &LISTING,
+    &QUEUE,
 ];
 
 impl Workload {
@@ -117,7 +122,10 @@ mod tests {
         lists: true,
         transactions: true,
         objects: true,
+        multi_key: true,
         streams: true,
+        listings: true,
+        queues: true,
         mixed_transactions: true,
         late_reads: true,
         inserts: true,

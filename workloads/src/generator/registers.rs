@@ -34,7 +34,7 @@ pub static LONG_FORK: Workload = Workload {
     clients: 8,
     keys: 6,
     own_options: &[],
-    lacks: |_, store| (!store.objects).then_some(("multi-key", "")),
+    lacks: |_, store| (!store.multi_key).then_some(("multi-key", "")),
     generator: |options, _, first_key, rng| Box::new(Groups::new(options, first_key, rng)),
     read: |_, key, _| read(group_of(key)),
     model: Some("long-fork"),

@@ -12,6 +12,7 @@ mod json;
 mod last_tries;
 mod objects;
 mod own;
+mod queues;
 mod restart;
 mod rollout;
 mod stored;

@@ -51,6 +51,9 @@ fn asks(entry: &ObjectEntry, value: &Value) -> String {
         "write" => format!("write {key} = {value}"),
         "txn" => transaction(steps, false),
         "transfer" => transfer(steps),
+        "send" => format!("send message {} to {key}", steps["message"]),
+        "receive" => format!("receive from {key}, hide for {} ms", steps["visibility-ms"]),
+        "acknowledge" => format!("acknowledge message {} of {key}", steps["message"]),
         other => format!("{other} {key} {value}"),
     };
     text.trim_end().to_owned()
@@ -67,7 +70,11 @@ fn answered(entry: &ObjectEntry, asked: Option<&str>) -> String {
     }
     let asked = asked.map_or_else(|| asks(entry, &Value::Null), str::to_owned);
     match (&value, entry.function.as_str()) {
-        (Value::Null, "add" | "remove" | "write") => asked,
+        (Value::Null, "add" | "remove" | "write") | (_, "send" | "acknowledge") => asked,
+        (Value::Array(deliveries), "receive") => {
+            let messages = deliveries.iter().map(|one| one["message"].clone());
+            format!("{asked} → {}", words(&messages.collect()))
+        }
         _ => format!("{asked} → {}", words(&value)),
     }
 }

@@ -2,7 +2,15 @@
 
 use std::time::SystemTime;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sha2::{Digest, Sha256};
+
+/// The letters that a query escapes.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
 
 /// The account that requests are signed for, and the service they go to.
 pub(super) struct Signer {
@@ -18,28 +26,48 @@ pub(super) fn date(now: SystemTime) -> String {
     text.replace(['-', ':'], "")
 }
 
+/// The parts of a request that its signature covers, as they are sent.
+pub(super) struct SignedParts<'a> {
+    pub method: &'a str,
+    pub path: &'a str,
+    pub query: &'a str,
+    /// By names in lower case, in order. One of them is the date.
+    pub headers: &'a [(&'a str, String)],
+    pub body_hash: &'a str,
+}
+
+/// A query in the one form that can be signed.
+pub(super) fn query(mut pairs: Vec<(&str, String)>) -> String {
+    pairs.sort();
+    let pair =
+        |(name, value): &(&str, String)| format!("{name}={}", utf8_percent_encode(value, RESERVED));
+    Vec::from_iter(pairs.iter().map(pair)).join("&")
+}
+
+pub(super) fn hash(bytes: &[u8]) -> String {
+    hex(&Sha256::digest(bytes))
+}
+
 impl Signer {
-    /// The header `Authorization` of a `POST /` with these headers, by names in lower case, in order.
-    /// One of them is the date.
-    pub(super) fn authorization(
-        &self,
-        date: &str,
-        headers: &[(&str, &str)],
-        body: &[u8],
-    ) -> String {
+    /// The header `Authorization` of a request.
+    pub(super) fn authorization(&self, date: &str, parts: &SignedParts<'_>) -> String {
+        let SignedParts {
+            method,
+            path,
+            query,
+            headers,
+            body_hash,
+        } = parts;
         let names: Vec<&str> = headers.iter().map(|(name, _)| *name).collect();
         let names = names.join(";");
         let lines = headers
             .iter()
             .map(|(name, value)| format!("{name}:{value}\n"));
         let lines: String = lines.collect();
-        let request = format!(
-            "POST\n/\n\n{lines}\n{names}\n{}",
-            hex(&Sha256::digest(body))
-        );
+        let request = format!("{method}\n{path}\n{query}\n{lines}\n{names}\n{body_hash}");
         let (day, _) = date.split_once('T').unwrap_or((date, ""));
         let scope = format!("{day}/{}/{}/aws4_request", self.region, self.service);
-        let hash = hex(&Sha256::digest(request));
+        let hash = hash(request.as_bytes());
         let signed = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{hash}");
         let secret = format!("AWS4{}", self.secret_key).into_bytes();
         let parts = [day, self.region, self.service, "aws4_request"];
@@ -113,10 +141,23 @@ mod tests {
             let expected = format!(
                 "AWS4-HMAC-SHA256 Credential={scope}, SignedHeaders={names}, Signature={signature}"
             );
-            assert_eq!(
-                signer.authorization(&date, headers, body.as_bytes()),
-                expected
-            );
+            let headers = headers
+                .iter()
+                .map(|&(name, value)| (name, value.to_owned()));
+            let parts = SignedParts {
+                method: "POST",
+                path: "/",
+                query: "",
+                headers: &Vec::from_iter(headers),
+                body_hash: &hash(body.as_bytes()),
+            };
+            assert_eq!(signer.authorization(&date, &parts), expected);
         }
+    }
+
+    #[test]
+    fn a_query_is_sorted_and_escaped() {
+        let pairs = vec![("uploads", String::new()), ("prefix", "a-b/c+".to_owned())];
+        assert_eq!(query(pairs), "prefix=a-b%2Fc%2B&uploads=");
     }
 }

@@ -1,0 +1,123 @@
+//! The tables, and the attributes of their items.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use elle_rs::history::{Key, Value};
+use keyquake_formats::canary::Canary;
+use keyquake_workloads::CORRUPT_VALUE;
+use serde_json::{Value as Json, json};
+
+use crate::encoding::{self, ValueReader};
+
+/// No name begins with another one. elastickv deletes what is written to the shorter of such tables, which would hide all
+/// other findings.
+const TABLES: [&str; 4] = ["keyquake-0", "keyquake-1", "keyquake-2", "keyquake-3"];
+/// The table with a sort key.
+pub(super) const LISTINGS: &str = "keyquake-listings";
+
+pub(super) const KEY: &str = "k";
+pub(super) const SORT_KEY: &str = "s";
+/// The value of a register, as a string.
+pub(super) const REGISTER: &str = "v";
+/// The same value once more, as one of DynamoDB's ten types.
+pub(super) const TYPED: &str = "t";
+
+/// A request on the item with this name, in the table of `key`.
+pub(super) fn item(key: Key, name: String) -> Json {
+    let table = TABLES[(key % TABLES.len() as Key) as usize];
+    json!({"TableName": table, "Key": {KEY: {"S": name}}})
+}
+
+/// A value as a string attribute; all of its bytes are letters.
+pub(super) fn string(canary: &Canary, key: Key, value: Value) -> Json {
+    json!({"S": String::from_utf8_lossy(&encoding::value(canary, key, value))})
+}
+
+/// Reads a string attribute. One of another type is shown as JSON.
+pub(super) fn read_string(reader: &mut ValueReader<'_>, key: Key, attribute: &Json) -> Value {
+    match attribute["S"].as_str() {
+        Some(text) => reader.value(key, text.as_bytes()),
+        None => reader.value(key, attribute.to_string().as_bytes()),
+    }
+}
+
+/// The type's name and the attribute that go with a value. Ten values in a row have all types.
+pub(super) fn typed(value: Value) -> (&'static str, Json) {
+    // More digits than a float has, and bytes that are no UTF-8.
+    let number = format!("{}123456789012345.25", value + 1);
+    let bytes = |first: u8| STANDARD.encode([&[first, 0xff][..], &value.to_be_bytes()].concat());
+    let text = format!("\"é\n{value}");
+    let (name, content) = match value % 10 {
+        0 => ("S", json!(text)),
+        1 => ("N", json!(number)),
+        2 => ("B", json!(bytes(0))),
+        3 => ("BOOL", json!(value % 20 == 3)),
+        4 => ("NULL", json!(true)),
+        5 => (
+            "L",
+            json!([{"N": number}, {"NULL": true}, {"L": []}, {"S": text}]),
+        ),
+        6 => (
+            "M",
+            json!({"a": {"B": bytes(0)}, "b": {"M": {"c": {"BOOL": false}}}}),
+        ),
+        7 => ("SS", json!([text, "a"])),
+        8 => ("NS", json!([number, "-1"])),
+        _ => ("BS", json!([bytes(1), bytes(0)])),
+    };
+    (name, json!({name: content}))
+}
+
+/// The value of a register's item. The typed attribute must go with that value.
+pub(super) fn read_register(reader: &mut ValueReader<'_>, key: Key, item: &Json) -> Value {
+    let value = read_string(reader, key, &item[REGISTER]);
+    if value == CORRUPT_VALUE || sorted(item[TYPED].clone()) == sorted(typed(value).1) {
+        return value;
+    }
+    reader.corrupt(item[TYPED].to_string().as_bytes())
+}
+
+/// Sets have no order.
+fn sorted(mut attribute: Json) -> Json {
+    for set in ["SS", "NS", "BS"] {
+        if let Some(Json::Array(members)) = attribute.get_mut(set) {
+            members.sort_by_key(Json::to_string);
+        }
+    }
+    attribute
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use keyquake_workloads::EMPTY_VALUE;
+
+    use super::*;
+
+    fn read(value: Value, typed: &Json) -> Value {
+        let canary = Canary::of_seed(1);
+        let item = json!({REGISTER: string(&canary, 3, value), TYPED: typed});
+        read_register(&mut ValueReader::new(&canary), 3, &item)
+    }
+
+    #[test]
+    fn a_value_of_any_length_and_type_reads_back() {
+        for value in (10..20).chain([EMPTY_VALUE, 1_000_000_017]) {
+            assert_eq!(read(value, &typed(value).1), value);
+        }
+        let types = BTreeSet::from_iter((10..20).map(|value| typed(value).0));
+        assert_eq!(types.len(), 10);
+    }
+
+    #[test]
+    fn only_sets_may_come_back_in_another_order() {
+        for (value, expected) in [(15, CORRUPT_VALUE), (17, 17), (18, 18), (19, 19)] {
+            let (name, mut attribute) = typed(value);
+            attribute[name].as_array_mut().unwrap().reverse();
+            assert_eq!(read(value, &attribute), expected);
+        }
+        assert_eq!(read(17, &typed(27).1), CORRUPT_VALUE);
+        assert_eq!(read(14, &Json::Null), CORRUPT_VALUE);
+    }
+}

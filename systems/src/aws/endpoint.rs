@@ -1,0 +1,231 @@
+//! Signed requests to one service of one node, and the errors that they end with.
+
+use std::net::SocketAddr;
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use keyquake_workloads::Completion;
+use reqwest::Method;
+use serde::Deserialize;
+use serde_json::Value as Json;
+
+use super::Service;
+use super::signature::{self, SignedParts, Signer};
+use crate::errors::{self, CONNECT_TIMEOUT, Effect};
+use crate::http;
+
+pub(super) struct Endpoint {
+    service: Service,
+    address: SocketAddr,
+    http: reqwest::Client,
+}
+
+pub(super) struct HttpRequest {
+    pub method: Method,
+    /// Has no letters that need escapes.
+    pub path: String,
+    pub query: Vec<(&'static str, String)>,
+    /// Names are in lower case.
+    pub headers: Vec<(&'static str, String)>,
+    pub body: Bytes,
+}
+
+impl HttpRequest {
+    pub(super) fn new(method: Method, path: impl Into<String>) -> Self {
+        Self {
+            method,
+            path: path.into(),
+            query: Vec::new(),
+            headers: Vec::new(),
+            body: Bytes::new(),
+        }
+    }
+}
+
+pub(super) struct HttpAnswer {
+    pub etag: Option<String>,
+    pub body: Bytes,
+}
+
+/// Why a request has no successful answer.
+pub(super) enum RequestError {
+    /// The operation was not sent, for this reason, which is a text for the history.
+    NotSent(String),
+    /// The connection broke.
+    Broken(String),
+    /// The status says success, and the body does not fit the request.
+    Unexpected(String),
+    Refused {
+        status: u16,
+        /// The protocol's name for the error: `NoSuchKey`.
+        code: String,
+        message: String,
+    },
+}
+
+impl RequestError {
+    /// Reads the body of an error: JSON, or XML for S3.
+    pub(super) fn refused(status: u16, body: &[u8]) -> Self {
+        #[derive(Default, Deserialize)]
+        #[serde(default, rename_all = "PascalCase")]
+        struct ErrorBody {
+            #[serde(alias = "__type")]
+            code: String,
+            #[serde(alias = "message")]
+            message: String,
+        }
+        let said = serde_json::from_slice(body).or_else(|_| quick_xml::de::from_reader(body));
+        let ErrorBody { code, message } = said.unwrap_or_default();
+        // AWS puts a name space in front.
+        let code = code.rsplit('#').next().unwrap_or_default().to_owned();
+        Self::Refused {
+            status,
+            code,
+            message,
+        }
+    }
+
+    /// The protocol's name for the error; empty if the server gave none.
+    pub(super) fn code(&self) -> &str {
+        match self {
+            Self::Refused { code, .. } => code,
+            _ => "",
+        }
+    }
+
+    /// Whether the table, bucket or queue of the request is not there.
+    pub(super) fn is_of_missing_resource(&self) -> bool {
+        let code = self.code();
+        [
+            "ResourceNotFoundException",
+            "NoSuchBucket",
+            "QueueDoesNotExist",
+        ]
+        .contains(&code)
+            || code.ends_with("NonExistentQueue")
+    }
+
+    /// The error of a request that only prepares an operation, as that operation's error.
+    pub(super) fn before_operation(self, class: &str) -> Self {
+        match self {
+            Self::NotSent(_) => self,
+            _ => Self::NotSent(format!("{class}: {}; nothing was sent", self.text())),
+        }
+    }
+
+    pub(super) fn completion<A>(self, effect: Effect) -> Completion<A> {
+        let text = self.text();
+        let class = match &self {
+            Self::NotSent(_) => return Completion::Fail(text),
+            Self::Broken(_) => "connection",
+            Self::Unexpected(_) => "unexpected",
+            Self::Refused { status, code, .. } => match (errors::classify(&text), code.as_str()) {
+                (Some(row), _) => row.class,
+                _ if self.is_of_missing_resource() => "no-resource",
+                (None, "TransactionCanceledException") => "txn-canceled",
+                (None, "OperationAborted" | "ConditionalRequestConflict") => "write-conflict",
+                (None, _) if *status == 503 => "unavailable",
+                (None, _) => "unknown",
+            },
+        };
+        errors::open_end(class, &text, effect)
+    }
+
+    fn text(&self) -> String {
+        match self {
+            Self::NotSent(text) | Self::Broken(text) | Self::Unexpected(text) => text.clone(),
+            Self::Refused {
+                status,
+                code,
+                message,
+            } => format!("http {status} {code}: {message}"),
+        }
+    }
+}
+
+impl From<reqwest::Error> for RequestError {
+    fn from(error: reqwest::Error) -> Self {
+        let is_unsent = error.is_connect() || error.is_builder();
+        let text = errors::chain(&error.without_url());
+        match is_unsent {
+            true => Self::NotSent(errors::not_connected(&text)),
+            false => Self::Broken(text),
+        }
+    }
+}
+
+impl Endpoint {
+    pub(super) fn new(service: Service, address: SocketAddr) -> Self {
+        Self {
+            service,
+            address,
+            http: http::client(CONNECT_TIMEOUT),
+        }
+    }
+
+    pub(super) async fn send(&self, request: HttpRequest) -> Result<HttpAnswer, RequestError> {
+        let signer = Signer {
+            access_key: "keyquake",
+            secret_key: "keyquake",
+            region: "us-east-1",
+            service: match self.service {
+                Service::DynamoDb => "dynamodb",
+                Service::S3 => "s3",
+                Service::Sqs => "sqs",
+            },
+        };
+        let date = signature::date(SystemTime::now());
+        let body_hash = signature::hash(&request.body);
+        let mut headers = request.headers;
+        headers.push(("host", self.address.to_string()));
+        headers.push(("x-amz-content-sha256", body_hash.clone()));
+        headers.push(("x-amz-date", date.clone()));
+        headers.sort();
+        let query = signature::query(request.query);
+        let parts = SignedParts {
+            method: request.method.as_str(),
+            path: &request.path,
+            query: &query,
+            headers: &headers,
+            body_hash: &body_hash,
+        };
+        headers.push(("authorization", signer.authorization(&date, &parts)));
+        let mark = if query.is_empty() { "" } else { "?" };
+        let url = format!("http://{}{}{mark}{query}", self.address, request.path);
+        let mut sending = self.http.request(request.method, url).body(request.body);
+        for (name, value) in headers {
+            sending = sending.header(name, value);
+        }
+        let answer = sending.send().await?;
+        let status = answer.status();
+        let etag = answer.headers().get("etag");
+        let etag = etag.and_then(|etag| Some(etag.to_str().ok()?.to_owned()));
+        let body = answer.bytes().await?;
+        match status.is_success() {
+            true => Ok(HttpAnswer { etag, body }),
+            false => Err(RequestError::refused(status.as_u16(), &body)),
+        }
+    }
+
+    /// Makes a call of DynamoDB or SQS, which speak JSON.
+    pub(super) async fn call(&self, operation: &str, body: &Json) -> Result<Json, RequestError> {
+        let prefix = match self.service {
+            Service::Sqs => "AmazonSQS",
+            _ => "DynamoDB_20120810",
+        };
+        let request = HttpRequest {
+            headers: vec![
+                ("content-type", "application/x-amz-json-1.0".to_owned()),
+                ("x-amz-target", format!("{prefix}.{operation}")),
+            ],
+            body: body.to_string().into(),
+            ..HttpRequest::new(Method::POST, "/")
+        };
+        let answer = self.send(request).await?;
+        match answer.body.is_empty() {
+            true => Ok(Json::Null),
+            false => serde_json::from_slice(&answer.body)
+                .map_err(|error| RequestError::Unexpected(format!("no JSON: {error}"))),
+        }
+    }
+}

@@ -1,0 +1,299 @@
+//! S3: a register is an object, and a listing the objects with one prefix.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use elle_rs::history::{Action, Key, Value};
+use keyquake_formats::canary::Canary;
+use keyquake_workloads::{Client, Completion, ObjectAction};
+use reqwest::Method;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use super::endpoint::{Endpoint, HttpAnswer, HttpRequest, RequestError};
+use super::resources::Resources;
+use super::unsupported;
+use crate::encoding::{self, ValueReader};
+use crate::errors::Effect;
+
+/// Keys are spread over this many buckets: in elastickv, two writes to one bucket conflict.
+const BUCKETS: Key = 8;
+/// The least size of a part that is not the last one. Longer values are uploaded in parts.
+const PART_BYTES: usize = 5 << 20;
+/// One in this many shorter values is uploaded as a single part, so that uploads meet faults often.
+const IN_PARTS_EVERY: Value = 8;
+/// Number of entity tags that are remembered for each key.
+const ETAGS_PER_KEY: usize = 1_024;
+
+/// The entity tags of each key's latest values. A conditional write names the expected value by its tag, which only the
+/// store can tell.
+#[derive(Default)]
+pub(super) struct Etags(Mutex<HashMap<Key, VecDeque<(Value, String)>>>);
+
+impl Etags {
+    fn of(&self, key: Key, value: Value) -> Option<String> {
+        let all = self.lock();
+        let (_, etag) = all.get(&key)?.iter().find(|(known, _)| *known == value)?;
+        Some(etag.clone())
+    }
+
+    fn note(&self, key: Key, value: Value, etag: Option<String>) {
+        let mut all = self.lock();
+        let latest = all.entry(key).or_default();
+        if let Some(etag) = etag.filter(|_| latest.iter().all(|(known, _)| *known != value)) {
+            latest.push_front((value, etag));
+            latest.truncate(ETAGS_PER_KEY);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<Key, VecDeque<(Value, String)>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+pub(super) struct S3Client {
+    pub endpoint: Endpoint,
+    pub canary: Canary,
+    pub resources: Arc<Resources>,
+    pub etags: Arc<Etags>,
+}
+
+#[async_trait]
+impl Client for S3Client {
+    async fn invoke(&mut self, action: &Action) -> Completion {
+        let done = self.on_register(action).await;
+        done.unwrap_or_else(|error| error.completion(Effect::of(action)))
+    }
+
+    async fn invoke_object(&mut self, action: &ObjectAction) -> Completion<ObjectAction> {
+        let done = self.on_listing(action).await;
+        done.unwrap_or_else(|error| error.completion(Effect::of_object(action)))
+    }
+}
+
+impl S3Client {
+    async fn on_register(&self, action: &Action) -> Result<Completion, RequestError> {
+        let mut reader = ValueReader::new(&self.canary);
+        let mut answer = action.clone();
+        match &mut answer {
+            Action::Read { key, value } => {
+                if let Some(object) = self.get(*key, encoding::register(*key)).await? {
+                    let read = reader.value(*key, &object.body);
+                    self.etags.note(*key, read, object.etag);
+                    *value = Some(read);
+                }
+            }
+            &mut Action::Write { key, value } => {
+                let request = self.put(key, encoding::register(key), value);
+                let etag = match request.body.len() > PART_BYTES || value % IN_PARTS_EVERY == 0 {
+                    true => self.upload_in_parts(key, request).await?,
+                    false => self.send(key, request).await?.etag,
+                };
+                self.etags.note(key, value, etag);
+            }
+            Action::Cas {
+                key,
+                expected,
+                value,
+                swapped,
+            } => {
+                let etag = self.etags.of(*key, *expected).ok_or_else(|| {
+                    RequestError::NotSent(format!(
+                        "no-etag: the tag of value {expected} is not known; nothing was sent"
+                    ))
+                })?;
+                let request = self.put(*key, encoding::register(*key), *value);
+                let written = self.send_if(*key, request, ("if-match", etag)).await?;
+                *swapped = written.is_some();
+                self.etags
+                    .note(*key, *value, written.and_then(|put| put.etag));
+            }
+            Action::Swap { .. } | Action::Txn { .. } => return Ok(unsupported(action)),
+        }
+        Ok(reader.completion(answer))
+    }
+
+    async fn on_listing(
+        &self,
+        action: &ObjectAction,
+    ) -> Result<Completion<ObjectAction>, RequestError> {
+        let mut reader = ValueReader::new(&self.canary);
+        let mut answer = action.clone();
+        // An element's name ends with its value, so that a listing shows what was never written.
+        let name = |key, element| prefix(key) + &self.canary.text(key, element);
+        match &mut answer {
+            ObjectAction::Add {
+                to, element, added, ..
+            } => {
+                let request = self.put(to.key, name(to.key, *element), *element);
+                let is_new = ("if-none-match", "*".to_owned());
+                *added = Some(self.send_if(to.key, request, is_new).await?.is_some());
+            }
+            ObjectAction::Remove { from, element, .. } => {
+                let request = HttpRequest::new(Method::DELETE, name(from.key, *element));
+                self.send(from.key, request).await?;
+            }
+            ObjectAction::Contains {
+                of,
+                element,
+                present,
+                ..
+            } => {
+                let object = self.get(of.key, name(of.key, *element)).await?;
+                *present = Some(object.is_some());
+                if let Some(object) = object {
+                    reader.expect(of.key, *element, &object.body);
+                }
+            }
+            ObjectAction::Elements { of, elements, .. } => {
+                *elements = Some(self.list(of.key, &mut reader).await?);
+            }
+            ObjectAction::Size { of, size } => {
+                *size = Some(self.list(of.key, &mut reader).await?.len() as u64);
+            }
+            _ => return Ok(unsupported(action)),
+        }
+        Ok(reader.completion(answer))
+    }
+
+    /// Sends a request to the bucket of `key`; its path is relative to that bucket.
+    async fn send(&self, key: Key, request: HttpRequest) -> Result<HttpAnswer, RequestError> {
+        let bucket = format!("/keyquake-bucket-{}", key % BUCKETS);
+        let make = async {
+            let request = HttpRequest::new(Method::PUT, &bucket);
+            match self.endpoint.send(request).await {
+                Err(error) if !error.code().starts_with("BucketAlready") => Err(error),
+                _ => Ok(bucket.clone()),
+            }
+        };
+        let bucket = self.resources.address(&bucket, make).await?;
+        let path = match request.path.is_empty() {
+            true => bucket,
+            false => format!("{bucket}/{}", request.path),
+        };
+        let answer = self.endpoint.send(HttpRequest { path, ..request }).await;
+        self.resources.notice_missing(answer)
+    }
+
+    /// Sends a write with a condition; `None` if that did not hold.
+    async fn send_if(
+        &self,
+        key: Key,
+        mut request: HttpRequest,
+        condition: (&'static str, String),
+    ) -> Result<Option<HttpAnswer>, RequestError> {
+        request.headers.push(condition);
+        match self.send(key, request).await {
+            Err(error) if ["PreconditionFailed", "NoSuchKey"].contains(&error.code()) => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+
+    async fn get(&self, key: Key, name: String) -> Result<Option<HttpAnswer>, RequestError> {
+        match self.send(key, HttpRequest::new(Method::GET, name)).await {
+            Err(error) if error.code() == "NoSuchKey" => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+
+    fn put(&self, key: Key, name: String, value: Value) -> HttpRequest {
+        HttpRequest {
+            body: encoding::value(&self.canary, key, value).into(),
+            ..HttpRequest::new(Method::PUT, name)
+        }
+    }
+
+    /// Writes the object of a `PUT` by a multipart upload, and returns its entity tag. Only the last request can change
+    /// the object.
+    async fn upload_in_parts(
+        &self,
+        key: Key,
+        put: HttpRequest,
+    ) -> Result<Option<String>, RequestError> {
+        #[derive(Deserialize)]
+        struct UploadAnswer {
+            #[serde(rename = "UploadId")]
+            id: Option<String>,
+            #[serde(rename = "ETag")]
+            etag: Option<String>,
+        }
+        let request = |method, query, body| HttpRequest {
+            query,
+            body,
+            ..HttpRequest::new(method, &put.path)
+        };
+        let upload_parts = async {
+            let begin = request(Method::POST, vec![("uploads", String::new())], Bytes::new());
+            let begun: UploadAnswer = xml(&self.send(key, begin).await?.body)?;
+            let upload = ("uploadId", begun.id.unwrap_or_default());
+            let mut parts = String::new();
+            // An empty value has one part, too.
+            for (number, start) in (1..).zip((0..put.body.len().max(1)).step_by(PART_BYTES)) {
+                let body = put
+                    .body
+                    .slice(start..put.body.len().min(start + PART_BYTES));
+                let query = vec![("partNumber", format!("{number}")), upload.clone()];
+                let part = self.send(key, request(Method::PUT, query, body)).await?;
+                let etag = part.etag.unwrap_or_default();
+                parts +=
+                    &format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>");
+            }
+            Ok::<_, RequestError>((upload, parts))
+        };
+        let uploaded = upload_parts.await;
+        let (upload, parts) = uploaded.map_err(|error| error.before_operation("no-upload"))?;
+        let body = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
+        let complete = request(Method::POST, vec![upload], body.into());
+        let answer = self.send(key, complete).await?;
+        // This call may send the status 200 first, and an error after it.
+        match xml::<UploadAnswer>(&answer.body)?.etag {
+            None => Err(RequestError::refused(200, &answer.body)),
+            etag => Ok(etag),
+        }
+    }
+
+    /// The elements of a listing, which fits one page.
+    async fn list(
+        &self,
+        key: Key,
+        reader: &mut ValueReader<'_>,
+    ) -> Result<Vec<Value>, RequestError> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct ListingPage {
+            is_truncated: bool,
+            #[serde(default)]
+            contents: Vec<ListedObject>,
+        }
+        #[derive(Deserialize)]
+        struct ListedObject {
+            #[serde(rename = "Key")]
+            name: String,
+        }
+        let prefix = prefix(key);
+        let request = HttpRequest {
+            query: vec![("list-type", "2".to_owned()), ("prefix", prefix.clone())],
+            ..HttpRequest::new(Method::GET, "")
+        };
+        let page: ListingPage = xml(&self.send(key, request).await?.body)?;
+        if page.is_truncated {
+            let text = format!("the listing of {prefix} has several pages");
+            return Err(RequestError::Unexpected(text));
+        }
+        let element = |ListedObject { name }: &ListedObject| {
+            reader.value(key, name.strip_prefix(&prefix).unwrap_or(name).as_bytes())
+        };
+        Ok(page.contents.iter().map(element).collect())
+    }
+}
+
+fn prefix(listing: Key) -> String {
+    format!("kq-o-{listing}/")
+}
+
+fn xml<T: DeserializeOwned>(body: &[u8]) -> Result<T, RequestError> {
+    let read = quick_xml::de::from_reader(body);
+    read.map_err(|error| RequestError::Unexpected(format!("not the XML of this call: {error}")))
+}

@@ -1,0 +1,55 @@
+"""moto's S3, SQS and DynamoDB behind a proxy that may falsify answers: moto_server.py IP PORT LIE"""
+
+import io
+import itertools
+import json
+import re
+import sys
+import threading
+
+from moto.moto_server.werkzeug_app import DomainDispatcherApplication, create_backend_app
+from werkzeug.serving import run_simple
+from werkzeug.wrappers import Request, Response
+
+ip, port, lie = sys.argv[1:]
+moto = DomainDispatcherApplication(create_backend_app)
+# moto's conditions and transactions are atomic only if it has one request at a time.
+one_at_a_time = threading.Lock()
+turns = itertools.count(1)
+# moto knows a message only while it is in the queue; SQS does for five minutes.
+deduplicated = set()
+
+
+def is_turn(kind):
+    return lie == kind and next(turns) % 10 == 0
+
+
+def answer(request):
+    call = request.headers.get("x-amz-target", "").rpartition(".")[2]
+    if call in ("SendMessage", "DeleteMessage") and is_turn(f"drop-{call}"):
+        return Response("{}")
+    if call == "SendMessage" and b"MessageDeduplicationId" in request.get_data():
+        if request.get_data() in deduplicated:
+            return Response("{}")
+        deduplicated.add(request.get_data())
+    request.environ["wsgi.input"] = io.BytesIO(request.get_data())
+    if "if-match" in request.headers and is_turn("ignore-condition"):
+        del request.environ["HTTP_IF_MATCH"]
+    response = Response.from_app(moto, request.environ, buffered=True)
+    body = response.get_data()
+    if b"<Contents>" in body and is_turn("short-listing"):
+        response.set_data(re.sub(rb"<Contents>.*?</Contents>", b"", body, count=1, flags=re.S))
+    elif call == "Query" and b'"v"' in body and is_turn("short-listing"):
+        response.set_data(json.dumps({"Items": json.loads(body)["Items"][1:]}))
+    elif call == "GetItem" and b".25" in body and is_turn("rounded-number"):
+        response.set_data(body.replace(b'.25"', b'"'))
+    return response
+
+
+@Request.application
+def proxy(request):
+    with one_at_a_time:
+        return answer(request)
+
+
+run_simple(ip, int(port), proxy, threaded=True)

@@ -1,0 +1,114 @@
+//! `queue`: messages that are sent, received and acknowledged. A received message is hidden from other clients for its
+//! visibility timeout, and comes again unless it is acknowledged.
+
+use std::ops::Range;
+
+use elle_rs::history::{Key, Value};
+use rand_chacha::ChaCha8Rng;
+
+use super::{KEYS_PER_WORKLOAD, below};
+use crate::client::Protocol;
+use crate::object::ObjectAction;
+use crate::operation::Operation;
+use crate::workload::{Generator, KnownValues, Workload};
+
+pub static QUEUE: Workload = Workload {
+    name: "queue",
+    protocol: Protocol::Sqs,
+    rate: 90.0,
+    clients: 6,
+    keys: 3,
+    own_options: &[],
+    lacks: |_, store| (!store.queues).then_some(("queue", "")),
+    generator: |options, _, first_key, rng| {
+        let queues = first_key..first_key + u64::from(options.keys);
+        let last_sent = vec![0; options.keys as usize];
+        Box::new(Messages {
+            rng,
+            queues,
+            last_sent,
+        })
+    },
+    read: |_, queue, _| peek(queue),
+    model: Some("visibility-queue"),
+};
+
+/// The visibility timeout of clients that acknowledge what they receive, in seconds. No client has a longer one.
+pub(crate) const VISIBILITY_S: u64 = 2;
+/// Message groups of a FIFO queue.
+const GROUPS: u64 = 6;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QueueKind {
+    Standard,
+    /// Keeps the order within each group of messages, and drops a message that is sent again.
+    Fifo,
+    /// The same, with the groups spread over partitions.
+    PartitionedFifo,
+}
+
+impl QueueKind {
+    pub fn of(queue: Key) -> QueueKind {
+        let kinds = [Self::Standard, Self::Fifo, Self::PartitionedFifo];
+        kinds[(queue % KEYS_PER_WORKLOAD % 3) as usize]
+    }
+}
+
+pub(crate) fn receive(queue: Key, most: u64, visibility_s: u64, acknowledges: bool) -> Operation {
+    Operation::Object(ObjectAction::Receive {
+        queue,
+        most,
+        visibility_s,
+        acknowledges,
+        deliveries: None,
+    })
+}
+
+/// Without a timeout, a receive hides nothing.
+fn peek(queue: Key) -> Operation {
+    receive(queue, 1, 0, false)
+}
+
+struct Messages {
+    rng: ChaCha8Rng,
+    queues: Range<Key>,
+    /// The messages of each queue are the numbers up to this.
+    last_sent: Vec<Value>,
+}
+
+impl Generator for Messages {
+    fn next(&mut self, seen: &KnownValues) -> Option<Operation> {
+        if let Some(acknowledgement) = seen.next_acknowledgement() {
+            return Some(acknowledgement);
+        }
+        let place = below(&mut self.rng, self.last_sent.len() as u64);
+        let queue = self.queues.start + place;
+        let last_sent = &mut self.last_sent[place as usize];
+        let is_fifo = QueueKind::of(queue) != QueueKind::Standard;
+        let message = match below(&mut self.rng, 100) {
+            0..5 if is_fifo && *last_sent > 0 => {
+                *last_sent - below(&mut self.rng, 8.min(*last_sent))
+            }
+            0..35 => {
+                *last_sent += 1;
+                *last_sent
+            }
+            // A consumer that dies: its message has to come again.
+            35..38 => return Some(receive(queue, 1, 1, false)),
+            38..58 => return Some(peek(queue)),
+            percent => return Some(receive(queue, 1 + percent % 3, VISIBILITY_S, true)),
+        };
+        // Two messages in a row have one group, so that some are sent within a millisecond.
+        let group = is_fifo.then_some(message / 2 % GROUPS);
+        let send = ObjectAction::Send {
+            queue,
+            message,
+            group,
+        };
+        Some(send.into())
+    }
+
+    fn keys(&self) -> Range<Key> {
+        self.queues.clone()
+    }
+}
