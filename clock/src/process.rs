@@ -1,5 +1,6 @@
 //! Changes the clocks of a process, and makes them right again.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::mem::zeroed;
@@ -25,6 +26,8 @@ use crate::{ClockChange, ClockError, ClockReading, ClockReadings};
 
 /// How long a process may go on reading clocks whenever it is stopped.
 const HELD_WITHIN: Duration = Duration::from_secs(3);
+/// No signal handler runs this long: an address that stays on a stack for this time is left over, or is other data.
+const STALE_AFTER: Duration = Duration::from_millis(500);
 const STOP_AGAIN: Duration = Duration::from_millis(1);
 /// How much of a thread's stack is searched for functions that a signal has interrupted.
 const STACK: usize = 64 << 10;
@@ -163,6 +166,9 @@ fn changed(memory: &File, vdso: &Vdso) -> Option<(u64, Values)> {
     (read.is_ok() && values.mark == MARK).then_some((page, values))
 }
 
+/// Words on stacks, each behind its place there.
+type ReturnAddresses = BTreeSet<(u64, u64)>;
+
 /// A process that is stopped outside of its functions for clocks.
 struct HeldProcess {
     id: i32,
@@ -176,8 +182,10 @@ struct HeldProcess {
 
 impl HeldProcess {
     fn hold(id: i32) -> Result<HeldProcess, ClockError> {
-        let deadline = Instant::now() + HELD_WITHIN;
+        let begun = Instant::now();
         let mut go = None;
+        // The return addresses that were on the stacks at every stop.
+        let mut always: Option<ReturnAddresses> = None;
         loop {
             let stopped = StoppedProcess::stop(id)?;
             let memory = vdso::memory(id).map_err(|error| ClockError::Io(id, error))?;
@@ -201,10 +209,17 @@ impl HeldProcess {
                 changed,
                 stopped,
             };
-            if !held.reads_a_clock()? {
-                return Ok(held);
+            if let Some(mut addresses) = held.interrupted_readings()? {
+                let always = always.get_or_insert_with(|| addresses.clone());
+                always.retain(|address| addresses.contains(address));
+                if begun.elapsed() > STALE_AFTER {
+                    addresses.retain(|address| !always.contains(address));
+                }
+                if addresses.is_empty() {
+                    return Ok(held);
+                }
             }
-            if Instant::now() > deadline {
+            if begun.elapsed() > HELD_WITHIN {
                 return Err(ClockError::Busy(id));
             }
             drop(held);
@@ -212,8 +227,9 @@ impl HeldProcess {
         }
     }
 
-    /// Whether a thread is in a function that is about to change, or goes back there after a signal.
-    fn reads_a_clock(&self) -> Result<bool, ClockError> {
+    /// The addresses in functions that are about to change to which a thread may go back after a signal; `None` if a thread
+    /// is in such a function.
+    fn interrupted_readings(&self) -> Result<Option<ReturnAddresses>, ClockError> {
         let page = self.changed.as_ref().map_or(0, |(page, _)| *page);
         let is_torn = |address: u64| {
             let is_in_head =
@@ -222,19 +238,19 @@ impl HeldProcess {
             is_in_page || self.functions.iter().any(is_in_head)
         };
         let mut stack = vec![0; STACK];
+        let mut addresses = ReturnAddresses::new();
         for registers in self.stopped.registers()? {
             if self.vdso.range.contains(&registers.rip) || is_torn(registers.rip) {
-                return Ok(true);
+                return Ok(None);
             }
             let start = registers.rsp.next_multiple_of(8);
             let length = self.memory.read_at(&mut stack, start).unwrap_or(0);
             let (words, _) = stack[..length].as_chunks();
-            let mut words = words.iter().map(|word| u64::from_ne_bytes(*word));
-            if words.any(is_torn) {
-                return Ok(true);
-            }
+            let words = words.iter().map(|word| u64::from_ne_bytes(*word));
+            let placed = (start..).step_by(8).zip(words);
+            addresses.extend(placed.filter(|(_, word)| is_torn(*word)));
         }
-        Ok(false)
+        Ok(Some(addresses))
     }
 
     /// Puts the changed functions into the process. They tell the right time at first.

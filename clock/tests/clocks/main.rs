@@ -147,6 +147,20 @@ fn threads_and_signals_don_t_mind_many_changes() {
 }
 
 #[test]
+fn old_addresses_on_a_stack_do_not_keep_clocks_from_changing() {
+    let mut reader = Reader::start("stale");
+    reader.ask().assert_ahead(0, 0);
+    let wanted = ClockChange {
+        offset: SECOND,
+        ..ClockChange::default()
+    };
+    change(reader.process(), &wanted, Duration::ZERO).unwrap();
+    reader.ask().assert_ahead(SECOND, SECOND);
+    assert_eq!(restore(reader.process()).unwrap(), Duration::ZERO);
+    reader.ask().assert_ahead(0, 0);
+}
+
+#[test]
 fn a_program_that_asks_the_kernel_itself_is_noticed() {
     let mut reader = Reader::start("raw");
     let wanted = ClockChange {

@@ -30,7 +30,12 @@ pub struct Answer {
 static PROGRAMS: LazyLock<TempDir> = LazyLock::new(|| {
     let folder = tempfile::tempdir().unwrap();
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clocks");
-    for (name, options) in [("dynamic", "-O1"), ("static", "-static"), ("raw", "-DRAW")] {
+    for (name, options) in [
+        ("dynamic", "-O1"),
+        ("static", "-static"),
+        ("raw", "-DRAW"),
+        ("stale", "-DSTALE"),
+    ] {
         let mut compiler = Command::new("cc");
         compiler.args(["-pthread", options, "-o"]);
         compiler

@@ -1,13 +1,14 @@
 // Reads clocks in three threads, while signals interrupt them. Each line on the standard input is answered
 // with the wall clock by clock_gettime, gettimeofday and time, the monotonic clock, and the number of errors:
 // a monotonic clock that went backwards, or a sleep that was cut short. All times are in nanoseconds.
-// With -DRAW the program asks the kernel itself.
+// With -DRAW the program asks the kernel itself. With -DSTALE it has addresses of the functions for clocks on its stack.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <sys/auxv.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <time.h>
@@ -53,6 +54,10 @@ static void *read_all_the_time(void *none) {
 }
 
 int main(void) {
+#ifdef STALE
+    volatile unsigned long addresses[2048];
+    for (int i = 0; i < 2048; i++) addresses[i] = getauxval(AT_SYSINFO_EHDR) + 4 * i;
+#endif
     struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
     sigaction(SIGALRM, &action, 0);
     pthread_t thread;
