@@ -48,6 +48,15 @@ impl Cluster {
         })
     }
 
+    /// A node's status once it is not frozen: [`Cluster::status`] calls a frozen node paused.
+    pub async fn thawed_status(&self, node: u16) -> NodeStatus {
+        let _thawed = match self.node(node) {
+            Ok(node) => Some(node.lock().await),
+            Err(_) => None,
+        };
+        self.status(node)
+    }
+
     /// Lets a node go on.
     pub async fn thaw(&self, frozen: FrozenNode<'_>) -> Result<(), ClusterError> {
         let id = &frozen.node.spec.id;

@@ -64,7 +64,7 @@ fn is_held_by_another(context: &Context<'_>, node: u16) -> bool {
 
 async fn change(context: &Context<'_>, node: u16, change: ClockChange) -> Result<String, String> {
     let name = context.cluster.id(node);
-    let status = context.cluster.status(node);
+    let status = context.cluster.thawed_status(node).await;
     if !matches!(status, NodeStatus::Running { .. }) {
         return Err(format!(
             "the clocks of {name} can't be changed: it is {status}"
@@ -87,7 +87,7 @@ async fn read(context: &Context<'_>, node: u16, change: ClockChange) -> Result<S
     let name = context.cluster.id(node);
     let begun = Instant::now();
     loop {
-        match context.cluster.status(node) {
+        match context.cluster.thawed_status(node).await {
             NodeStatus::Running { .. } => {}
             status if is_held_by_another(context, node) => {
                 return Ok(format!("{name} is {status}"));
@@ -163,7 +163,7 @@ impl Fault for WrongClocks {
         let are_read = self.are_read;
         let restore = |&node: &u16| async move {
             let name = context.cluster.id(node);
-            let right = match context.cluster.status(node) {
+            let right = match context.cluster.thawed_status(node).await {
                 NodeStatus::Running { .. } if are_read => read_right(context, node).await,
                 status => Ok(format!("{name} is {status}")),
             };

@@ -128,6 +128,18 @@ pub fn lasts_over_a_start() {
     });
 }
 
+/// The suite holds a node still while it copies its files.
+pub fn lasts_over_a_freeze() {
+    play("part_timekeeper", async |fixture| {
+        let freeze = async {
+            let frozen = fixture.cluster.freeze(1).await.unwrap();
+            tokio::time::sleep(Duration::from_millis(800)).await;
+            fixture.cluster.thaw(frozen).await.unwrap();
+        };
+        holds(fixture, wrong("offset", "1s", Target::Leader, 500), freeze).await;
+    });
+}
+
 pub fn monotonic_takes_effect() {
     play("part_timekeeper", async |fixture| {
         let planned = wrong("monotonic-drift", "100%", Target::All, 500);

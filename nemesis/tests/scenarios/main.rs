@@ -124,6 +124,7 @@ fn main() -> ExitCode {
                 failing_disks::mended,
             ),
             ("clock_takes_effect", clocks::takes_effect),
+            ("clock_lasts_over_a_freeze", clocks::lasts_over_a_freeze),
             ("clock_lasts_over_a_start", clocks::lasts_over_a_start),
             (
                 "clock_that_drifts_takes_effect",
