@@ -4,7 +4,7 @@ use std::io::{self, Read, Write};
 
 use anyhow::Context;
 
-use super::now;
+use super::{now, scheduling};
 use crate::mailbox::Mailbox;
 
 /// A job with its order.
@@ -19,6 +19,7 @@ impl GuestJob {
         io::stdout().write_all(&[0])?;
         io::stdout().flush()?;
         io::stdin().read_exact(&mut [0])?;
+        scheduling::vary(mailbox.seed())?;
         Ok(GuestJob { mailbox })
     }
 

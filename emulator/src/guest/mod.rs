@@ -6,6 +6,7 @@
 mod connections;
 mod job;
 mod random;
+mod scheduling;
 mod setup;
 mod shell;
 
