@@ -51,6 +51,8 @@ pub struct Environment {
     /// `None` if the nodes' data lies in the run's folder.
     disks: Option<Arc<Disks>>,
     cluster: Option<Arc<Cluster>>,
+    /// The node that led when the cluster began to serve.
+    pub first_leader: Option<u16>,
     /// Time zero of logs and history.
     begun: Instant,
     /// When the phase now under way began.
@@ -150,6 +152,7 @@ impl Environment {
                 groups: None,
                 disks: None,
                 cluster: None,
+                first_leader: None,
                 begun,
                 phase_began: begun,
             })
@@ -174,7 +177,7 @@ impl Environment {
         for spec in self.members() {
             self.ready(&cluster, spec, deadline).await?;
         }
-        self.system.serving(self.members(), deadline).await?;
+        self.first_leader = Some(self.system.serving(self.members(), deadline).await?);
         Ok(cluster)
     }
 

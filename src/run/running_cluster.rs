@@ -55,7 +55,11 @@ impl RunningCluster {
             plan: environment.plan.clone(),
             specs: specs.clone(),
             cluster,
-            leader: Arc::new(LeaderWatch::start(system.clone(), specs.clone())),
+            leader: Arc::new(LeaderWatch::start(
+                system.clone(),
+                specs.clone(),
+                environment.first_leader,
+            )),
             system: system.clone(),
             operator: environment.operator.clone(),
             recorder: environment.recorder.clone(),

@@ -28,9 +28,10 @@ pub struct LeaderWatch {
 }
 
 impl LeaderWatch {
-    /// Starts watching; needs a tokio runtime around it.
-    pub fn start(system: Arc<dyn System>, nodes: Vec<NodeSpec>) -> Self {
-        let last = Arc::new(AtomicU32::new(NONE));
+    /// Starts watching; needs a tokio runtime around it. `leader` counts until the nodes have answered: clients that
+    /// know of none go to any node.
+    pub fn start(system: Arc<dyn System>, nodes: Vec<NodeSpec>, leader: Option<u16>) -> Self {
+        let last = Arc::new(AtomicU32::new(leader.map_or(NONE, u32::from)));
         let changes = Arc::<Mutex<Changes>>::default();
         let task = tokio::spawn({
             let (last, changes) = (last.clone(), changes.clone());
@@ -76,5 +77,17 @@ impl LeaderHint for LeaderWatch {
 impl Drop for LeaderWatch {
     fn drop(&mut self) {
         self.task.abort();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{SystemName, system};
+
+    #[tokio::test]
+    async fn the_leader_is_known_before_any_node_has_answered() {
+        let watch = LeaderWatch::start(system(SystemName::Reference), Vec::new(), Some(2));
+        assert_eq!(watch.leader(), Some(2));
     }
 }

@@ -132,7 +132,11 @@ fn workloads(name: SystemName) -> Vec<WorkloadOptions> {
 async fn history_with_a_kill(name: SystemName, binary: &Path, time: Duration) -> Vec<Op> {
     let folder = tempfile::tempdir().unwrap();
     let (system, mut nodes) = start(name, binary, folder.path()).await;
-    let watch = Arc::new(LeaderWatch::start(system.clone(), nodes.specs.clone()));
+    let watch = Arc::new(LeaderWatch::start(
+        system.clone(),
+        nodes.specs.clone(),
+        None,
+    ));
     let path = folder.path().join("history.kqh");
     let recorder = Recorder::create(&path, Instant::now()).unwrap();
     let setup = Setup {
