@@ -4,7 +4,9 @@
 # first heal is killed too. Each run's things are noted right before the kill, so that others may use the machine
 # meanwhile. Prints a table; exit code 1 if something was left.
 #
-#   scripts/kill-runs.sh [RUNS] [SEED]      (50 and 1 unless told; as root, with a Docker daemon)
+#   scripts/kill-runs.sh [RUNS] [SEED] [FAULTS]      (50 and 1 unless told; as root, with a Docker daemon)
+#
+# FAULTS are those of every run, as for --faults. Without them, two runs in five have `network,clock`.
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 4
 runs=${1:-50}
@@ -90,6 +92,12 @@ millis() { local up rest; read -r up rest </proc/uptime; echo $((10#${up/./} * 1
 declare -A killed=() cut=() early=() over=() there=() healed=() dirty=() noted=()
 count() { eval "$1[\$2]=\$((\${$1[\$2]:-0} + ${3:-1}))"; }
 
+# The machine's clock and packet switches must be as before, too.
+booted() { echo $(($(date +%s) - $(millis) / 1000)); }
+switches() { ip -oneline link show type tun | wc -l; }
+booted_before=$(booted)
+switches_before=$(switches)
+
 run=0
 ids=()
 # A run that ended before the kill is replaced by another one.
@@ -100,9 +108,10 @@ while [ $((${killed[process]:-0} + ${killed[docker]:-0})) -lt "$runs" ] && [ $ru
     [ "${killed[docker]:-0}" -lt $((runs / 2)) ] || runtime=process
     level=off
     [ $((run % 4)) -lt 2 ] || level=raft
-    # With these faults a packet switch connects the nodes, by a device in each network.
+    # With these faults a packet switch connects the nodes, by a device in each network, and nodes have wrong clocks.
     faults=()
-    [ $((run % 5)) -lt 3 ] || faults=(--faults network)
+    [ $((run % 5)) -lt 3 ] || faults=(--faults "network,clock")
+    [ -z "${3:-}" ] || faults=(--faults "$3")
     rm -rf "$results"
     after=$((RANDOM * (run_ms + 2 * begin_ms) / 32768))
     KEYQUAKE_RESULTS=$results "$keyquake" run --runtime "$runtime" --encryption "$level" --seed $((run + RANDOM)) \
@@ -158,6 +167,11 @@ for id in "${ids[@]}"; do
         late=$((late + 1))
     fi
 done
+moved=$(($(booted) - booted_before))
+if [ "${moved#-}" -gt 1 ] || [ "$(switches)" != "$switches_before" ]; then
+    echo "the machine's clock has moved by $moved s; it has $(switches) TUN devices, and had $switches_before"
+    late=$((late + 1))
+fi
 echo "| runtime | killed | before its history began | ended before | names noted at the kill | of the run before heal | heals killed first | heal took | left something |"
 echo "|---|---|---|---|---|---|---|---|---|"
 for runtime in process docker; do
