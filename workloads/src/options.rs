@@ -48,8 +48,8 @@ pub enum OptionsError {
     },
     /// The store lacks a call over this protocol.
     #[error(
-        "workload {workload} cannot run over {protocol}: there is no {missing} call; choose another protocol ({} has it){hint}",
-        workload.protocol
+        "workload {workload} cannot run over {protocol}: there is no {missing} call; {}{hint}",
+        remedy(workload, *protocol)
     )]
     NotOverProtocol {
         workload: &'static Workload,
@@ -67,6 +67,14 @@ pub enum OptionsError {
         /// The valid names.
         known: String,
     },
+}
+
+/// What to change if a store lacks a call of a workload over this protocol.
+fn remedy(workload: &Workload, protocol: Protocol) -> String {
+    match protocol == workload.protocol {
+        true => "choose another workload for this store".to_owned(),
+        false => format!("choose another protocol ({} has it)", workload.protocol),
+    }
 }
 
 impl WorkloadOptions {
@@ -442,5 +450,6 @@ mod tests {
         };
         let error = options.check_against(none).unwrap_err().to_string();
         assert!(error.contains("no read or write call"), "{error}");
+        assert!(error.contains("choose another workload"), "{error}");
     }
 }

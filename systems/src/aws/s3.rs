@@ -26,6 +26,7 @@ const PART_BYTES: usize = 5 << 20;
 const IN_PARTS_EVERY: Value = 8;
 /// Number of entity tags that are remembered for each key.
 const ETAGS_PER_KEY: usize = 1_024;
+const NO_OBJECTS_ETAG: &str = "\"00000000000000000000000000000000\"";
 
 /// The entity tags of each key's latest values. A conditional write names the expected value by its tag, which only the
 /// store can tell.
@@ -99,11 +100,9 @@ impl S3Client {
                 value,
                 swapped,
             } => {
-                let etag = self.etags.of(*key, *expected).ok_or_else(|| {
-                    RequestError::NotSent(format!(
-                        "no-etag: the tag of value {expected} is not known; nothing was sent"
-                    ))
-                })?;
+                // A value without a known tag was never seen, or was replaced long ago.
+                let etag = self.etags.of(*key, *expected);
+                let etag = etag.unwrap_or_else(|| NO_OBJECTS_ETAG.to_owned());
                 let request = self.put(*key, encoding::register(*key), *value);
                 let written = self.send_if(*key, request, ("if-match", etag)).await?;
                 *swapped = written.is_some();
