@@ -20,12 +20,6 @@ async fn serves(lab: &Lab, node: usize) -> bool {
     put.await.is_ok_and(|answer| answer.is_ok())
 }
 
-/// The number of files and connections that a node has open.
-fn open_files(lab: &Lab, node: usize) -> usize {
-    let folder = format!("/proc/{}/fd", lab.cluster.pid(node));
-    std::fs::read_dir(folder).expect("a process").count()
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_member_counts() {
     shows("removed-member-counts", &[BARE; 4], async |lab| {
@@ -72,33 +66,27 @@ async fn a_follower_asks_a_leader_that_is_gone() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_that_clients_gave_up_are_never_freed() {
-    shows("connections-never-freed", &[BARE; 3], async |lab| {
-        lab.lead(0).await;
+    shows("connections-never-freed", &[BARE], async |lab| {
+        assert!(serves(lab, 0).await);
         let address = lab.cluster.redis_url(0).replace("redis://", "");
-        let connect = async || TcpStream::connect(&address).await.expect("a connection");
-        let mut given_up = Vec::new();
-        lab.cluster.pause(1);
-        lab.cluster.pause(2);
+        let send = async |command: &[u8]| {
+            let mut client = TcpStream::connect(&address).await.expect("a connection");
+            client.write_all(command).await.expect("a command sent");
+            client
+        };
+        // Each connection is closed before the node has seen its command.
+        lab.cluster.pause(0);
         for _ in 0..250 {
-            let mut client = connect().await;
-            let set = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n";
-            client.write_all(set).await.expect("a command sent");
-            given_up.push(client);
+            send(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n").await;
         }
-        sleep(Duration::from_millis(100)).await;
-        drop(given_up);
-        sleep(Duration::from_millis(100)).await;
-        lab.cluster.resume(1);
-        lab.cluster.resume(2);
-        // The node ends the commands one by one, and frees the connections then.
-        while open_files(lab, 0) > 200 {
-            sleep(Duration::from_millis(100)).await;
-            let mut client = connect().await;
-            let ping = b"*1\r\n$4\r\nPING\r\n";
-            client.write_all(ping).await.expect("a command sent");
+        lab.cluster.resume(0);
+        // The node ends these commands meanwhile.
+        for _ in 0..20 {
+            let mut client = send(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nw\r\n").await;
             if timeout(SERVES_WITHIN, client.read_u8()).await.is_err() {
                 return true;
             }
+            sleep(Duration::from_millis(20)).await;
         }
         false
     })
