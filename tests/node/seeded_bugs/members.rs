@@ -74,19 +74,19 @@ async fn connections_that_clients_gave_up_are_never_freed() {
             client.write_all(command).await.expect("a command sent");
             client
         };
-        // Each connection is closed before the node has seen its command.
-        lab.cluster.pause(0);
-        for _ in 0..250 {
-            send(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n").await;
-        }
-        lab.cluster.resume(0);
-        // The node ends these commands meanwhile.
-        for _ in 0..20 {
-            let mut client = send(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nw\r\n").await;
+        let set = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n";
+        for _ in 0..5 {
+            // Each connection is closed before the node has seen its command. A listener queues no more than 128.
+            lab.cluster.pause(0);
+            for _ in 0..100 {
+                send(set).await;
+            }
+            lab.cluster.resume(0);
+            let mut client = send(set).await;
             if timeout(SERVES_WITHIN, client.read_u8()).await.is_err() {
                 return true;
             }
-            sleep(Duration::from_millis(20)).await;
+            sleep(Duration::from_millis(100)).await;
         }
         false
     })
