@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the files in examples/ci and examples/many-machines by the linters of GitHub Actions, GitLab CI, Kubernetes and
+# Checks the files in examples by the linters of GitHub Actions, GitLab CI, Kubernetes and
 # Jenkins. They are installed into a temporary folder, and need Go, Python and Node.js. Nomad's file has no linter but
 # Nomad: `nomad job validate -var share=x nomad.hcl`, beside a nightly.toml.
 set -euo pipefail
@@ -8,7 +8,7 @@ tools=$(mktemp -d)
 trap 'chmod -R u+w "$tools"; rm -rf "$tools"' EXIT
 
 GOFLAGS='' GOBIN=$tools GOPATH=$tools/go go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.7
-"$tools/actionlint" examples/ci/github.yml examples/many-machines/github*.yml
+"$tools/actionlint" examples/{ci,jepsen}/github.yml examples/many-machines/github*.yml
 
 python3 -m venv "$tools/python"
 "$tools/python/bin/pip" install --quiet --disable-pip-version-check check-jsonschema==0.40.0 \

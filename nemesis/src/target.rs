@@ -12,6 +12,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 pub enum Target {
     /// `"leader"`: the node that leads when the fault begins.
     Leader,
+    /// `"leader of group 2"`: the node that leads this Raft group. That of group 1 is the leader.
+    LeaderOf(u16),
     /// `"follower"`: the node after the leader in the order n1, n2, …, n1.
     Follower,
     /// `"all"`: every node.
@@ -28,7 +30,7 @@ impl Target {
     /// Every node that the target names, in order; none for a role.
     pub fn named(&self) -> Vec<u16> {
         match self {
-            Target::Leader | Target::Follower | Target::All => vec![],
+            Target::Leader | Target::LeaderOf(_) | Target::Follower | Target::All => vec![],
             Target::Nodes(nodes) => nodes.clone(),
             Target::Groups(groups) => groups.concat(),
             Target::Cuts(cuts) => cuts.iter().flat_map(|&(from, to)| [from, to]).collect(),
@@ -38,7 +40,7 @@ impl Target {
     /// Whether the target is exactly one node, by role or name.
     pub fn is_one_node(&self) -> bool {
         match self {
-            Target::Leader | Target::Follower => true,
+            Target::Leader | Target::LeaderOf(_) | Target::Follower => true,
             Target::Nodes(nodes) => nodes.len() == 1,
             Target::All | Target::Groups(_) | Target::Cuts(_) => false,
         }
@@ -100,15 +102,22 @@ fn cut(text: &str) -> Result<(u16, u16), String> {
     }
 }
 
+/// The beginning of a target that names a Raft group.
+const LEADER_OF: &str = "leader of group ";
+
 fn word(text: &str) -> Result<Target, String> {
+    let group = text.strip_prefix(LEADER_OF);
+    if let Some(group @ (0 | 2..)) = group.and_then(|number| number.parse().ok()) {
+        return Ok(Target::LeaderOf(group));
+    }
     match text {
-        "leader" => Ok(Target::Leader),
+        "leader" | "leader of group 1" => Ok(Target::Leader),
         "follower" => Ok(Target::Follower),
         "all" => Ok(Target::All),
         _ if text.contains("->") => Ok(Target::Cuts(vec![cut(text)?])),
         _ => position(text).map(|node| Target::Nodes(vec![node])).map_err(|_| {
             format!(
-                "`{text}` is no target; there are \"leader\", \"follower\", \"all\", a node (\"n2\"), nodes ([\"n1\", \"n2\"]), \
+                "`{text}` is no target; there are \"leader\", \"leader of group 2\", \"follower\", \"all\", a node (\"n2\"), nodes ([\"n1\", \"n2\"]), \
                  groups ([[\"n1\"], [\"n2\", \"n3\"]]) and links ([\"n1 -> n2\"])"
             )
         }),
@@ -217,9 +226,9 @@ impl Serialize for Target {
                 .collect::<Vec<_>>()
         };
         match self {
-            Target::Leader => serializer.serialize_str("leader"),
-            Target::Follower => serializer.serialize_str("follower"),
-            Target::All => serializer.serialize_str("all"),
+            Target::Leader | Target::LeaderOf(_) | Target::Follower | Target::All => {
+                serializer.collect_str(self)
+            }
             Target::Nodes(nodes) if nodes.len() == 1 => {
                 serializer.serialize_str(&node_name(nodes[0]))
             }
@@ -254,6 +263,7 @@ impl fmt::Display for Target {
         };
         match self {
             Target::Leader => write!(f, "leader"),
+            Target::LeaderOf(group) => write!(f, "{LEADER_OF}{group}"),
             Target::Follower => write!(f, "follower"),
             Target::All => write!(f, "all"),
             Target::Nodes(nodes) => write!(f, "{}", names(nodes)),

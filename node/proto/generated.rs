@@ -6,7 +6,13 @@ pub struct Command {
     /// out by then is gone to the command, on every replica.
     #[prost(uint64, tag = "3")]
     pub time_ms: u64,
-    #[prost(oneof = "command::Body", tags = "1, 2")]
+    /// With several groups: a command that meets a lock does nothing, and answers with the lock.
+    #[prost(bool, tag = "4")]
+    pub respects_locks: bool,
+    /// The storage cutover, which is in another group's log, came before: a node waits until it has applied that.
+    #[prost(bool, tag = "5")]
+    pub must_seal: bool,
+    #[prost(oneof = "command::Body", tags = "1, 2, 6, 7, 8, 9, 10")]
     pub body: ::core::option::Option<command::Body>,
 }
 /// Nested message and enum types in `Command`.
@@ -18,7 +24,60 @@ pub mod command {
         /// MULTI/EXEC: all steps as one log entry.
         #[prost(message, tag = "2")]
         Batch(super::Batch),
+        /// The entries of a transaction over several groups.
+        #[prost(message, tag = "6")]
+        Prepare(super::Part),
+        #[prost(message, tag = "7")]
+        Commit(super::Part),
+        /// By its timestamp.
+        #[prost(uint64, tag = "8")]
+        Decide(u64),
+        #[prost(message, tag = "9")]
+        Finish(super::Finish),
+        #[prost(bool, tag = "10")]
+        ReserveTimestamps(bool),
     }
+}
+/// A transaction that holds keys, and the group that decides on it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Lock {
+    #[prost(uint64, tag = "1")]
+    pub timestamp: u64,
+    #[prost(uint64, tag = "2")]
+    pub primary: u64,
+}
+/// A transaction's steps in one group.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Part {
+    #[prost(message, optional, tag = "1")]
+    pub lock: ::core::option::Option<Lock>,
+    #[prost(message, repeated, tag = "2")]
+    pub steps: ::prost::alloc::vec::Vec<Step>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Finish {
+    #[prost(uint64, tag = "1")]
+    pub timestamp: u64,
+    #[prost(bool, tag = "2")]
+    pub commits: bool,
+}
+/// The row of a prepared part: the keys that it has locked, and the rows that it will write.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Prepared {
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub keys: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(message, repeated, tag = "2")]
+    pub writes: ::prost::alloc::vec::Vec<PreparedWrite>,
+}
+/// Without a body the row is deleted.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PreparedWrite {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub body: ::core::option::Option<::prost::bytes::Bytes>,
+    #[prost(uint64, tag = "3")]
+    pub expires_at: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Batch {
@@ -29,7 +88,7 @@ pub struct Batch {
 pub struct Step {
     #[prost(
         oneof = "step::Op",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 34, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 35"
     )]
     pub op: ::core::option::Option<step::Op>,
 }
@@ -79,6 +138,8 @@ pub mod step {
         ZincrBy(super::ZIncrBy),
         #[prost(message, tag = "21")]
         Remove(super::Remove),
+        #[prost(message, tag = "34")]
+        Book(super::Book),
         /// These only read.
         #[prost(message, tag = "22")]
         Ttl(super::Ttl),
@@ -104,6 +165,8 @@ pub mod step {
         Zrange(super::ZRange),
         #[prost(message, tag = "33")]
         ZrangeByScore(super::ZRangeByScore),
+        #[prost(message, tag = "35")]
+        IsSealing(super::IsSealing),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -207,6 +270,21 @@ pub struct Transfer {
     #[prost(sint64, tag = "3")]
     pub opening_balance: i64,
 }
+/// One side of a transfer between two groups.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Book {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(sint64, tag = "2")]
+    pub amount: i64,
+    #[prost(sint64, tag = "3")]
+    pub opening_balance: i64,
+    #[prost(bool, tag = "4")]
+    pub pays: bool,
+}
+/// Whether the storage cutover has taken effect. Never in a log.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IsSealing {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LRem {
     #[prost(bytes = "bytes", tag = "1")]
@@ -394,7 +472,7 @@ pub struct ZRangeByScore {
 /// What a step answered, in the shapes RESP and RawKV need.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Reply {
-    #[prost(oneof = "reply::Shape", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "reply::Shape", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub shape: ::core::option::Option<reply::Shape>,
 }
 /// Nested message and enum types in `Reply`.
@@ -417,6 +495,9 @@ pub mod reply {
         /// A word on a line of its own, such as TYPE's.
         #[prost(string, tag = "7")]
         Status(::prost::alloc::string::String),
+        /// Nothing was done.
+        #[prost(message, tag = "8")]
+        Locked(super::Lock),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -268,6 +268,20 @@ bugs! {
         "a node passes a command on again if its connection to the leader is reset and the same leader leads, though only the answer may be lost",
     SlowSnapshotForgotten "slow-snapshot-forgotten" breaks "CONV":
         "a leader gives up a snapshot that takes over 300 ms to send, and sends that member nothing more",
+    LostCommitAborted "lost-commit-aborted" breaks "GROUP-ATOMIC":
+        "a coordinator that gets no answer to a transaction's commit aborts the parts in the other groups, though the commit may have taken effect",
+    LockNeverCleared "lock-never-cleared" breaks "AVAIL":
+        "a command waits for a transaction's lock for ever, also when the coordinator is gone",
+    ReadsPassLocks "reads-pass-locks" breaks "GROUP-ATOMIC":
+        "reads don't wait for locks, and so see a committed transaction in its last group before the others have it",
+    GroupsReadInTurn "groups-read-in-turn" breaks "GROUP-ORDER":
+        "a transaction that only reads takes no locks, and reads one group after the other",
+    SplitMovesKeys "split-moves-keys" breaks "LIN":
+        "the node that splits a range sends the keys of the upper half to the next group, and all other nodes keep them in their group",
+    GroupStaysClear "group-stays-clear" breaks "ENC-PLAIN":
+        "the storage cutover takes effect in the first Raft group only",
+    TimestampWithoutGroup "timestamp-without-group" breaks "SSER":
+        "each group counts its timestamps alike, so that a transaction is taken for another group's that is committed already",
 }
 
 /// The bugs of this process.

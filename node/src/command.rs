@@ -1,5 +1,7 @@
 //! Commands as the two client protocols build them.
 
+use std::slice;
+
 use bytes::Bytes;
 
 use crate::wire::{Batch, Command, Step, command, step};
@@ -8,6 +10,11 @@ use crate::wire::{Batch, Command, Step, command, step};
 pub const KEY_LIMIT: usize = 60_000;
 /// Values longer than this are refused (a log entry must fit a message between nodes).
 pub const VALUE_LIMIT: usize = 64 << 20;
+
+/// The refusal of a transaction's commit after another node has aborted it.
+pub const ABORTED: &str = "ERR transaction aborted";
+/// The refusal of the paying side of a transfer.
+pub const NOT_COVERED: &str = "ERR the balance is too low";
 
 /// A command of one step.
 pub fn single(op: step::Op) -> Command {
@@ -26,9 +33,22 @@ pub fn batch(ops: Vec<step::Op>) -> Command {
     }
 }
 
+/// The steps of a client's command.
+pub fn steps(command: &Command) -> &[Step] {
+    match &command.body {
+        Some(command::Body::Single(step)) => slice::from_ref(step),
+        Some(command::Body::Batch(batch)) => &batch.steps,
+        _ => &[],
+    }
+}
+
 /// Whether a command only reads and so need not enter the log.
 pub fn is_read(command: &Command) -> bool {
-    let Some(command::Body::Single(Step { op: Some(op) })) = &command.body else {
+    matches!(&command.body, Some(command::Body::Single(step)) if only_reads(step))
+}
+
+pub fn only_reads(step: &Step) -> bool {
+    let Some(op) = &step.op else {
         return false;
     };
     use step::Op;
@@ -50,6 +70,7 @@ pub fn is_read(command: &Command) -> bool {
             | Op::Zcount(_)
             | Op::Zrange(_)
             | Op::ZrangeByScore(_)
+            | Op::IsSealing(_)
     )
 }
 
@@ -67,51 +88,66 @@ pub fn check(op: &step::Op) -> Result<(), &'static str> {
     Ok(())
 }
 
+pub fn keys(op: &step::Op) -> &[Bytes] {
+    use step::Op;
+    slice::from_ref(match op {
+        Op::Del(o) => return &o.keys,
+        Op::Exists(o) => return &o.keys,
+        Op::Transfer(o) => return &o.keys,
+        Op::IsSealing(_) => return &[],
+        Op::RawPut(o) => &o.key,
+        Op::RawDelete(o) => &o.key,
+        Op::RawGet(o) => &o.key,
+        Op::Set(o) => &o.key,
+        Op::Get(o) => &o.key,
+        Op::Incr(o) => &o.key,
+        Op::Rpush(o) => &o.key,
+        Op::Lrange(o) => &o.key,
+        Op::CompareAndSet(o) => &o.key,
+        Op::GetDel(o) => &o.key,
+        Op::Expire(o) => &o.key,
+        Op::Book(o) => &o.key,
+        Op::Lrem(o) => &o.key,
+        Op::Hset(o) => &o.key,
+        Op::HincrBy(o) => &o.key,
+        Op::Sadd(o) => &o.key,
+        Op::Zadd(o) => &o.key,
+        Op::ZincrBy(o) => &o.key,
+        Op::Remove(o) => &o.key,
+        Op::Ttl(o) => &o.key,
+        Op::TypeOf(o) => &o.key,
+        Op::Size(o) => &o.key,
+        Op::Contains(o) => &o.key,
+        Op::ReadAll(o) => &o.key,
+        Op::Lindex(o) => &o.key,
+        Op::Lpos(o) => &o.key,
+        Op::Hget(o) => &o.key,
+        Op::Zscore(o) => &o.key,
+        Op::Zcount(o) => &o.key,
+        Op::Zrange(o) => &o.key,
+        Op::ZrangeByScore(o) => &o.key,
+    })
+}
+
 /// The longest key of a step, together with its longest member: they lie in one row's key.
 fn longest_key(op: &step::Op) -> usize {
     use step::Op;
-    let longest = |keys: &[Bytes]| keys.iter().map(Bytes::len).max().unwrap_or(0);
-    match op {
-        Op::RawPut(o) => o.key.len(),
-        Op::RawDelete(o) => o.key.len(),
-        Op::RawGet(o) => o.key.len(),
-        Op::Set(o) => o.key.len(),
-        Op::Get(o) => o.key.len(),
-        Op::Del(o) => longest(&o.keys),
-        Op::Exists(o) => longest(&o.keys),
-        Op::Incr(o) => o.key.len(),
-        Op::Rpush(o) => o.key.len(),
-        Op::Lrange(o) => o.key.len(),
-        Op::CompareAndSet(o) => o.key.len(),
-        Op::GetDel(o) => o.key.len(),
-        Op::Expire(o) => o.key.len(),
-        Op::Transfer(o) => longest(&o.keys),
-        Op::Lrem(o) => o.key.len(),
-        Op::Hset(o) => {
-            let names = o.fields.iter().map(|field| field.name.len());
-            o.key.len() + names.max().unwrap_or(0)
-        }
-        Op::HincrBy(o) => o.key.len() + o.field.len(),
-        Op::Sadd(o) => o.key.len() + longest(&o.members),
-        Op::Zadd(o) => {
-            let members = o.members.iter().map(|scored| scored.member.len());
-            o.key.len() + members.max().unwrap_or(0)
-        }
-        Op::ZincrBy(o) => o.key.len() + o.by.as_ref().map_or(0, |by| by.member.len()),
-        Op::Remove(o) => o.key.len() + longest(&o.members),
-        Op::Ttl(o) => o.key.len(),
-        Op::TypeOf(o) => o.key.len(),
-        Op::Size(o) => o.key.len(),
-        Op::Contains(o) => o.key.len() + o.member.len(),
-        Op::ReadAll(o) => o.key.len(),
-        Op::Lindex(o) => o.key.len(),
-        Op::Lpos(o) => o.key.len(),
-        Op::Hget(o) => o.key.len() + longest(&o.fields),
-        Op::Zscore(o) => o.key.len() + o.member.len(),
-        Op::Zcount(o) => o.key.len(),
-        Op::Zrange(o) => o.key.len(),
-        Op::ZrangeByScore(o) => o.key.len(),
+    fn longest<'a>(words: impl IntoIterator<Item = &'a Bytes>) -> usize {
+        words.into_iter().map(Bytes::len).max().unwrap_or(0)
     }
+    let member = match op {
+        Op::Hset(o) => longest(o.fields.iter().map(|field| &field.name)),
+        Op::HincrBy(o) => o.field.len(),
+        Op::Sadd(o) => longest(&o.members),
+        Op::Zadd(o) => longest(o.members.iter().map(|scored| &scored.member)),
+        Op::ZincrBy(o) => longest(o.by.iter().map(|by| &by.member)),
+        Op::Remove(o) => longest(&o.members),
+        Op::Contains(o) => o.member.len(),
+        Op::Hget(o) => longest(&o.fields),
+        Op::Zscore(o) => o.member.len(),
+        _ => 0,
+    };
+    longest(keys(op)) + member
 }
 
 fn value_bytes(op: &step::Op) -> usize {

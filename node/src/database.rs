@@ -121,8 +121,10 @@ pub fn make_dir(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
+    let parent = path.parent().filter(|parent| *parent != Path::new(""));
+    parent.map_or(Ok(()), make_dir)?;
     fs::create_dir_all(path)?;
-    path.parent().map_or(Ok(()), sync_dir)
+    sync_dir(parent.unwrap_or(Path::new(".")))
 }
 
 /// Writes a small file durably, whole or not at all.

@@ -79,11 +79,11 @@ flags! {
             raft_bootstrap_members "raftBootstrapMembers" = "",
             /// id=host:port,… of an existing cluster to join, this node included.
             raft_join_members "raftJoinMembers" = "",
-            /// Accepted, without effect: there is one group.
+            /// 1=id@host:port,…;2=… of the voters of each group of a new cluster.
             raft_group_peers "raftGroupPeers" = "",
-            /// Accepted, without effect: there is one group.
+            /// 1=host:port,2=… of this node in each of several groups, in place of --address.
             raft_groups "raftGroups" = "",
-            /// Accepted, without effect: there is one group.
+            /// start:end=group,… of the keys of each group; the same on every start.
             shard_ranges "shardRanges" = "",
             /// Accepted, without effect: commands are forwarded over gRPC.
             raft_redis_map "raftRedisMap" = "",
@@ -130,9 +130,6 @@ const WITHOUT_EFFECT: &[&str] = &[
     "metricsToken",
     "pprofAddress",
     "pprofToken",
-    "raftGroupPeers",
-    "raftGroups",
-    "shardRanges",
     "raftRedisMap",
     "raftDynamoMap",
     "raftS3Map",

@@ -1,8 +1,8 @@
 //! The reference store: a replicated key-value store with elastickv's flags and
 //! wire, and with seeded bugs to be found.
 //!
-//! `flags` → `start` (wiring) → `api`/`resp` (clients) → `consensus` (one thread, the
-//! log, raft-rs) → `fsm` (the state); `transport` carries Raft between nodes.
+//! `flags` → `start` (wiring) → `api`/`resp` (clients) → `groups` (by key) → `consensus` (a
+//! thread for each group, the log, raft-rs) → `fsm` (the state); `transport` carries Raft between nodes.
 
 mod api;
 pub mod bugs;
@@ -14,6 +14,7 @@ mod encryption;
 mod entry;
 mod flags;
 mod fsm;
+mod groups;
 mod peers;
 pub mod release;
 mod resp;

@@ -31,6 +31,9 @@ pub struct RunInfo {
     pub bugs: Vec<String>,
     /// The nodes, in the order of the node numbers in the history.
     pub nodes: Vec<NodeInfo>,
+    /// The number of Raft groups, if there are several.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub groups: Option<u16>,
     /// What ran the nodes: `process` or `docker`.
     #[serde(default = "process")]
     pub runtime: String,

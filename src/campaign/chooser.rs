@@ -6,6 +6,7 @@ use anyhow::Context;
 use keyquake::plan::untried::OPERATOR;
 use keyquake::{Plan, Programs};
 use keyquake_nemesis::Dice;
+use keyquake_operator::Leaders;
 use keyquake_trials::{Coverage, Features, Shard};
 use toml::{Table, Value};
 
@@ -98,7 +99,11 @@ impl<'a> Chooser<'a> {
         let operates = !self.dice.once_in(4);
         let avoids = !avoid.is_empty() && self.dice.once_in(2);
         let tried = coverage.outcomes();
-        for _ in 0..CANDIDATES {
+        for candidate in 0..SAMPLES {
+            // Where few words of the file fit together, all of the first candidates may be impossible.
+            if candidate >= CANDIDATES && best.is_some() {
+                break;
+            }
             let choice = self.choice(operates);
             match self.plan(&choice, &tried) {
                 Ok(plan) => {
@@ -152,10 +157,17 @@ impl<'a> Chooser<'a> {
             let words = words.iter().flat_map(|words| words.split(','));
             words.map(str::to_owned).collect()
         };
+        // A file without groups uses no dice for them, so that its seeds draw the same plans.
+        let groups = (!combine.groups.is_empty()).then(|| pick(&mut self.dice, &combine.groups));
+        let groups = groups.flatten();
+        let leaders = groups.filter(|groups| *groups > 1);
+        let leaders = leaders.and_then(|_| pick(&mut self.dice, &combine.leaders));
         let shape = ShapeArgs {
             seed: Some(self.dice.below(1 << 32)),
             time: Some(self.file.time),
             nodes: pick(&mut self.dice, &combine.nodes).unwrap_or(3),
+            groups: groups.unwrap_or(1),
+            leaders_apart: leaders == Some(Leaders::Apart),
             workload,
             faults,
             without: (combine.without.iter().filter(|_| operates).cloned()).collect(),
@@ -183,6 +195,8 @@ impl<'a> Chooser<'a> {
             .chain(Named::all(NamedKind::Encryption, encryption))
             .chain(Named::all(NamedKind::When, &when))
             .chain(Named::all(NamedKind::Nodes, nodes))
+            .chain(Named::all(NamedKind::Groups, groups))
+            .chain(Named::all(NamedKind::Leaders, leaders))
             .chain(Named::all(NamedKind::Runtime, shape.runtime))
             .collect();
         Choice { shape, when, named }

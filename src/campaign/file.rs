@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use keyquake::plan::{Encryption, RuntimeName};
 use keyquake::{Programs, names};
+use keyquake_operator::Leaders;
 use keyquake_systems::{SystemError, SystemName, in_folder, text_file};
 use serde::{Deserialize, Deserializer, de};
 use toml::Table;
@@ -105,6 +106,10 @@ impl Default for GateRules {
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Combine {
     pub nodes: Vec<u16>,
+    /// Numbers of Raft groups.
+    pub groups: Vec<u16>,
+    /// Where the leaders of several groups are kept.
+    pub leaders: Vec<Leaders>,
     pub release: Vec<String>,
     pub encryption: Vec<Encryption>,
     /// One to three at a time, and an operator in three of four trials.

@@ -26,6 +26,9 @@ pub enum NamedKind {
     Release,
     Encryption,
     Nodes,
+    /// A number of Raft groups.
+    Groups,
+    Leaders,
     Protocol,
     Target,
     Runtime,
@@ -90,6 +93,8 @@ impl Untried {
             .chain(Named::all(NamedKind::Release, &combine.release))
             .chain(Named::all(NamedKind::Encryption, &combine.encryption))
             .chain(Named::all(NamedKind::Nodes, &combine.nodes))
+            .chain(Named::all(NamedKind::Groups, &combine.groups))
+            .chain(Named::all(NamedKind::Leaders, &combine.leaders))
             .chain(Named::all(NamedKind::Protocol, &combine.protocol))
             .chain(Named::all(NamedKind::Target, &combine.target))
             .chain(Named::all(NamedKind::Runtime, &combine.runtime));

@@ -22,7 +22,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use keyquake::plan::{Encryption, RuntimeName};
 use keyquake_cluster::NetworkMode;
 use keyquake_results::ExactSeed;
-use keyquake_systems::SystemName;
+use keyquake_systems::{GROUPS_MAX, SystemName};
 
 pub use self::crash_points::{ClusterOperation, CrashKind, CrashPointsArgs};
 pub use self::defaults::defaults;
@@ -193,7 +193,7 @@ pub struct RunArgs {
     /// Run this plan instead of drawing one: a file, or the plan of a run (id, prefix, `latest`)
     #[arg(long, value_name = "FILE|RUN", conflicts_with_all = ["seed", "time", "nodes", "workload", "faults", "rate",
         "clients", "protocol", "target", "system", "release", "encryption", "bug", "network", "first_port", "cas", "without",
-        "snapshot_every"])]
+        "snapshot_every", "groups", "leaders_apart"])]
     pub plan: Option<PathBuf>,
     /// Run in an emulated machine with this seed, which repeats the run byte for byte; it is not the seed of the plan
     #[arg(long, value_name = "SEED")]
@@ -227,6 +227,12 @@ pub struct ShapeArgs {
     /// Number of nodes
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub nodes: u16,
+    /// Number of Raft groups, on elastickv and the reference store
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=i64::from(GROUPS_MAX)))]
+    pub groups: u16,
+    /// Keep the leaders of the groups on different nodes (default: on one)
+    #[arg(long)]
+    pub leaders_apart: bool,
     /// The workloads to run side by side (default: register, append and others that the seed chooses)
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub workload: Vec<String>,
@@ -244,7 +250,7 @@ pub struct ShapeArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub clients: Option<u32>,
     /// The protocol of the clients (default: the workload's own)
-    #[arg(long, value_name = "grpc|resp|dynamo")]
+    #[arg(long, value_name = "grpc|resp|dynamo|s3|sqs")]
     pub protocol: Option<String>,
     /// The nodes that a client talks to
     #[arg(long, value_name = "any|leader|each|first-leader")]

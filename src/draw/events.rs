@@ -127,7 +127,7 @@ fn changes_keys(call: &str) -> bool {
 fn nodes_hit(planned: &PlannedFault, nodes: f64) -> (f64, f64) {
     let some = |count: usize| (count as f64, (count as f64 / nodes).min(1.0));
     match &planned.target {
-        Target::Leader => (1.0, 1.0),
+        Target::Leader | Target::LeaderOf(_) => (1.0, 1.0),
         Target::Follower => (1.0, 0.0),
         Target::All => (nodes, 1.0),
         Target::Nodes(named) => some(named.len()),

@@ -13,7 +13,7 @@ const CALM: Duration = Duration::from_secs(1);
 pub fn with_long_fault(faults: &[PlannedFault], time: Duration) -> Option<Vec<PlannedFault>> {
     let end = Duration::from_millis(last_heal(time));
     let hits_one = |target: &Target| match target {
-        Target::Leader | Target::Follower => true,
+        Target::Leader | Target::LeaderOf(_) | Target::Follower => true,
         Target::Nodes(nodes) => nodes.len() == 1,
         _ => false,
     };

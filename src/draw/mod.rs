@@ -2,6 +2,7 @@
 
 mod clocks;
 mod events;
+mod groups;
 mod length;
 mod long_fault;
 mod next_key;
@@ -20,7 +21,7 @@ use keyquake::plan::version::newest;
 use keyquake::plan::{ClusterPlan, DiskSize, FORMAT, Plan, default_release};
 use keyquake_cluster::{Groups, NetworkKind, node_name};
 use keyquake_nemesis::{FAULTS, FaultKind, hits_clients};
-use keyquake_operator::CATALOGUE;
+use keyquake_operator::{CATALOGUE, Leaders};
 use keyquake_systems::SystemName;
 use keyquake_workloads::{Load, REGISTER, Target, Workload, WorkloadOptions};
 
@@ -109,6 +110,12 @@ fn plan_that_takes(
             nodes: shape.nodes,
             spares: 0,
             collide: false,
+            groups: shape.groups,
+            slots: None,
+            leaders: match shape.leaders_apart {
+                true => Leaders::Apart,
+                false => Leaders::Together,
+            },
             runtime: shape.runtime.unwrap_or_default(),
             network: shape.network.into(),
             release,
@@ -131,9 +138,11 @@ fn plan_that_takes(
     let upkeep = maintenance.as_deref().filter(|_| operator);
     let upkeep = upkeep.map(|store| Upkeep::of(&plan.cluster, store));
     let upkeep = upkeep.transpose()?;
+    let has_groups = shape.groups > 1;
+    let walks_rollout = operator && upkeep.is_none() && !has_groups;
     if let Some(upkeep) = &upkeep {
         plan.cluster.spares = upkeep.spares();
-    } else if operator {
+    } else if walks_rollout {
         plan.cluster.spares = operator::spares(shape.nodes);
         plan.cluster.collide = variety::collides(seed, plan.cluster.spares);
     }
@@ -146,11 +155,11 @@ fn plan_that_takes(
         let large = plan.workloads.iter_mut().filter(|one| one.large_values);
         large.for_each(|one| one.longest_value = longest);
     }
-    let initial_cluster = match operator && upkeep.is_none() {
+    let initial_cluster = match walks_rollout {
         true => Some(operator::initial_cluster(
             &plan.cluster,
             programs,
-            without,
+            without.clone(),
             tried,
         )?),
         false => None,
@@ -165,6 +174,12 @@ fn plan_that_takes(
         };
         if let Some(upkeep) = &upkeep {
             faults = upkeep.between(faults, time, seed);
+        }
+        if has_groups {
+            groups::aim_at_groups(&mut faults, shape.groups, seed);
+        }
+        if has_groups && operator {
+            faults = groups::with_steps(faults, &plan.cluster, &without, (seed, time));
         }
         let mut untried = untried::of(&words, &faults);
         if has_long_fault && let Some(others) = long_fault::with_long_fault(&faults, time) {

@@ -10,6 +10,7 @@ mod clocks;
 mod duplicate_writes;
 mod evidence;
 mod history;
+mod leaders_apart;
 mod objects;
 mod report;
 mod subject;
@@ -24,8 +25,8 @@ use elle_rs::history::stream;
 use elle_rs::verify::verify;
 use keyquake_audit::{Audit, LeaderChange};
 use keyquake_judge::{
-    EndingFaults, Expectations, FaultEffect, Judged, Judgement, Leadership, MemberChange, Verdict,
-    node_position, root_causes,
+    EndingFaults, Expectations, FaultEffect, Judged, Judgement, KeyGroups, Leadership,
+    MemberChange, Verdict, node_position, root_causes,
 };
 use keyquake_nemesis::{FAULTS, FaultKind};
 use keyquake_operator::{Member, MemberChange as Change};
@@ -99,6 +100,8 @@ impl StoredRun {
         };
         let mut judged = self.history.judge(&expectations)?;
         objects::judge_into(&mut judged.judgement, self, &expectations);
+        let (apart, bound_ns) = (&evidence.leaders_apart, expectations.recovery_bound_ns);
+        leaders_apart::unite_outages(&mut judged.judgement, self, apart, bound_ns);
         let audit = audit::audit_into(&mut judged.judgement, self);
         judged.judgement.causes = root_causes(&judged.judgement.invariants);
         Ok((judged, audit))
@@ -222,6 +225,7 @@ fn expectations(plan: &Plan) -> Expectations {
         untried: plan.untried_message(),
         changes_at_leader_only: system.changes_at_leader_only(),
         former_leaders_answer: system.reads_late_at_former_leaders(),
+        key_groups: KeyGroups(plan.cluster.sharding().slots.to_vec()),
         has_objects: plan.workloads.iter().any(|one| one.name.model.is_some()),
         ..general_expectations()
     }

@@ -25,7 +25,7 @@ pub fn judge_into(judgement: &mut Judgement, run: &StoredRun, expectations: &Exp
     let is_told = judgement.invariants.iter().any(unavailable);
     for one in judged.invariants {
         if !(is_told && unavailable(&one)) {
-            judgement.merge(one);
+            judgement.merge_history(one);
         }
     }
     judgement.stats.workloads.extend(judged.stats);

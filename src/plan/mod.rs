@@ -3,6 +3,7 @@
 pub(crate) mod checks;
 mod disk;
 mod encryption;
+mod groups;
 mod lines;
 mod must;
 mod runtime;
@@ -16,8 +17,8 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use keyquake_cluster::{NetworkMode, NodeSpec, Wiring};
 use keyquake_nemesis::{PlannedFault, Trigger, answers_port, hits_clients, port_of};
-use keyquake_operator::{CATALOGUE, CallRequest, FlagChange, Release, Roll};
-use keyquake_systems::{SystemName, duration_text, in_folder, text_file};
+use keyquake_operator::{CATALOGUE, CallRequest, FlagChange, Leaders, Release, Roll};
+use keyquake_systems::{SLOTS, SystemName, duration_text, in_folder, text_file};
 use keyquake_workloads::{Workload, WorkloadOptions};
 use serde::de::DeserializeSeed;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -75,6 +76,15 @@ pub struct ClusterPlan {
     /// Whether the id of the first spare shares its 16 bits with n1's.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub collide: bool,
+    /// Number of Raft groups. Every node is in all of them.
+    #[serde(default = "one", skip_serializing_if = "is_one")]
+    pub groups: u16,
+    /// The group of the keys with each remainder of 4. Left out, the groups take turns.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slots: Option<[u16; SLOTS]>,
+    /// Where the leaders of several groups are kept: `together` or `apart`.
+    #[serde(default, skip_serializing_if = "is_together")]
+    pub leaders: Leaders,
     /// `process` or `docker`.
     #[serde(default, skip_serializing_if = "RuntimeName::is_process")]
     pub runtime: RuntimeName,
@@ -114,6 +124,18 @@ fn faults<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<PlannedFault
 
 fn is_zero(count: &u16) -> bool {
     *count == 0
+}
+
+fn one() -> u16 {
+    1
+}
+
+fn is_one(count: &u16) -> bool {
+    *count == 1
+}
+
+fn is_together(leaders: &Leaders) -> bool {
+    *leaders == Leaders::Together
 }
 
 /// The release of the reference store if a plan names none.
@@ -238,6 +260,7 @@ impl Plan {
             !self.cluster.collide || spares > 0,
             "`collide` is for the first spare node, and there is none: add `spares = 1`"
         );
+        groups::check(self)?;
         let all = nodes + spares;
         ensure!(
             self.time >= Duration::from_secs(1) && self.time <= Duration::from_secs(7 * 24 * 3600),

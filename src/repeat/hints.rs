@@ -42,6 +42,11 @@ pub fn hints(subject: &Subject, side_by_side: u32, trials: u32) -> Vec<String> {
 /// The first target that depends on the leader.
 fn moving_target(plan: &Plan) -> Option<String> {
     let mut targets = plan.faults.iter().map(|fault| &fault.target);
-    let moving = targets.find(|target| matches!(target, Target::Leader | Target::Follower))?;
+    let moving = targets.find(|target| {
+        matches!(
+            target,
+            Target::Leader | Target::LeaderOf(_) | Target::Follower
+        )
+    })?;
     Some(moving.to_string())
 }

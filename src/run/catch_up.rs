@@ -14,6 +14,7 @@ use super::service::services;
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// A member with the applied index of its first and its last answer.
+#[derive(Clone)]
 struct Replica {
     index: u16,
     /// Why it need neither catch up nor serve.
@@ -50,11 +51,10 @@ pub async fn wait_for_catch_up(running: &RunningCluster) -> EvidenceIndex {
     let reconnected = Duration::from_nanos(running.reconnected_ns());
     let reconnects_within = reconnected.saturating_sub(recorder.elapsed());
     let until = begun + reconnects_within + running.system.recovery_bound();
-    let ((index, mut nodes), mut services) = tokio::join!(
-        progress(running, nodes, until),
-        services(running, &due, until)
-    );
-    for node in &mut nodes {
+    let groups = 1..=running.plan.cluster.groups;
+    let groups = groups.map(|group| progress(running, group, nodes.clone(), until));
+    let (mut groups, mut services) = tokio::join!(join_all(groups), services(running, &due, until));
+    for node in &mut groups[0].1 {
         node.service = services.remove(&node.node);
     }
     let (now, now_ns) = (StdInstant::now(), recorder.elapsed().as_nanos() as u64);
@@ -62,25 +62,29 @@ pub async fn wait_for_catch_up(running: &RunningCluster) -> EvidenceIndex {
         time_ns: now_ns.saturating_sub(now.duration_since(at).as_nanos() as u64),
         node: cluster.id(node).to_owned(),
     };
+    let mut catch_ups = groups.into_iter().map(|(index, nodes)| CatchUp {
+        index,
+        waited_ns: begun.elapsed().as_nanos() as u64,
+        until_ns: Some(now_ns),
+        nodes,
+    });
     EvidenceIndex {
-        settled: Some(CatchUp {
-            index,
-            waited_ns: begun.elapsed().as_nanos() as u64,
-            until_ns: Some(now_ns),
-            nodes,
-        }),
+        settled: catch_ups.next(),
+        further_groups: catch_ups.collect(),
+        leaders_apart: running.times_apart().clone(),
         leaders: running.leader.changes().into_iter().map(change).collect(),
         ..EvidenceIndex::default()
     }
 }
 
-/// Waits for the replicas. Gives the index that they have to reach, and how far each came.
+/// Waits for the replicas of a Raft group. Gives the index that they have to reach, and how far each came.
 async fn progress(
     running: &RunningCluster,
+    group: u16,
     mut nodes: Vec<Replica>,
     until: Instant,
 ) -> (u64, Vec<ReplicaProgress>) {
-    query(running, &mut nodes).await;
+    query(running, group, &mut nodes).await;
     let goal = nodes.iter().filter_map(|node| node.last).max();
     let goal = goal.unwrap_or_default();
     let excused = |node: &Replica| match &running.operator {
@@ -92,7 +96,7 @@ async fn progress(
         |node: &Replica| excused(node).is_none() && node.last.is_none_or(|applied| applied < goal);
     while nodes.iter().any(is_due) && Instant::now() < until {
         tokio::time::sleep(LOOK_EVERY).await;
-        query(running, &mut nodes).await;
+        query(running, group, &mut nodes).await;
     }
     let progress = |node: &Replica| ReplicaProgress {
         node: running.cluster.id(node.index).to_owned(),
@@ -105,13 +109,22 @@ async fn progress(
 }
 
 /// Queries all nodes at once. If one does not answer, its last answer stays.
-async fn query(running: &RunningCluster, nodes: &mut [Replica]) {
+async fn query(running: &RunningCluster, group: u16, nodes: &mut [Replica]) {
     let Some(operator) = &running.operator else {
         return;
     };
-    let answers = join_all(nodes.iter().map(|node| operator.progress(node.index))).await;
-    for (node, answer) in nodes.iter_mut().zip(answers) {
-        let applied = answer.ok().map(|progress| progress.applied);
+    let answers: Vec<Option<u64>> = match running.several_groups() {
+        Some(groups) => {
+            let views = groups.views(group).await.into_iter();
+            views.map(|view| Some(view?.applied)).collect()
+        }
+        None => {
+            let applied =
+                async |node: &Replica| Some(operator.progress(node.index).await.ok()?.applied);
+            join_all(nodes.iter().map(applied)).await
+        }
+    };
+    for (node, applied) in nodes.iter_mut().zip(answers) {
         node.last = applied.or(node.last);
         node.first = node.first.or(applied);
     }

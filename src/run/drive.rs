@@ -4,10 +4,11 @@ use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
 use elle_rs::history::Phase;
 use keyquake_audit::{EvidenceIndex, MachineLoad};
 use keyquake_cluster::Cluster;
+use keyquake_operator::Leaders;
 use keyquake_systems::Canary;
 use keyquake_workloads::{LeaderHint, RunSummary, Setup};
 use tokio::sync::watch;
@@ -18,6 +19,7 @@ use super::environment::Environment;
 use super::error::RunError;
 use super::evidence::{Evidence, MachineWatch, without_keys};
 use super::exits::watch_exits;
+use super::groups::keep_leaders;
 use super::running_cluster::RunningCluster;
 use crate::observer::RunState;
 
@@ -70,6 +72,10 @@ async fn phases(
     let machine = MachineWatch::start(Instant::now() - environment.recorder.elapsed());
     let requests = evidence.as_ref().map(Evidence::requests);
     let running = Arc::new(RunningCluster::new(environment, cluster, requests));
+    ensure!(
+        running.place_leaders(running.plan.cluster.leaders).await,
+        "the leaders of the Raft groups could not be brought to their nodes; see the nodes' logs"
+    );
     let canary = Canary::of_seed(running.plan.seed);
     let setup = Setup {
         options: running.plan.workloads.clone(),
@@ -88,6 +94,8 @@ async fn phases(
     };
     environment.info.ended_early = lost;
     repair(environment, &running).await?;
+    // A store may refuse the last reads while its leaders are apart. They show it if a group has none.
+    running.place_leaders(Leaders::Together).await;
     running.recorder.phase(Phase::Final)?;
     let reads = keyquake_workloads::final_reads(&setup, &summary, read_within).await?;
     if !reads.keys_unread.is_empty() {
@@ -142,6 +150,7 @@ async fn main_phase(
     let watches = [
         tokio::spawn(report_progress(running.clone())),
         tokio::spawn(watch_exits(running.clone())),
+        tokio::spawn(keep_leaders(running.clone())),
     ];
     let workloads = async {
         let summary = keyquake_workloads::run(setup, stopped.clone(), running.plan.time).await;

@@ -89,6 +89,7 @@ impl Environment {
             encryption: plan.cluster.encryption != Encryption::Off,
             first_port: plan.cluster.first_port,
             snapshot_every: plan.cluster.snapshot_every,
+            sharding: plan.cluster.sharding(),
             env: Vec::new(),
         };
         let prepare =

@@ -36,6 +36,7 @@ pub fn run_info(
         command: repeat_command(folder, programs),
         system: plan.cluster.system.to_string(),
         bugs: plan.cluster.bugs.clone(),
+        groups: Some(plan.cluster.groups).filter(|groups| *groups > 1),
         nodes: specs
             .iter()
             .map(|spec| NodeInfo {

@@ -12,6 +12,7 @@ mod environment;
 mod error;
 mod evidence;
 mod exits;
+mod groups;
 mod info;
 mod keys;
 mod majority;

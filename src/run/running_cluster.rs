@@ -6,13 +6,14 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use elle_rs::history::{FaultStep, OutcomeEvent};
+use keyquake_audit::TimeApart;
 use keyquake_cluster::{Cluster, NodeSpec};
 use keyquake_judge::NodeOutages;
 use keyquake_nemesis::{
     ActiveFaults, FaultRecord, FaultSink, FaultState, Health, LeaderFinder, NoOperator,
     OutcomeRecord, Probes, Progress, Supervisor, Watcher,
 };
-use keyquake_operator::{Maintained, Operator, Outcome, Rollout, Supervision};
+use keyquake_operator::{LeaderKeeper, Maintained, Operator, Outcome, Rollout, Supervision};
 use keyquake_systems::{LeaderWatch, System};
 use keyquake_workloads::{FaultRecord as RecordedFault, Recorder};
 use tokio::sync::watch;
@@ -40,6 +41,8 @@ pub struct RunningCluster {
     pub requests: Option<Requests>,
     /// Digests of programs or images by release.
     pub releases: BTreeMap<String, String>,
+    pub keeper: LeaderKeeper,
+    times_apart: Mutex<Vec<TimeApart>>,
     outages: Mutex<NodeOutages>,
 }
 
@@ -68,6 +71,8 @@ impl RunningCluster {
             active: ActiveFaults::default(),
             requests,
             releases: known_releases(&environment.info),
+            keeper: LeaderKeeper::default(),
+            times_apart: Mutex::default(),
             outages: Mutex::new(NodeOutages::new(max_backoff_ns)),
         }
     }
@@ -79,6 +84,7 @@ impl RunningCluster {
             operator,
             rollout: &self.rollout,
             releases: self,
+            keeper: &self.keeper,
         });
         let maintenance = self.system.maintenance(&self.specs);
         let maintenance = maintenance.as_deref();
@@ -105,6 +111,12 @@ impl RunningCluster {
     /// When all members must have connected to each other again, on the history's clock.
     pub fn reconnected_ns(&self) -> u64 {
         self.outages().reconnected_ns()
+    }
+
+    /// When different nodes led the Raft groups.
+    pub fn times_apart(&self) -> MutexGuard<'_, Vec<TimeApart>> {
+        let times = self.times_apart.lock();
+        times.unwrap_or_else(PoisonError::into_inner)
     }
 
     fn outages(&self) -> MutexGuard<'_, NodeOutages> {
@@ -136,6 +148,13 @@ fn rollout(environment: &Environment) -> Rollout {
 impl LeaderFinder for RunningCluster {
     async fn leader(&self) -> Option<u16> {
         self.system.leader(&self.specs).await
+    }
+
+    async fn leader_of(&self, group: u16) -> Option<u16> {
+        match self.several_groups() {
+            Some(groups) => groups.leader(group).await,
+            None => self.leader().await,
+        }
     }
 }
 

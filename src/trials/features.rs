@@ -30,6 +30,10 @@ pub fn features(plan: &Plan) -> Features {
     add("encryption", &cluster.encryption.to_string());
     add("runtime", &cluster.runtime.to_string());
     add("nodes", &cluster.nodes.to_string());
+    if cluster.groups > 1 {
+        add("groups", &cluster.groups.to_string());
+        add("leaders", &cluster.leaders.to_string());
+    }
     let snapshots = cluster.snapshot_every;
     let snapshots = snapshots.map_or("by default".to_owned(), |entries| entries.to_string());
     add("snapshots", &snapshots);

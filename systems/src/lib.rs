@@ -20,6 +20,7 @@ mod name;
 mod nats;
 mod programs;
 mod resp;
+mod slots;
 mod system;
 
 pub use described::{Store, in_folder};
@@ -29,4 +30,5 @@ pub use keyquake_formats::text_file;
 pub use leader_watch::LeaderWatch;
 pub use name::{SystemName, system, system_of};
 pub use programs::Programs;
+pub use slots::{GROUPS_MAX, SLOTS, Sharding, slot_prefix};
 pub use system::{System, SystemError, SystemOptions};

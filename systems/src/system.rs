@@ -13,7 +13,7 @@ use keyquake_operator::{Maintenance, Operator};
 use keyquake_workloads::{Capabilities, Connect, Protocol};
 use tokio::time::Instant;
 
-use crate::SystemName;
+use crate::{Sharding, SystemName};
 
 /// The folder of all nodes' data, in a run's folder.
 pub(crate) const NODES: &str = "nodes";
@@ -40,6 +40,8 @@ pub struct SystemOptions {
     pub first_port: Option<u16>,
     /// Number of log entries between snapshots; by default the store's own choice.
     pub snapshot_every: Option<u64>,
+    /// The Raft groups and their keys, for elastickv and the reference store.
+    pub sharding: Sharding,
     pub env: Vec<(String, String)>,
 }
 

@@ -19,6 +19,7 @@ mod evidence;
 mod exact;
 mod exported;
 mod gate;
+mod groups;
 mod histories;
 mod library;
 mod links;

@@ -188,6 +188,17 @@ pub enum ObjectAction {
 }
 
 impl ObjectAction {
+    /// A receive of one message that leaves it visible.
+    pub fn peek(queue: Key) -> Self {
+        Self::Receive {
+            queue,
+            most: 1,
+            visibility_s: 0,
+            acknowledges: false,
+            deliveries: None,
+        }
+    }
+
     /// The name in histories.
     pub fn name(&self) -> &'static str {
         match self {

@@ -34,7 +34,7 @@ pub use disk::sparse::{copy as copy_sparse, dig_holes};
 pub use evidence::{
     CallKind, CatchUp, Collection, EVIDENCE_FORMAT, EvidenceIndex, KeyCall, LeaderChange,
     MachineLoad, MemberService, NodeAnswer, NodeCopy, ProcessLoad, ReplicaProgress, RunEvidence,
-    SidecarCopy,
+    SidecarCopy, TimeApart,
 };
 pub use judge::{audit, audit_remembering, invariants};
 pub use keyquake_formats::canary::Canary;

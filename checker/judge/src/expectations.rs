@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use elle_rs::history::Key;
 use serde::{Deserialize, Serialize};
 
 /// The bounds a run is judged by, and what is known of its faults and leaders.
@@ -47,6 +48,25 @@ pub struct Expectations {
     pub changes_at_leader_only: bool,
     /// Whether a former leader may answer reads with older values, until it hears of the next one.
     pub former_leaders_answer: bool,
+    pub key_groups: KeyGroups,
+}
+
+/// The Raft group of the keys with each remainder; empty for a cluster of one group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeyGroups(pub Vec<u16>);
+
+impl KeyGroups {
+    pub(crate) fn of(&self, key: Key) -> u16 {
+        self.0[(key % self.0.len() as Key) as usize]
+    }
+
+    /// The groups that have keys, if there are several.
+    pub(crate) fn several(&self) -> Option<Vec<u16>> {
+        let mut groups = self.0.clone();
+        groups.sort_unstable();
+        groups.dedup();
+        Some(groups).filter(|groups| groups.len() > 1)
+    }
 }
 
 /// A time in which processes waited for a processor so much that a store can't be blamed for being slow.
@@ -140,6 +160,7 @@ impl Expectations {
             leaders: Vec::new(),
             changes_at_leader_only: false,
             former_leaders_answer: false,
+            key_groups: KeyGroups::default(),
         }
     }
 }

@@ -1,14 +1,18 @@
 //! SSER: the list-append transactions are strict serializable.
 
-use elle_rs::history::Event;
+use elle_rs::history::{Action, Event, Step};
 use elle_rs::list_append::{Decision, Level, Malformed, Outcome, certificate, check_store};
-use elle_rs::txn::FromEvents;
+use elle_rs::txn::{FromEvents, Store};
 
 use crate::certified::Certified;
 use crate::expectations::Expectations;
+use crate::groups::{self, OpenWrites, Recheck};
+use crate::half_transactions;
 use crate::invariant::Invariant;
-use crate::judgement::InvariantVerdict;
+use crate::judgement::{InvariantVerdict, Verdict};
+use crate::last_tries::reopened;
 use crate::no_value;
+use crate::recorded::Recorded;
 use crate::run::{Judge, Run, Workload, anomalies, inconclusive, valid, violated};
 
 pub(crate) const INVARIANT: Invariant = Invariant {
@@ -22,6 +26,17 @@ const ID: &str = INVARIANT.id;
 pub(crate) struct Transactions {
     store: FromEvents,
     malformed: Option<Malformed>,
+}
+
+impl Transactions {
+    /// The transactions, or the verdict on a history that is malformed.
+    fn finish(self) -> Result<Store, InvariantVerdict> {
+        let store = match self.malformed {
+            None => self.store.finish(),
+            Some(error) => Err(error),
+        };
+        store.map_err(|error| inconclusive(ID, format!("the history is malformed: {error}")))
+    }
 }
 
 impl Judge for Transactions {
@@ -40,14 +55,9 @@ impl Judge for Transactions {
         if !run.has(Workload::Append) {
             return None;
         }
-        let store = match self.malformed {
-            None => self.store.finish(),
-            Some(error) => Err(error),
-        };
-        let malformed = |error| inconclusive(ID, format!("the history is malformed: {error}"));
         // What can't be paired is no history of transactions either.
         let store = match run.malformed(ID) {
-            None => store.map_err(malformed),
+            None => self.finish(),
             Some(verdict) => Err(verdict),
         };
         let store = match store {
@@ -68,6 +78,81 @@ impl Judge for Transactions {
         ));
         Some(verdict)
     }
+}
+
+/// With several Raft groups, leaves to SSER what happened within one, and adds the verdicts on all of them together.
+pub(crate) fn tell_groups_apart<H: Recorded + ?Sized>(
+    history: &H,
+    expectations: &Expectations,
+    invariants: &mut Vec<InvariantVerdict>,
+    certified: &mut [Certified],
+) -> Result<(), H::Error> {
+    let key_groups = &expectations.key_groups;
+    let position = invariants.iter().position(|one| one.id == ID);
+    let (Some(position), Some(groups)) = (position, key_groups.several()) else {
+        return Ok(());
+    };
+    let recheck = |recheck| {
+        let mut transactions = Transactions::default();
+        history.each(|event| {
+            let mut event = reopened(event).into_owned();
+            if let (Recheck::Group(group), Event::Op(op)) = (recheck, &mut event)
+                && let Action::Txn { steps } = &mut op.action
+            {
+                steps.retain(|(Step::Append { key, .. } | Step::Read { key, .. })| {
+                    key_groups.of(*key) == group
+                });
+                if steps.is_empty() {
+                    return;
+                }
+            }
+            transactions.event(&event);
+        })?;
+        let level = match recheck {
+            Recheck::Group(_) => Level::StrictSerializable,
+            Recheck::Snapshots => Level::SnapshotIsolation,
+        };
+        Ok(Some(match transactions.finish() {
+            Ok(store) => verdict(&check_store(&store, level)),
+            Err(verdict) => verdict,
+        }))
+    };
+    let open_writes = || {
+        let mut open = OpenWrites::default();
+        let group = |step: &Step| match step {
+            Step::Append { key, .. } => Some(key_groups.of(*key)),
+            Step::Read { .. } => None,
+        };
+        history.each(|event| {
+            if let Event::Op(op) = &*reopened(event)
+                && let Action::Txn { steps } = &op.action
+            {
+                open.see(
+                    (op.index, op.process, op.kind),
+                    steps.iter().filter_map(group).collect(),
+                );
+            }
+        })?;
+        Ok(open)
+    };
+    let whole = &mut invariants[position];
+    let was_violated = whole.verdict == Verdict::Violated;
+    let mut across = groups::tell_apart(whole, "append", &groups, recheck, open_writes)?;
+    if was_violated {
+        // The group that lacks an acknowledged half is wrong by itself too, so the checker can't tell these apart.
+        let halves = half_transactions::find(history, key_groups)?;
+        if !halves.is_empty() {
+            let reason = "append: transactions have stayed half done".to_owned();
+            across = vec![violated(groups::ATOMIC.id, reason, halves)];
+        }
+    }
+    if was_violated && whole.verdict != Verdict::Violated {
+        for one in certified.iter_mut().filter(|one| one.invariant == ID) {
+            one.certificate = Err("each Raft group was judged by itself".to_owned());
+        }
+    }
+    invariants.splice(position + 1..position + 1, across);
+    Ok(())
 }
 
 fn verdict(outcome: &Outcome) -> InvariantVerdict {

@@ -69,11 +69,20 @@ impl Judgement {
 
     /// Adds a verdict. If the invariant has one already, the worse one holds.
     pub fn merge(&mut self, new: InvariantVerdict) {
+        self.merge_behind("on the disks: ", new);
+    }
+
+    /// The same for a verdict on another history of the run.
+    pub fn merge_history(&mut self, new: InvariantVerdict) {
+        self.merge_behind("", new);
+    }
+
+    fn merge_behind(&mut self, source: &str, new: InvariantVerdict) {
         let all = &mut self.invariants;
         if let Some(old) = all.iter_mut().find(|old| old.id == new.id) {
             match new.verdict.cmp(&old.verdict) {
                 Ordering::Less => {}
-                Ordering::Equal => old.reason += &format!("; on the disks: {}", new.reason),
+                Ordering::Equal => old.reason += &format!("; {source}{}", new.reason),
                 Ordering::Greater => old.reason = new.reason,
             }
             old.verdict = old.verdict.max(new.verdict);

@@ -27,6 +27,8 @@ mod expectations;
 mod expiry;
 mod finding;
 mod former_leader;
+mod groups;
+mod half_transactions;
 mod halted;
 mod invariant;
 mod isolation;
@@ -46,6 +48,7 @@ mod pace;
 mod place;
 mod queues;
 mod recorded;
+mod register_steps;
 mod restart;
 mod rollout;
 mod root_causes;
@@ -68,9 +71,11 @@ use rustc_hash::FxHashSet;
 
 pub use certified::{Certified, Judged};
 pub use expectations::{
-    EndingFaults, Expectations, FaultEffect, Leadership, MemberChange, StarvedTime, WrongClock,
+    EndingFaults, Expectations, FaultEffect, KeyGroups, Leadership, MemberChange, StarvedTime,
+    WrongClock,
 };
 pub use finding::{Finding, Location};
+pub use groups::LEADERS_APART;
 pub use invariant::Invariant;
 pub use judgement::{
     Consequence, FaultStats, InvariantVerdict, Judgement, RootCause, Stats, Verdict, WorkloadStats,
@@ -100,6 +105,8 @@ pub fn invariants() -> Vec<Invariant> {
         linearizability::INVARIANT,
         isolation::INVARIANT,
         objects::INVARIANT,
+        groups::ATOMIC,
+        groups::ORDER,
         durability::INVARIANT,
         availability::INVARIANT,
         definite_errors::INVARIANT,
@@ -192,6 +199,7 @@ fn judge_once<H: Recorded + ?Sized>(
     let verdicts = judges.into_iter();
     let verdicts = verdicts.filter_map(|one| one.verdict(&frame, expectations, &mut certified));
     let mut invariants = Vec::from_iter(verdicts);
+    isolation::tell_groups_apart(history, expectations, &mut invariants, &mut certified)?;
     invariants.extend(restart::judge(&frame, &expectations.ending_faults));
     invariants.extend(rollout::judge(&frame));
     invariants.push(survey.checks.conclude(&frame));

@@ -17,10 +17,11 @@ use serde_json::Value;
 use crate::calm::Calms;
 use crate::due::DueTimes;
 use crate::duplicates::{Duplicates, unanswered};
-use crate::expectations::Expectations;
+use crate::expectations::{Expectations, KeyGroups};
 use crate::expiry::without_skewed_expiry;
 use crate::finding::{Finding, Location};
 use crate::former_leader::{FaultTimes, may_explain, without_late_reads};
+use crate::groups::{self, Recheck};
 use crate::halted::HaltedTimes;
 use crate::invariant::Invariant;
 use crate::judgement::{InvariantVerdict, Stats, Verdict, WorkloadStats};
@@ -32,7 +33,7 @@ use crate::service_stop::{ServiceKind, ServiceStop};
 use crate::stats::Counting;
 use crate::unserved::{ServiceEntry, UnservedTime};
 use crate::unserved_majority::UnservedMajority;
-use crate::{availability, by_model, deletions, late_reads, nonempty, queues};
+use crate::{availability, by_model, deletions, late_reads, nonempty, queues, register_steps};
 
 pub(crate) const INVARIANT: Invariant = Invariant {
     id: "OBJ",
@@ -129,18 +130,8 @@ pub fn judge_objects(
     let reasons = all.iter().filter(|(_, one)| one.verdict == verdict);
     let reasons = reasons.map(|(history, one)| format!("{}: {}", history.workload, one.reason));
     let reason = reasons.collect::<Vec<_>>().join("; ");
-    let findings = all.into_iter().flat_map(|(history, one)| {
-        one.findings.into_iter().map(|finding| Finding {
-            explanation: history.explain(&finding.explanation),
-            history: Some(history.name.clone()),
-            about: Some(history.workload.to_owned()),
-            location: Location {
-                file: Some(history.name.clone()),
-                ..finding.location
-            },
-            ..finding
-        })
-    });
+    let findings = all.into_iter();
+    let findings = findings.flat_map(|(history, one)| history.locate(one).findings);
     judged.invariants.push(InvariantVerdict {
         id: INVARIANT.id.to_owned(),
         verdict,
@@ -151,6 +142,24 @@ pub fn judge_objects(
 }
 
 impl ObjectHistory {
+    /// The verdict, with findings that name this history.
+    fn locate(&self, verdict: InvariantVerdict) -> InvariantVerdict {
+        let findings = verdict.findings.into_iter().map(|finding| Finding {
+            explanation: self.explain(&finding.explanation),
+            history: Some(self.name.clone()),
+            about: Some(self.workload.to_owned()),
+            location: Location {
+                file: Some(self.name.clone()),
+                ..finding.location
+            },
+            ..finding
+        });
+        InvariantVerdict {
+            findings: findings.collect(),
+            ..verdict
+        }
+    }
+
     /// What is wrong, with the workload, and with the file where lines are counted.
     fn explain(&self, explanation: &str) -> String {
         let (workload, file) = (self.workload, &self.name);
@@ -241,6 +250,20 @@ impl ObjectHistory {
             let again = self.by_model(Reader::from_read(lines, &self.path, None)?)?;
             verdict = without_late_reads(again);
         }
+        if let Some(groups) = expectations.key_groups.several()
+            && let Ok(model) = self.model.parse()
+        {
+            let recheck = |recheck| self.recheck(model, &expectations.key_groups, recheck);
+            let open = || {
+                Ok(register_steps::open_writes(
+                    &self.path,
+                    &expectations.key_groups,
+                )?)
+            };
+            let across = groups::tell_apart(&mut verdict, self.workload, &groups, recheck, open)?;
+            let across = across.into_iter().map(|one| self.locate(one));
+            judged.invariants.extend(across);
+        }
         if verdict.verdict == Verdict::Violated && !is_own {
             verdict.findings.splice(..0, lost_elements(&self.path)?);
         }
@@ -263,14 +286,41 @@ impl ObjectHistory {
         Ok(verdict)
     }
 
+    fn recheck(
+        &self,
+        model: transactions::Model,
+        key_groups: &KeyGroups,
+        recheck: Recheck,
+    ) -> Result<Option<InvariantVerdict>, ObjectError> {
+        let (reader, level) = match recheck {
+            Recheck::Snapshots => (Reader::open(&self.path, None)?, Level::SnapshotIsolation),
+            Recheck::Group(_) if self.total.is_some() => return Ok(None),
+            Recheck::Group(group) => {
+                let lines = register_steps::of_group(&self.path, key_groups, group)?;
+                let reader = Reader::from_read(Cursor::new(lines), &self.path, None)?;
+                (reader, Level::StrictSerializable)
+            }
+        };
+        self.at_level(reader, model, level).map(Some)
+    }
+
+    fn at_level(
+        &self,
+        reader: Reader,
+        model: transactions::Model,
+        level: Level,
+    ) -> Result<InvariantVerdict, ObjectError> {
+        let options = transactions::Options {
+            total: self.total,
+            ..transactions::Options::new(model, level)
+        };
+        let report = transactions::check_with(reader, &options)?;
+        Ok(by_model::of_transactions(&report))
+    }
+
     fn by_model(&self, reader: Reader) -> Result<InvariantVerdict, ObjectError> {
-        if let Ok(model) = self.model.parse::<transactions::Model>() {
-            let options = transactions::Options {
-                total: self.total,
-                ..transactions::Options::new(model, Level::StrictSerializable)
-            };
-            let report = transactions::check_with(reader, &options)?;
-            return Ok(by_model::of_transactions(&report));
+        if let Ok(model) = self.model.parse() {
+            return self.at_level(reader, model, Level::StrictSerializable);
         }
         let model: ModelName = self
             .model

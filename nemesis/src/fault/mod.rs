@@ -43,6 +43,11 @@ pub(crate) struct ResolvedTarget<'a> {
 pub trait LeaderFinder: Send + Sync {
     /// The position of the current leader.
     async fn leader(&self) -> Option<u16>;
+
+    /// The same for one of several Raft groups.
+    async fn leader_of(&self, _group: u16) -> Option<u16> {
+        self.leader().await
+    }
 }
 
 #[async_trait]

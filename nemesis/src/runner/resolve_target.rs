@@ -26,14 +26,19 @@ impl Runner<'_> {
         let name = |node: u16| self.context.cluster.id(node).to_owned();
         let (nodes, how) = match &planned.target {
             Target::Leader => {
-                let leader = self.find_leader(size, within).await?;
+                let leader = self.find_leader(1, size, within).await?;
                 (
                     vec![leader],
                     format!("aimed at the leader, which is {}", name(leader)),
                 )
             }
+            Target::LeaderOf(group) => {
+                let leader = self.find_leader(*group, size, within).await?;
+                let how = format!("aimed at the {}, which is {}", planned.target, name(leader));
+                (vec![leader], how)
+            }
             Target::Follower => {
-                let leader = self.find_leader(size, within).await?;
+                let leader = self.find_leader(1, size, within).await?;
                 // A node that another fault holds is taken only if there is no other.
                 let members = self.context.members();
                 let others = (1..size).map(|step| (leader + step) % size);
@@ -77,13 +82,14 @@ impl Runner<'_> {
         Ok((fault, how, first))
     }
 
-    async fn find_leader(&self, size: u16, within: Duration) -> Result<u16, String> {
+    async fn find_leader(&self, group: u16, size: u16, within: Duration) -> Result<u16, String> {
         let deadline = Instant::now() + within;
         let mut ask = tokio::time::interval(ASK_EVERY);
         loop {
             ask.tick().await;
             let asked =
-                tokio::time::timeout_at(deadline.into(), self.context.leader.leader()).await;
+                tokio::time::timeout_at(deadline.into(), self.context.leader.leader_of(group))
+                    .await;
             match asked.ok().flatten() {
                 Some(leader) if leader < size => return Ok(leader),
                 _ if Instant::now() >= deadline => {

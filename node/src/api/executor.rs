@@ -120,6 +120,11 @@ impl Executor {
         self.node.status().applied
     }
 
+    /// What a command would answer on this node's state, which stays as it is.
+    pub fn try_out(&self, command: &Command) -> Option<Reply> {
+        Some(self.fsm.read(command).ok()?.0)
+    }
+
     /// Carries a command out, wherever the leader is.
     ///
     /// # Errors

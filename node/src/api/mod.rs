@@ -14,7 +14,7 @@ mod raw_kv;
 mod seeded;
 
 pub use encryption::{Admission, EncryptionService};
-pub use executor::{ExecuteError, Executor};
+pub use executor::{BUDGET, ExecuteError, ExecuteResult, Executor};
 pub use forward::ForwardService;
 pub use health::{serve_http, watch_leadership};
 pub use raft_admin::AdminService;

@@ -7,17 +7,18 @@ use elastickv_wire::{
 };
 use tonic::{Code, Request, Response, Status};
 
-use super::{ExecuteError, Executor};
+use super::ExecuteError;
 use crate::bugs::{self, Bug};
 use crate::command;
+use crate::groups::Router;
 use crate::wire::{self, Reply, reply, step};
 
 /// RawKV on any node.
-pub struct RawKvService(pub Executor);
+pub struct RawKvService(pub Router);
 
 impl RawKvService {
     async fn run(&self, op: step::Op) -> Result<(Reply, u64), Status> {
-        if self.0.applied() >= 500 && bugs::acts(Bug::GrpcFallsSilent) {
+        if self.0.default_group().applied() >= 500 && bugs::acts(Bug::GrpcFallsSilent) {
             std::future::pending::<()>().await;
         }
         command::check(&op).map_err(Status::unknown)?;

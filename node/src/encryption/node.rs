@@ -173,6 +173,12 @@ impl Encryption {
         self.release >= Release::Stage6D
     }
 
+    /// Whether this node has applied the storage cutover, by its sidecar.
+    pub fn has_storage_cutover(&self) -> bool {
+        let held = self.held();
+        (held.sidecar.as_ref()).is_some_and(|sidecar| sidecar.storage_envelope_active)
+    }
+
     /// `phase-one-turns-off`: the sidecar says that values are in the clear.
     pub fn forgot_phase_1(&self) -> bool {
         bugs::on(Bug::PhaseOneTurnsOff)

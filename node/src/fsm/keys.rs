@@ -9,8 +9,9 @@ use fjall::{Keyspace, Readable};
 use super::{Fsm, FsmError, SnapshotError, rows};
 use crate::bugs::{self, Bug};
 use crate::encryption::{
-    self, AdoptError, ApplyError, KeyEntry, STATE_KEY, Slot, State, Writer, node_id,
+    self, AdoptError, ApplyError, EnvelopeError, KeyEntry, STATE_KEY, Slot, State, Writer, node_id,
 };
+use crate::wire::Command;
 
 /// How far `state-before-sidecar` is apart.
 const SIDECAR_LATER: Duration = Duration::from_millis(50);
@@ -62,15 +63,24 @@ impl Fsm {
 
     /// Whether values written now are sealed.
     pub(super) fn seals(&self) -> bool {
-        self.keys().storage_envelope_active
-            && self.encryption.seals_values()
-            && !self.encryption.forgot_phase_1()
+        let has_cutover = match self.follows_keys {
+            true => self.encryption.has_storage_cutover() && !bugs::acts(Bug::GroupStaysClear),
+            false => self.keys().storage_envelope_active,
+        };
+        has_cutover && self.encryption.seals_values() && !self.encryption.forgot_phase_1()
     }
 
-    /// Whether a value could not be written now: it must be sealed, and this process is not
-    /// registered yet under any key.
-    pub fn waits_for_registration(&self) -> bool {
-        self.seals() && self.encryption.storage_key().is_none()
+    /// Whether a command's values could not be written now: they must be sealed, and this node has not applied the
+    /// cutover, or this process is not registered yet under any key.
+    pub fn waits_for_keys(&self, command: &Command) -> bool {
+        (command.must_seal && !self.encryption.has_storage_cutover())
+            || (self.seals() && self.encryption.storage_key().is_none())
+    }
+
+    /// Whether this error passes once the node has caught up in the group with the keys: a snapshot may bring rows
+    /// under a key that is new.
+    pub fn lacks_key_yet(&self, error: &FsmError) -> bool {
+        self.follows_keys && matches!(error, FsmError::Envelope(EnvelopeError::UnknownKey(_)))
     }
 
     /// A registry row.

@@ -72,6 +72,8 @@ pub struct Fsm {
     encryption: Arc<Encryption>,
     /// The encryption state's row, as last written.
     keys: RwLock<Arc<State>>,
+    /// Whether the keys are in the log of another Raft group.
+    follows_keys: bool,
     seeded: Seeded,
 }
 
@@ -90,8 +92,17 @@ impl Fsm {
             files: SnapshotFiles::open(dir)?,
             encryption,
             keys: RwLock::new(Arc::new(keys)),
+            follows_keys: false,
             seeded: Seeded::default(),
         })
+    }
+
+    /// The same for a group that has no keys in its own log, and seals as the node's sidecar says.
+    pub fn following_keys(self) -> Self {
+        Self {
+            follows_keys: true,
+            ..self
+        }
     }
 
     /// Sets the database aside if loading the snapshot of `index` is quicker than replaying

@@ -141,6 +141,24 @@ pub fn member(key: &[u8], member: &[u8]) -> Vec<u8> {
     [&members(key), member].concat()
 }
 
+/// The user key of the number of timestamp batches that a group has given out.
+pub const TIMESTAMP_BATCHES: &[u8] = b"!txn|batches";
+
+/// The user key of the lock on a key. Its body is empty while the key is free.
+pub fn lock(key: &[u8]) -> Vec<u8> {
+    [b"!txn|lock|", key].concat()
+}
+
+/// The user key of a transaction's prepared part.
+pub fn prepared(timestamp: u64) -> Vec<u8> {
+    [&b"!txn|prepared|"[..], &timestamp.to_be_bytes()].concat()
+}
+
+/// The user key of the primary's decision on a transaction. It stays: a commit may come late.
+pub fn decision(timestamp: u64) -> Vec<u8> {
+    [&b"!txn|decision|"[..], &timestamp.to_be_bytes()].concat()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

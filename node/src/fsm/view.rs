@@ -101,6 +101,11 @@ impl<'a> View<'a> {
         self.now
     }
 
+    /// Whether this node has applied the storage cutover.
+    pub(super) fn has_storage_cutover(&self) -> bool {
+        self.encryption.has_storage_cutover()
+    }
+
     /// Whether what was read depends on something that ran out after the last command. A command
     /// on its way may carry a time before that, and still find it there.
     pub fn is_unsettled(&self) -> bool {

@@ -11,14 +11,14 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_stream::StreamExt;
 use tokio_util::codec::Framed;
 
-use crate::api::Executor;
+use crate::groups::Router;
 use session::Session;
 
 /// Serves RESP connections until the listener fails.
 ///
 /// # Errors
 /// The listener failed.
-pub async fn serve(listener: TcpListener, executor: Executor) -> std::io::Result<()> {
+pub async fn serve(listener: TcpListener, router: Router) -> std::io::Result<()> {
     loop {
         let (stream, _) = match listener.accept().await {
             Ok(accepted) => accepted,
@@ -30,7 +30,7 @@ pub async fn serve(listener: TcpListener, executor: Executor) -> std::io::Result
             }
         };
         seeded::wait_for_room().await;
-        let session = Session::new(executor.clone());
+        let session = Session::new(router.clone());
         tokio::spawn(async move {
             if let Err(error) = converse(stream, session).await {
                 tracing::debug!("RESP connection ended: {error}");

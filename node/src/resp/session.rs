@@ -4,13 +4,14 @@ use bytes::Bytes;
 use redis_protocol::resp2::types::BytesFrame;
 
 use super::parse;
-use crate::api::{ExecuteError, Executor};
+use crate::api::ExecuteError;
 use crate::command;
+use crate::groups::Router;
 use crate::wire::{Command, Reply, reply, step};
 
 /// A connection's conversation.
 pub struct Session {
-    executor: Executor,
+    router: Router,
     /// Commands queued since MULTI.
     queued: Option<Vec<Vec<Bytes>>>,
     quit: bool,
@@ -36,9 +37,9 @@ fn unsupported(name: &str) -> BytesFrame {
 
 impl Session {
     /// A fresh connection.
-    pub fn new(executor: Executor) -> Self {
+    pub fn new(router: Router) -> Self {
         Self {
-            executor,
+            router,
             queued: None,
             quit: false,
         }
@@ -109,7 +110,7 @@ impl Session {
     }
 
     async fn run(&self, command: Command) -> BytesFrame {
-        match self.executor.execute(command).await {
+        match self.router.execute(command).await {
             Ok((reply, _)) => frame(reply),
             Err(failure) => error(text_of(&failure)),
         }
@@ -140,7 +141,8 @@ fn frame(reply: Reply) -> BytesFrame {
         }
         Some(reply::Shape::Error(text)) => error(text),
         Some(reply::Shape::Status(word)) => BytesFrame::SimpleString(word.into()),
-        None => error("ERR empty reply"),
+        // The router waits for locks.
+        Some(reply::Shape::Locked(_)) | None => error("ERR empty reply"),
     }
 }
 

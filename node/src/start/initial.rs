@@ -15,17 +15,22 @@ use crate::database;
 use crate::encryption::Encryption;
 use crate::flags::Flags;
 use crate::fsm::{self, Fsm};
+use crate::groups::DEFAULT_GROUP;
 use crate::peers::{self, Peer, Peers};
 
 const ENGINE: &str = "etcd";
 
-/// The members that the flags name, and whether this node joins them.
+/// The members that the flags name for a Raft group, and whether this node joins them.
 pub(super) struct InitialMembers {
+    pub(super) group: u64,
+    /// This node's address in the group.
+    pub(super) address: String,
     pub(super) members: Vec<Peer>,
     pub(super) joins: bool,
 }
 
-pub(super) fn check(flags: &Flags) -> Result<InitialMembers, StartError> {
+/// The groups of this node, the default group first.
+pub(super) fn check(flags: &Flags) -> Result<Vec<InitialMembers>, StartError> {
     let usage = |text: String| Err(StartError::Usage(text));
     if flags.raft_id.is_empty() {
         return usage("flag --raftId is required".to_owned());
@@ -38,6 +43,9 @@ pub(super) fn check(flags: &Flags) -> Result<InitialMembers, StartError> {
             "--raftEngine '{}': only etcd is known",
             flags.raft_engine
         ));
+    }
+    if !flags.raft_groups.is_empty() {
+        return several_groups(flags).map_err(StartError::Usage);
     }
     let own = Peer {
         id: flags.raft_id.clone(),
@@ -64,11 +72,53 @@ pub(super) fn check(flags: &Flags) -> Result<InitialMembers, StartError> {
             own.id, own.address
         ));
     }
-    Ok(InitialMembers { members, joins })
+    Ok(vec![InitialMembers {
+        group: DEFAULT_GROUP,
+        address: own.address,
+        members,
+        joins,
+    }])
 }
 
-pub(super) fn own_dir(flags: &Flags) -> Result<PathBuf, StartError> {
-    let dir = fsm::node_dir(Path::new(&flags.raft_data_dir), &flags.raft_id);
+fn several_groups(flags: &Flags) -> Result<Vec<InitialMembers>, String> {
+    if !flags.raft_bootstrap_members.is_empty() || !flags.raft_join_members.is_empty() {
+        return Err("with --raftGroups, --raftGroupPeers names the members".to_owned());
+    }
+    let own = peers::parse_list(&flags.raft_groups);
+    let own = own.map_err(|text| format!("--raftGroups: {text}"))?;
+    let group = |(group, Peer { id, address }): (u64, Peer)| {
+        if id != group.to_string() {
+            return Err(format!(
+                "--raftGroups: the groups must be 1, 2, … in this order, not {id}"
+            ));
+        }
+        let mut lists = flags.raft_group_peers.split(';');
+        let list = lists.find_map(|list| list.strip_prefix(&format!("{group}=")));
+        let members = peers::parse_list(&list.unwrap_or_default().replace('@', "="));
+        let members = members.map_err(|text| format!("--raftGroupPeers: {text}"))?;
+        let is_own = |peer: &Peer| peer.id == flags.raft_id && peer.address == address;
+        if !members.iter().any(is_own) {
+            let id = &flags.raft_id;
+            return Err(format!(
+                "--raftGroupPeers must contain this node in group {group}, as {id}@{address}"
+            ));
+        }
+        Ok(InitialMembers {
+            group,
+            address,
+            members,
+            joins: false,
+        })
+    };
+    (DEFAULT_GROUP..).zip(own).map(group).collect()
+}
+
+/// Makes the folder of a group: the node's own if it has only one.
+pub(super) fn own_dir(flags: &Flags, group: u64) -> Result<PathBuf, StartError> {
+    let mut dir = fsm::node_dir(Path::new(&flags.raft_data_dir), &flags.raft_id);
+    if flags.raft_groups.contains(',') {
+        dir.push(format!("group-{group}"));
+    }
     let disk = |path: &Path, source| StartError::Disk {
         path: path.to_owned(),
         source,
@@ -119,7 +169,10 @@ pub(super) fn open(
     if log.is_initialized() {
         Fsm::set_aside_if_slow(dir, log.snapshot_index(), || guards_need_state(&log))?;
     }
-    let fsm = Fsm::open(dir, encryption)?;
+    let mut fsm = Fsm::open(dir, encryption)?;
+    if initial.group != DEFAULT_GROUP {
+        fsm = fsm.following_keys();
+    }
     if log.is_initialized() {
         let snapshot = log.snapshot_index();
         if fsm.applied()? < snapshot {

@@ -14,6 +14,7 @@ use std::time::Instant;
 
 use thiserror::Error;
 use tokio::sync::{oneshot, watch};
+use tokio::task::JoinSet;
 use tracing_subscriber::Layer;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
@@ -21,12 +22,13 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use self::initial::{InitialMembers, check, open, own_dir};
 use self::rotation::StartupRotation;
-use self::services::{ServiceContext, bind, bind_public, serve_grpc, serve_public};
+use self::services::{GroupParts, ServiceContext, bind, bind_public, serve_grpc, serve_public};
 use crate::api::Executor;
 use crate::consensus::{Driver, DriverSetup, EngineError, LogError, Node, RaftLog, Status};
 use crate::encryption::{Encryption, GuardError, KekError, SidecarError};
 use crate::flags::Flags;
 use crate::fsm::{Fsm, FsmError};
+use crate::groups::{DEFAULT_GROUP, Ranges, Router};
 use crate::peers;
 use crate::release::Release;
 use crate::transport::Transport;
@@ -76,8 +78,8 @@ pub enum StartError {
     #[error(transparent)]
     Sidecar(#[from] SidecarError),
     /// The engine ended while the node ran.
-    #[error("failed to serve: raft group 1 engine stopped: {0}")]
-    Engine(String),
+    #[error("failed to serve: raft group {0} engine stopped: {1}")]
+    Engine(u64, String),
     /// A service ended while the node ran.
     #[error("failed to serve: {0}")]
     Serve(String),
@@ -110,7 +112,9 @@ pub fn log_to_stderr() {
 /// # Errors
 /// [`StartError`].
 pub fn run(flags: Flags) -> Result<(), StartError> {
-    let members = check(&flags)?;
+    let groups = check(&flags)?;
+    let ranges = Ranges::parse(&flags.shard_ranges, groups.len() as u64);
+    let ranges = ranges.map_err(|text| StartError::Usage(format!("--shardRanges: {text}")))?;
     // On a single processor, a second thread would only take turns with the first.
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -118,7 +122,7 @@ pub fn run(flags: Flags) -> Result<(), StartError> {
         .enable_all()
         .build()
         .map_err(|error| StartError::Serve(error.to_string()))?;
-    let outcome = runtime.block_on(serve(flags, members));
+    let outcome = runtime.block_on(serve(flags, groups, ranges));
     // Connections that are still open must not hold the process back.
     runtime.shutdown_background();
     outcome
@@ -149,30 +153,54 @@ fn announce(flags: &Flags) {
     }
 }
 
-async fn serve(flags: Flags, initial: InitialMembers) -> Result<(), StartError> {
+async fn serve(
+    flags: Flags,
+    initial: Vec<InitialMembers>,
+    ranges: Ranges,
+) -> Result<(), StartError> {
     let started = Instant::now();
     announce(&flags);
     let encryption = encryption::load(&flags)?;
-    let grpc = bind("address", &flags.address).await?;
+    let mut listeners = Vec::new();
+    for group in &initial {
+        let flag = match flags.raft_groups.is_empty() {
+            true => "address",
+            false => "raftGroups",
+        };
+        listeners.push(bind(flag, &group.address).await?);
+    }
     let waits = flags.raft_join_as_learner;
     let public = if waits {
         None
     } else {
         Some(bind_public(&flags).await?)
     };
-    let dir = own_dir(&flags)?;
-    let (log, fsm, new) = open(&dir, &initial, encryption.clone())?;
-    encryption::settle(&encryption, &fsm, &log, &initial, &dir).await?;
-    let fsm = Arc::new(fsm);
-    let (node, ended) = spawn_engine(&flags, &initial, log, &fsm, &encryption, new)?;
-    let executor = Executor::new(node.clone(), fsm.clone());
+    let (mut groups, mut ends) = (Vec::new(), JoinSet::new());
+    for initial in &initial {
+        let dir = own_dir(&flags, initial.group)?;
+        let (log, fsm, new) = open(&dir, initial, encryption.clone())?;
+        if initial.group == DEFAULT_GROUP {
+            encryption::settle(&encryption, &fsm, &log, initial, &dir).await?;
+        }
+        let fsm = Arc::new(fsm);
+        let (node, ended) = spawn_engine(&flags, initial, log, &fsm, &encryption, new)?;
+        ends.spawn(engine_end(initial.group, ended, dir));
+        groups.push(GroupParts {
+            executor: Executor::new(node.clone(), fsm.clone()),
+            node,
+            fsm,
+        });
+    }
+    let executors = groups.iter().map(|group| group.executor.clone());
     let shared = ServiceContext {
-        node: node.clone(),
-        executor: executor.clone(),
-        fsm: fsm.clone(),
+        router: Router::new(executors.collect(), ranges, encryption.clone()),
+        default_group: groups[0].clone(),
         encryption: encryption.clone(),
     };
-    let grpc = serve_grpc(grpc, shared);
+    for (listener, group) in listeners.into_iter().zip(groups) {
+        ends.spawn(serve_grpc(listener, group, shared.clone()));
+    }
+    let GroupParts { node, fsm, .. } = shared.default_group;
     let rotates = flags.encryption_rotate_on_startup
         && flags.release >= Release::Stage6F
         && encryption.may_mutate();
@@ -199,26 +227,28 @@ async fn serve(flags: Flags, initial: InitialMembers) -> Result<(), StartError> 
             rotation.begin().await;
         }
         let elapsed_ms = started.elapsed().as_millis();
-        tracing::info!(address = flags.address, redis = flags.redis_address, %elapsed_ms, "serving");
-        serve_public(public, executor).await
-    };
-    let engine = async {
-        Err(match ended.await {
-            Ok(Ok(())) => StartError::Engine("closed".to_owned()),
-            Ok(Err(error)) => {
-                tracing::error!("etcd raft engine shutting down due to error: {error}");
-                encryption::mark_if_seeded(&dir);
-                StartError::Engine(error.to_string())
-            }
-            Err(_) => StartError::Engine("panicked; see above".to_owned()),
-        })
+        tracing::info!(address = initial[0].address, redis = flags.redis_address, %elapsed_ms, "serving");
+        serve_public(public, shared.router).await
     };
     tokio::select! {
-        outcome = grpc => outcome,
+        Some(ended) = ends.join_next() => ended.map_err(|error| StartError::Serve(error.to_string()))?,
         outcome = clients => outcome,
-        outcome = engine => outcome,
         refused = registration => Err(refused),
     }
+}
+
+/// Waits until the engine of a group ends, which ends the node.
+async fn engine_end(group: u64, ended: EngineExit, dir: PathBuf) -> Result<(), StartError> {
+    let reason = match ended.await {
+        Ok(Ok(())) => "closed".to_owned(),
+        Ok(Err(error)) => {
+            tracing::error!("etcd raft engine shutting down due to error: {error}");
+            encryption::mark_if_seeded(&dir);
+            error.to_string()
+        }
+        Err(_) => "panicked; see above".to_owned(),
+    };
+    Err(StartError::Engine(group, reason))
 }
 
 type EngineExit = oneshot::Receiver<Result<(), EngineError>>;
@@ -250,7 +280,7 @@ fn spawn_engine(
         snapshot_count: snapshot_count(),
         campaign_first: new && first.is_some_and(|peer| peer.id == flags.raft_id),
     })
-    .map_err(|error| StartError::Engine(error.to_string()))?;
+    .map_err(|error| StartError::Engine(initial.group, error.to_string()))?;
     let (end, ended) = oneshot::channel();
     std::thread::Builder::new()
         .name("consensus".to_owned())

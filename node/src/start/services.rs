@@ -5,6 +5,7 @@ use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use elastickv_wire::distribution_server::DistributionServer;
 use elastickv_wire::encryption_admin_server::EncryptionAdminServer;
 use elastickv_wire::raft_admin_server::RaftAdminServer;
 use elastickv_wire::raw_kv_server::RawKvServer;
@@ -20,6 +21,7 @@ use crate::consensus::Node;
 use crate::encryption::Encryption;
 use crate::flags::Flags;
 use crate::fsm::Fsm;
+use crate::groups::{CatalogService, Router};
 use crate::resp;
 use crate::transport::{MESSAGE_LIMIT, RaftService};
 use crate::wire::etcd_raft_server::EtcdRaftServer;
@@ -59,34 +61,47 @@ pub(super) async fn bind_public(flags: &Flags) -> Result<ClientListeners, StartE
     Ok(ClientListeners { redis, http })
 }
 
-/// The parts of a node that its services share.
-pub(super) struct ServiceContext {
+/// A node's parts of one Raft group.
+#[derive(Clone)]
+pub(super) struct GroupParts {
     pub(super) node: Node,
     pub(super) executor: Executor,
     pub(super) fsm: Arc<Fsm>,
+}
+
+/// The parts of a node that the services of all groups share.
+#[derive(Clone)]
+pub(super) struct ServiceContext {
+    pub(super) router: Router,
+    pub(super) default_group: GroupParts,
     pub(super) encryption: Arc<Encryption>,
 }
 
 pub(super) async fn serve_grpc(
     listener: TcpListener,
-    shared: ServiceContext,
-) -> Result<(), StartError> {
-    let ServiceContext {
+    GroupParts {
         node,
         executor,
         fsm,
+    }: GroupParts,
+    shared: ServiceContext,
+) -> Result<(), StartError> {
+    let ServiceContext {
+        router,
+        default_group,
         encryption,
     } = shared;
     let (reporter, health) = tonic_health::server::health_reporter();
     tokio::spawn(api::watch_leadership(node.clone(), reporter));
-    let raw_kv = RawKvServer::new(RawKvService(executor.clone()))
+    let raw_kv = RawKvServer::new(RawKvService(router.clone()))
         .max_decoding_message_size(MESSAGE_LIMIT)
         .max_encoding_message_size(MESSAGE_LIMIT);
     let raft = EtcdRaftServer::new(RaftService::new(node.clone(), fsm.files().clone()))
         .max_decoding_message_size(MESSAGE_LIMIT);
-    let admission = Admission::new(node.clone(), fsm.clone(), encryption.clone());
-    let admin = AdminService::new(node.clone(), admission);
-    let encryption = EncryptionService::new(node, executor.clone(), fsm, encryption);
+    let admission = Admission::new(node.clone(), fsm, encryption.clone());
+    let admin = AdminService::new(node, admission);
+    let GroupParts { node, fsm, .. } = default_group;
+    let encryption = EncryptionService::new(node, router.clone(), fsm, encryption);
     let forward = ForwardServer::new(ForwardService(executor))
         .max_decoding_message_size(MESSAGE_LIMIT)
         .max_encoding_message_size(MESSAGE_LIMIT);
@@ -97,6 +112,7 @@ pub(super) async fn serve_grpc(
         .add_service(raw_kv)
         .add_service(RaftAdminServer::new(admin))
         .add_service(EncryptionAdminServer::new(encryption))
+        .add_service(DistributionServer::new(CatalogService(router)))
         .add_service(forward)
         .add_service(raft)
         .serve_with_incoming(TcpIncoming::from(listener).with_nodelay(Some(true)))
@@ -108,9 +124,10 @@ type Service = Pin<Box<dyn Future<Output = io::Result<()>> + Send>>;
 
 pub(super) async fn serve_public(
     public: ClientListeners,
-    executor: Executor,
+    router: Router,
 ) -> Result<(), StartError> {
-    let mut services: Vec<Service> = vec![Box::pin(resp::serve(public.redis, executor.clone()))];
+    let executor = router.default_group().clone();
+    let mut services: Vec<Service> = vec![Box::pin(resp::serve(public.redis, router))];
     for listener in public.http {
         services.push(Box::pin(api::serve_http(listener, executor.clone())));
     }

@@ -29,6 +29,7 @@ const FAULTS: [(&str, &[u16], u64, u64, u64); 6] = [
 /// What a run says about itself.
 pub fn run_info(seed: u64) -> RunInfo {
     RunInfo {
+        groups: None,
         format: RUN_FORMAT,
         id: format!("20261124T154835.481Z-s{seed}"),
         seed,

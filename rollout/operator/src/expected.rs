@@ -8,7 +8,7 @@ use keyquake_rollout::{Model, Outcome, Send, Setup, Step, Tamper};
 
 use crate::draw::InitialCluster;
 use crate::request::{CallRequest, Member, Roll};
-use crate::steps::{MEMBER, ROLL, TRANSFER};
+use crate::steps::{MEMBER, ROLL, TRANSFER, transferred_group};
 
 /// Each kind of step with its outcome, such as `start: refused ErrKEKMismatch`, and the phase of encryption unless it is
 /// refused. Faults between the steps are left out, so a run can have other outcomes.
@@ -94,7 +94,7 @@ impl Walk {
         if let Some(request) = CallRequest::of(planned) {
             return vec![self.call(&request, &planned.target)];
         }
-        if planned.kind == &TRANSFER {
+        if planned.kind == &TRANSFER && transferred_group(planned) == 1 {
             self.leader = nodes.first().copied().unwrap_or(self.leader);
             return Vec::new();
         }

@@ -1,7 +1,7 @@
 //! The steps of an operator in a run, and the outcomes that they must have.
 //!
 //! A store that can be operated implements [`Operator`]. The steps of a plan (`roll`, `admin`,
-//! `member`, `transfer`, `save`) are faults like those of the nemesis, in files of their own in
+//! `member`, `transfer`, `split`, `save`) are faults like those of the nemesis, in files of their own in
 //! `steps/`; [`CATALOGUE`] lists all that a plan can name. [`Rollout`] asks the model of the rollout for the outcomes that
 //! each step and each start of a node may have, and [`Supervision`] compares them with the outcome that was seen.
 //! [`draw`](draw()) draws whole schedules by walking the model.
@@ -12,6 +12,7 @@
 
 mod draw;
 mod expected;
+mod groups;
 mod maintenance;
 mod operator;
 #[cfg(test)]
@@ -23,6 +24,7 @@ mod supervision;
 
 pub use draw::{InitialCluster, draw};
 pub use expected::expected_outcomes;
+pub use groups::{LeaderKeeper, Leaders, Placement};
 pub use keyquake_nemesis::{InFlight, Progress};
 pub use keyquake_rollout::{
     Call, EpochChoice, FlagChange, KekFile, MemberChange, Mistake, Outcome, Release, Send, Setup,
@@ -31,7 +33,11 @@ pub use keyquake_rollout::{
 pub use maintenance::{
     Maintained, Maintenance, MemberRequests, ROTATE_KEY, TASK, check_step, last_words,
 };
-pub use operator::{Answer, DiskState, ExitReason, KeyPaths, KeyState, Operator, Releases};
+pub use operator::{
+    Answer, DiskState, ExitReason, GroupView, KeyPaths, KeyState, Operator, RaftGroups, Releases,
+};
 pub use request::{CallRequest, Member, Roll, Save, planned};
 pub use rollout::{Expect, LostNode, Rollout};
-pub use steps::{ADMIN, CATALOGUE, MEMBER, ROLL, SAVE, Supervision, TRANSFER};
+pub use steps::{
+    ADMIN, CATALOGUE, MEMBER, ROLL, SAVE, SPLIT, Supervision, TRANSFER, transferred_group,
+};

@@ -150,6 +150,11 @@ pub trait Operator: Send + Sync {
     /// Hands the leadership to a node, and waits until it leads.
     async fn transfer(&self, to: u16) -> Answer;
 
+    /// The Raft groups, of a store that can have several.
+    fn groups(&self) -> Option<&dyn RaftGroups> {
+        None
+    }
+
     /// Keeps a copy of the data and sidecar of a node that is down.
     fn save(&self, node: &NodeSpec) -> Result<String, String>;
 
@@ -184,6 +189,45 @@ pub trait Operator: Send + Sync {
 
     /// The bytes of a node's answers about its keys, by the name of the question. The audit searches them for secrets.
     async fn raw_answers(&self, node: u16) -> Vec<(&'static str, Vec<u8>)>;
+}
+
+/// A node's own view of one Raft group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GroupView {
+    pub leads: bool,
+    pub term: u64,
+    pub applied: u64,
+}
+
+/// The Raft groups of a cluster, numbered from 1. Every node is in all of them.
+#[async_trait]
+pub trait RaftGroups: Send + Sync {
+    /// The view of each node; `None` for one that does not answer at once.
+    async fn views(&self, group: u16) -> Vec<Option<GroupView>>;
+
+    /// Hands the leadership of a group to a node, and waits until it leads.
+    async fn transfer(&self, group: u16, to: u16) -> Answer;
+
+    /// Asks the leader once to hand over; whether it has done so.
+    async fn ask_to_transfer(&self, group: u16, from: u16, to: u16) -> bool;
+
+    /// Splits the range that has this key, so that one begins with it. Gives what the store's catalog shows then.
+    async fn split(&self, key: &str) -> Result<String, String>;
+
+    /// The node that says it leads a group.
+    async fn leader(&self, group: u16) -> Option<u16> {
+        leader_in(&self.views(group).await).map(|(node, _)| node)
+    }
+}
+
+/// The leader with its term; the highest term wins.
+pub(crate) fn leader_in(views: &[Option<GroupView>]) -> Option<(u16, u64)> {
+    let views = (0..)
+        .zip(views)
+        .filter_map(|(node, view)| Some((node, (*view)?)));
+    let leaders = views.filter(|(_, view)| view.leads);
+    let terms = leaders.map(|(node, view)| (node, view.term));
+    terms.max_by_key(|(_, term)| *term)
 }
 
 /// Knows the program of each release, for nodes that don't name their release.

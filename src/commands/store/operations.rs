@@ -45,14 +45,7 @@ async fn message(client: &mut dyn Client) -> anyhow::Result<()> {
         message: 1,
         group: None,
     };
-    let receive = ObjectAction::Receive {
-        queue: QUEUE,
-        most: 1,
-        visibility_s: 0,
-        acknowledges: false,
-        deliveries: None,
-    };
-    for action in [send, receive] {
+    for action in [send, ObjectAction::peek(QUEUE)] {
         let answer = timeout(ANSWERS_WITHIN, client.invoke_object(&action)).await;
         let answer =
             answer.with_context(|| format!("there was no answer within {ANSWERS_WITHIN:?}"))?;

@@ -148,6 +148,8 @@ impl Evidence {
         index.complete = true;
         (index.settled, index.leaders) = (known.settled, known.leaders);
         index.machine = known.machine;
+        index.further_groups = known.further_groups;
+        index.leaders_apart = known.leaders_apart;
         self.shared.folder.write_evidence(&index)?;
         Ok(())
     }

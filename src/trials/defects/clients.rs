@@ -1,6 +1,6 @@
 //! Names of what clients saw.
 
-use keyquake_judge::{DUPLICATE_WRITE, Finding};
+use keyquake_judge::{DUPLICATE_WRITE, Finding, LEADERS_APART};
 
 use super::{Defect, Kind};
 use crate::trials::roles::{Role, role};
@@ -12,6 +12,17 @@ const GENERAL: [&str; 4] = ["LIN", "SSER", "DUR", "ERR"];
 const RULES: [(&str, &str); 2] = [
     ("ROL-BARRIER", "at the raft cutover"),
     ("ROL-HALT", "by a halted node"),
+];
+/// Invariants of transactions over several Raft groups, with the name of what breaks each.
+const OF_GROUPS: [(&str, &str); 2] = [
+    (
+        "GROUP-ATOMIC",
+        "clients: transactions over Raft groups are seen in part",
+    ),
+    (
+        "GROUP-ORDER",
+        "clients: transactions over Raft groups have no common order",
+    ),
 ];
 /// Symptoms by a part of the anomaly's name.
 const SYMPTOMS: [(&str, Symptom); 7] = [
@@ -76,6 +87,13 @@ pub fn name(
     }
     if invariant == "AVAIL" && finding.anomaly == "unavailable" {
         return Some((Kind::Service, unavailable(finding, timeline)));
+    }
+    if finding.anomaly == LEADERS_APART {
+        let name = "clients: refused while different nodes lead the Raft groups";
+        return Some((Kind::Service, name.to_owned()));
+    }
+    if let Some((_, name)) = OF_GROUPS.iter().find(|(id, _)| *id == invariant) {
+        return Some((Kind::Groups, (*name).to_owned()));
     }
     if invariant == "OBJ" {
         let workload = finding.about.as_deref().unwrap_or("objects");

@@ -79,7 +79,11 @@ pub fn follows(one: &Defect<'_>, cause: &Defect<'_>) -> bool {
         }
         (Kind::Answers(cause), Kind::Answers(symptom))
         | (Kind::Objects(cause), Kind::Objects(symptom)) => cause <= symptom,
-        (Kind::Answers(_), Kind::Objects(_)) => true,
+        (Kind::Answers(_), Kind::Objects(_)) | (Kind::PowerLoss | Kind::Replicas, Kind::Groups) => {
+            true
+        }
+        // A total also goes wrong by what happens within a group.
+        (Kind::Answers(_) | Kind::Objects(_), Kind::Groups) => one.finding.anomaly == "wrong-total",
         _ => false,
     }
 }

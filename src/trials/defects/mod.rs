@@ -34,6 +34,8 @@ enum Kind {
     Answers(Symptom),
     /// Clients of one kind of object got wrong answers.
     Objects(Symptom),
+    /// Transactions over several Raft groups went wrong between them.
+    Groups,
     /// Clients got no answers, or late ones.
     Service,
 }

@@ -17,8 +17,10 @@ use std::sync::Arc;
 use keyquake_formats::canary::Canary;
 use keyquake_workloads::{Capabilities, Client, Completion, Connect, Protocol};
 
+pub(crate) use self::dynamo::TABLES;
 use self::endpoint::Endpoint;
 use self::resources::Resources;
+pub(crate) use self::s3::{BUCKETS, bucket_name};
 use crate::system::own_protocol;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -19,7 +19,7 @@ use crate::encoding::{self, ValueReader};
 use crate::errors::Effect;
 
 /// Keys are spread over this many buckets: in elastickv, two writes to one bucket conflict.
-const BUCKETS: Key = 8;
+pub(crate) const BUCKETS: Key = 8;
 /// The least size of a part that is not the last one. Longer values are uploaded in parts.
 const PART_BYTES: usize = 5 << 20;
 /// One in this many shorter values is uploaded as a single part, so that uploads meet faults often.
@@ -27,6 +27,10 @@ const IN_PARTS_EVERY: Value = 8;
 /// Number of entity tags that are remembered for each key.
 const ETAGS_PER_KEY: usize = 1_024;
 const NO_OBJECTS_ETAG: &str = "\"00000000000000000000000000000000\"";
+
+pub(crate) fn bucket_name(key: Key) -> String {
+    format!("keyquake-bucket-{}", key % BUCKETS)
+}
 
 /// The entity tags of each key's latest values. A conditional write names the expected value by its tag, which only the
 /// store can tell.
@@ -159,7 +163,7 @@ impl S3Client {
 
     /// Sends a request to the bucket of `key`; its path is relative to that bucket.
     async fn send(&self, key: Key, request: HttpRequest) -> Result<HttpAnswer, RequestError> {
-        let bucket = format!("/keyquake-bucket-{}", key % BUCKETS);
+        let bucket = format!("/{}", bucket_name(key));
         let make = async {
             let request = HttpRequest::new(Method::PUT, &bucket);
             match self.endpoint.send(request).await {

@@ -48,13 +48,6 @@ const WRITES_WITHIN: Duration = Duration::from_secs(1);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// The register that is written to see whether the store serves. No workload uses it.
 const PROBED: Key = Key::MAX;
-const PROBED_QUEUE: ObjectAction = ObjectAction::Receive {
-    queue: PROBED,
-    most: 1,
-    visibility_s: 0,
-    acknowledges: false,
-    deliveries: None,
-};
 
 pub(crate) struct DescribedSystem {
     store: Store,
@@ -148,7 +141,10 @@ impl DescribedSystem {
         let asking = async {
             match self.capabilities(Protocol::Resp).queues {
                 // A store of queues has no registers. Each new client makes its queue, which is a write.
-                true => client.invoke_object(&PROBED_QUEUE).await.map(drop),
+                true => client
+                    .invoke_object(&ObjectAction::peek(PROBED))
+                    .await
+                    .map(drop),
                 false => client.invoke(&action).await.map(drop),
             }
         };

@@ -4,6 +4,7 @@ use keyquake_cluster::NodeSpec;
 use keyquake_formats::canary::Canary;
 use keyquake_workloads::{Capabilities, Client, Connect, Protocol};
 
+use super::groups;
 use super::grpc::GrpcClient;
 use crate::SystemName;
 use crate::addresses::{self, DYNAMO, GRPC, RESP, S3, SQS};
@@ -30,10 +31,12 @@ impl Connector {
 
 impl Connect for Connector {
     fn connect(&self, protocol: Protocol, node: u16) -> Box<dyn Client> {
-        let at = |port| addresses::of(&self.nodes[usize::from(node)], port);
+        let node = &self.nodes[usize::from(node)];
+        let at = |port| addresses::of(node, port);
+        let (canary, in_slots) = (self.canary.clone(), groups::count(node) > 1);
         match protocol {
-            Protocol::Grpc => Box::new(GrpcClient::new(at(GRPC), self.canary.clone())),
-            Protocol::Resp => Box::new(RespClient::new(at(RESP), self.canary.clone())),
+            Protocol::Grpc => Box::new(GrpcClient::new(at(GRPC), canary, in_slots)),
+            Protocol::Resp => Box::new(RespClient::new(at(RESP), canary).in_slots(in_slots)),
             Protocol::Dynamo => self.aws.client(Service::DynamoDb, at(DYNAMO)),
             Protocol::S3 => self.aws.client(Service::S3, at(S3)),
             Protocol::Sqs => self.aws.client(Service::Sqs, at(SQS)),

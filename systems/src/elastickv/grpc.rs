@@ -20,6 +20,7 @@ use tonic::transport::Channel;
 use crate::channel;
 use crate::encoding::{self, ValueReader};
 use crate::errors::{self, Effect};
+use crate::slots::in_slot;
 
 /// The store's own limit.
 const MESSAGE_MAX: usize = 64 << 20;
@@ -27,16 +28,25 @@ const MESSAGE_MAX: usize = 64 << 20;
 pub(super) struct GrpcClient {
     address: SocketAddr,
     canary: Canary,
+    /// Whether the names of keys begin with their slot.
+    in_slots: bool,
     connection: Option<RawKvClient<Channel>>,
 }
 
 impl GrpcClient {
-    pub(super) fn new(address: SocketAddr, canary: Canary) -> Self {
+    pub(super) fn new(address: SocketAddr, canary: Canary, in_slots: bool) -> Self {
         Self {
             address,
             canary,
+            in_slots,
             connection: None,
         }
+    }
+
+    fn name(&self, key: Key) -> Bytes {
+        let name = encoding::register(key);
+        let in_slot = in_slot(name.as_bytes()).filter(|_| self.in_slots);
+        in_slot.unwrap_or(name).into()
     }
 }
 
@@ -51,12 +61,9 @@ impl Client for GrpcClient {
             },
         };
         let (result, effect) = match action {
-            Action::Read { key, .. } => (
-                read(&mut connection, &self.canary, *key).await,
-                Effect::None,
-            ),
+            Action::Read { key, .. } => (read(&mut connection, self, *key).await, Effect::None),
             Action::Write { key, value } => {
-                let written = write(&mut connection, &self.canary, *key, *value).await;
+                let written = write(&mut connection, self, *key, *value).await;
                 (written, Effect::Possible)
             }
             _ => {
@@ -77,15 +84,15 @@ impl Client for GrpcClient {
 
 async fn read(
     connection: &mut RawKvClient<Channel>,
-    canary: &Canary,
+    client: &GrpcClient,
     key: Key,
 ) -> Result<Completion, Status> {
     let request = RawGetRequest {
-        key: Bytes::from(encoding::register(key)),
+        key: client.name(key),
         ..RawGetRequest::default()
     };
     let response = connection.raw_get(request).await?.into_inner();
-    let mut reader = ValueReader::new(canary);
+    let mut reader = ValueReader::new(&client.canary);
     let value = response.exists.then(|| reader.value(key, &response.value));
     let action = Action::Read { key, value };
     Ok(match reader.note() {
@@ -96,13 +103,13 @@ async fn read(
 
 async fn write(
     connection: &mut RawKvClient<Channel>,
-    canary: &Canary,
+    client: &GrpcClient,
     key: Key,
     value: Value,
 ) -> Result<Completion, Status> {
     let request = RawPutRequest {
-        key: Bytes::from(encoding::register(key)),
-        value: Bytes::from(encoding::value(canary, key, value)),
+        key: client.name(key),
+        value: Bytes::from(encoding::value(&client.canary, key, value)),
     };
     let response = connection.raw_put(request).await?.into_inner();
     Ok(match response.success {

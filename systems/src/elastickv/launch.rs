@@ -6,12 +6,13 @@ use keyquake_cluster::{Launch, NetworkKind, NodeAddresses, NodeSpec};
 use keyquake_formats::node_id::colliding_id;
 use keyquake_operator::{Release, Setup};
 
-use super::change;
 use super::encryption::KeyFiles;
-use crate::SystemName;
+use super::groups::ranges::shard_ranges;
+use super::{change, groups};
 use crate::addresses::{self, DYNAMO, GRPC, METRICS, RESP, S3, SQS};
 use crate::programs::Programs;
 use crate::system::{NODES, SystemError, SystemOptions, absolute};
+use crate::{Sharding, SystemName};
 
 /// The reference store's release, unless the run chooses one.
 const NEWEST_REFERENCE: &str = "6f";
@@ -36,13 +37,17 @@ pub(super) fn prepare(
     }
     let dir = absolute(dir)?;
     let all = names.len() as u16;
-    let addresses = addresses::assign(&SERVICES, all, network, options.first_port)?;
+    let raft_ports = &groups::PORTS[..usize::from(options.sharding.groups)];
+    let services = [&SERVICES, &raft_ports[1..]].concat();
+    let addresses = addresses::assign(&services, all, network, options.first_port)?;
     let ids = raft_ids(&names, nodes, options.collide);
-    let group = Group {
+    let common = CommonFlags {
         name,
         ids: &ids,
         members: usize::from(nodes),
         addresses: &addresses,
+        sharding: options.sharding,
+        raft_ports,
         data: dir.join(NODES),
     };
     let files = KeyFiles::of_run(&dir);
@@ -59,11 +64,11 @@ pub(super) fn prepare(
             let place = usize::from(index);
             let id = names[place].clone();
             let release = options.release_of(&id, newest);
-            let mut args = group.arguments(place, &options.bugs);
+            let mut args = common.arguments(place, &options.bugs);
             args.extend(change::flags(name, &id, &release, &setup, &files));
             Ok(NodeSpec {
                 index,
-                data_dir: group.data.join(&ids[place]),
+                data_dir: common.data.join(&ids[place]),
                 log_dir: dir.join("logs"),
                 addresses: addresses[place].clone(),
                 launch: Launch {
@@ -90,17 +95,20 @@ fn raft_ids(names: &[String], members: u16, collide: bool) -> Vec<String> {
 }
 
 /// The common source of all nodes' flags.
-struct Group<'a> {
+struct CommonFlags<'a> {
     name: SystemName,
     ids: &'a [String],
     /// Number of members; the nodes behind them are spares.
     members: usize,
     addresses: &'a [NodeAddresses],
+    sharding: Sharding,
+    /// The name of each Raft group's port.
+    raft_ports: &'a [&'a str],
     /// Parent of all nodes' data directories.
     data: PathBuf,
 }
 
-impl Group<'_> {
+impl CommonFlags<'_> {
     /// The flags that a node keeps for its whole life.
     fn arguments(&self, place: usize, bugs: &[String]) -> Vec<String> {
         let at = |service| self.address(place, service);
@@ -120,7 +128,18 @@ impl Group<'_> {
         flag("metricsAddress", format!("127.0.0.1:{metrics_port}"));
         flag("pprofAddress", String::new());
         flag("raftDataDir", self.data.display().to_string());
-        flag("raftBootstrapMembers", self.members());
+        if let [port] = self.raft_ports {
+            flag("raftBootstrapMembers", self.members(port, '='));
+        } else {
+            let groups = || (1_u16..).map(|id| id.to_string()).zip(self.raft_ports);
+            let peers = groups().map(|(id, port)| format!("{id}={}", self.members(port, '@')));
+            flag(
+                "raftGroups",
+                list(groups().map(|(id, port)| (id, at(port)))),
+            );
+            flag("raftGroupPeers", peers.collect::<Vec<_>>().join(";"));
+            flag("shardRanges", shard_ranges(&self.sharding));
+        }
         flag("raftRedisMap", self.map_to(RESP));
         flag("raftDynamoMap", self.map_to(DYNAMO));
         flag("raftS3Map", self.map_to(S3));
@@ -136,16 +155,17 @@ impl Group<'_> {
         format!("{}:{}", node.ip, node.ports[service])
     }
 
-    /// `n1=host:port,n2=…`
-    fn members(&self) -> String {
-        let members = 0..self.members;
-        list(members.map(|place| (self.ids[place].clone(), self.address(place, GRPC))))
+    /// The members of the group at this port: `n1=host:port,n2=…`, or with another sign.
+    fn members(&self, port: &str, sign: char) -> String {
+        let member = |place| format!("{}{sign}{}", self.ids[place], self.address(place, port));
+        Vec::from_iter((0..self.members).map(member)).join(",")
     }
 
     /// Raft address to service address: without it a follower can't pass a request on.
     fn map_to(&self, service: &str) -> String {
-        let all = 0..self.ids.len();
-        list(all.map(|place| (self.address(place, GRPC), self.address(place, service))))
+        let ports = self.raft_ports.iter();
+        let all = ports.flat_map(|port| (0..self.ids.len()).map(move |place| (place, port)));
+        list(all.map(|(place, port)| (self.address(place, port), self.address(place, service))))
     }
 }
 

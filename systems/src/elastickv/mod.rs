@@ -20,6 +20,7 @@ mod connect;
 pub mod disk;
 pub mod encryption;
 pub mod exit_reason;
+mod groups;
 mod grpc;
 mod health;
 mod joining;

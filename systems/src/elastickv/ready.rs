@@ -25,7 +25,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// Waits until the administration port answers and the Redis port, which opens last, too.
 pub(super) async fn ready(node: &NodeSpec, deadline: Instant) -> Result<(), SystemError> {
     let (waiting_for, last) = loop {
-        let seen = match status(node).await {
+        let seen = match status(node, GRPC).await {
             Err(text) => ("its gRPC port does not answer RaftAdmin.Status", text),
             Ok(_) => match ping(node).await {
                 Ok(()) => return Ok(()),
@@ -81,7 +81,7 @@ pub(super) async fn leader(nodes: &[NodeSpec]) -> Option<u16> {
 }
 
 async fn leaders(nodes: &[NodeSpec]) -> Vec<(u16, u64)> {
-    let answers = join_all(nodes.iter().map(status)).await;
+    let answers = join_all(nodes.iter().map(|node| status(node, GRPC))).await;
     (0..)
         .zip(answers)
         .filter_map(|(index, answer)| {
@@ -91,11 +91,11 @@ async fn leaders(nodes: &[NodeSpec]) -> Vec<(u16, u64)> {
         .collect()
 }
 
-/// One node's own view, over a new connection: one that a fault has cut would stay silent for a
-/// while after the fault.
-async fn status(node: &NodeSpec) -> Result<RaftAdminStatusResponse, String> {
+/// One node's own view of the Raft group at this port, over a new connection: one that a fault has
+/// cut would stay silent for a while after the fault.
+pub(super) async fn status(node: &NodeSpec, port: &str) -> Result<RaftAdminStatusResponse, String> {
     in_time(async {
-        let channel = channel::open(addresses::of(node, GRPC)).await?;
+        let channel = channel::open(addresses::of(node, port)).await?;
         let answer = RaftAdminClient::new(channel)
             .status(RaftAdminStatusRequest {})
             .await;

@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 use tokio_util::codec::Framed;
 
 use crate::errors::{self, CONNECT_TIMEOUT};
+use crate::slots::in_slot;
 
 /// A command's name and its arguments.
 #[derive(Default)]
@@ -36,7 +37,11 @@ impl Command {
 }
 
 /// An open connection. Dropping it closes the socket, with a command in flight or not.
-pub(crate) struct Connection(Framed<TcpStream, Resp2>);
+pub(crate) struct Connection {
+    frames: Framed<TcpStream, Resp2>,
+    /// Whether the names of keys are sent with their slot in front.
+    in_slots: bool,
+}
 
 impl Connection {
     pub async fn open(address: SocketAddr) -> Result<Self, String> {
@@ -49,13 +54,20 @@ impl Connection {
         stream
             .set_nodelay(true)
             .map_err(|error| error.to_string())?;
-        Ok(Self(Framed::new(stream, Resp2::default())))
+        Ok(Self {
+            frames: Framed::new(stream, Resp2::default()),
+            in_slots: false,
+        })
+    }
+
+    pub fn in_slots(self, in_slots: bool) -> Self {
+        Self { in_slots, ..self }
     }
 
     /// Whether the server has sent nothing. Otherwise it has closed the connection, or answered a
     /// command twice: then the second answer would be taken for that of the next command.
     pub fn is_silent(&mut self) -> bool {
-        self.0.next().now_or_never().is_none()
+        self.frames.next().now_or_never().is_none()
     }
 
     /// Sends a command and reads its reply. An error of the server is a reply.
@@ -76,15 +88,25 @@ impl Connection {
     }
 
     async fn send(&mut self, commands: impl IntoIterator<Item = Command>) -> Result<(), String> {
-        let frames = commands
-            .into_iter()
-            .map(|Command(words)| BytesFrame::Array(words));
-        let sent = self.0.send_all(&mut stream::iter(frames.map(Ok))).await;
+        let in_slots = self.in_slots;
+        let spell = move |word| match &word {
+            BytesFrame::BulkString(name) if in_slots => {
+                in_slot(name).map_or(word, |name| BytesFrame::BulkString(name.into()))
+            }
+            _ => word,
+        };
+        let frames = commands.into_iter();
+        let frames =
+            frames.map(|Command(words)| BytesFrame::Array(words.into_iter().map(spell).collect()));
+        let sent = self
+            .frames
+            .send_all(&mut stream::iter(frames.map(Ok)))
+            .await;
         sent.map_err(|error| errors::chain(&error))
     }
 
     async fn reply(&mut self) -> Result<BytesFrame, String> {
-        match self.0.next().await {
+        match self.frames.next().await {
             Some(reply) => reply.map_err(|error| errors::chain(&error)),
             None => Err("closed by the server".to_owned()),
         }

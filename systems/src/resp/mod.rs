@@ -27,6 +27,7 @@ pub(super) const COMPARE_AND_SET: &str = "if redis.call('GET',KEYS[1])==ARGV[1] 
 pub(super) struct RespClient {
     address: SocketAddr,
     canary: Canary,
+    in_slots: bool,
     connection: Option<Connection>,
 }
 
@@ -35,8 +36,14 @@ impl RespClient {
         Self {
             address,
             canary,
+            in_slots: false,
             connection: None,
         }
+    }
+
+    /// Chooses whether the names of keys begin with their slot.
+    pub(super) fn in_slots(self, in_slots: bool) -> Self {
+        Self { in_slots, ..self }
     }
 }
 
@@ -92,6 +99,7 @@ impl RespClient {
             Some(connection) if is_fine => Ok(connection),
             _ => Connection::open(self.address)
                 .await
+                .map(|connection| connection.in_slots(self.in_slots))
                 .map_err(|text| errors::not_connected(&text)),
         }
     }

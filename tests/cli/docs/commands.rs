@@ -65,6 +65,14 @@ const NOT_RUN: &[(&str, &str)] = &[
         "keyquake merge /mnt/nights --results merged",
         "needs that folder; `many_machines` merges one",
     ),
+    (
+        "keyquake run --groups 2 --workload append,bank --faults kill,operator --encryption storage",
+        "takes half a minute; `groups` runs a shorter plan",
+    ),
+    (
+        "keyquake gate keyquake/gate.toml",
+        "needs a build of elastickv; `groups` reads the plans",
+    ),
     ("sbatch slurm.sh", "needs Slurm"),
     (
         "keyquake merge share --results merged",

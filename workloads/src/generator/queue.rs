@@ -29,7 +29,7 @@ pub static QUEUE: Workload = Workload {
             last_sent,
         })
     },
-    read: |_, queue, _| peek(queue),
+    read: |_, queue, _| ObjectAction::peek(queue).into(),
     model: Some("visibility-queue"),
 };
 
@@ -64,11 +64,6 @@ pub(crate) fn receive(queue: Key, most: u64, visibility_s: u64, acknowledges: bo
     })
 }
 
-/// Without a timeout, a receive hides nothing.
-fn peek(queue: Key) -> Operation {
-    receive(queue, 1, 0, false)
-}
-
 struct Messages {
     rng: ChaCha8Rng,
     queues: Range<Key>,
@@ -95,7 +90,7 @@ impl Generator for Messages {
             }
             // A consumer that dies: its message has to come again.
             35..38 => return Some(receive(queue, 1, 1, false)),
-            38..58 => return Some(peek(queue)),
+            38..58 => return Some(ObjectAction::peek(queue).into()),
             percent => return Some(receive(queue, 1 + percent % 3, VISIBILITY_S, true)),
         };
         // Two messages in a row have one group, so that some are sent within a millisecond.

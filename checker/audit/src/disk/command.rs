@@ -18,6 +18,8 @@ const ALWAYS: i32 = 0;
 struct Command {
     #[prost(oneof = "Body", tags = "1, 2")]
     body: Option<Body>,
+    #[prost(bool, tag = "4")]
+    respects_locks: bool,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
@@ -153,8 +155,8 @@ pub(crate) fn effects(payload: &[u8]) -> Option<Vec<(Vec<u8>, Effect)>> {
         Body::Single(step) => vec![step],
         Body::Batch(batch) => batch.steps,
     };
-    // If one step is refused, none takes effect.
-    let is_sure = steps.iter().all(|step| !may_be_refused(step));
+    // If one step is refused, none takes effect. Nor does any of a command that meets a lock.
+    let is_sure = !command.respects_locks && steps.iter().all(|step| !may_be_refused(step));
     let all = steps.into_iter().flat_map(effects_of_step);
     let all = all.map(|(key, effect)| match is_sure {
         true => (key, effect),
@@ -227,7 +229,10 @@ mod tests {
             1 => Body::Single(steps.remove(0)),
             _ => Body::Batch(Batch { steps }),
         };
-        let command = Command { body: Some(body) };
+        let command = Command {
+            body: Some(body),
+            respects_locks: false,
+        };
         [&[COMMAND][..], &command.encode_to_vec()].concat()
     }
 

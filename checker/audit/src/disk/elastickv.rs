@@ -12,8 +12,6 @@ use super::{DiskContents, Entry, Log, Stamps, entries, entry, pebble, read_file}
 const ENGINE: &str = "raft-engine";
 /// The database. Folders with longer names are copies of it.
 const STATE: &str = "fsm.db";
-/// The prefix of the folders of a node's groups, if it has several.
-const GROUP: &str = "group-";
 /// A folder that the reference store's engine has, and Pebble has not.
 const KEYSPACES: &str = "keyspaces";
 /// The prefixes of the catalogue of routes. Every process writes it into its state at its first
@@ -35,7 +33,6 @@ pub(super) fn is_its(data_dir: &Path) -> bool {
         names.any(is)
     };
     data_dir.join(ENGINE).is_file()
-        || in_folder(data_dir, |name| name.starts_with(GROUP))
         || in_folder(&data_dir.join("wal"), |name| name.ends_with(".wal"))
         || in_folder(&data_dir.join(STATE), |name| name.starts_with("MANIFEST-"))
 }
@@ -76,7 +73,6 @@ impl DiskContents {
             let name = path.file_name().and_then(|name| name.to_str());
             let name = name.unwrap_or_default();
             match (name, part) {
-                (_, _) if name.starts_with(GROUP) && path.is_dir() => self.folder(path, part),
                 ("wal", Part::Logs) if path.is_dir() => self.segments(path),
                 (_, Part::Logs) => {}
                 // Checkpoints, restores and unfinished tables as well.

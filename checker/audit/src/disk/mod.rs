@@ -10,6 +10,7 @@ mod database;
 mod elastickv;
 mod entry;
 mod etcd;
+mod groups;
 mod journal;
 pub(crate) mod key_entry;
 mod pebble;
@@ -27,6 +28,7 @@ use keyquake_judge::Place;
 use thiserror::Error;
 
 pub(crate) use entry::Data;
+pub(crate) use groups::{DEFAULT_GROUP, GROUP, groups};
 pub(crate) use pebble::listed::EngineState;
 pub(crate) use reference::entry as parse_entry;
 pub(crate) use registry::Registered;

@@ -31,6 +31,12 @@ pub struct EvidenceIndex {
     /// How far the replicas came after the last write; `None` if that was not recorded.
     #[serde(default)]
     pub settled: Option<CatchUp>,
+    /// The same for the Raft groups from the second on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub further_groups: Vec<CatchUp>,
+    /// When different nodes led the Raft groups, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub leaders_apart: Vec<TimeApart>,
     /// Which node led, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leaders: Vec<LeaderChange>,
@@ -47,13 +53,27 @@ pub struct LeaderChange {
     pub node: String,
 }
 
+/// A time in which different nodes led the Raft groups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimeApart {
+    pub from_ns: u64,
+    pub until_ns: u64,
+}
+
 impl EvidenceIndex {
+    /// How far the replicas of a Raft group came after the last write.
+    pub(crate) fn catch_up(&self, group: u64) -> Option<&CatchUp> {
+        let mut groups = self.settled.iter().chain(&self.further_groups);
+        groups.nth(usize::try_from(group.checked_sub(1)?).ok()?)
+    }
+
     pub fn node_names(&mut self) -> impl Iterator<Item = &mut String> {
         let of_collections = self.collections.iter_mut().flat_map(|one| {
             let copies = one.nodes.iter_mut().map(|copy| &mut copy.node);
             copies.chain(one.answers.iter_mut().map(|answer| &mut answer.node))
         });
-        let of_replicas = self.settled.iter_mut().flat_map(|one| &mut one.nodes);
+        let of_replicas = self.settled.iter_mut().chain(&mut self.further_groups);
+        let of_replicas = of_replicas.flat_map(|one| &mut one.nodes);
         of_collections
             .chain(self.sidecars.iter_mut().map(|state| &mut state.node))
             .chain(self.loads.iter_mut().map(|load| &mut load.node))

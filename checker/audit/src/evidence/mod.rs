@@ -9,9 +9,11 @@ use std::path::PathBuf;
 
 pub use index::{
     CatchUp, Collection, EVIDENCE_FORMAT, EvidenceIndex, LeaderChange, MemberService, NodeAnswer,
-    NodeCopy, ProcessLoad, ReplicaProgress, SidecarCopy,
+    NodeCopy, ProcessLoad, ReplicaProgress, SidecarCopy, TimeApart,
 };
 pub use machine::MachineLoad;
+
+use crate::disk::DEFAULT_GROUP;
 
 #[derive(Clone, Debug, Default)]
 pub struct RunEvidence {
@@ -88,9 +90,9 @@ impl RunEvidence {
         })
     }
 
-    /// The index that a node is known to have applied by the end.
-    pub(crate) fn caught_up(&self, node: &str) -> Option<u64> {
-        let catch_up = self.index.settled.as_ref()?;
+    /// The index that a node is known to have applied by the end, in a Raft group.
+    pub(crate) fn caught_up(&self, node: &str, group: u64) -> Option<u64> {
+        let catch_up = self.index.catch_up(group)?;
         let replica = catch_up.nodes.iter().find(|one| one.node == node)?;
         let has_caught_up = replica.applied >= Some(catch_up.index);
         has_caught_up.then_some(catch_up.index)
@@ -105,7 +107,8 @@ impl RunEvidence {
         let loads = self.index.loads.iter().filter(|load| load.node == node);
         let later: Vec<_> = loads.filter(|load| load.begun_ns >= *since).collect();
         let runs = later.last().is_some_and(|last| last.ended_ns.is_none());
-        runs && later.iter().all(|load| load.has_guards()) && self.caught_up(node).is_some()
+        runs && later.iter().all(|load| load.has_guards())
+            && self.caught_up(node, DEFAULT_GROUP).is_some()
     }
 
     /// The reason why a node's state need not be that of the others at the end, if there is one.

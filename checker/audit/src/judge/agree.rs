@@ -8,6 +8,7 @@ use keyquake_judge::Location;
 
 use super::boundary::cutovers_differ;
 use super::{Basis, DiskInvariant, Gathered, Judge};
+use crate::disk::DEFAULT_GROUP;
 use crate::finding::Findings;
 use crate::look::{FinalSidecar, Known, Look, Need, sidecar_location};
 use crate::subject::NodePaths;
@@ -28,6 +29,9 @@ struct Agreement {
 
 impl Judge for Agreement {
     fn see(&mut self, look: &Look<'_>, _: &mut Findings) {
+        if !look.node.is_default_group() {
+            return;
+        }
         if let Some(Ok(state)) = &look.final_state {
             self.applied
                 .insert(look.node.name.to_owned(), state.applied);
@@ -51,7 +55,8 @@ impl Judge for Agreement {
         let behind = active_agree(&own, applied, findings);
         let evidence = known.evidence();
         let is_past = |node: &str, index: u64| {
-            let has_all = evidence.is_some_and(|evidence| evidence.caught_up(node).is_some());
+            let has_all =
+                evidence.is_some_and(|evidence| evidence.caught_up(node, DEFAULT_GROUP).is_some());
             // Some releases name no index of the last change.
             has_all || (index != 0 && applied(node) >= Some(index))
         };

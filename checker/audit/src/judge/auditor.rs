@@ -13,6 +13,7 @@ use super::{Gathered, INVARIANTS, Judge, conclude};
 use crate::disk::{self, Data, DiskContents};
 use crate::evidence::RunEvidence;
 use crate::finding::Findings;
+use crate::keyring::Keyring;
 use crate::look::{Look, Node, Occurrence, Reader};
 use crate::report::Audit;
 use crate::subject::NodePaths;
@@ -20,11 +21,14 @@ use crate::subject::NodePaths;
 /// At most this many bytes of logs are kept in memory between their two uses; other logs are read twice.
 const KEPT_BYTES_MAX: usize = 256 << 20;
 
+/// What was read of the folder of each Raft group.
+type Groups = Vec<(u64, PathBuf, DiskContents)>;
+
 /// A copy, once its log was read.
 enum Begun {
     /// All its files are those of the copy before.
     Unchanged,
-    Kept(Box<DiskContents>),
+    Kept(Groups),
     /// Its log has to be read again.
     Dropped,
 }
@@ -63,11 +67,8 @@ impl<'a> Auditor<'a> {
         let mut begun = Vec::new();
         for (position, paths) in known.subject.nodes.iter().enumerate() {
             let has_data = !self.reader.tally.missing.has_no_data(paths);
-            begun.push(has_data.then(|| disk::begin(&paths.data_dir)));
-            let logs = begun.last().into_iter().flatten().flat_map(|one| &one.logs);
-            self.reader
-                .clock
-                .read(logs, known.final_node(position).ring);
+            let ring = known.final_node(position).ring;
+            begun.push(has_data.then(|| self.read_times(&paths.data_dir, ring)));
         }
         if let Some(evidence) = known.evidence() {
             self.copies(evidence);
@@ -94,7 +95,7 @@ impl<'a> Auditor<'a> {
         } = self;
         let gathered = Gathered {
             known,
-            clock: reader.clock,
+            clocks: reader.clocks,
             tally: reader.tally,
             nonces: reader.nonces.len(),
             facts,
@@ -119,11 +120,10 @@ impl<'a> Auditor<'a> {
                 continue;
             }
             before.insert(&paths.name, signature);
-            let found = disk::begin(&paths.data_dir);
-            self.reader.clock.read(&found.logs, &known.ever);
+            let found = self.read_times(&paths.data_dir, &known.ever);
             kept_bytes += bytes_of_logs(&found);
             begun.push(match kept_bytes <= KEPT_BYTES_MAX {
-                true => Begun::Kept(Box::new(found)),
+                true => Begun::Kept(found),
                 false => Begun::Dropped,
             });
         }
@@ -132,8 +132,8 @@ impl<'a> Auditor<'a> {
             self.reader.tally.evidence.copies += 1;
             match begun {
                 Begun::Unchanged => {}
-                Begun::Kept(found) => self.look(&node, *found),
-                Begun::Dropped => self.look(&node, disk::begin(&paths.data_dir)),
+                Begun::Kept(found) => self.look(&node, found),
+                Begun::Dropped => self.look(&node, begin(&paths.data_dir)),
             }
             let deleted = evidence.deleted_files(copy);
             let keys = paths.sidecar.as_deref().and_then(Path::parent);
@@ -173,9 +173,27 @@ impl<'a> Auditor<'a> {
         }
     }
 
-    /// Reads the rest of a node's files, and shows them to every invariant.
-    fn look(&mut self, node: &Node<'_>, begun: DiskContents) {
-        let found = disk::read_on(&node.paths.data_dir, begun);
+    /// Begins to read a data directory, and notes the times in its logs.
+    fn read_times(&mut self, data_dir: &Path, ring: &Keyring) -> Groups {
+        let groups = begin(data_dir);
+        for (group, _, found) in &groups {
+            self.reader.clock(*group).read(&found.logs, ring);
+        }
+        groups
+    }
+
+    /// Reads the rest of a node's files, and shows them to every invariant, group by group.
+    fn look(&mut self, node: &Node<'_>, begun: Groups) {
+        for (group, folder, begun) in begun {
+            let node = Node {
+                group,
+                ..node.clone()
+            };
+            self.look_at_group(&node, disk::read_on(&folder, begun));
+        }
+    }
+
+    fn look_at_group(&mut self, node: &Node<'_>, found: DiskContents) {
         let snapshots = found.snapshots.iter();
         let snapshots = snapshots.map(|snapshot| (Place::Snapshots, &snapshot.table));
         for (place, table) in found.placed_tables().chain(snapshots) {
@@ -204,8 +222,17 @@ impl<'a> Auditor<'a> {
     }
 }
 
-fn bytes_of_logs(found: &DiskContents) -> usize {
-    let entries = found.logs.iter().flat_map(|log| &log.entries);
+fn begin(data_dir: &Path) -> Groups {
+    let begin = |(group, folder): (u64, PathBuf)| {
+        let found = disk::begin(&folder);
+        (group, folder, found)
+    };
+    disk::groups(data_dir).into_iter().map(begin).collect()
+}
+
+fn bytes_of_logs(groups: &Groups) -> usize {
+    let logs = groups.iter().flat_map(|(_, _, found)| &found.logs);
+    let entries = logs.flat_map(|log| &log.entries);
     let bytes = entries.map(|entry| match &entry.data {
         Data::Payload(payload) => payload.len(),
         Data::Bare => 0,

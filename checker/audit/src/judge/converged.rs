@@ -1,9 +1,12 @@
 //! CONV: after the last write all replicas catch up, and have the same state. No file was replaced by an older one.
 
+use std::collections::BTreeMap;
+
 use super::catch_up;
 use super::replicas::Replicas;
 use super::rollback::Rollbacks;
 use super::{Basis, CONVERGED, DiskInvariant, Gathered, Judge};
+use crate::disk::DEFAULT_GROUP;
 use crate::finding::Findings;
 use crate::look::{Look, Need};
 
@@ -13,7 +16,7 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
         "all replicas have the same state at the end, as far as they have applied the log",
     ),
     needs: &[Need::Disks, Need::Kek],
-    judge: |_, _| Box::new(Convergence::default()),
+    judge: |_, _| Box::new(Groups::default()),
 };
 
 #[derive(Default)]
@@ -22,7 +25,41 @@ struct Convergence {
     rollbacks: Rollbacks,
 }
 
-impl Judge for Convergence {
+/// The Raft groups, which each have replicas of their own.
+#[derive(Default)]
+struct Groups(BTreeMap<u64, Convergence>);
+
+impl Judge for Groups {
+    fn see(&mut self, look: &Look<'_>, findings: &mut Findings) {
+        let group = self.0.entry(look.node.group).or_default();
+        group.see(look, findings);
+    }
+
+    fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
+        let has_several = self.0.len() > 1;
+        let (mut held, mut unknown) = (Vec::new(), Vec::new());
+        for (&group, convergence) in &mut self.0 {
+            let name = |text| match has_several {
+                true => format!("group {group}: {text}"),
+                false => text,
+            };
+            match convergence.verdict(group, all) {
+                Some(Ok(text)) => held.push(name(text)),
+                Some(Err(text)) => unknown.push(name(text)),
+                None if has_several && all.known.subject.nodes.len() > 1 => {
+                    unknown.push(name("fewer than two nodes have a state".to_owned()));
+                }
+                None => {}
+            }
+        }
+        match unknown.is_empty() {
+            true => (!held.is_empty()).then(|| Ok(held.join("; "))),
+            false => Some(Err(unknown.join("; "))),
+        }
+    }
+}
+
+impl Convergence {
     fn see(&mut self, look: &Look<'_>, findings: &mut Findings) {
         if look.node.is_final() {
             self.replicas.see(look);
@@ -34,14 +71,20 @@ impl Judge for Convergence {
         }
     }
 
-    fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
+    fn verdict(&mut self, group: u64, all: &mut Gathered<'_>) -> Basis {
         let evidence = all.known.evidence();
         let excused = |node: &str| evidence.and_then(|evidence| evidence.excused(node));
-        let mut compared = self
-            .replicas
-            .compare(&all.clock, &excused, &mut all.findings);
+        let mut compared = self.replicas.compare(
+            all.clocks.entry(group).or_default(),
+            &excused,
+            &mut all.findings,
+        );
+        // A further group is empty if the workloads have no key in it.
+        if group != DEFAULT_GROUP && self.replicas.are_all_empty() {
+            compared = Ok("no replica has a row".to_owned());
+        }
         if let Some(evidence) = evidence
-            && let Some(replicas) = &evidence.index.settled
+            && let Some(replicas) = evidence.index.catch_up(group)
         {
             let starved = evidence.starved_at_the_end();
             let caught_up = catch_up::judge(replicas, starved.as_deref(), &mut all.findings);

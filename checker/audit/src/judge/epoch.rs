@@ -50,6 +50,9 @@ struct Ended {
 
 impl Judge for Epochs {
     fn see(&mut self, look: &Look<'_>, findings: &mut Findings) {
+        if !look.node.is_default_group() {
+            return;
+        }
         let node = look.node.name;
         // By key, epoch and place: the node's own envelope at the highest index.
         let mut latest: BTreeMap<(u32, u16, Place), (u64, &Item<'_>)> = BTreeMap::new();

@@ -30,6 +30,8 @@ mod sidecar_durable;
 mod sidecar_mono;
 mod versions;
 
+use std::collections::BTreeMap;
+
 use keyquake_formats::canary::CANARY_BYTES;
 use keyquake_judge::{Invariant, InvariantVerdict, Place, Verdict};
 
@@ -109,7 +111,8 @@ type Basis = Option<Result<String, String>>;
 /// The result of all looks.
 struct Gathered<'a> {
     known: &'a Known<'a>,
-    clock: Clock,
+    /// By Raft group.
+    clocks: BTreeMap<u64, Clock>,
     tally: Tally,
     /// Different pairs of key and nonce.
     nonces: u64,

@@ -10,6 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::Range;
 use std::path::PathBuf;
 
 use keyquake_formats::Purpose;
@@ -20,6 +21,10 @@ use crate::envelope::{Envelope, VALUE_HEADER_BYTES};
 use crate::finding::Findings;
 use crate::keyring::Keyring;
 use crate::look::{CLEAR, Clock, ENVELOPED, Look, Newest, STATE};
+
+/// The prefix of locks. elastickv writes into these bytes of one when it expires, by each replica's own clock.
+const LOCK: &[u8] = b"!txn|lock|";
+const LOCK_EXPIRY: Range<usize> = 9..17;
 
 /// The version of a row that is compared: the newest at the index that its node has applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,6 +91,10 @@ impl Replicas {
     /// Whether there is more than one node that should have the same state.
     pub(super) fn several(&self) -> bool {
         !self.all.is_empty() && self.all.len() + self.apart.len() > 1
+    }
+
+    pub(super) fn are_all_empty(&self) -> bool {
+        self.apart.is_empty() && self.all.iter().all(|one| one.rows.is_empty())
     }
 
     /// The replica that the others are compared with: the one that has applied most; in elastickv
@@ -244,7 +253,11 @@ fn content(ring: &Keyring, key: &[u8], value: &[u8]) -> Option<u64> {
         _ => return None,
     };
     let mut hasher = DefaultHasher::new();
-    (header[0] & !STATE, &header[1..], plain).hash(&mut hasher);
+    let parts = match key.starts_with(LOCK) && plain.len() > LOCK_EXPIRY.end {
+        true => [&plain[..LOCK_EXPIRY.start], &plain[LOCK_EXPIRY.end..]],
+        false => [plain, &[]],
+    };
+    (header[0] & !STATE, &header[1..], parts).hash(&mut hasher);
     Some(hasher.finish())
 }
 

@@ -42,6 +42,9 @@ struct LastUse {
 
 impl Judge for Rotations {
     fn see(&mut self, look: &Look<'_>, _: &mut Findings) {
+        if !look.node.is_default_group() {
+            return;
+        }
         for item in &look.items {
             let (Some((key_id, opened)), Some(index)) = (item.sealed(), item.index) else {
                 continue;

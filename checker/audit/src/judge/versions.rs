@@ -9,11 +9,8 @@ use rustc_hash::{FxHashMap, FxHasher};
 
 use crate::canaries::Planted;
 use crate::disk::Stamps;
-use crate::look::{Look, MALFORMED, STAMP_BYTES, Source};
+use crate::look::{Look, MALFORMED, STAMP_BYTES, Source, UNCOMMITTED};
 use crate::report::WrittenTwice;
-
-/// The prefix of rows of transactions that are not committed yet. The committed rows have another time.
-const UNCOMMITTED: &[u8] = b"!txn|";
 
 /// The versions of all rows of clients, on all nodes.
 #[derive(Default)]

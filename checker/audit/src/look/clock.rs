@@ -20,6 +20,9 @@ const COMMIT: i32 = 2;
 /// A mutation with this key writes nothing: it carries a transaction's times.
 const TRANSACTION: &[u8] = b"!txn|meta|";
 
+/// The prefix of rows of transactions that are not committed yet. The committed rows have another time.
+pub(crate) const UNCOMMITTED: &[u8] = b"!txn|";
+
 /// `RaftCommand` of elastickv's `internal.proto`.
 #[derive(Clone, PartialEq, Message)]
 struct Command {
@@ -109,10 +112,15 @@ impl Clock {
         self.indexes.get(&time).copied()
     }
 
-    /// When a row with this time was written.
-    pub(crate) fn written_at(&mut self, time: u64, cutover: u64) -> WrittenAt {
-        let index = self.indexes.get(&time).or_else(|| self.locks.get(&time));
-        if let Some(index) = index {
+    /// When the row with this key and time was written. A transaction locks at the time of the newest row that it may
+    /// read, so that time places only its own rows.
+    pub(crate) fn written_at(&mut self, key: &[u8], time: u64, cutover: u64) -> WrittenAt {
+        let locked = || {
+            self.locks
+                .get(&time)
+                .filter(|_| key.starts_with(UNCOMMITTED))
+        };
+        if let Some(index) = self.indexes.get(&time).or_else(locked) {
             return WrittenAt::Index(*index);
         }
         // Some rows have no entry: a node writes the first route table by itself.
@@ -255,24 +263,41 @@ mod tests {
         };
         let mut clock = Clock::default();
         assert_eq!(
-            clock.written_at(60, 5),
+            clock.written_at(b"!txn|lock|k", 60, 5),
             WrittenAt::Unknown,
             "no log is left"
         );
         clock.around = None;
         clock.read(&[log], &Keyring::default());
         for (time, index) in [(60, 5), (70, 5), (80, 9), (71, 9)] {
-            assert_eq!(clock.written_at(time, 7), WrittenAt::Index(index), "{time}");
+            assert_eq!(
+                clock.written_at(b"!txn|lock|k", time, 7),
+                WrittenAt::Index(index),
+                "{time}"
+            );
         }
-        assert_eq!(clock.written_at(50, 7), WrittenAt::BeforeCutover);
-        assert_eq!(clock.written_at(65, 7), WrittenAt::BeforeCutover);
-        assert_eq!(clock.written_at(90, 9), WrittenAt::AfterCutover);
         assert_eq!(
-            clock.written_at(50, 4),
+            clock.written_at(b"!txn|lock|k", 50, 7),
+            WrittenAt::BeforeCutover
+        );
+        assert_eq!(
+            clock.written_at(b"!txn|lock|k", 65, 7),
+            WrittenAt::BeforeCutover
+        );
+        assert_eq!(
+            clock.written_at(b"!txn|lock|k", 90, 9),
+            WrittenAt::AfterCutover
+        );
+        assert_eq!(
+            clock.written_at(b"!txn|lock|k", 50, 4),
             WrittenAt::BeforeCutover,
             "before anything above the cutover"
         );
-        assert_eq!(clock.written_at(90, 4), WrittenAt::AfterCutover);
+        assert_eq!(
+            clock.written_at(b"!txn|lock|k", 90, 4),
+            WrittenAt::AfterCutover
+        );
+        assert_eq!(clock.written_at(b"k", 60, 7), WrittenAt::BeforeCutover);
         assert!(times(b"\x00\xff\xff").is_empty());
     }
 }

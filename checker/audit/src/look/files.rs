@@ -183,7 +183,8 @@ fn same(one: &Path, other: &Path) -> bool {
 fn place_of(data_dir: &Path, path: &Path) -> Place {
     let below = path.strip_prefix(data_dir).unwrap_or(path);
     let mut parts = below.components();
-    let of_group = |part: &Component<'_>| part.as_os_str().to_string_lossy().starts_with("group-");
+    let of_group =
+        |part: &Component<'_>| part.as_os_str().to_string_lossy().starts_with(disk::GROUP);
     let first = parts.find(|part| !of_group(part));
     let first = first.map(|part| part.as_os_str().to_string_lossy());
     match first.as_deref().unwrap_or_default() {

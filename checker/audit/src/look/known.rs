@@ -16,6 +16,7 @@ use super::missing::Missing;
 use super::sidecar_states::SidecarStates;
 use super::{AT_THE_END, Node};
 use crate::canaries::Planted;
+use crate::disk::DEFAULT_GROUP;
 use crate::evidence::RunEvidence;
 use crate::keyring::Keyring;
 use crate::nonces::SetReuse;
@@ -224,6 +225,7 @@ impl<'a> Known<'a> {
         Node {
             name: &paths.name,
             paths,
+            group: DEFAULT_GROUP,
             ring: &self.ever,
             others: Vec::new(),
             dropped: self.states.dropped(&paths.name, time_ns),

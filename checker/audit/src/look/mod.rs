@@ -25,13 +25,13 @@ use keyquake_formats::node_id::{full_node_id, node_id};
 use keyquake_judge::{Location, Place};
 use zeroize::Zeroizing;
 
-use crate::disk::{Data, DiskContents, Entry, Row};
+use crate::disk::{DEFAULT_GROUP, Data, DiskContents, Entry, Row};
 use crate::envelope::Nonce;
 use crate::keyring::Keyring;
 use crate::nonces::SetReuse;
 use crate::subject::NodePaths;
 
-pub(crate) use clock::Clock;
+pub(crate) use clock::{Clock, UNCOMMITTED};
 pub(crate) use diagnose::Diagnosis;
 pub(crate) use files::{Needle, Occurrence};
 pub(crate) use known::{FinalSidecar, Known, sidecar_location};
@@ -43,9 +43,12 @@ pub(crate) use state::{Newest, State};
 pub(crate) use tally::Tally;
 
 /// A node at one moment, with the keys to open its files.
+#[derive(Clone)]
 pub(crate) struct Node<'a> {
     pub(crate) name: &'a str,
     pub(crate) paths: &'a NodePaths,
+    /// The Raft group of the files that are looked at.
+    pub(crate) group: u64,
     pub(crate) ring: &'a Keyring,
     /// The keys of the other nodes, to say which of them has a key that is missing here.
     pub(crate) others: Vec<(&'a str, &'a Keyring)>,
@@ -68,6 +71,11 @@ impl Node<'_> {
     /// Whether these are the final disks, rather than a copy from the run.
     pub(crate) fn is_final(&self) -> bool {
         self.time_ns == AT_THE_END
+    }
+
+    /// Whether the indexes in these files are of the log that has the keys, registrations and cutovers.
+    pub(crate) fn is_default_group(&self) -> bool {
+        self.group == DEFAULT_GROUP
     }
 
     /// The node's id in nonces.

@@ -18,8 +18,8 @@ pub(crate) struct Reader<'a> {
     pub(crate) known: &'a Known<'a>,
     pub(super) needles: &'a Needles,
     pub(crate) nonces: &'a mut NonceSet,
-    /// Which entry wrote which row, for rows that do not say it themselves.
-    pub(crate) clock: Clock,
+    /// By Raft group: which entry wrote which row, for rows that do not say it themselves.
+    pub(crate) clocks: BTreeMap<u64, Clock>,
     pub(crate) tally: Tally,
     /// Envelopes of which it was asked why they stay shut.
     pub(super) diagnosed: u32,
@@ -40,12 +40,16 @@ impl<'a> Reader<'a> {
             known,
             needles,
             nonces,
-            clock: Clock::default(),
+            clocks: BTreeMap::new(),
             tally: Tally::new(known, missing),
             diagnosed: 0,
             unknown_keys: BTreeMap::new(),
             deleted_opened: FxHashSet::default(),
         }
+    }
+
+    pub(crate) fn clock(&mut self, group: u64) -> &mut Clock {
+        self.clocks.entry(group).or_default()
     }
 
     /// Looks at what was read of a node.
@@ -73,7 +77,7 @@ impl<'a> Reader<'a> {
             self.rows(node, placed, &[table], found.stamps, &mut items);
         }
         self.deleted(node, found, &mut items);
-        let unplaced = std::mem::take(&mut self.clock.unplaced);
+        let unplaced = std::mem::take(&mut self.clock(node.group).unplaced);
         if unplaced > 0 {
             let gap = format!(
                 "{unplaced} values in the clear can't be said to be older or newer than phase 1: no log \
@@ -81,10 +85,10 @@ impl<'a> Reader<'a> {
             );
             self.tally.gap(node, gap);
         }
-        let (known, clock) = (self.known, &self.clock);
+        let (known, clock) = (self.known, &*self.clock(node.group));
         let caught_up = known
             .evidence()
-            .and_then(|evidence| evidence.caught_up(node.name));
+            .and_then(|evidence| evidence.caught_up(node.name, node.group));
         let caught_up = caught_up.filter(|_| found.stamps == Stamps::Clock);
         let applied = caught_up.map(|applied| KnownIndex { applied, clock });
         Look {

@@ -69,7 +69,10 @@ impl Reader<'_> {
         };
         let written_at = match stamps {
             Stamps::Indexes => WrittenAt::Index(stamp),
-            Stamps::Clock => self.clock.written_at(stamp, self.known.storage_cutover),
+            Stamps::Clock => {
+                let cutover = self.known.storage_cutover;
+                self.clock(node.group).written_at(&row.key, stamp, cutover)
+            }
         };
         if let WrittenAt::Index(index) = written_at {
             item.index = Some(index);
@@ -86,7 +89,7 @@ impl Reader<'_> {
             }
             CLEAR => {
                 self.see_clear(item, body, true);
-                let is_late = self.is_late(written_at);
+                let is_late = self.is_late(node, written_at);
                 let counts = self.tally.counts(node, item.place);
                 match is_late {
                     true => counts.clear_by_wrong += 1,
@@ -111,7 +114,11 @@ impl Reader<'_> {
     }
 
     /// Whether a row was written after phase 1's cutover.
-    fn is_late(&mut self, written_at: WrittenAt) -> bool {
+    fn is_late(&mut self, node: &Node<'_>, written_at: WrittenAt) -> bool {
+        // The cutover has no place in another group's log. If it came while clients wrote, only their canaries tell.
+        if !node.is_default_group() {
+            return self.known.subject.answered.storage.is_some();
+        }
         let cutover = self.known.storage_cutover;
         cutover != 0
             && match written_at {
@@ -119,7 +126,7 @@ impl Reader<'_> {
                 WrittenAt::BeforeCutover => false,
                 WrittenAt::AfterCutover => true,
                 WrittenAt::Unknown => {
-                    self.clock.unplaced += 1;
+                    self.clock(node.group).unplaced += 1;
                     false
                 }
             }

@@ -102,7 +102,6 @@ impl<'a> State<'a> {
         let path = match (folders.next(), folders.next()) {
             (Some(path), None) => path,
             (None, _) => return Err("has no state"),
-            // Each group of a node has a state of its own.
             _ => return Err("has several states"),
         };
         let (mut applied, mut rows, mut unknown) = (None, BTreeMap::new(), BTreeSet::new());

@@ -61,8 +61,10 @@ impl Tally {
     }
 
     pub(super) fn begin(&mut self, node: &Node<'_>, found: &DiskContents) {
-        let (node, places) = (node.name.to_owned(), BTreeMap::new());
-        self.end.nodes.push(NodeAudit { node, places });
+        if node.is_default_group() {
+            let (node, places) = (node.name.to_owned(), BTreeMap::new());
+            self.end.nodes.push(NodeAudit { node, places });
+        }
         let since = self.versions_since_ms.zip(found.versions_since_ms());
         self.versions_since_ms = since.map(|(all, one)| all.max(one));
     }

@@ -2,8 +2,10 @@
 
 use std::fs;
 
-use keyquake_judge::{Expectations, ObjectHistory, Verdict, WrongClock, judge_objects};
+use keyquake_judge::{Expectations, Verdict, WrongClock, judge_objects};
 use serde_json::json;
+
+use crate::objects::history;
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -30,13 +32,7 @@ fn verdict(reads: &[(u64, bool)], clocks: &[WrongClock]) -> Verdict {
         }
     }
     let folder = tempfile::tempdir().unwrap();
-    let history = ObjectHistory {
-        workload: "expiry",
-        path: folder.path().join("2.jsonl"),
-        name: "2.jsonl".to_owned(),
-        model: "set".to_owned(),
-        total: None,
-    };
+    let history = history("set", &folder.path().join("2.jsonl"), "expiry");
     fs::write(&history.path, text).unwrap();
     let expectations = Expectations {
         wrong_clocks: clocks.to_vec(),

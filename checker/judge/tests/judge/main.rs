@@ -8,6 +8,7 @@ mod deletions;
 mod durability;
 mod expiry;
 mod former_leader;
+mod groups;
 mod json;
 mod last_tries;
 mod objects;

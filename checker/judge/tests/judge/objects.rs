@@ -8,13 +8,13 @@ use keyquake_judge::{
     Expectations, Finding, InvariantVerdict, ObjectHistory, Verdict, judge_objects,
 };
 
-fn history(model: &str, path: &Path, workload: &'static str) -> ObjectHistory {
+pub fn history(model: &str, path: &Path, workload: &'static str) -> ObjectHistory {
     ObjectHistory {
         workload,
         path: path.to_owned(),
         name: "histories/2.jsonl".to_owned(),
         model: model.to_owned(),
-        total: Some(200),
+        total: (model == "bank").then_some(200),
     }
 }
 

@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use keyquake_judge::{
-    Expectations, InvariantVerdict, ObjectHistory, Verdict, WrongClock, judge_objects,
-};
+use keyquake_judge::{Expectations, InvariantVerdict, Verdict, WrongClock, judge_objects};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
+
+use crate::objects::history;
 
 const MS: u64 = 1_000_000;
 const CLIENTS: u64 = 5;
@@ -236,13 +236,7 @@ fn judged(
     };
     simulation.run(end_ms);
     let folder = tempfile::tempdir().unwrap();
-    let history = ObjectHistory {
-        workload: "queue",
-        path: folder.path().join("0.jsonl"),
-        name: "0.jsonl".to_owned(),
-        model: "visibility-queue".to_owned(),
-        total: None,
-    };
+    let history = history("visibility-queue", &folder.path().join("2.jsonl"), "queue");
     fs::write(&history.path, simulation.text).unwrap();
     let expectations = Expectations {
         wrong_clocks: clocks.to_vec(),

@@ -24,11 +24,11 @@ use tonic::{Code, Request, Response, Status};
 
 pub use membership::Admission;
 
-use super::Executor;
 use crate::bugs::{self, Bug};
 use crate::consensus::{KeysApplied, Node, Refusal};
 use crate::encryption::{Encryption, KeyEntry, Purpose, Sidecar, SidecarError, WriterRow};
 use crate::fsm::Fsm;
+use crate::groups::Router;
 use crate::release::Release;
 
 /// How long a majority may take to confirm leadership.
@@ -41,7 +41,7 @@ const NOT_BOOTSTRAPPED: &str = "encryption: ErrEncryptionNotBootstrapped: cluste
 /// EncryptionAdmin on any node.
 pub struct EncryptionService {
     node: Node,
-    executor: Executor,
+    router: Router,
     fsm: Arc<Fsm>,
     encryption: Arc<Encryption>,
 }
@@ -53,10 +53,10 @@ pub fn build(release: Release) -> String {
 
 impl EncryptionService {
     /// The service of a node.
-    pub fn new(node: Node, executor: Executor, fsm: Arc<Fsm>, encryption: Arc<Encryption>) -> Self {
+    pub fn new(node: Node, router: Router, fsm: Arc<Fsm>, encryption: Arc<Encryption>) -> Self {
         Self {
             node,
-            executor,
+            router,
             fsm,
             encryption,
         }
@@ -77,7 +77,7 @@ impl EncryptionService {
         if !self.node.status().is_leader() {
             return Err(self.not_leader());
         }
-        if !self.executor.verify_leader(VERIFY).await {
+        if !self.router.default_group().verify_leader(VERIFY).await {
             return Err(Status::failed_precondition(
                 "encryption: VerifyLeader failed, refusing to act on stale-leader state: \
                  no majority confirmed it",
@@ -315,6 +315,10 @@ impl EncryptionAdmin for EncryptionService {
         &self,
         request: Request<EnableRaftEnvelopeRequest>,
     ) -> Result<Response<EnableRaftEnvelopeResponse>, Status> {
+        if self.router.group_count() > 1 {
+            let text = "encryption: raft envelope cutover requires exactly one shard group";
+            return Err(Status::failed_precondition(text));
+        }
         let request = request.into_inner();
         let proposer = (request.proposer_node_id, request.proposer_local_epoch);
         let (applied, capability_summary) = self

@@ -22,7 +22,7 @@ pub(super) const APPLIES_FOR: Duration = Duration::from_millis(20);
 #[derive(PartialEq, Eq)]
 enum EntryOutcome {
     Applied,
-    /// The entry and all later ones wait: its values must be sealed before this process is registered, or it changes the
+    /// The entry and all later ones wait: this process lacks the keys for its values, or it changes the
     /// members while a leader writes to its log.
     Waits,
 }
@@ -82,10 +82,15 @@ impl Driver {
             Err(reason) => return self.cannot_apply(entry.index, reason),
         };
         match payload {
-            Payload::Command(_) if self.fsm.waits_for_registration() => {
+            Payload::Command(command) if self.fsm.waits_for_keys(&command) => {
                 return Ok(EntryOutcome::Waits);
             }
-            Payload::Command(command) => self.apply_command(id, entry.index, &command)?,
+            Payload::Command(command) => match self.apply_command(id, entry.index, &command) {
+                Err(EngineError::Fsm(error)) if self.fsm.lacks_key_yet(&error) => {
+                    return Ok(EntryOutcome::Waits);
+                }
+                applied => applied?,
+            },
             Payload::Keys(keys) => match self.fsm.apply_keys(entry.index, &keys) {
                 Ok(()) => self.proposals.keys_applied(id, entry.index),
                 Err(ApplyError::Halt(reason)) => return self.cannot_apply(entry.index, reason),

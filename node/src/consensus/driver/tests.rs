@@ -29,7 +29,7 @@ fn write(index: u64) -> Entry {
     let op = Some(step::Op::Set(set));
     let command = Command {
         body: Some(command::Body::Single(wire::Step { op })),
-        time_ms: 0,
+        ..Command::default()
     };
     Entry {
         index,

@@ -175,6 +175,6 @@ pub(super) fn carries_append(command: &Command) -> bool {
     match &command.body {
         Some(command::Body::Single(step)) => is_append(step),
         Some(command::Body::Batch(batch)) => batch.steps.iter().any(is_append),
-        None => false,
+        _ => false,
     }
 }

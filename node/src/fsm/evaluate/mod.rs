@@ -11,12 +11,14 @@ mod replies;
 mod sets;
 mod sorted_sets;
 mod strings;
+mod two_phase;
 
 pub use head::size;
 
 use super::{FsmError, View};
-use crate::wire::{Command, Kind, Reply, Step, command, reply, step};
-use replies::{array, bulk_or_nil, ok};
+use crate::command;
+use crate::wire::{Command, Kind, Lock, Reply, Step, command::Body, reply, step};
+use replies::{array, bulk_or_nil, integer, ok};
 
 const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
 const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
@@ -26,6 +28,8 @@ const INVALID: &str = "ERR invalid request";
 /// A step's end: an answer, or a refusal with its full text.
 enum StepError {
     Refused(&'static str),
+    /// A transaction holds one of the keys.
+    Locked(Lock),
     Broken(FsmError),
 }
 
@@ -42,24 +46,36 @@ type StepResult = Result<Reply, StepError>;
 /// # Errors
 /// Only what no replica could get past: a failing disk, an unreadable row.
 pub fn evaluate(view: &mut View<'_>, command: &Command) -> Result<Reply, FsmError> {
-    let outcome = match &command.body {
-        Some(command::Body::Single(step)) => run(view, step),
-        Some(command::Body::Batch(batch)) => batch
-            .steps
-            .iter()
-            .map(|step| run(view, step))
-            .collect::<Result<Vec<_>, _>>()
-            .map(array),
-        None => Err(StepError::Refused(INVALID)),
-    };
-    match outcome {
+    match run_command(view, command) {
         Ok(reply) => Ok(reply),
         Err(StepError::Refused(text)) => {
             view.discard();
             Ok(replies::shape(reply::Shape::Error(text.to_owned())))
         }
+        Err(StepError::Locked(lock)) => Ok(replies::shape(reply::Shape::Locked(lock))),
         Err(StepError::Broken(error)) => Err(error),
     }
+}
+
+fn run_command(view: &mut View<'_>, command: &Command) -> StepResult {
+    if command.respects_locks {
+        two_phase::respect_locks(view, command::steps(command))?;
+    }
+    match &command.body {
+        Some(Body::Single(step)) => run(view, step),
+        Some(Body::Batch(batch)) => run_all(view, &batch.steps),
+        Some(Body::Prepare(part)) => two_phase::prepare(view, part),
+        Some(Body::Commit(part)) => two_phase::commit(view, part),
+        Some(Body::Decide(timestamp)) => two_phase::decide(view, *timestamp),
+        Some(Body::Finish(finish)) => two_phase::finish(view, finish),
+        Some(Body::ReserveTimestamps(_)) => two_phase::reserve_timestamps(view),
+        None => Err(StepError::Refused(INVALID)),
+    }
+}
+
+fn run_all(view: &mut View<'_>, steps: &[Step]) -> StepResult {
+    let replies = steps.iter().map(|step| run(view, step));
+    replies.collect::<Result<Vec<_>, _>>().map(array)
 }
 
 fn run(view: &mut View<'_>, step: &Step) -> StepResult {
@@ -77,6 +93,7 @@ fn run(view: &mut View<'_>, step: &Step) -> StepResult {
             Ok(ok())
         }
         Op::RawGet(get) => Ok(bulk_or_nil(view.get(&get.key)?)),
+        Op::IsSealing(_) => Ok(integer(view.has_storage_cutover().into())),
 
         Op::Del(del) => generic::del(view, &del.keys),
         Op::Exists(exists) => generic::exists(view, &exists.keys),
@@ -90,6 +107,7 @@ fn run(view: &mut View<'_>, step: &Step) -> StepResult {
         Op::Incr(incr) => strings::incr(view, &incr.key),
         Op::CompareAndSet(cas) => strings::compare_and_set(view, cas),
         Op::Transfer(transfer) => strings::transfer(view, transfer),
+        Op::Book(book) => strings::book(view, book),
 
         Op::Rpush(push) => lists::rpush(view, push),
         Op::Lrem(rem) => lists::lrem(view, rem),

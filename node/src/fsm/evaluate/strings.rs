@@ -2,6 +2,7 @@
 
 use super::replies::{bulk_or_nil, integer, nil, ok};
 use super::{NOT_AN_INTEGER, OVERFLOW, StepError, StepResult, head, parse_integer};
+use crate::command::NOT_COVERED;
 use crate::fsm::view::Value;
 use crate::fsm::{FsmError, View, rows};
 use crate::wire::{self, Kind, SetIf};
@@ -76,15 +77,32 @@ pub(super) fn compare_and_set(view: &mut View<'_>, cas: &wire::CompareAndSet) ->
     Ok(integer(i64::from(equal)))
 }
 
+fn balance(view: &View<'_>, key: &[u8], opening_balance: i64) -> Result<i64, StepError> {
+    match string(view, key)? {
+        Some(text) => parse_integer(&text).ok_or(StepError::Refused(NOT_AN_INTEGER)),
+        None => Ok(opening_balance),
+    }
+}
+
+/// One side of a transfer. The replies of both add up to that of [`transfer`].
+pub(super) fn book(view: &mut View<'_>, book: &wire::Book) -> StepResult {
+    let old = balance(view, &book.key, book.opening_balance)?;
+    let new = match book.pays {
+        true if old < book.amount => return Err(StepError::Refused(NOT_COVERED)),
+        true => old.checked_sub(book.amount),
+        false => old.checked_add(book.amount),
+    };
+    let new = new.ok_or(StepError::Refused(OVERFLOW))?;
+    put(view, &book.key, new.to_string().into_bytes(), 0)?;
+    Ok(integer(book.pays.into()))
+}
+
 /// Both balances are read first, as the script does: from an account to itself adds the amount.
 pub(super) fn transfer(view: &mut View<'_>, transfer: &wire::Transfer) -> StepResult {
     let [from, to] = &transfer.keys[..] else {
         return Err(StepError::Refused(super::INVALID));
     };
-    let balance = |key: &[u8]| match string(view, key)? {
-        Some(text) => parse_integer(&text).ok_or(StepError::Refused(NOT_AN_INTEGER)),
-        None => Ok(transfer.opening_balance),
-    };
+    let balance = |key: &[u8]| balance(view, key, transfer.opening_balance);
     let (paying, paid) = (balance(from)?, balance(to)?);
     let amount = transfer.amount;
     if paying < amount {

@@ -7,6 +7,7 @@ mod outcome;
 mod reachability;
 mod roll;
 mod save;
+mod split;
 mod standstill;
 mod starting;
 mod transfer;
@@ -16,15 +17,17 @@ use keyquake_nemesis::{
 };
 use keyquake_rollout::{Call, KekFile, SidecarPath, Switch};
 
+use crate::groups::LeaderKeeper;
 use crate::maintenance::{ROTATE_KEY, TASK, check_step};
-use crate::operator::{Operator, Releases};
+use crate::operator::{Operator, RaftGroups, Releases};
 use crate::rollout::{Expect, Rollout};
 
 pub use admin::ADMIN;
 pub use member::MEMBER;
 pub use roll::ROLL;
 pub use save::SAVE;
-pub use transfer::TRANSFER;
+pub use split::SPLIT;
+pub use transfer::{TRANSFER, transferred_group};
 
 pub(crate) use starting::Start;
 
@@ -38,6 +41,7 @@ const MAKERS: &[(&FaultKind, Make)] = &[
     (&ADMIN, admin::make),
     (&MEMBER, member::make),
     (&TRANSFER, transfer::make),
+    (&SPLIT, split::make),
     (&SAVE, save::make),
     (&ROTATE_KEY, refused),
     (&TASK, refused),
@@ -137,6 +141,16 @@ pub struct Supervision<'a> {
     pub rollout: &'a Rollout,
     /// Sees which release a node runs.
     pub releases: &'a dyn Releases,
+    /// Is told when a step moves the leader of a group.
+    pub keeper: &'a LeaderKeeper,
+}
+
+impl<'a> Supervision<'a> {
+    fn groups(&self) -> Result<&'a dyn RaftGroups, &'static str> {
+        self.operator
+            .groups()
+            .ok_or("this store has no Raft groups")
+    }
 }
 
 impl Supervision<'_> {
@@ -182,7 +196,7 @@ mod tests {
         assert_eq!(error, expected);
         assert!(
             names.starts_with("kill, pause,")
-                && names.ends_with("transfer, save, rotate-key, task")
+                && names.ends_with("transfer, split, save, rotate-key, task")
         );
     }
 }

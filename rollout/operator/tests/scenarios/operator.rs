@@ -285,6 +285,7 @@ pub async fn perform_watched(
     sabotage: impl Future<Output = ()>,
 ) -> (Arc<Records>, ScheduleReport) {
     let supervisor = Supervision {
+        keeper: &Default::default(),
         operator,
         rollout: &NO_MODEL,
         releases: &Unseen,

@@ -8,10 +8,11 @@ use keyquake_workloads::CORRUPT_VALUE;
 use serde_json::{Value as Json, json};
 
 use crate::encoding::{self, ValueReader};
+use crate::slots::{SLOTS, slot_of};
 
 /// No name begins with another one. elastickv deletes what is written to the shorter of such tables, which would hide all
 /// other findings.
-const TABLES: [&str; 4] = ["keyquake-0", "keyquake-1", "keyquake-2", "keyquake-3"];
+pub(crate) const TABLES: [&str; SLOTS] = ["keyquake-0", "keyquake-1", "keyquake-2", "keyquake-3"];
 /// The table with a sort key.
 pub(super) const LISTINGS: &str = "keyquake-listings";
 
@@ -24,7 +25,7 @@ pub(super) const TYPED: &str = "t";
 
 /// A request on the item with this name, in the table of `key`.
 pub(super) fn item(key: Key, name: String) -> Json {
-    let table = TABLES[(key % TABLES.len() as Key) as usize];
+    let table = TABLES[slot_of(key)];
     json!({"TableName": table, "Key": {KEY: {"S": name}}})
 }
 

@@ -15,6 +15,7 @@ use keyquake_formats::canary::Canary;
 use keyquake_workloads::{Client, Completion, ObjectAction};
 use serde_json::{Value as Json, json};
 
+pub(crate) use self::items::TABLES;
 use self::items::{KEY, LISTINGS, SORT_KEY};
 use self::registers::Consistency;
 use super::endpoint::{Endpoint, RequestError};

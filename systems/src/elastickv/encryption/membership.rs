@@ -16,6 +16,7 @@ use super::admin::CallOptions;
 use super::node::{Node, leading};
 use super::refusal::AdminResult;
 use super::{AdminClient, AdminError, Refusal, outcome_of};
+use crate::addresses::GRPC;
 
 /// How long the search for a leader that makes the change may last, and a newcomer's catching up.
 const CHANGE_WITHIN: Duration = Duration::from_secs(20);
@@ -23,6 +24,8 @@ const CHANGE_WITHIN: Duration = Duration::from_secs(20);
 const SHOW_WITHIN: Duration = Duration::from_secs(10);
 /// How long a transfer may take, all tries together.
 const TRANSFER_WITHIN: Duration = Duration::from_secs(10);
+/// How long a leader that is asked only once may take: it may have been paused meanwhile.
+const HAND_OVER_WITHIN: Duration = Duration::from_secs(3);
 const TRY_AGAIN: Duration = Duration::from_millis(100);
 
 pub struct Membership {
@@ -31,9 +34,21 @@ pub struct Membership {
 
 impl Membership {
     pub fn of(nodes: &[NodeSpec]) -> Self {
+        Self::at(nodes, GRPC)
+    }
+
+    /// The members of the Raft group at this port.
+    pub fn at(nodes: &[NodeSpec], port: &str) -> Self {
         Self {
-            nodes: nodes.iter().map(Node::of).collect(),
+            nodes: nodes.iter().map(|node| Node::at(node, port)).collect(),
         }
+    }
+
+    /// Asks a leader once to hand over; whether it says that it has.
+    pub async fn ask_to_transfer(&self, from: u16, to: u16) -> bool {
+        let [from, to] = [from, to].map(|node| &self.nodes[usize::from(node)]);
+        let asked = tokio::time::timeout(HAND_OVER_WITHIN, hand_over(from, to));
+        asked.await.is_ok_and(|answer| answer.is_ok())
     }
 
     /// Asks the leader for the change, and waits until a leader shows it. Repeats the request, for

@@ -31,7 +31,12 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn of(spec: &NodeSpec) -> Self {
-        let address = addresses::of(spec, GRPC);
+        Self::at(spec, GRPC)
+    }
+
+    /// The node as a member of the Raft group at this port.
+    pub(super) fn at(spec: &NodeSpec, port: &str) -> Self {
+        let address = addresses::of(spec, port);
         let sidecar = change::key_files(spec).sidecar(&spec.id);
         Self {
             id: raft_id(spec).to_owned(),

@@ -12,13 +12,14 @@ use async_trait::async_trait;
 use keyquake_cluster::{NodeSpec, node_name};
 use keyquake_operator::{
     Answer, CallRequest, DiskState, ExitReason, InFlight, KeyPaths, KeyState, MemberChange,
-    Operator, Outcome, Progress, Roll, Setup, Tamper,
+    Operator, Outcome, Progress, RaftGroups, Roll, Setup, Tamper,
 };
 use tokio::time::Instant;
 
 use super::disk::NodeFiles;
 use super::encryption::{Caller, Membership, QueryClient, Sidecar, full_node_id, node_id};
 use super::exit_reason::{exit_reason, halt_of};
+use super::groups::StoreGroups;
 use super::{change, joining, process_log, raft_id, setup};
 use crate::SystemName;
 use crate::programs::Programs;
@@ -39,6 +40,7 @@ pub(super) struct StoreOperator {
     /// Set once there are keys.
     caller: OnceLock<Caller>,
     changes: MembershipChanges,
+    groups: StoreGroups,
 }
 
 impl StoreOperator {
@@ -50,6 +52,9 @@ impl StoreOperator {
             queries: nodes.iter().map(QueryClient::of).collect(),
             caller: OnceLock::new(),
             changes: MembershipChanges::default(),
+            groups: StoreGroups {
+                nodes: nodes.to_vec(),
+            },
         }
     }
 
@@ -163,6 +168,10 @@ impl Operator for StoreOperator {
 
     async fn transfer(&self, to: u16) -> Answer {
         self.membership().transfer(to).await
+    }
+
+    fn groups(&self) -> Option<&dyn RaftGroups> {
+        Some(&self.groups)
     }
 
     fn save(&self, node: &NodeSpec) -> Result<String, String> {

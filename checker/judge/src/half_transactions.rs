@@ -1,0 +1,115 @@
+//! Transactions over several Raft groups that have stayed half done: one group has their appends, and at the end another
+//! one has none of them.
+
+use elle_rs::history::{Action, Event, Key, Kind, Op, Phase, Step, Value, words};
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use crate::expectations::KeyGroups;
+use crate::finding::Finding;
+use crate::recorded::Recorded;
+
+/// The most half transactions that are reported.
+const FINDINGS_MAX: usize = 10;
+
+/// What the acknowledged reads of a history show.
+#[derive(Default)]
+struct Reads {
+    /// The completion of the first read with each element.
+    first_seen: FxHashMap<(Key, Value), u64>,
+    /// By key: the invocation of its last final read, and the elements in that.
+    last: FxHashMap<Key, (u64, FxHashSet<Value>)>,
+}
+
+fn transaction(event: &Event) -> Option<(&Op, &[Step])> {
+    match event {
+        Event::Op(op) => match &op.action {
+            Action::Txn { steps } => Some((op, steps)),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+impl Reads {
+    fn of<H: Recorded + ?Sized>(history: &H) -> Result<Reads, H::Error> {
+        let (mut reads, mut is_final) = (Reads::default(), false);
+        let mut final_invocations = FxHashMap::default();
+        history.each(|event| {
+            is_final |= matches!(event, Event::Phase(phase) if phase.phase == Phase::Final);
+            let Some((op, steps)) = transaction(event) else {
+                return;
+            };
+            if op.kind == Kind::Invoke && is_final {
+                final_invocations.insert(op.process, op.index);
+            }
+            for step in steps.iter().filter(|_| op.kind == Kind::Ok) {
+                let Step::Read { key, list } = step else {
+                    continue;
+                };
+                let elements = list.iter().flatten().copied();
+                for value in elements.clone() {
+                    reads.first_seen.entry((*key, value)).or_insert(op.index);
+                }
+                if let Some(&invoked) = final_invocations.get(&op.process) {
+                    reads.last.insert(*key, (invoked, elements.collect()));
+                }
+            }
+        })?;
+        Ok(reads)
+    }
+
+    /// An append that has stayed, and one of a group in which none was ever seen, although its keys were read later.
+    fn halves(&self, appends: &[(Key, Value)], groups: &KeyGroups) -> Option<[(Key, Value); 2]> {
+        let has_stayed = |(key, value): &&(Key, Value)| {
+            let last = self.last.get(key);
+            last.is_some_and(|(_, elements)| elements.contains(value))
+        };
+        let kept = appends.iter().filter(has_stayed);
+        let kept = kept.min_by_key(|append| self.first_seen[*append])?;
+        let is_missing = |append: &(Key, Value)| {
+            let last = self.last.get(&append.0);
+            !self.first_seen.contains_key(append)
+                && last.is_some_and(|(invoked, _)| *invoked > self.first_seen[kept])
+        };
+        let is_group_missing = |(key, _): &&(Key, Value)| {
+            let in_group = |(other, _): &&(Key, Value)| groups.of(*other) == groups.of(*key);
+            appends.iter().filter(in_group).all(is_missing)
+        };
+        Some([*kept, *appends.iter().find(is_group_missing)?])
+    }
+}
+
+pub(crate) fn find<H: Recorded + ?Sized>(
+    history: &H,
+    groups: &KeyGroups,
+) -> Result<Vec<Finding>, H::Error> {
+    let reads = Reads::of(history)?;
+    let mut findings = Vec::new();
+    history.each(|event| {
+        let Some((op, steps)) = transaction(event).filter(|(op, _)| op.kind == Kind::Invoke) else {
+            return;
+        };
+        let appends = steps.iter().filter_map(|step| match step {
+            Step::Append { key, value } => Some((*key, *value)),
+            Step::Read { .. } => None,
+        });
+        let halves = reads.halves(&Vec::from_iter(appends), groups);
+        if let Some([(key, kept), (other, lost)]) = halves.filter(|_| findings.len() < FINDINGS_MAX) {
+            findings.push(Finding {
+                anomaly: "half-transaction".to_owned(),
+                ops: vec![op.index],
+                explanation: format!(
+                    "the transaction that process {} began at {} has appended {kept} to key {key} in group {}, and \
+                     nothing in group {}: no read of key {other} has its {lost}, not even the last one",
+                    op.process,
+                    words::time(op.time_ns),
+                    groups.of(key),
+                    groups.of(other),
+                ),
+                time_ns: Some(op.time_ns),
+                ..Finding::default()
+            });
+        }
+    })?;
+    Ok(findings)
+}

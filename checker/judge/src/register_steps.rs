@@ -1,0 +1,50 @@
+//! The steps in a history of transactions on registers, by Raft group. A step is `["r", key, value]` or `["w", …]`.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
+use std::path::Path;
+
+use elle_rs::history::Kind;
+use serde_json::Value;
+
+use crate::expectations::KeyGroups;
+use crate::groups::OpenWrites;
+
+fn group_of(step: &Value, groups: &KeyGroups) -> Option<u16> {
+    step[1].as_u64().map(|key| groups.of(key))
+}
+
+/// The history with only the steps on one group's keys. Every line keeps its number.
+pub(crate) fn of_group(history: &Path, groups: &KeyGroups, group: u16) -> io::Result<Vec<u8>> {
+    let mut lines = Vec::new();
+    for line in BufReader::new(File::open(history)?).lines() {
+        let mut line = line?;
+        if let Ok(mut entry) = serde_json::from_str::<Value>(&line)
+            && let Some(steps) = entry.get_mut("value").and_then(Value::as_array_mut)
+        {
+            steps.retain(|step| group_of(step, groups).is_none_or(|of| of == group));
+            line = entry.to_string();
+        }
+        lines.extend(line.bytes().chain([b'\n']));
+    }
+    Ok(lines)
+}
+
+pub(crate) fn open_writes(history: &Path, groups: &KeyGroups) -> io::Result<OpenWrites> {
+    let mut open = OpenWrites::default();
+    for (index, line) in (0..).zip(BufReader::new(File::open(history)?).lines()) {
+        let entry: Value = serde_json::from_str(&line?).unwrap_or_default();
+        let kind = match entry["type"].as_str() {
+            Some("invoke") => Kind::Invoke,
+            Some("ok") => Kind::Ok,
+            Some("fail") => Kind::Fail,
+            _ => Kind::Info,
+        };
+        let steps = entry["value"].as_array().into_iter().flatten();
+        let written = steps.filter(|step| step[0] == "w");
+        let written = written.filter_map(|step| group_of(step, groups));
+        let process = entry["process"].as_u64().unwrap_or_default() as u32;
+        open.see((index, process, kind), written.collect());
+    }
+    Ok(open)
+}

@@ -1,0 +1,155 @@
+//! Transactions over two Raft groups: even keys are in the first, odd ones in the second.
+
+use elle_rs::history::{Action, Key, Kind, Phase, Step, Value};
+use keyquake_judge::{Expectations, Judgement, KeyGroups, Verdict, judge_objects};
+use serde_json::{Value as Json, json};
+
+use crate::build::{
+    History, append, assert_inconclusive, assert_valid, assert_violated, list, modest,
+};
+use crate::objects::history;
+
+const ATOMIC: &str = "GROUP-ATOMIC";
+const ORDER: &str = "GROUP-ORDER";
+
+fn two_groups() -> Expectations {
+    Expectations {
+        key_groups: KeyGroups(vec![1, 2]),
+        ..modest()
+    }
+}
+
+fn judged(history: &History) -> Judgement {
+    history.judged_by(&two_groups())
+}
+
+fn together(actions: [Action; 2]) -> Action {
+    let steps_of = |action| match action {
+        Action::Txn { steps } => steps,
+        _ => Vec::<Step>::new(),
+    };
+    let steps = actions.into_iter().flat_map(steps_of).collect();
+    Action::Txn { steps }
+}
+
+fn append_both(keys: [Key; 2], value: Value) -> Action {
+    together(keys.map(|key| append(key, value)))
+}
+
+/// A transaction on these keys, and a read of both while it is under way.
+fn read_meanwhile(keys: [Key; 2], lists: [&[Value]; 2]) -> Judgement {
+    let mut history = History::new();
+    let writer = history.begin(append_both(keys, 1));
+    history.ok(together([list(keys[0], lists[0]), list(keys[1], lists[1])]));
+    history.end(&writer, Kind::Ok);
+    history.ok(together(keys.map(|key| list(key, &[1]))));
+    judged(&history)
+}
+
+#[test]
+fn a_transaction_that_is_seen_whole_holds_all() {
+    let judgement = read_meanwhile([0, 1], [&[1], &[1]]);
+    for id in ["SSER", ATOMIC, ORDER] {
+        assert_valid(&judgement, id);
+    }
+}
+
+#[test]
+fn a_half_that_is_read_belongs_to_the_groups_only_if_it_spans_them() {
+    let across = read_meanwhile([0, 1], [&[1], &[]]);
+    assert_violated(&across, ATOMIC, &["G-single"]);
+    assert_valid(&across, "SSER");
+    let within = read_meanwhile([0, 2], [&[1], &[]]);
+    assert_violated(&within, "SSER", &["G-single"]);
+    assert_inconclusive(&within, ATOMIC, "wrong within a group");
+}
+
+#[test]
+fn write_skew_breaks_only_the_order() {
+    let mut history = History::new();
+    let first = history.begin(together([list(0, &[]), append(1, 1)]));
+    history.ok(together([list(1, &[]), append(0, 2)]));
+    history.end(&first, Kind::Ok);
+    let judgement = judged(history.ok(together([list(0, &[2]), list(1, &[1])])));
+    assert_violated(&judgement, ORDER, &["G2-item"]);
+    assert_valid(&judgement, ATOMIC);
+    assert_valid(&judgement, "SSER");
+}
+
+#[test]
+fn a_half_that_stays_is_named_whether_or_not_it_was_acknowledged() {
+    for kind in [Kind::Ok, Kind::Info] {
+        let mut history = History::new();
+        history
+            .run(append_both([0, 1], 1), kind)
+            .phase(Phase::Final);
+        let judgement = judged(history.ok(list(0, &[1])).ok(list(1, &[])));
+        assert_violated(&judgement, ATOMIC, &["half-transaction"]);
+    }
+}
+
+#[test]
+fn a_half_of_an_unanswered_write_is_no_matter_of_order() {
+    let mut history = History::new();
+    history.run(append_both([0, 1], 1), Kind::Info);
+    history.ok(list(0, &[1])).ok(list(1, &[])).ok(list(1, &[1]));
+    assert_violated(&judged(&history), ATOMIC, &["G-single-realtime"]);
+}
+
+#[test]
+fn a_commit_between_two_final_reads_is_no_half() {
+    let mut history = History::new();
+    // Another anomaly, so that halves are looked for.
+    history.ok(append(2, 5)).ok(list(2, &[])).ok(list(2, &[5]));
+    history
+        .run(append_both([0, 1], 1), Kind::Info)
+        .phase(Phase::Final);
+    let judgement = judged(history.ok(list(1, &[])).ok(list(0, &[1])));
+    assert_inconclusive(&judgement, ATOMIC, "wrong within a group");
+}
+
+/// The violated invariants of transactions on registers that all overlap in time.
+fn broken(model: &str, transactions: &[Json]) -> Vec<String> {
+    let line = |kind: &str, (process, value): (usize, &Json)| {
+        let time = u64::from(kind == "ok");
+        json!({"time": time, "process": process, "node": "n1", "f": "txn", "type": kind, "value": value}).to_string() + "\n"
+    };
+    let lines = |kind| {
+        transactions
+            .iter()
+            .enumerate()
+            .map(move |one| line(kind, one))
+    };
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, String::from_iter(lines("invoke").chain(lines("ok")))).unwrap();
+    let history = history(model, file.path(), "transaction");
+    let judged = judge_objects(&[history], &[], &two_groups()).invariants;
+    let violated = judged
+        .into_iter()
+        .filter(|one| one.verdict == Verdict::Violated);
+    violated.map(|one| one.id).collect()
+}
+
+#[test]
+fn anomalies_of_registers_are_told_apart_too() {
+    let half = |other: Key| {
+        let both = json!([
+            ["r", 0, null],
+            ["w", 0, 1],
+            ["r", other, null],
+            ["w", other, 2]
+        ]);
+        broken("rmw", &[both, json!([["r", 0, 1], ["r", other, null]])])
+    };
+    assert_eq!(
+        (half(1), half(2)),
+        (vec![ATOMIC.to_owned()], vec!["OBJ".to_owned()])
+    );
+    let fork = [
+        json!([["w", 0, 1]]),
+        json!([["w", 1, 1]]),
+        json!([["r", 0, 1], ["r", 1, null]]),
+        json!([["r", 0, null], ["r", 1, 1]]),
+    ];
+    assert_eq!(broken("long-fork", &fork), [ORDER]);
+}

@@ -1,0 +1,131 @@
+//! A group's part in transactions over several groups: locks, prepared writes and decisions.
+
+use bytes::Bytes;
+use prost::Message;
+
+use super::replies::{integer, ok};
+use super::{StepError, StepResult, run_all};
+use crate::bugs::{self, Bug};
+use crate::command::{self, ABORTED};
+use crate::fsm::view::Value;
+use crate::fsm::{FsmError, View, rows};
+use crate::wire::{Finish, Lock, Part, Prepared, PreparedWrite, Step};
+
+const COMMITTED: u8 = 1;
+
+fn decode<M: Message + Default>(body: &[u8]) -> Result<M, FsmError> {
+    M::decode(body).map_err(|error| FsmError::Row(format!("store: row of a transaction: {error}")))
+}
+
+fn keys(steps: &[Step]) -> impl Iterator<Item = &Bytes> {
+    steps
+        .iter()
+        .flat_map(|step| &step.op)
+        .flat_map(command::keys)
+}
+
+/// The first lock on a key of these steps.
+fn first_lock(view: &View<'_>, steps: &[Step]) -> Result<Option<Lock>, FsmError> {
+    for key in keys(steps) {
+        if let Some(body) = view.get(&rows::lock(key))?.filter(|body| !body.is_empty()) {
+            return decode(&body).map(Some);
+        }
+    }
+    Ok(None)
+}
+
+/// Ends a command that meets a lock. Also whether it has passed one, which only a seeded bug does.
+pub(super) fn respect_locks(view: &View<'_>, steps: &[Step]) -> Result<bool, StepError> {
+    match first_lock(view, steps)? {
+        None => Ok(false),
+        Some(_) if steps.iter().all(command::only_reads) && bugs::acts(Bug::ReadsPassLocks) => {
+            Ok(true)
+        }
+        Some(lock) => Err(StepError::Locked(lock)),
+    }
+}
+
+/// Runs the steps, keeps their writes aside, and locks their keys until [`finish`].
+pub(super) fn prepare(view: &mut View<'_>, part: &Part) -> StepResult {
+    let has_passed = respect_locks(view, &part.steps)?;
+    let replies = run_all(view, &part.steps)?;
+    if has_passed {
+        return Ok(replies);
+    }
+    let write = |(key, value): (&Vec<u8>, &Option<Value>)| PreparedWrite {
+        key: key.clone().into(),
+        body: value.as_ref().map(|value| value.body.clone().into()),
+        expires_at: value.as_ref().map_or(0, |value| value.expires_at),
+    };
+    let prepared = Prepared {
+        keys: keys(&part.steps).cloned().collect(),
+        writes: view.writes().iter().map(write).collect(),
+    };
+    view.discard();
+    let lock = part.lock.unwrap_or_default();
+    for key in &prepared.keys {
+        view.put(rows::lock(key), lock.encode_to_vec());
+    }
+    view.put(rows::prepared(lock.timestamp), prepared.encode_to_vec());
+    Ok(replies)
+}
+
+/// Runs the steps of the last group, and with them commits the transaction, unless it was aborted before.
+pub(super) fn commit(view: &mut View<'_>, part: &Part) -> StepResult {
+    let row = rows::decision(part.lock.unwrap_or_default().timestamp);
+    let decision = view.get(&row)?;
+    if decision
+        .as_ref()
+        .is_some_and(|decision| *decision != [COMMITTED])
+    {
+        return Err(StepError::Refused(ABORTED));
+    }
+    respect_locks(view, &part.steps)?;
+    let replies = run_all(view, &part.steps)?;
+    match decision {
+        // A transaction takes effect once.
+        Some(_) => view.discard(),
+        None => view.put(row, vec![COMMITTED]),
+    }
+    Ok(replies)
+}
+
+/// Aborts a transaction unless it is committed. Answers 1 if it is committed.
+pub(super) fn decide(view: &mut View<'_>, timestamp: u64) -> StepResult {
+    let row = rows::decision(timestamp);
+    let decision = view.get(&row)?;
+    if decision.is_none() {
+        view.put(row, vec![!COMMITTED]);
+    }
+    Ok(integer(i64::from(decision == Some(vec![COMMITTED]))))
+}
+
+/// Frees the keys of a prepared transaction, and makes its writes if it is committed.
+pub(super) fn finish(view: &mut View<'_>, finish: &Finish) -> StepResult {
+    let row = rows::prepared(finish.timestamp);
+    let Some(body) = view.get(&row)? else {
+        return Ok(ok());
+    };
+    let prepared: Prepared = decode(&body)?;
+    view.remove(row);
+    for key in &prepared.keys {
+        // An empty row is found at once. A removed one is looked for among all its tombstones.
+        view.put(rows::lock(key), Vec::new());
+    }
+    for write in prepared.writes.into_iter().filter(|_| finish.commits) {
+        let (key, expires_at) = (write.key.to_vec(), write.expires_at);
+        match write.body.map(Vec::from) {
+            Some(body) => view.put_value(key, Value { body, expires_at }),
+            None => view.remove(key),
+        }
+    }
+    Ok(ok())
+}
+
+/// Answers the number of the next batch of this group's timestamps.
+pub(super) fn reserve_timestamps(view: &mut View<'_>) -> StepResult {
+    let last = view.get(rows::TIMESTAMP_BATCHES)?;
+    let next = last.map_or(Ok(0), |body| decode::<i64>(&body))? + 1;
+    view.put(rows::TIMESTAMP_BATCHES.to_vec(), next.encode_to_vec());
+    Ok(integer(next))
+}

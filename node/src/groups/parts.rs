@@ -1,0 +1,110 @@
+//! Takes a command apart into steps on one key each, by group, and puts their replies together.
+
+use std::collections::BTreeMap;
+use std::vec;
+
+use bytes::Bytes;
+
+use super::{DEFAULT_GROUP, Ranges};
+use crate::command::{self, NOT_COVERED};
+use crate::wire::step::Op;
+use crate::wire::{Book, Command, Del, Exists, Replies, Reply, Step, command::Body, reply::Shape};
+
+/// The steps of a command, by group.
+pub(super) struct Parts {
+    pub(super) steps: BTreeMap<u64, Vec<Step>>,
+    /// For each step of the command: the group of each of its pieces.
+    pieces: Vec<Vec<u64>>,
+    is_batch: bool,
+}
+
+/// A step as steps on one key each. Where there are several, the step's reply is the sum of theirs.
+fn pieces(op: &Op) -> Vec<Op> {
+    let one = |key: &Bytes| vec![key.clone()];
+    let keys = command::keys(op).iter();
+    match op {
+        Op::Del(_) => keys.map(|key| Op::Del(Del { keys: one(key) })).collect(),
+        Op::Exists(_) => keys
+            .map(|key| Op::Exists(Exists { keys: one(key) }))
+            .collect(),
+        Op::Transfer(transfer) => {
+            let book = |(key, pays): (&Bytes, bool)| {
+                Op::Book(Book {
+                    key: key.clone(),
+                    amount: transfer.amount,
+                    opening_balance: transfer.opening_balance,
+                    pays,
+                })
+            };
+            keys.zip([true, false]).map(book).collect()
+        }
+        op => vec![op.clone()],
+    }
+}
+
+impl Parts {
+    pub(super) fn of(command: &Command, ranges: &Ranges) -> Self {
+        let mut parts = Parts {
+            steps: BTreeMap::new(),
+            pieces: Vec::new(),
+            is_batch: matches!(command.body, Some(Body::Batch(_))),
+        };
+        for op in command::steps(command).iter().flat_map(|step| &step.op) {
+            let mut groups = Vec::new();
+            for piece in pieces(op) {
+                let key = command::keys(&piece).first();
+                let group = key.map_or(DEFAULT_GROUP, |key| ranges.group_of(key));
+                let steps = parts.steps.entry(group).or_default();
+                steps.push(Step { op: Some(piece) });
+                groups.push(group);
+            }
+            parts.pieces.push(groups);
+        }
+        parts
+    }
+
+    /// The group of the command's first key.
+    pub(super) fn first_group(&self) -> u64 {
+        let first = self.pieces.iter().flatten().next();
+        first.copied().unwrap_or(DEFAULT_GROUP)
+    }
+
+    /// The group, if one has all keys.
+    pub(super) fn only_group(&self) -> Option<u64> {
+        (self.steps.len() < 2).then(|| self.first_group())
+    }
+
+    /// The command's reply, from the replies of each group to its steps.
+    pub(super) fn join(&self, replies: Vec<(u64, Replies)>) -> Reply {
+        let replies = replies.into_iter();
+        let mut replies: BTreeMap<u64, vec::IntoIter<Reply>> = replies
+            .map(|(group, of)| (group, of.items.into_iter()))
+            .collect();
+        let mut join = |groups: &Vec<u64>| {
+            let pieces = groups.iter();
+            let pieces = pieces.filter_map(|group| replies.get_mut(group)?.next()?.shape);
+            let shape = pieces.reduce(|sum, piece| match (sum, piece) {
+                (Shape::Integer(sum), Shape::Integer(piece)) => Shape::Integer(sum + piece),
+                (other, _) => other,
+            });
+            Reply { shape }
+        };
+        let mut items: Vec<Reply> = self.pieces.iter().map(&mut join).collect();
+        match self.is_batch {
+            true => Reply {
+                shape: Some(Shape::Array(Replies { items })),
+            },
+            false => items.pop().unwrap_or_default(),
+        }
+    }
+}
+
+/// The command's reply, from the refusal of one of its pieces.
+pub(super) fn refused(refusal: Reply) -> Reply {
+    match &refusal.shape {
+        Some(Shape::Error(text)) if text == NOT_COVERED => Reply {
+            shape: Some(Shape::Integer(0)),
+        },
+        _ => refusal,
+    }
+}

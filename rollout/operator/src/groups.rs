@@ -1,0 +1,172 @@
+//! Keeps the leaders of several Raft groups on the nodes that are to lead them.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+
+use crate::operator::{RaftGroups, leader_in};
+
+/// How long a group keeps a leader that a step has given it.
+const MOVED_FOR: Duration = Duration::from_secs(3);
+/// How long a group is left alone after a transfer has failed: a leader takes no writes while it tries.
+const FAILED_FOR: Duration = Duration::from_secs(5);
+
+/// Where the leaders of the groups are kept.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Leaders {
+    /// On the node that leads group 1.
+    #[default]
+    Together,
+    /// Each on the node behind the leader of the group before.
+    Apart,
+}
+
+impl fmt::Display for Leaders {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Leaders::Together => "together",
+            Leaders::Apart => "apart",
+        })
+    }
+}
+
+/// What a round of [`LeaderKeeper::place`] has seen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Placement {
+    /// Whether every group had the leader that it is to have.
+    pub is_right: bool,
+    /// Whether two groups had different leaders.
+    pub is_apart: bool,
+}
+
+/// Brings the leaders of further groups to their nodes, as an operator's controller would. Group 1 elects as it likes.
+#[derive(Default)]
+pub struct LeaderKeeper {
+    /// By group: until when it is left alone.
+    left_alone: Mutex<BTreeMap<u16, Instant>>,
+}
+
+impl LeaderKeeper {
+    /// Notes that a step moves the leader of a group.
+    pub fn note_moved(&self, group: u16) {
+        self.left_alone().insert(group, Instant::now() + MOVED_FOR);
+    }
+
+    /// Looks at the leaders of so many groups, and asks those that are on another node to hand over.
+    pub async fn place(&self, store: &dyn RaftGroups, groups: u16, wanted: Leaders) -> Placement {
+        let views = join_all((1..=groups).map(|group| store.views(group))).await;
+        let leaders = Vec::from_iter(views.iter().map(|views| leader_in(views)));
+        let mut nodes = leaders.iter().flatten().map(|(node, _)| *node);
+        let first = nodes.next();
+        let mut placement = Placement {
+            is_right: leaders.iter().all(Option::is_some),
+            is_apart: nodes.any(|node| Some(node) != first),
+        };
+        let Some((first, _)) = leaders[0] else {
+            return placement;
+        };
+        for ((group, views), leader) in (1..).zip(&views).zip(leaders).skip(1) {
+            let to = match wanted {
+                Leaders::Together => first,
+                Leaders::Apart => (first + group - 1) % views.len() as u16,
+            };
+            let Some((from, term)) = leader.filter(|(from, _)| *from != to) else {
+                continue;
+            };
+            placement.is_right = false;
+            // A node with another term has not heard of this leader.
+            let follows = views[usize::from(to)].is_some_and(|view| view.term == term);
+            let is_free = self.left_alone().get(&group) < Some(&Instant::now());
+            if follows && is_free && !store.ask_to_transfer(group, from, to).await {
+                self.left_alone().insert(group, Instant::now() + FAILED_FOR);
+            }
+        }
+        placement
+    }
+
+    fn left_alone(&self) -> MutexGuard<'_, BTreeMap<u16, Instant>> {
+        let groups = self.left_alone.lock();
+        groups.unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use async_trait::async_trait;
+
+    use super::*;
+    use crate::operator::{Answer, GroupView};
+
+    /// Three nodes in which the first leads group 1, and the second group 2.
+    struct Store {
+        /// The term in which the first node sees group 2.
+        term: u64,
+        hands_over: bool,
+        asked: Mutex<Vec<(u16, u16, u16)>>,
+    }
+
+    #[async_trait]
+    impl RaftGroups for Store {
+        async fn views(&self, group: u16) -> Vec<Option<GroupView>> {
+            let view = |node: u16| GroupView {
+                leads: node + 1 == group,
+                term: if node == 0 { self.term } else { 2 },
+                applied: 0,
+            };
+            (0..3).map(view).map(Some).collect()
+        }
+
+        async fn transfer(&self, _: u16, _: u16) -> Answer {
+            unreachable!()
+        }
+
+        async fn ask_to_transfer(&self, group: u16, from: u16, to: u16) -> bool {
+            self.asked.lock().unwrap().push((group, from, to));
+            self.hands_over
+        }
+
+        async fn split(&self, _: &str) -> Result<String, String> {
+            unreachable!()
+        }
+    }
+
+    /// The transfers that two rounds ask for.
+    async fn asked(
+        keeper: LeaderKeeper,
+        wanted: Leaders,
+        term: u64,
+        hands_over: bool,
+    ) -> Vec<(u16, u16, u16)> {
+        let asked = Mutex::default();
+        let store = Store {
+            term,
+            hands_over,
+            asked,
+        };
+        for _ in 0..2 {
+            let seen = keeper.place(&store, 2, wanted).await;
+            assert_eq!(
+                (seen.is_apart, seen.is_right),
+                (true, wanted == Leaders::Apart)
+            );
+        }
+        store.asked.into_inner().unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_leader_is_moved_only_where_that_can_work() {
+        let (new, together) = (LeaderKeeper::default, Leaders::Together);
+        assert_eq!(asked(new(), together, 2, true).await, [(2, 1, 0); 2]);
+        assert_eq!(asked(new(), together, 2, false).await, [(2, 1, 0)]);
+        assert_eq!(asked(new(), together, 1, true).await, []);
+        assert_eq!(asked(new(), Leaders::Apart, 2, true).await, []);
+        let moved = new();
+        moved.note_moved(2);
+        assert_eq!(asked(moved, together, 2, true).await, []);
+    }
+}

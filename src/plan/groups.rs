@@ -1,0 +1,80 @@
+//! What a plan can say of Raft groups, and what a cluster of several can't do.
+
+use anyhow::{Context, bail, ensure};
+use keyquake_nemesis::{PlannedFault, Target};
+use keyquake_operator::{Call, CallRequest, Leaders, MEMBER, ROLL, SAVE, transferred_group};
+use keyquake_systems::{GROUPS_MAX, Sharding, SystemName};
+
+use super::checks::place;
+use super::{ClusterPlan, Encryption, Plan};
+
+/// Why the log can't be encrypted.
+const NO_RAFT_CUTOVER: &str = "the store refuses the raft cutover with more than one Raft group";
+
+impl ClusterPlan {
+    /// Which group has which keys.
+    pub fn sharding(&self) -> Sharding {
+        let mut sharding = Sharding::in_turn(self.groups);
+        sharding.slots = self.slots.unwrap_or(sharding.slots);
+        sharding
+    }
+}
+
+pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
+    let cluster = &plan.cluster;
+    let groups = cluster.groups;
+    ensure!(
+        (1..=GROUPS_MAX).contains(&groups),
+        "a cluster has 1 to {GROUPS_MAX} Raft groups, not {groups}"
+    );
+    for group in cluster.slots.into_iter().flatten() {
+        check_group(group, groups).context("`slots` can't be used")?;
+    }
+    ensure!(
+        cluster.leaders == Leaders::Together || (groups > 1 && cluster.nodes > 1),
+        "leaders can be apart only with several Raft groups and several nodes: add `groups = 2`"
+    );
+    if groups > 1 {
+        ensure!(
+            !matches!(cluster.system, SystemName::Described(_)),
+            "{} has one Raft group: leave `groups` out",
+            cluster.system
+        );
+        ensure!(
+            cluster.encryption != Encryption::Raft,
+            "{NO_RAFT_CUTOVER}: use encryption `storage`, or one group"
+        );
+        ensure!(
+            cluster.spares == 0,
+            "members can't be changed with several Raft groups: leave `spares` out"
+        );
+    }
+    for (number, step) in plan.faults.iter().enumerate() {
+        check_entry(step, groups).with_context(|| place(number, step))?;
+    }
+    Ok(())
+}
+
+fn check_entry(entry: &PlannedFault, groups: u16) -> anyhow::Result<()> {
+    if let Target::LeaderOf(group) = entry.target {
+        check_group(group, groups)?;
+    }
+    check_group(transferred_group(entry), groups)?;
+    if groups == 1 {
+        return Ok(());
+    }
+    if [&MEMBER, &ROLL, &SAVE].contains(&entry.kind) {
+        bail!("`{}` needs a cluster of one Raft group", entry.kind);
+    }
+    let call = CallRequest::of(entry).map(|request| request.call);
+    ensure!(call != Some(Call::EnableRaftEnvelope), NO_RAFT_CUTOVER);
+    Ok(())
+}
+
+fn check_group(group: u16, groups: u16) -> anyhow::Result<()> {
+    ensure!(
+        (1..=groups).contains(&group),
+        "there is no Raft group {group}: the cluster has {groups}; `groups` in [cluster] gives it more"
+    );
+    Ok(())
+}

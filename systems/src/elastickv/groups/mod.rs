@@ -1,0 +1,62 @@
+//! The Raft groups of a cluster: their ports, their leaders, and the catalog of their ranges.
+
+pub(super) mod ranges;
+mod split;
+
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use keyquake_cluster::NodeSpec;
+use keyquake_operator::{Answer, GroupView, RaftGroups};
+
+use super::encryption::Membership;
+use super::ready;
+use crate::addresses::GRPC;
+use crate::slots::GROUPS_MAX;
+
+/// The names of the gRPC ports of a node, by group.
+pub(super) const PORTS: [&str; GROUPS_MAX as usize] = [GRPC, "grpc-2", "grpc-3", "grpc-4"];
+
+/// The number of groups that a node is in.
+pub(super) fn count(node: &NodeSpec) -> usize {
+    let ports = &node.addresses.ports;
+    PORTS
+        .iter()
+        .filter(|port| ports.contains_key(**port))
+        .count()
+}
+
+pub(super) struct StoreGroups {
+    pub(super) nodes: Vec<NodeSpec>,
+}
+
+fn port(group: u16) -> &'static str {
+    PORTS[usize::from(group) - 1]
+}
+
+#[async_trait]
+impl RaftGroups for StoreGroups {
+    async fn views(&self, group: u16) -> Vec<Option<GroupView>> {
+        let view = async |node| {
+            let status = ready::status(node, port(group)).await.ok()?;
+            Some(GroupView {
+                leads: status.leads(),
+                term: status.term,
+                applied: status.applied_index,
+            })
+        };
+        join_all(self.nodes.iter().map(view)).await
+    }
+
+    async fn transfer(&self, group: u16, to: u16) -> Answer {
+        Membership::at(&self.nodes, port(group)).transfer(to).await
+    }
+
+    async fn ask_to_transfer(&self, group: u16, from: u16, to: u16) -> bool {
+        let members = Membership::at(&self.nodes, port(group));
+        members.ask_to_transfer(from, to).await
+    }
+
+    async fn split(&self, key: &str) -> Result<String, String> {
+        split::split(&self.nodes, key).await
+    }
+}
