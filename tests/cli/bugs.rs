@@ -69,10 +69,12 @@ fn assert_found(table: &str, part: &[String], side_by_side: &str) {
     };
     let rows = |judged: &Value, of: &str| judged[of].as_array().expect("rows").clone();
     let mut judged = matrix(&["--clean"], part).json();
-    let mut clean = rows(&judged, "clean").into_iter();
-    let is_short = clean.any(|row| row["inconclusive"] == 1);
+    let mut undecided = rows(&judged, "clean");
+    assert!(undecided.iter().all(|row| row["violated"] == 0), "{judged}");
+    undecided.retain(|row| row["inconclusive"] == 1);
+    let is_undecided = |bug: &Value| undecided.iter().any(|row| row["plan"] == bug["plan"]);
     let missed = rows(&judged, "bugs").into_iter();
-    let missed = missed.filter(|row| is_short || row["found"] == 0);
+    let missed = missed.filter(|row| is_undecided(row) || row["found"] == 0);
     let missed = missed.map(|row| row["bug"].as_str().expect("a name").to_owned());
     let missed = each("--bug", missed);
     if !missed.is_empty() {
