@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::support::{CommandOutput, Scene, binary};
+use keyquake_test_support::{CommandOutput, Scene, binary};
 
 /// Nodes of the reference store on loopback; they end with the test.
 struct Nodes {

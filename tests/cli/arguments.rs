@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::support::{CommandOutput, Scene, binary, run_folders, verdict_of};
+use keyquake_test_support::{CommandOutput, Scene, binary, run_folders, verdict_of};
 
 #[test]
 fn a_fault_that_was_asked_for_and_never_tried_is_no_pass() {

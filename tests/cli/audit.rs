@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use keyquake_audit::nonces::NonceRegistry;
 use serde_json::Value;
 
-use crate::support::{CommandOutput, Scene, anomalies_of, verdict_of};
+use keyquake_test_support::{CommandOutput, Scene, anomalies_of, verdict_of};
 
 /// Forces snapshots and cuts of the log within a second.
 const SNAPSHOT_EVERY: (&str, &str) = ("ELASTICKV_RAFT_SNAPSHOT_COUNT", "50");

@@ -3,7 +3,7 @@
 
 use std::net::TcpListener;
 
-use crate::support::{CommandOutput, Scene, binary, run_folders};
+use keyquake_test_support::{CommandOutput, Scene, binary, run_folders};
 
 /// Runs a command and checks that it is refused with this code and these pieces of text.
 fn refused(scene: &Scene, words: &[&str], code: i32, pieces: &[&str]) {

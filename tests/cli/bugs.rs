@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use crate::docker::is_here;
-use crate::support::{CommandOutput, Scene, leftovers};
+use keyquake_test_support::{CommandOutput, Scene, leftovers};
 
 fn docs(below: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use crate::support::{CommandOutput, Scene, leftovers, run_folders};
+use keyquake_test_support::{CommandOutput, Scene, leftovers, run_folders};
 
 const CAMPAIGN: &str = r#"
 format = 1

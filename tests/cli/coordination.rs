@@ -1,6 +1,6 @@
 //! Locks with holders, permits and versioned registers on the command line.
 
-use crate::support::Scene;
+use keyquake_test_support::Scene;
 
 const RELEASED_BY_ANOTHER: &str = "
 {:process 0, :type :invoke, :f :acquire, :value nil}

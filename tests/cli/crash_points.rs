@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::Stdio;
 
-use crate::support::{CommandOutput, Scene, leftovers, signal};
+use keyquake_test_support::{CommandOutput, Scene, leftovers, signal};
 
 #[test]
 fn a_node_that_starts_crashes_at_its_steps_until_it_is_interrupted() {

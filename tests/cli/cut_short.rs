@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::support::{CommandOutput, Scene, leftovers, signal};
+use keyquake_test_support::{CommandOutput, Scene, leftovers, signal};
 
 /// Starts a long run and waits until its clients are at work.
 fn under_way(scene: &Scene) -> Child {

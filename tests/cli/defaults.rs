@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::{CommandOutput, Scene};
+use keyquake_test_support::{CommandOutput, Scene};
 
 /// A repository with this file, and a folder below it.
 fn repository(text: &str) -> Scene {

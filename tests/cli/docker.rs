@@ -4,7 +4,7 @@
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
-use crate::support::{Scene, leftovers, run_folders};
+use keyquake_test_support::{Scene, leftovers, run_folders};
 
 /// Whether a container test can be run; on a CI it has to.
 pub fn is_here() -> bool {
@@ -140,7 +140,7 @@ fn an_engine_that_is_not_there_is_named() {
     let scene = Scene::new();
     let mut command = scene.keyquake(&["run", "--runtime", "docker", "--time", "8s"]);
     command.env("DOCKER_HOST", "unix:///nowhere/docker.sock");
-    let said = crate::support::CommandOutput::of(command.output().expect("keyquake starts"));
+    let said = keyquake_test_support::CommandOutput::of(command.output().expect("keyquake starts"));
     assert_eq!(said.code, 4, "{}", said.stderr);
     assert!(
         said.stderr.contains("unix:///nowhere/docker.sock")
@@ -202,7 +202,7 @@ fn a_release_without_an_image_is_refused_before_the_run() {
     let said = scene.say(&run);
     assert_eq!(said.code, 2, "{}", said.stderr);
     assert!(said.stderr.contains("--image 6b=NAME"), "{}", said.stderr);
-    let program = format!("6a={}", crate::support::binary().display());
+    let program = format!("6a={}", keyquake_test_support::binary().display());
     let said = scene.say(&[&run[..], &["--binary", &program]].concat());
     assert_eq!(said.code, 2, "{}", said.stderr);
     assert!(

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::{Scene, anomalies_of, binary, leftovers, run_folders, verdict_of};
+use keyquake_test_support::{Scene, anomalies_of, binary, leftovers, run_folders, verdict_of};
 
 fn json(path: &Path) -> Value {
     let text = std::fs::read(path).expect("a file of the run");

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::{Scene, anomalies_of, leftovers, verdict_of};
+use keyquake_test_support::{Scene, anomalies_of, leftovers, verdict_of};
 
 fn evidence(folder: &Path) -> Value {
     let text = std::fs::read(folder.join("evidence/evidence.json")).expect("an index");

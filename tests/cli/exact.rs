@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::{CommandOutput, Scene};
+use keyquake_test_support::{CommandOutput, Scene};
 
 /// Followers drop writes in any case.
 const PLAN: &str = r#"

@@ -5,7 +5,7 @@ use std::fs::File;
 use elle_rs::history::file::Writer;
 use elle_rs::history::{Action, Event, Kind, Op, Step};
 
-use crate::support::Scene;
+use keyquake_test_support::Scene;
 
 /// Operations on registers 1 and 2, each by a client of its own, and a transaction.
 fn operations() -> Vec<(Action, Kind)> {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::Scene;
+use keyquake_test_support::Scene;
 
 /// A plan of the matrix, with a seeded bug or without.
 fn plan(scene: &Scene, name: &str, below: &str, bug: Option<&str>) {

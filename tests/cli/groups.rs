@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::{Scene, binary, verdict_of};
+use keyquake_test_support::{Scene, binary, verdict_of};
 
 #[test]
 fn groups_are_split_led_apart_and_audited() {

@@ -1,6 +1,6 @@
 //! Histories of other tools are checked by models, and the verdicts' certificates verified.
 
-use crate::support::Scene;
+use keyquake_test_support::Scene;
 
 const GOOD: &str = "
 {:process 0, :type :invoke, :f :put, :key \"x\", :value \"a\"}

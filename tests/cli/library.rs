@@ -8,7 +8,7 @@ use keyquake::{
 };
 use keyquake_judge::Verdict;
 
-use crate::support::{Scene, binary, leftovers};
+use keyquake_test_support::{Scene, binary, leftovers};
 
 /// A plan on three nodes of the reference store, with more lines for the cluster.
 fn plan(time: &str, faults: &str, cluster: &str) -> Plan {

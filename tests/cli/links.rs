@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::support::{Scene, verdict_of};
+use keyquake_test_support::{Scene, verdict_of};
 
 #[test]
 fn a_store_lives_with_packets_that_come_late_or_never() {

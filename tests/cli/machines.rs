@@ -6,7 +6,7 @@ use keyquake_cluster::Ending;
 use keyquake_judge::LOST_STATUS;
 use nix::sys::signal::{SigHandler, Signal, signal};
 
-use crate::support::{CommandOutput, Scene, verdict_of};
+use keyquake_test_support::{CommandOutput, Scene, verdict_of};
 
 /// Some window managers ignore SIGCHLD, and all their children inherit that.
 #[test]

@@ -1,10 +1,8 @@
-//! The command line as a user meets it: the real binary, real clusters, real
-//! disks. `KEYQUAKE_SLOW=1` adds the long runs (`./test --slow`).
+//! The fast tests of the command line, run by `./test`. No assertion here depends on the speed of the machine.
 
 mod admin;
 mod arguments;
 mod audit;
-mod aws;
 mod bad_input;
 mod bugs;
 mod campaign;
@@ -26,7 +24,6 @@ mod links;
 mod machines;
 mod many_machines;
 mod many_runs;
-mod nats;
 mod new_findings;
 mod operator_schedules;
 mod operator_steps;
@@ -37,9 +34,7 @@ mod replay_shards;
 mod serve;
 mod stored;
 mod stores;
-mod support;
 mod triggers;
 mod unfinished_shards;
 mod unprivileged;
-mod valid;
 mod workload_models;

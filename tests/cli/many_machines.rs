@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::support::{Scene, run_folders};
+use keyquake_test_support::{Scene, run_folders};
 
 const CAMPAIGN: &str = r#"
 format = 1

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 
-use crate::support::{CommandOutput, Scene, run_folders};
+use keyquake_test_support::{CommandOutput, Scene, run_folders};
 
 /// What the command shows on a terminal of 80 columns.
 fn on_terminal(scene: &Scene, words: &[&str]) -> String {

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::support::{CommandOutput, Scene, binary, leftovers};
+use keyquake_test_support::{CommandOutput, Scene, binary, leftovers};
 
 const CAMPAIGN: &str = r#"
 format = 1

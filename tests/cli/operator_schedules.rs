@@ -1,6 +1,6 @@
 //! Random operator schedules: drawn from a seed, carried out, and judged by the expected outcome of each step.
 
-use crate::support::{Scene, leftovers, verdict_of};
+use keyquake_test_support::{Scene, leftovers, verdict_of};
 
 const SCHEDULE: [&str; 8] = [
     "--seed",

@@ -1,6 +1,6 @@
 //! Impossible steps are refused before a run begins. The outcomes of steps are tested in `docs/plans.rs`.
 
-use crate::support::Scene;
+use keyquake_test_support::Scene;
 
 const PLAN: &str = r#"
 format = 1

@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::process::{Child, Command, Stdio};
 
-use crate::support::{CommandOutput, Scene, leftovers, run_folders};
+use keyquake_test_support::{CommandOutput, Scene, leftovers, run_folders};
 
 /// A device that is always full.
 fn full() -> File {

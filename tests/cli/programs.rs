@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::support::{CommandOutput, Scene, binary, run_folders, verdict_of};
+use keyquake_test_support::{CommandOutput, Scene, binary, run_folders, verdict_of};
 
 /// A program of a release: its bytes differ from those of any other.
 fn program(folder: &Path, release: &str) -> PathBuf {

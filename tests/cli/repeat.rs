@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use crate::support::{Scene, leftovers, run_folders};
+use keyquake_test_support::{Scene, leftovers, run_folders};
 
 /// Followers drop writes in any case, so the faults and the second workload can be left out.
 pub const PLAN: &str = r#"

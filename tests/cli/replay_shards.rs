@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::Value;
 
 use crate::repeat::PLAN;
-use crate::support::{Scene, leftovers};
+use keyquake_test_support::{Scene, leftovers};
 
 #[test]
 fn shards_of_a_replay_have_one_rate() {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::support::Scene;
+use keyquake_test_support::Scene;
 
 /// A server of a scene's runs; it ends with the test.
 struct Server {

@@ -7,7 +7,7 @@ use std::process::Command;
 use elle_rs::history::file::Writer;
 use elle_rs::history::{Event, FaultEvent, FaultStep};
 
-use crate::support::{CommandOutput, Scene, anomalies_of, binary};
+use keyquake_test_support::{CommandOutput, Scene, anomalies_of, binary};
 
 #[test]
 fn a_stored_run_is_listed_checked_and_reported_again() {

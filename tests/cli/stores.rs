@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::support::{CommandOutput, Scene, verdict_of};
+use keyquake_test_support::{CommandOutput, Scene, verdict_of};
 
 /// The program on the `PATH`; says that the test is left out if there is none.
 pub fn program(name: &str, package: &str) -> Option<PathBuf> {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::support::{Scene, verdict_of};
+use keyquake_test_support::{Scene, verdict_of};
 
 /// The text of a run's report.
 fn report(folder: &Path) -> String {

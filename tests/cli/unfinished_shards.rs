@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::repeat::PLAN;
-use crate::support::{CommandOutput, Scene, signal};
+use keyquake_test_support::{CommandOutput, Scene, signal};
 
 /// Starts a shard, and waits until a file with this text is in the share.
 fn begin(scene: &Scene, words: &[&str], text: &str) -> Child {

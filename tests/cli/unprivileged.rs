@@ -3,7 +3,7 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use crate::support::{CommandOutput, Scene, binary};
+use keyquake_test_support::{CommandOutput, Scene, binary};
 
 #[test]
 fn a_user_without_privileges_can_run_the_main_job() {

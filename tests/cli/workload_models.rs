@@ -1,6 +1,6 @@
 //! Workloads of Jepsen by their models: verdicts, certificates, and what is refused.
 
-use crate::support::Scene;
+use keyquake_test_support::Scene;
 
 const SET: &str = "
 {:process 0, :type :invoke, :f :add, :value 1}

@@ -15,7 +15,7 @@ use std::sync::Mutex;
 use super::{pages, root};
 use crate::docker::is_here;
 use crate::stores::program;
-use crate::support::{CommandOutput, Scene, binary};
+use keyquake_test_support::{CommandOutput, Scene, binary};
 
 /// Commands that are not run, and why.
 const NOT_RUN: &[(&str, &str)] = &[

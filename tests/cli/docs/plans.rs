@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Mutex;
 
 use crate::bugs::is_run_without_a_bug;
-use crate::support::Scene;
+use keyquake_test_support::Scene;
 
 /// Runs mostly wait.
 const SIDE_BY_SIDE: usize = 2;

@@ -8,7 +8,7 @@ use keyquake_workloads::Workload;
 use serde_json::Value;
 
 use super::{pages, root};
-use crate::support::{CommandOutput, Scene};
+use keyquake_test_support::{CommandOutput, Scene};
 
 /// Commands that repeat a finding. The options of all of them have a table of their own.
 const REPEATING: [&str; 3] = ["replay", "shrink", "bisect"];

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::{Scene, verdict_of};
+use keyquake_test_support::{Scene, verdict_of};
 
 /// Judges a run of these workloads on moto, or gives `None` if there is no moto.
 fn judged(speaks: &str, workloads: &[&str], lie: &str) -> Option<Value> {
@@ -17,7 +17,7 @@ fn judged(speaks: &str, workloads: &[&str], lie: &str) -> Option<Value> {
         return None;
     };
     let python = folder.join("python3");
-    let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cli/moto_server.py");
+    let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/live/moto_server.py");
     let scene = Scene::new();
     let store = format!(
         "format = 1\nname = \"moto\"\nports = [\"http\"]\n[clients]\nspeaks = {speaks:?}\n[start]\nprogram = \"env\"\n\

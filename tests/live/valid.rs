@@ -1,6 +1,6 @@
 //! The store without bugs passes, and a run leaves the files that the manual names.
 
-use crate::support::{Scene, leftovers, verdict_of};
+use keyquake_test_support::{Scene, leftovers, verdict_of};
 
 #[test]
 fn the_main_job_ends_valid_and_leaves_a_whole_run_folder() {

@@ -1,10 +1,18 @@
-//! Running the binary, and reading its output and results.
+//! Helpers for tests that run the `keyquake` binary and inspect its output and results.
+
+mod retry;
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output};
+use std::sync::LazyLock;
 
 use serde_json::Value;
 use tempfile::TempDir;
+
+pub use self::retry::{ATTEMPTS, retry};
+
+/// The exit code of an inconclusive verdict.
+pub const INCONCLUSIVE: i32 = 3;
 
 /// A results root of one test.
 pub struct Scene {
@@ -16,6 +24,12 @@ pub struct CommandOutput {
     pub code: i32,
     pub stdout: String,
     pub stderr: String,
+}
+
+impl Default for Scene {
+    fn default() -> Scene {
+        Scene::new()
+    }
 }
 
 impl Scene {
@@ -38,6 +52,31 @@ impl Scene {
     /// Runs the binary to its end.
     pub fn say(&self, words: &[&str]) -> CommandOutput {
         CommandOutput::heard(self.keyquake(words))
+    }
+
+    /// Like [`Scene::say`], but repeats an inconclusive run after deleting its directory.
+    pub fn conclusive(&self, args: &[&str]) -> CommandOutput {
+        self.conclusive_with(|| self.keyquake(args))
+    }
+
+    /// Like [`Scene::conclusive`], for a command that needs more than arguments.
+    pub fn conclusive_with(&self, command: impl Fn() -> Command) -> CommandOutput {
+        let results = self.dir.path().join("runs");
+        let earlier = run_folders(&results);
+        retry(ATTEMPTS, || {
+            let output = CommandOutput::heard(command());
+            if output.code != INCONCLUSIVE {
+                return Ok(output);
+            }
+            let mut reasons = Vec::new();
+            for run in run_folders(&results) {
+                if !earlier.contains(&run) {
+                    reasons.extend(inconclusive_reasons(&run));
+                    std::fs::remove_dir_all(run).expect("the run can be deleted");
+                }
+            }
+            Err(format!("inconclusive ({})", reasons.join("; ")))
+        })
     }
 
     /// The folder of the only run.
@@ -96,7 +135,42 @@ pub fn signal(child: &Child, name: &str) {
 
 /// The binary under test.
 pub fn binary() -> &'static Path {
-    Path::new(env!("CARGO_BIN_EXE_keyquake"))
+    // Cargo puts test executables into `deps`, one level below the binaries.
+    static BINARY: LazyLock<PathBuf> = LazyLock::new(|| {
+        let test = std::env::current_exe().expect("the path of the test executable");
+        let profile = test.ancestors().nth(2).expect("the build directory");
+        profile.join("keyquake")
+    });
+    &BINARY
+}
+
+/// The root of the repository.
+pub fn root() -> &'static Path {
+    let manifest = Path::new(env!("CARGO_MANIFEST_DIR"));
+    manifest.ancestors().nth(2).expect("the workspace root")
+}
+
+/// Returns the path of a program in `PATH`.
+///
+/// # Panics
+/// If it is missing. `./test` skips the tests that need a missing program, so that they never count as passed.
+pub fn require_program(name: &str) -> PathBuf {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path)
+        .map(|dir| dir.join(name))
+        .find(|candidate| candidate.is_file())
+        .unwrap_or_else(|| panic!("this test needs `{name}` in PATH; run it with ./test --live"))
+}
+
+/// The ID and reason of each inconclusive invariant of a stored run.
+fn inconclusive_reasons(run: &Path) -> Vec<String> {
+    let verdict = std::fs::read(run.join("verdict.json")).unwrap_or_default();
+    let verdict: Value = serde_json::from_slice(&verdict).unwrap_or_default();
+    let invariants = verdict["invariants"].as_array().into_iter().flatten();
+    invariants
+        .filter(|invariant| invariant["verdict"] == "inconclusive")
+        .map(|invariant| format!("{}: {}", invariant["id"], invariant["reason"]))
+        .collect()
 }
 
 /// Folders of runs below a results root.

@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 
-use crate::support::{Scene, anomalies_of, verdict_of};
+use keyquake_test_support::{Scene, anomalies_of, verdict_of};
 
 const STORE: &str = r#"
 format = 1
