@@ -5,7 +5,9 @@ use std::path::Path;
 
 use anyhow::anyhow;
 use elle_rs::coordination;
-use elle_rs::linear::{self, CheckError, ModelName, Options, Outcome, Report, UnknownModel};
+use elle_rs::linear::{
+    self, CheckError, Counterexample, ModelName, Options, Outcome, Report, UnknownModel,
+};
 use keyquake_judge::by_model;
 use serde_json::json;
 
@@ -79,16 +81,20 @@ pub fn check(path: &Path, model: &str, args: &HistoryArgs, as_json: bool) -> Res
         ..Options::new(model)
     };
     let reader = open(path, format, args)?;
-    let report = match &args.initial {
-        Some(initial) => linear::check_holding(reader, &options, initial),
-        None => linear::check(reader, &options),
+    // Only these two files show the counterexample.
+    let wants_proof = args.certificate.is_some() || args.picture.is_some();
+    let counterexample = if wants_proof {
+        Counterexample::Minimal
+    } else {
+        Counterexample::Any
     };
-    let report = report.map_err(|error| match error {
-        CheckError::Read(error) => input(error),
-        error => input(anyhow!("{}: {error}", path.display())),
-    })?;
+    let report = linear::check_with(reader, &options, args.initial.as_deref(), counterexample)
+        .map_err(|error| match error {
+            CheckError::Read(error) => input(error),
+            error => input(anyhow!("{}: {error}", path.display())),
+        })?;
     let judged = by_model::of_operations(&report);
-    let certificate = report.certificate();
+    let certificate = wants_proof.then(|| report.certificate()).flatten();
     let certified = certificate.as_ref().ok_or("nothing was decided");
     let written = check_output::write_files(path, format, args, certified)?;
     if let Some(file) = &args.export {

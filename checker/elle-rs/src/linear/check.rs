@@ -51,9 +51,18 @@ impl Options {
     }
 }
 
+/// Which counterexample a search reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Counterexample {
+    /// The first violated part gets a minimal one, which is easier to read in a certificate or a picture.
+    Minimal,
+    /// Any that proves the violation. Verdicts and findings are the same, and take about half the time.
+    Any,
+}
+
 /// Checks a history. Parts are decided in parallel, on the threads of rayon's pool.
 pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
-    order::judge(reader, |reader| check_as_given(reader, options, None))
+    check_with(reader, options, None, Counterexample::Minimal)
 }
 
 /// Checks a history of registers with any initial value, in EDN or JSON: `:none`, `"red"`, `{:a 1}`. A word
@@ -63,8 +72,18 @@ pub fn check_holding(
     options: &Options,
     initial: &str,
 ) -> Result<Report, CheckError> {
+    check_with(reader, options, Some(initial), Counterexample::Minimal)
+}
+
+/// Like [`check`], or [`check_holding`] if `initial` is given, with a choice of the counterexample.
+pub fn check_with(
+    reader: Reader,
+    options: &Options,
+    initial: Option<&str>,
+    counterexample: Counterexample,
+) -> Result<Report, CheckError> {
     order::judge(reader, |reader| {
-        check_as_given(reader, options, Some(initial))
+        check_as_given(reader, options, initial, counterexample)
     })
 }
 
@@ -72,6 +91,7 @@ fn check_as_given(
     reader: Reader,
     options: &Options,
     initial: Option<&str>,
+    counterexample: Counterexample,
 ) -> Result<Report, CheckError> {
     let reader = match options.model {
         ModelName::KvMap => reader.of_texts(),
@@ -86,10 +106,10 @@ fn check_as_given(
         }),
     };
     let otherwise = operations.otherwise.take();
-    let mut parts = decided(&mut operations, options, initial);
+    let mut parts = decided(&mut operations, options, initial, counterexample);
     if let Some(otherwise) = otherwise {
         operations.parts = otherwise;
-        let others = decided(&mut operations, options, initial);
+        let others = decided(&mut operations, options, initial, counterexample);
         if let Some(undecided) = vacuous::either(&parts, &others) {
             parts = vec![undecided];
         }
@@ -113,6 +133,7 @@ fn decided(
     operations: &mut Operations<'_>,
     options: &Options,
     initial: ValueId,
+    counterexample: Counterexample,
 ) -> Vec<PartReport> {
     sort_by_number(&mut operations.parts, |part| part.begins().into());
     let set = (options.model == ModelName::Set).then(|| {
@@ -120,7 +141,7 @@ fn decided(
         let ops: Vec<Op> = entries.map(|entry| entry.op).collect();
         SetModel::new(ops.into_iter(), &mut operations.values)
     });
-    let mut reports = decide_parts(operations, options, initial, set.as_ref());
+    let mut reports = decide_parts(operations, options, initial, set.as_ref(), counterexample);
     for (report, part) in reports.iter_mut().zip(&operations.parts) {
         leave_open(report, part, operations);
     }
@@ -184,6 +205,7 @@ pub(super) fn decide_parts(
     options: &Options,
     initial: ValueId,
     set: Option<&SetModel>,
+    counterexample: Counterexample,
 ) -> Vec<PartReport> {
     let decider = Decider {
         operations,
@@ -192,23 +214,27 @@ pub(super) fn decide_parts(
         set,
         culprit: None,
     };
-    // For a few thousand operations, waking other threads takes longer than deciding; a search always gains
-    // from them.
+    // For a few thousand operations, waking other threads takes longer than an exact algorithm.
     const FEW: u64 = 10_000;
     let parts = &operations.parts;
-    let exact: Vec<Result<PartReport, Option<String>>> = match operations.read < FEW {
-        true => parts.iter().map(|part| decider.exactly(part)).collect(),
-        false => parts.par_iter().map(|part| decider.exactly(part)).collect(),
+    let exact: Vec<Result<PartReport, Option<String>>> = if operations.read < FEW {
+        parts.iter().map(|part| decider.exactly(part)).collect()
+    } else {
+        parts.par_iter().map(|part| decider.exactly(part)).collect()
     };
-    let mut reports: Vec<PartReport> = match exact.iter().all(Result::is_ok) {
-        true => exact.into_iter().filter_map(Result::ok).collect(),
-        false => exact
-            .into_par_iter()
-            .zip(parts)
-            .map(|(report, part)| report.unwrap_or_else(|note| decider.searched(part, note)))
-            .collect(),
+    let complete = |(report, part): (Result<PartReport, Option<String>>, &Part)| {
+        report.unwrap_or_else(|note| decider.searched(part, note))
     };
-    decider.minimise_first(&mut reports);
+    // A search runs on one thread, so only several of them gain from the pool.
+    let searches = exact.iter().filter(|report| report.is_err()).count();
+    let mut reports: Vec<PartReport> = if searches > 1 {
+        exact.into_par_iter().zip(parts).map(complete).collect()
+    } else {
+        exact.into_iter().zip(parts).map(complete).collect()
+    };
+    if counterexample == Counterexample::Minimal {
+        decider.minimise_first(&mut reports);
+    }
     reports
 }
 

@@ -31,7 +31,7 @@ mod vacuous;
 mod values;
 mod versions;
 
-pub use check::{Options, check, check_holding};
+pub use check::{Counterexample, Options, check, check_holding, check_with};
 pub use model::{Model, NEVER, Operation, Question, Time};
 pub use names::{ModelName, UnknownModel};
 pub use operations::CheckError;

@@ -1,6 +1,6 @@
 //! Decides the registers of a run from its events in memory.
 
-use super::check::{Options, decide_parts};
+use super::check::{Counterexample, Options, decide_parts};
 use super::names::ModelName;
 use super::operations::read_run;
 use super::ops::OpKind;
@@ -29,7 +29,7 @@ pub fn check_run(events: &[Event], budget: u64) -> Result<Vec<RegisterReport>, M
         budget,
         ..Options::new(ModelName::CasRegister)
     };
-    let reports = decide_parts(&operations, &options, NIL, None);
+    let reports = decide_parts(&operations, &options, NIL, None, Counterexample::Minimal);
     let registers = keys.into_iter().zip(&operations.parts).zip(reports);
     let reports = registers.map(|((key, part), report)| {
         let is_refused = |entry: &&Entry| entry.op.verb == OpKind::Refused;
