@@ -13,21 +13,21 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
 PAGE = Path("docs/checker-speed.md")
 EXAMPLES = Path("target/release/examples")
 DRAWN = Path("target/peers")
+CERTIFICATE = DRAWN / "certificate"
 CORPORA = Path(os.environ.get("KEYQUAKE_CORPORA", "../shared/corpora"))
-OURS = "elle-rs"
+OURS = "keyquake"
+DIST = "keyquake, dist"
+BUILDS = {OURS: "target/release/keyquake", DIST: "target/dist/keyquake"}
 NAMES = ["PORCUPINE", "PORCUPINE_RUST", "PORCUPINE_RS", "KNOSSOS", "ELLE", "ADYA"]
 SHOWN = {"PORCUPINE": "Porcupine", "PORCUPINE_RUST": "porcupine-rust",
          "PORCUPINE_RS": "porcupine-rs", "KNOSSOS": "Knossos", "ELLE": "Elle", "ADYA": "adya"}
-COMMANDS = {OURS: [str(EXAMPLES / "judge")]}
-for name in NAMES:
-    if os.environ.get(name):
-        COMMANDS[SHOWN[name]] = os.environ[name].split()
-ONE_THREAD = {"RAYON_NUM_THREADS": "1", "GOMAXPROCS": "1"}
+PEERS = {SHOWN[name]: os.environ[name].split() for name in NAMES if os.environ.get(name)}
 MEASURER_MB = 16  # a child's peak is never told below that of the process it was forked from
 
 
@@ -35,14 +35,42 @@ Expected = Mapping[Path, str]  # the verdict that each history must get
 Group = tuple[str, str, Expected]  # a model, a level, the histories
 
 
-class Run:
-    """One process: its output, time and memory."""
+def command_of(tool: str, model: str, level: str, files: Sequence[Path]) -> list[str]:
+    if tool in PEERS:
+        return [*PEERS[tool], model, level, *map(str, files)]
+    options = [] if level == "linearizable" else ["--level", level]
+    if model == "multi-register":
+        # Knossos' only history of this model starts at 0.
+        options += ["--initial", "0"]
+    return [BUILDS[tool], "check", "--json", "--model", model, *options, *map(str, files)]
 
-    def __init__(self, command: Sequence[str], extra: Mapping[str, str], limit: float) -> None:
+
+def verdicts_of(tool: str, output: str, files: Sequence[Path]) -> dict[str, str]:
+    """The verdict on each file. keyquake prints one JSON document per file, a peer one line."""
+    if tool in PEERS:
+        lines = [line.split() for line in output.splitlines()]
+        return {fields[0]: fields[1] for fields in lines if len(fields) > 1}
+    verdicts = {}
+    for file in files:
+        try:
+            document, end = json.JSONDecoder().raw_decode(output)
+        except json.JSONDecodeError:
+            break
+        verdicts[str(file)] = document["verdict"].replace("inconclusive", "undecided")
+        output = output[end:].lstrip()
+    return verdicts
+
+
+class Run:
+    """One process of a checker: its verdicts, time and memory."""
+
+    def __init__(self, tool: str, model: str, level: str, files: Sequence[Path], limit: float,
+                 options: Sequence[str] = (), env: Mapping[str, str] | None = None) -> None:
+        command = [*command_of(tool, model, level, files), *options]
         with tempfile.TemporaryFile() as out:
             began = time.monotonic()
             child = subprocess.Popen(command, stdout=out, stderr=subprocess.DEVNULL,
-                                     env={**os.environ, **extra}, start_new_session=True)
+                                     env={**os.environ, **(env or {})}, start_new_session=True)
             signal.signal(signal.SIGALRM, lambda *_: os.killpg(child.pid, signal.SIGKILL))
             signal.setitimer(signal.ITIMER_REAL, limit)
             _, status, usage = os.wait4(child.pid, 0)
@@ -50,26 +78,42 @@ class Run:
             child.returncode = status
             self.wall = time.monotonic() - began
             out.seek(0)
-            lines = [line.split() for line in out.read().decode().splitlines()]
+            self.verdicts = verdicts_of(tool, out.read().decode(), files)
         self.cpu: float = usage.ru_utime + usage.ru_stime
         self.mb: float = usage.ru_maxrss / 1024
         self.answered = os.WIFEXITED(status)
-        self.verdicts = {words[0]: words[1] for words in lines
-                         if len(words) > 1 and words[0] != "check"}
+
+
+@contextmanager
+def pinned() -> Iterator[None]:
+    """Restricts this process, and so the checkers that it starts, to one core."""
+    cores = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, {min(cores)})
+    try:
+        yield
+    finally:
+        os.sched_setaffinity(0, cores)
 
 
 def measure(tools: Sequence[str], model: str, level: str, files: Sequence[Path],
-            extra: Mapping[str, str] | None = None, limit: float = 240) -> dict[str, list[Run]]:
+            limit: float = 240) -> dict[str, list[Run]]:
     """Runs each available checker in turns: up to nine times, and fewer if it takes long."""
-    runs: dict[str, list[Run]] = {tool: [] for tool in tools if tool in COMMANDS}
+    runs: dict[str, list[Run]] = {tool: [] for tool in tools if tool in BUILDS or tool in PEERS}
     for _ in range(9):
         for tool, done in runs.items():
             spent = sum(run.wall for run in done)
             if done and (spent > 12 or not done[-1].answered or (len(done) >= 5 and spent > 2)):
                 continue
-            command = COMMANDS[tool] + [model, level] + [str(file) for file in files]
-            done.append(Run(command, extra or {}, limit))
+            done.append(Run(tool, model, level, files, limit))
     return runs
+
+
+def is_certified(model: str, level: str, file: Path) -> bool:
+    """Whether `keyquake verify` accepts the certificate that `keyquake check` writes."""
+    CERTIFICATE.unlink(missing_ok=True)
+    Run(OURS, model, level, [file], 150, ["--certificate", str(CERTIFICATE)])
+    verify = [BUILDS[OURS], "verify", str(CERTIFICATE), str(file)]
+    return subprocess.run(verify, capture_output=True).returncode == 0
 
 
 def middle(runs: Sequence[Run], what: Callable[[Run], float]) -> float:
@@ -138,15 +182,14 @@ class Section:
                  "|---|---|---|---|---|")
 
     def rows(self, work: str, tools: Sequence[str], model: str, level: str, expected: Expected,
-             extra: Mapping[str, str] | None = None, limit: float = 240,
-             times: int = 1) -> dict[str, list[Run]]:
-        """Measures a piece of work with each checker; each process repeats it `times` times."""
-        runs = measure(tools, model, level, list(expected) * times, extra, limit)
-        ours = runs[OURS]
+             limit: float = 240, times: int = 1) -> dict[str, list[Run]]:
+        """Compares the first tool with the others. Each process repeats the work `times` times."""
+        runs = measure(tools, model, level, list(expected) * times, limit)
+        ours = runs[tools[0]]
         told = score(ours[0], expected)
         self.failed |= told not in (f"all {len(expected)} right", *expected.values())
-        others = [beside(tool, done, ours, expected) for tool, done in runs.items() if tool != OURS]
-        others += [f"{tool} not given" for tool in tools if tool not in COMMANDS]
+        others = [beside(tool, done, ours, expected) for tool, done in runs.items()
+                  if tool in PEERS]
         self.add(f"| {work} | {told} | {short(middle(ours, wall_of))} | "
                  f"{megabytes(middle(ours, mb_of))} | {'; '.join(others) or '–'} |")
         return runs
@@ -156,8 +199,9 @@ class Section:
         """Says whether a checker needs that many times our time and memory."""
         if tool not in runs:
             return
-        times = middle(runs[tool], wall_of) / middle(runs[OURS], wall_of)
-        room = middle(runs[tool], mb_of) / max(middle(runs[OURS], mb_of), MEASURER_MB)
+        ours = next(iter(runs.values()))
+        times = middle(runs[tool], wall_of) / middle(ours, wall_of)
+        room = middle(runs[tool], mb_of) / max(middle(ours, mb_of), MEASURER_MB)
         self.require(f"{text}: {tool} needs {times:.1f}× the time and {room:.1f}× the memory, "
                      f"expected {wall}× and {memory}×", times >= wall and room >= memory)
 
@@ -170,7 +214,7 @@ class Section:
 
 
 def beside(tool: str, done: Sequence[Run], ours: Sequence[Run], expected: Expected) -> str:
-    """Time and memory of another checker in multiples of elle-rs, and its verdict if it differs."""
+    """Time and memory of another checker in multiples of ours, and its verdict if it differs."""
     told = score(done[0], expected)
     if not done[0].answered:
         return f"{tool}: {told}"
@@ -257,18 +301,16 @@ LINEARIZABILITY = ["Porcupine", "porcupine-rust", "porcupine-rs", "Knossos"]
 
 
 def part_corpora(section: Section) -> None:
-    section.add("| histories | how many | elle-rs | certificates that its verifier refuses "
+    section.add("| histories | how many | keyquake | certificates that its verifier refuses "
                 "| others |", "|---|---|---|---|---|")
     for name, (model, level, expected) in groups():
-        ours = Run(COMMANDS[OURS] + [model, level, *map(str, expected)], {}, 150)
+        ours = Run(OURS, model, level, list(expected), 150)
         told = score(ours, expected)
         section.failed |= told not in (f"all {len(expected)} right", *expected.values())
-        verified = [str(file) for file in expected]
-        proved = Run(COMMANDS[OURS] + [model, level, *verified], {"ELLE_VERIFY": "1"}, 300)
-        refused = sum(verdict == "refuted" for verdict in proved.verdicts.values())
-        section.failed |= refused > 0 or len(proved.verdicts) < len(verified)
+        refused = sum(not is_certified(model, level, file) for file in expected)
+        section.failed |= refused > 0
         others = []
-        for tool in COMMANDS:
+        for tool in PEERS:
             single = level == "linearizable"
             fits = tool in LINEARIZABILITY if single else tool in ("Elle", "adya")
             fits &= tool == "Knossos" or not name.startswith("Knossos")
@@ -276,9 +318,9 @@ def part_corpora(section: Section) -> None:
             if not fits:
                 continue
             limit = 20 if single else 60
-            run = Run(COMMANDS[tool] + [model, level, *map(str, expected)], {}, limit)
+            run = Run(tool, model, level, list(expected), limit)
             others.append(f"{tool}: {score(run, expected)}")
-        section.add(f"| {name} | {len(expected)} | {told} | {refused} of {len(verified)} | "
+        section.add(f"| {name} | {len(expected)} | {told} | {refused} of {len(expected)} | "
                     f"{'; '.join(others)} |")
 
 
@@ -287,8 +329,11 @@ def part_single(section: Section) -> None:
     section.head()
     by_name = dict(groups())
     model, level, logs = by_name["Porcupine's etcd logs"]
-    etcd = section.rows(f"{len(logs)} etcd logs, one thread", [OURS, "Porcupine", *ports],
-                        model, level, logs, ONE_THREAD)
+    with pinned():
+        etcd = section.rows(f"{len(logs)} etcd logs, one core", [OURS, "Porcupine", *ports],
+                            model, level, logs)
+        dist = section.rows("the same with the `dist` build", [DIST, "Porcupine"],
+                            model, level, logs)
     model, level, kv = by_name["Porcupine's kv"]
     maps = {}
     for file, verdict in kv.items():
@@ -305,7 +350,8 @@ def part_single(section: Section) -> None:
     path = operations(1_000_000)
     million = section.rows("1,000,000 operations on 8 registers, 64 clients, 20 % pending", [OURS],
                            "register", "linearizable", {path: "valid"})
-    section.goal("etcd logs", etcd, "Porcupine", 5)
+    section.goal("etcd logs", etcd, "Porcupine", 20)
+    section.goal("etcd logs, `dist` build", dist, "Porcupine", 20)
     for port in ports:
         section.goal("etcd logs", etcd, port, 2)
     for name in ["c50-ok.txt", "c50-bad.txt"]:
@@ -386,15 +432,14 @@ def part_same(section: Section) -> None:
             if files:
                 chosen.append((max(files, key=lambda file: file.stat().st_size), model, level))
     chosen.append((operations(1_000_000), "register", "linearizable"))
-    certificate = DRAWN / "certificate"
     differing, sizes = [], []
     for file, model, level in chosen:
         seen = set()
         for threads in ["1", "2", "7", "7"]:
-            certificate.unlink(missing_ok=True)
-            run = Run(COMMANDS[OURS] + [model, level, str(file)],
-                      {"RAYON_NUM_THREADS": threads, "ELLE_CERTIFICATE": str(certificate)}, 150)
-            text = certificate.read_bytes() if certificate.exists() else b""
+            CERTIFICATE.unlink(missing_ok=True)
+            run = Run(OURS, model, level, [file], 150, ["--certificate", str(CERTIFICATE)],
+                      {"RAYON_NUM_THREADS": threads})
+            text = CERTIFICATE.read_bytes() if CERTIFICATE.exists() else b""
             seen.add((tuple(run.verdicts.items()), text))
         sizes.append(max(len(text) for _, text in seen))
         differing += [file.name] if len(seen) != 1 else []
@@ -402,7 +447,7 @@ def part_same(section: Section) -> None:
     section.add(f"{len(chosen) - len(differing)} of {len(chosen)} histories, with certificates of "
                 f"{min(sizes):,} to {max(sizes):,} bytes."
                 + (f" **These differ:** {', '.join(differing)}." if differing else ""))
-    certificate.unlink(missing_ok=True)
+    CERTIFICATE.unlink(missing_ok=True)
 
 
 def part_exhaustive(section: Section) -> None:
@@ -445,7 +490,7 @@ def main() -> None:
     if not (CORPORA / "MANIFEST.md").exists():
         sys.exit(f"no histories of others at {CORPORA}; set KEYQUAKE_CORPORA")
     for name in NAMES:
-        if SHOWN[name] not in COMMANDS:
+        if SHOWN[name] not in PEERS:
             print(f"without {SHOWN[name]}: {name} is not set")
     DRAWN.mkdir(parents=True, exist_ok=True)
     failed = []
@@ -458,7 +503,7 @@ def main() -> None:
         write(part, section)
         if section.failed:
             failed.append(part)
-    sys.exit(f"a verdict of elle-rs is not as it must be in: {' '.join(failed)}" if failed else 0)
+    sys.exit(f"keyquake gave a wrong verdict in: {' '.join(failed)}" if failed else 0)
 
 
 main()
