@@ -3,7 +3,7 @@
 //! [`run`] does a whole run and returns its verdict. It prints nothing, draws nothing, and may be
 //! called by several threads at once. A whole program (`examples/run.rs`):
 //!
-//! ```standalone_crate
+//! ```no_run
 #![doc = include_str!("../examples/run.rs")]
 //! ```
 

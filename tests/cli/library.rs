@@ -1,14 +1,12 @@
-//! The library: several runs at once in one process, runs that are stopped, and errors by their kind.
-
-use std::sync::Arc;
+//! The library: stopping a run, and the kinds of errors.
 
 use keyquake::{
     ImageSource, NetworkKind, Observer, Plan, Programs, RunErrorKind, RunOptions, RunState,
     StopToken,
 };
 use keyquake_judge::Verdict;
-
 use keyquake_test_support::{Scene, binary, leftovers};
+use std::sync::Arc;
 
 /// A plan on three nodes of the reference store, with more lines for the cluster.
 fn plan(time: &str, faults: &str, cluster: &str) -> Plan {
@@ -33,37 +31,6 @@ fn options(scene: &Scene, program: &str) -> RunOptions {
 
 fn own_program() -> &'static str {
     binary().to_str().expect("UTF-8")
-}
-
-#[test]
-fn runs_of_one_process_have_networks_of_their_own() {
-    let scene = Scene::new();
-    let mut options = options(&scene, own_program());
-    // Others can have namespaces only if the process asked for them before it had threads.
-    let fault = if nix::unistd::geteuid().is_root() {
-        options.network = NetworkKind::Namespace;
-        "partition-one"
-    } else {
-        "kill"
-    };
-    let fault =
-        format!("{{ at = \"2s\", for = \"1s\", fault = \"{fault}\", target = \"leader\" }}");
-    let plan = plan("6s", &fault, REFERENCE);
-    let runs = std::thread::scope(|scope| {
-        let run = || scope.spawn(|| keyquake::run(&plan, &options));
-        [run(), run()].map(|thread| thread.join().expect("no panic").expect("a verdict"))
-    });
-    for run in &runs {
-        assert_eq!(run.judgement.verdict, Verdict::Valid, "{}", run.judgement);
-        let written = |file: &str| {
-            let about = std::fs::metadata(run.folder.path().join(file)).expect(file);
-            about.modified().expect("a time")
-        };
-        // Certifying may take long, and must not cost the verdict.
-        assert!(written("verdict.json") <= written("certificates/LIN.json"));
-    }
-    assert_ne!(runs[0].folder, runs[1].folder);
-    assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
 }
 
 /// Stops a run once its clients are at work.

@@ -1,33 +1,7 @@
-//! Links that lose, delay or hold back packets, on the reference store.
-
-use std::path::Path;
+//! Link faults that are rejected before a run starts.
 
 use keyquake_test_support::{Scene, verdict_of};
-
-#[test]
-fn a_store_lives_with_packets_that_come_late_or_never() {
-    // Some systems let only root use it.
-    if let Err(error) = keyquake_cluster::check_devices() {
-        return println!("skipped: {error}");
-    }
-    let scene = Scene::new();
-    let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/plans/late-packets.toml");
-    let said = scene.say(&["run", "--json", "--plan", plan.to_str().expect("UTF-8")]);
-    let judgement = said.json();
-    for id in ["LIN", "SSER", "DUR", "SELF-NONEMPTY"] {
-        assert_eq!(verdict_of(&judgement, id), "valid", "{id}");
-    }
-    assert_eq!(judgement["stats"]["faults"]["effective"], 5);
-    let report = scene.run_folder().join("report.html");
-    let report = std::fs::read_to_string(report).expect("a report");
-    for evidence in [
-        "that were held back arrived in order",
-        "→clients",
-        "a proxy withholds answers to /keyquake.node.Forward/Execute",
-    ] {
-        assert!(report.contains(evidence), "{evidence}");
-    }
-}
+use std::path::Path;
 
 #[test]
 fn impossible_faults_of_links_are_refused() {

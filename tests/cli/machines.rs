@@ -1,34 +1,10 @@
-//! Settings that a run inherits from its parent process, and that must not change its verdict.
-
-use std::os::unix::process::CommandExt;
+//! The cluster and the checker agree on how a lost exit status is recorded.
 
 use keyquake_cluster::Ending;
 use keyquake_judge::LOST_STATUS;
-use nix::sys::signal::{SigHandler, Signal, signal};
-
 use keyquake_test_support::{CommandOutput, Scene, verdict_of};
-
-/// Some window managers ignore SIGCHLD, and all their children inherit that.
-#[test]
-fn kills_are_seen_below_a_parent_that_ignores_its_children() {
-    let scene = Scene::new();
-    let words = [
-        "run", "--json", "--seed", "7", "--time", "8s", "--faults", "kill",
-    ];
-    let mut command = scene.keyquake(&words);
-    let deafen = || {
-        // SAFETY: no handler runs.
-        unsafe { signal(Signal::SIGCHLD, SigHandler::SigIgn) }?;
-        Ok(())
-    };
-    // SAFETY: one system call.
-    unsafe { command.pre_exec(deafen) };
-    let said = CommandOutput::of(command.output().expect("keyquake starts"));
-    assert_eq!(said.code, 0, "{}", said.stderr);
-    let judgement = said.json();
-    assert_eq!(verdict_of(&judgement, "ROL-RESTART"), "valid");
-    assert!(judgement["stats"]["faults"]["effective"].as_u64() > Some(0));
-}
+use nix::sys::signal::{SigHandler, Signal, signal};
+use std::os::unix::process::CommandExt;
 
 #[test]
 fn a_lost_exit_status_is_recorded_as_the_judge_expects_it() {

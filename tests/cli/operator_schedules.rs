@@ -1,44 +1,6 @@
-//! Random operator schedules: drawn from a seed, carried out, and judged by the expected outcome of each step.
+//! Generating random operator schedules.
 
 use keyquake_test_support::{Scene, leftovers, verdict_of};
-
-const SCHEDULE: [&str; 8] = [
-    "--seed",
-    "2",
-    "--time",
-    "12s",
-    "--faults",
-    "kill,operator",
-    "--encryption",
-    "keys",
-];
-
-#[test]
-fn a_short_schedule_is_drawn_and_ends_valid() {
-    let scene = Scene::new();
-    let words = |before: &[&'static str]| [before, SCHEDULE.as_slice()].concat();
-    let drawn = scene.say(&words(&["plan"]));
-    assert_eq!(drawn.code, 0);
-    assert_eq!(scene.say(&words(&["plan"])).stdout, drawn.stdout);
-    for piece in [
-        "spares = 1",
-        "fault = \"admin\"",
-        "fault = \"roll\"",
-        "fault = \"kill\"",
-    ] {
-        assert!(drawn.stdout.contains(piece), "{piece}");
-    }
-    let said = scene.say(&words(&["run", "--json"]));
-    assert_eq!(said.code, 0);
-    let judgement = said.json();
-    for id in ["LIN", "DUR", "AVAIL", "ROL-RESTART", "SELF-NONEMPTY"] {
-        assert_eq!(verdict_of(&judgement, id), "valid", "{id}");
-    }
-    let plan = std::fs::read_to_string(scene.run_folder().join("plan.toml")).expect("a plan");
-    let faults = |text: &str| text.matches("[[faults]]").count();
-    assert_eq!(faults(&plan), faults(&drawn.stdout));
-    assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
-}
 
 #[test]
 fn an_operator_is_refused_for_releases_without_known_rules() {

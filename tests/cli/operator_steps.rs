@@ -1,4 +1,4 @@
-//! Impossible steps are refused before a run begins. The outcomes of steps are tested in `docs/plans.rs`.
+//! Impossible steps are refused before a run begins. The outcomes of steps are tested by the target `live-plans`.
 
 use keyquake_test_support::Scene;
 

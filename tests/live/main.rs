@@ -1,6 +1,24 @@
 //! Tests of the command line on real clusters, run by `./test --live`. Tests in a module `slow` run only with
 //! `./test --slow`.
 
+mod admin;
+mod arguments;
 mod aws;
+mod crash_points;
+mod cut_short;
+mod docker;
+mod encrypted;
+mod exact;
+mod groups;
+mod library;
+mod links;
+mod machines;
+mod matrix;
 mod nats;
+mod no_namespaces;
+mod operator_schedules;
+mod programs;
+mod stores;
+mod triggers;
+mod unprivileged;
 mod valid;

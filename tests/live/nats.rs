@@ -1,10 +1,10 @@
-//! NATS JetStream as the store under test. Without a `nats-server` in `PATH` this is left out, and says so.
+//! NATS JetStream as the store under test. Needs `nats-server`.
 //!
 //! The store's file is one of a user, since old releases don't know all options of the one that comes with the suite.
 
 use std::path::PathBuf;
 
-use keyquake_test_support::{Scene, anomalies_of, verdict_of};
+use keyquake_test_support::{Scene, anomalies_of, require_program, verdict_of};
 
 const STORE: &str = r#"
 format = 1
@@ -61,30 +61,20 @@ fault = "kill"
 target = "n2"
 "#;
 
-fn server() -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    let mut places = std::env::split_paths(&path).map(|folder| folder.join("nats-server"));
-    let found = places.find(|place| place.is_file());
-    if found.is_none() {
-        println!("left out: no nats-server here (on Debian: apt-get install nats-server)");
-    }
-    found
-}
-
 /// Runs three nodes with these lines for their encryption, kills one, and gives the exit code and the verdict.
-fn judged(server: PathBuf, encryption: &str) -> (i32, serde_json::Value) {
+fn judged(encryption: &str) -> (i32, serde_json::Value) {
     let scene = Scene::new();
     scene.file("nats.toml", STORE.replace("ENCRYPTION", encryption));
     let plan = scene.file("plan.toml", PLAN);
+    let server = require_program("nats-server");
     let server = server.to_str().expect("UTF-8");
-    let said = scene.say(&["run", "--json", "--plan", &plan, "--binary", server]);
+    let said = scene.conclusive(&["run", "--json", "--plan", &plan, "--binary", server]);
     (said.code, said.json())
 }
 
 #[test]
 fn sealed_disks_are_valid() {
-    let Some(server) = server() else { return };
-    let (code, judgement) = judged(server, r#"cipher: chacha, key: "{key}""#);
+    let (code, judgement) = judged(r#"cipher: chacha, key: "{key}""#);
     assert_eq!(code, 0, "{judgement}");
     for id in ["LIN", "SSER", "DUR", "ENC-PLAIN", "SELF-NONEMPTY"] {
         assert_eq!(verdict_of(&judgement, id), "valid", "{id}");
@@ -93,8 +83,7 @@ fn sealed_disks_are_valid() {
 
 #[test]
 fn disks_in_the_clear_that_should_be_sealed_are_a_finding() {
-    let Some(server) = server() else { return };
-    let (code, judgement) = judged(server, "# {key}");
+    let (code, judgement) = judged("# {key}");
     assert_eq!(code, 1, "{judgement}");
     assert_eq!(verdict_of(&judgement, "ENC-PLAIN"), "violated");
     let anomalies = anomalies_of(&judgement, "ENC-PLAIN");

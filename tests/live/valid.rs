@@ -5,7 +5,7 @@ use keyquake_test_support::{Scene, leftovers, verdict_of};
 #[test]
 fn the_main_job_ends_valid_and_leaves_a_whole_run_folder() {
     let scene = Scene::new();
-    let said = scene.say(&["run", "--seed", "3", "--time", "12s", "--json"]);
+    let said = scene.conclusive(&["run", "--seed", "3", "--time", "12s", "--json"]);
     assert_eq!(said.code, 0);
     let judgement = said.json();
     assert_eq!(judgement["verdict"], "valid");
@@ -54,7 +54,7 @@ fn a_saved_plan_runs_again() {
         "a seed draws the same plan every time"
     );
     let file = scene.file("plan.toml", &plan.stdout);
-    let said = scene.say(&["run", "--plan", &file]);
+    let said = scene.conclusive(&["run", "--plan", &file]);
     assert_eq!(said.code, 0);
     let executed = std::fs::read_to_string(scene.run_folder().join("plan.toml"))
         .expect("the plan as executed");
@@ -84,35 +84,27 @@ rate = 150.0
 "#;
 
 #[test]
-fn a_bit_that_was_read_wrong_once_does_not_stay_on_the_disk() {
+fn a_bit_that_was_read_wrong_once_does_not_stay_on_the_fuse_disk() {
     let scene = Scene::new();
     let plan = scene.file("plan.toml", WRONG_BIT);
-    let said = scene.say(&["run", "--plan", &plan]);
+    let said = scene.conclusive(&["run", "--plan", &plan]);
     assert_eq!(said.code, 0, "{}", said.stdout);
 }
 
-#[test]
-fn every_protocol_target_and_release_works() {
-    let scene = Scene::new();
-    for shape in [
-        "--workload register --protocol grpc --target leader --release 6a",
-        "--workload register --cas --target each --release n1=5d,n2=6b,n3=6f",
-        "--network loopback --faults kill --nodes 5",
-    ] {
-        let command = format!("run --seed 1 --time 6s {shape}");
-        let words: Vec<&str> = command.split(' ').collect();
-        assert_eq!(scene.say(&words).code, 0, "{shape}");
-    }
-}
+mod slow {
+    use super::*;
 
-#[test]
-fn twenty_seeds_in_a_row_are_valid() {
-    if std::env::var_os("KEYQUAKE_SLOW").is_none() {
-        println!("skipped: twenty runs of 30 s; ./test --slow runs them");
-        return;
-    }
-    for seed in 1..=20 {
-        let said = Scene::new().say(&["run", "--seed", &seed.to_string()]);
-        assert_eq!(said.code, 0, "seed {seed}");
+    #[test]
+    fn every_protocol_target_and_release_works() {
+        let scene = Scene::new();
+        for shape in [
+            "--workload register --protocol grpc --target leader --release 6a",
+            "--workload register --cas --target each --release n1=5d,n2=6b,n3=6f",
+            "--network loopback --faults kill --nodes 5",
+        ] {
+            let command = format!("run --seed 1 --time 6s {shape}");
+            let words: Vec<&str> = command.split(' ').collect();
+            assert_eq!(scene.conclusive(&words).code, 0, "{shape}");
+        }
     }
 }

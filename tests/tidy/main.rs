@@ -17,18 +17,33 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Every file that git knows or would add, as (path below the root, text), but for generated code.
+/// Adds the paths of all files below `dir`, relative to the root, except those that a `.gitignore` names literally.
+///
+/// The tests do not call git, so that they also run in a source archive.
+fn walk(dir: &Path, ignored: &mut Vec<PathBuf>, paths: &mut Vec<PathBuf>) {
+    let rules = fs::read_to_string(root().join(dir).join(".gitignore")).unwrap_or_default();
+    ignored.extend(rules.lines().map(|rule| dir.join(rule.trim_matches('/'))));
+    for entry in fs::read_dir(root().join(dir)).expect("a readable directory") {
+        let entry = entry.expect("an entry");
+        let path = dir.join(entry.file_name());
+        if ignored.contains(&path) {
+            continue;
+        }
+        if entry.file_type().expect("a file type").is_dir() {
+            walk(&path, ignored, paths);
+        } else {
+            paths.push(path);
+        }
+    }
+}
+
+/// The source files with these suffixes, as (path below the root, text), without generated code.
 fn files(endings: &[&str]) -> Vec<(PathBuf, String)> {
-    let output = std::process::Command::new("git")
-        .args(["ls-files", "--cached", "--others", "--exclude-standard"])
-        .current_dir(root())
-        .output()
-        .expect("git lists the files of the checkout");
-    assert!(output.status.success(), "git ls-files failed");
-    let listing = String::from_utf8(output.stdout).expect("paths are UTF-8");
-    let files: Vec<_> = listing
-        .lines()
-        .map(PathBuf::from)
+    let mut paths = Vec::new();
+    walk(Path::new(""), &mut vec![".git".into()], &mut paths);
+    paths.sort();
+    let files: Vec<_> = paths
+        .into_iter()
         .filter(|path| !path.ends_with("proto/generated.rs"))
         .filter(|path| {
             endings

@@ -2,9 +2,8 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
@@ -15,6 +14,7 @@ pub struct Reader {
     child: Child,
     questions: ChildStdin,
     answers: BufReader<ChildStdout>,
+    _dir: TempDir,
 }
 
 /// The answer of a program, and the machine's clocks before and after it. All in nanoseconds.
@@ -27,53 +27,49 @@ pub struct Answer {
     pub monotonic_between: [i64; 2],
 }
 
-static PROGRAMS: LazyLock<TempDir> = LazyLock::new(|| {
-    let folder = tempfile::tempdir().unwrap();
+/// Compiles the program `name` into `dir`.
+fn compile(name: &str, dir: &Path) -> PathBuf {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clocks");
-    for (name, options) in [
-        ("dynamic", "-O1"),
-        ("static", "-static"),
-        ("raw", "-DRAW"),
-        ("stale", "-DSTALE"),
-    ] {
-        let mut compiler = Command::new("cc");
-        compiler.args(["-pthread", options, "-o"]);
-        compiler
-            .arg(folder.path().join(name))
-            .arg(sources.join("reader.c"));
-        assert!(compiler.status().unwrap().success(), "{compiler:?}");
-    }
-    if std::env::var_os("KEYQUAKE_SLOW").is_none() {
-        println!("left out: the program in Go, which takes long to build; ./test --slow adds it");
-        return folder;
-    }
-    let mut go = Command::new("go");
-    go.args(["build", "-o"]).arg(folder.path().join("go"));
-    go.arg(sources.join("reader.go")).env("CGO_ENABLED", "0");
-    go.env("GOCACHE", folder.path().join("cache"));
-    match go.status() {
-        Ok(status) => assert!(status.success(), "{go:?}"),
-        Err(_) => println!("left out: no Go here (on Debian: apt-get install golang)"),
-    }
-    folder
-});
+    let program = dir.join(name);
+    let (compiler, options, source): (_, &[&str], _) = match name {
+        "dynamic" => ("cc", &["-pthread", "-O1"], "reader.c"),
+        "static" => ("cc", &["-pthread", "-static"], "reader.c"),
+        "raw" => ("cc", &["-pthread", "-DRAW"], "reader.c"),
+        "stale" => ("cc", &["-pthread", "-DSTALE"], "reader.c"),
+        "go" => ("go", &["build"], "reader.go"),
+        _ => panic!("there is no program {name}"),
+    };
+    let mut command = Command::new(compiler);
+    command
+        .args(options)
+        .arg("-o")
+        .args([&program, &sources.join(source)])
+        .env("CGO_ENABLED", "0")
+        .env("GOCACHE", Path::new(env!("CARGO_TARGET_TMPDIR")).join("go"));
+    assert!(command.status().unwrap().success(), "{command:?}");
+    program
+}
 
-/// The programs that read clocks as most do.
+/// The programs that read clocks as most do. The one in Go takes long to build, so only `./test --slow` includes it.
 pub fn usual() -> Vec<&'static str> {
-    let mut names = vec!["dynamic", "static", "go"];
-    names.retain(|name| PROGRAMS.path().join(name).exists());
+    let mut names = vec!["dynamic", "static"];
+    if std::env::var_os("KEYQUAKE_SLOW").is_some() {
+        names.push("go");
+    }
     names
 }
 
 impl Reader {
     pub fn start(name: &str) -> Reader {
-        let mut command = Command::new(PROGRAMS.path().join(name));
+        let dir = tempfile::tempdir().unwrap();
+        let mut command = Command::new(compile(name, dir.path()));
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
         Reader {
             questions: child.stdin.take().unwrap(),
             answers: BufReader::new(child.stdout.take().unwrap()),
             child,
+            _dir: dir,
         }
     }
 

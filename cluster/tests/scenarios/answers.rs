@@ -17,11 +17,6 @@ const PATIENCE: Duration = Duration::from_millis(200);
 
 /// Plays a scene with two nodes, and proxies before their ports.
 fn play(scene: impl AsyncFnOnce(&Network, &NetworkKind)) {
-    // Some systems let only root use it.
-    if let Err(error) = check_devices() {
-        println!("skipped: {error}");
-        return;
-    }
     let kind = enter_namespace();
     block_on(async {
         let proxied = Wiring::Proxied { port: PORT };

@@ -12,11 +12,11 @@ use keyquake_cluster::{Launch, NetworkMode, Running, enter_own_network};
 use crate::healing::{Ended, lives};
 use crate::stage::{CAPABLE, Fixture, block_on, launch_part, part, until};
 
-/// Starts a node with a capability; `None` where a program can't be given one.
-fn launch() -> Option<Launch> {
+/// Starts a node with a capability.
+fn launch() -> Launch {
     let launch = launch_part("part_sleep");
     let program = launch.program.with_file_name(CAPABLE);
-    program.exists().then_some(Launch { program, ..launch })
+    Launch { program, ..launch }
 }
 
 /// A node that sleeps, with a child that sleeps too.
@@ -30,7 +30,7 @@ pub fn part_sleep() {
 pub fn part_suite() {
     let kind = enter_own_network(NetworkMode::Loopback).unwrap();
     block_on(async {
-        let fixture = Fixture::new(&kind, 1, launch().unwrap()).await;
+        let fixture = Fixture::new(&kind, 1, launch()).await;
         let pid = fixture.cluster.start(0).await.unwrap();
         until("its child is there", || {
             fixture.log(0).contains("out child ")
@@ -81,10 +81,6 @@ fn guard_of(suite: u32) -> Option<nix::unistd::Pid> {
 }
 
 pub fn killed_suite() {
-    if launch().is_none() {
-        println!("left out: only root can give a program a capability");
-        return;
-    }
     let place = tempfile::tempdir().unwrap();
     let (mut suite, pids, journal) = suite(place.path());
     kill(&mut suite.0);
@@ -96,10 +92,6 @@ pub fn killed_suite() {
 }
 
 pub fn orphan() {
-    if launch().is_none() {
-        println!("left out: only root can give a program a capability");
-        return;
-    }
     let place = tempfile::tempdir().unwrap();
     let (mut suite, pids, journal) = suite(place.path());
     let guard = guard_of(suite.0.id()).expect("a guard");

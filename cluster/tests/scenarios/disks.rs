@@ -118,10 +118,6 @@ pub fn part_disk_suite() {
 }
 
 pub fn killed_suite() {
-    // Only root can mount in the host's namespace.
-    if !nix::unistd::geteuid().is_root() {
-        return;
-    }
     let dir = open_tempdir();
     let program = std::env::current_exe().unwrap();
     let mut suite = part(&program, "part_disk_suite");
@@ -152,20 +148,8 @@ pub fn refused() {
     journal.finish().unwrap();
 }
 
-/// Whether there is FUSE. Some systems let only root use it.
-fn has_fuse() -> bool {
-    let fuse = File::options().read(true).write(true).open("/dev/fuse");
-    if let Err(error) = &fuse {
-        println!("skipped: /dev/fuse can't be used: {error}");
-    }
-    fuse.is_ok()
-}
-
 /// A process that still uses a disk when its power is cut gets errors, and is not waited for.
 pub fn in_use() {
-    if !has_fuse() {
-        return;
-    }
     enter();
     let dir = tempfile::tempdir().unwrap();
     let journal = Journal::open(&dir.path().join("journal"), "test").unwrap();
@@ -185,9 +169,6 @@ pub fn in_use() {
 }
 
 pub fn power() {
-    if !has_fuse() {
-        return;
-    }
     enter();
     for bytes in [None, Some(SIZE)] {
         let dir = tempfile::tempdir().unwrap();
@@ -223,9 +204,6 @@ pub fn power() {
 
 /// Linux doesn't tell the disk of `sync` and `syncfs`.
 pub fn sync_calls() {
-    if !has_fuse() {
-        return;
-    }
     enter();
     let dir = tempfile::tempdir().unwrap();
     let journal = Journal::open(&dir.path().join("journal"), "test").unwrap();

@@ -12,11 +12,6 @@ const SOON: Duration = Duration::from_secs(20);
 
 /// Plays a scene with three nodes on a switch.
 fn play(scene: impl AsyncFnOnce(&Network, &NetworkKind)) {
-    // Some systems let only root use it.
-    if let Err(error) = check_devices() {
-        println!("skipped: {error}");
-        return;
-    }
     let kind = enter_namespace();
     block_on(async {
         let network = Network::wired(&kind, 3, Wiring::Switch).await.unwrap();

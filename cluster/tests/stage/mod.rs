@@ -18,7 +18,7 @@ use keyquake_cluster::{
 };
 use libtest_mimic::{Arguments, Failed, Trial};
 use nix::sys::signal::Signal;
-use nix::unistd::Pid;
+use nix::unistd::{Pid, geteuid};
 use tempfile::TempDir;
 
 const SCENARIO: &str = "KEYQUAKE_TEST_SCENARIO";
@@ -32,53 +32,84 @@ pub const CAPABLE: &str = "scenarios-with-capability";
 /// A scenario's name and function, which runs in a separate process and panics when it fails.
 pub type Scenario = (&'static str, fn());
 
-/// Runs one scenario, if this process was started for one; else all of them. `parts` are further
+/// What a group of scenarios needs from the host. A scenario is reported as ignored for a user who doesn't have it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Needs {
+    Nothing,
+    Root,
+    /// Root, and a copy of the test executable with a file capability ([`CAPABLE`]).
+    Capability,
+    /// Read and write access to a device.
+    Device(&'static str),
+    X86_64,
+}
+
+impl Needs {
+    /// `uid` is the user to switch to, if any.
+    fn is_met(self, uid: Option<u32>) -> bool {
+        match self {
+            Needs::Nothing => true,
+            Needs::Root | Needs::Capability => uid.is_none() && geteuid().is_root(),
+            Needs::Device(path) if uid.is_some() => {
+                fs::metadata(path).is_ok_and(|device| device.permissions().mode() & 0o6 == 0o6)
+            }
+            Needs::Device(path) => fs::File::options()
+                .read(true)
+                .write(true)
+                .open(path)
+                .is_ok(),
+            Needs::X86_64 => cfg!(target_arch = "x86_64"),
+        }
+    }
+}
+
+/// Runs one scenario if this process was started for one, and the test harness otherwise. `parts` are further
 /// programs that scenarios start from this same file.
-pub fn main(scenarios: &'static [Scenario], parts: &'static [Scenario]) -> ExitCode {
+pub fn main(groups: &[(Needs, &[Scenario])], parts: &[Scenario]) -> ExitCode {
     if let Ok(name) = env::var(SCENARIO) {
-        let mut known = scenarios.iter().chain(parts);
-        let (_, play) = known
+        let (_, play) = groups
+            .iter()
+            .flat_map(|(_, scenarios)| *scenarios)
+            .chain(parts)
             .find(|(known, _)| *known == name)
             .expect("a known scenario");
         play();
         return ExitCode::SUCCESS;
     }
-    // Without privileges this file's folder may be closed.
-    let place = open_tempdir();
-    let program = place.path().join("scenarios");
-    fs::copy(env::current_exe().unwrap(), &program).unwrap();
-    let root = nix::unistd::geteuid().is_root();
-    if root {
-        let capable = program.with_file_name(CAPABLE);
-        fs::copy(&program, &capable).unwrap();
-        give_capability(&capable);
-    }
-    let actors: &[(&str, Option<u32>)] = if root {
+    let actors: &[(&str, Option<u32>)] = if geteuid().is_root() {
         &[("root", None), ("unprivileged", Some(UNPRIVILEGED))]
     } else {
         &[("self", None)]
     };
-    let trials = scenarios
-        .iter()
-        .flat_map(|&(name, _)| actors.iter().map(move |&(actor, uid)| (name, actor, uid)))
-        .map(|(name, actor, uid)| {
-            let program = program.clone();
-            Trial::test(format!("{name}::{actor}"), move || {
-                perform(&program, name, uid)
-            })
-        })
-        .collect();
-    let mut arguments = Arguments::from_args();
-    // Each scenario takes a few percent of a core and waits for the rest of its time.
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    arguments.test_threads.get_or_insert(4 * cores);
-    let conclusion = libtest_mimic::run(&arguments, trials);
-    drop(place);
-    conclusion.exit_code()
+    let mut trials = Vec::new();
+    for &(needs, scenarios) in groups {
+        for &(name, _) in scenarios {
+            trials.extend(actors.iter().map(|&(actor, uid)| {
+                Trial::test(format!("{name}::{actor}"), move || {
+                    perform(name, needs, uid)
+                })
+                .with_ignored_flag(!needs.is_met(uid))
+            }));
+        }
+    }
+    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }
 
-fn perform(program: &Path, name: &str, uid: Option<u32>) -> Result<(), Failed> {
-    let mut command = part(program, name);
+fn perform(name: &str, needs: Needs, uid: Option<u32>) -> Result<(), Failed> {
+    let dir = open_tempdir();
+    let mut program = env::current_exe()?;
+    // Another user may have no access to the build directory.
+    if uid.is_some() || needs == Needs::Capability {
+        let copy = dir.path().join("scenarios");
+        fs::copy(&program, &copy)?;
+        program = copy;
+    }
+    if needs == Needs::Capability {
+        let capable = program.with_file_name(CAPABLE);
+        fs::copy(&program, &capable)?;
+        give_capability(&capable);
+    }
+    let mut command = part(&program, name);
     if let Some(uid) = uid {
         command.uid(uid).gid(uid);
     }

@@ -63,9 +63,7 @@ fn redb_writer() {
 #[test]
 fn redb_keeps_what_it_committed() {
     for (round, loss) in losses().enumerate() {
-        let Some(mut bench) = Bench::new() else {
-            return;
-        };
+        let mut bench = Bench::new();
         let path = bench.at.join("database");
         drop(Database::create(&path).unwrap());
         std::fs::File::open(&bench.at).unwrap().sync_all().unwrap();
@@ -107,9 +105,7 @@ print(db.execute('select count(*) from numbers').fetchone()[0])
         return;
     }
     for (round, loss) in losses().enumerate() {
-        let Some(mut bench) = Bench::new() else {
-            return;
-        };
+        let mut bench = Bench::new();
         let path = bench.at.join("database");
         let mode = ["delete", "wal"][round / 2 % 2];
         let mut writer = Command::new("python3");

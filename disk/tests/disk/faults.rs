@@ -43,9 +43,9 @@ impl Watcher for Once {
     }
 }
 
-fn bench() -> Option<(Bench, Arc<Once>)> {
+fn bench() -> (Bench, Arc<Once>) {
     let once = Arc::new(Once::default());
-    Some((Bench::watched(once.clone())?, once))
+    (Bench::watched(once.clone()), once)
 }
 
 fn is_write(action: Action) -> bool {
@@ -54,7 +54,7 @@ fn is_write(action: Action) -> bool {
 
 #[test]
 fn a_write_fails_or_is_short() {
-    let Some((bench, once)) = bench() else { return };
+    let (bench, once) = bench();
     let file = File::create(bench.at.join("file")).unwrap();
     once.set(is_write, DiskAnswer::Fail(libc::ENOSPC));
     let error = file.write_at(b"text", 0).unwrap_err();
@@ -66,7 +66,7 @@ fn a_write_fails_or_is_short() {
 
 #[test]
 fn a_bit_flips() {
-    let Some((bench, once)) = bench() else { return };
+    let (bench, once) = bench();
     let file = File::create(bench.at.join("file")).unwrap();
     once.set(is_write, DiskAnswer::FlipBit(8));
     file.write_at(b"aa", 0).unwrap();
@@ -75,9 +75,7 @@ fn a_bit_flips() {
 
 #[test]
 fn a_sync_lies() {
-    let Some((mut bench, once)) = bench() else {
-        return;
-    };
+    let (mut bench, once) = bench();
     let path = bench.at.join("file");
     File::create(&path).unwrap();
     File::open(&bench.at).unwrap().sync_all().unwrap();
@@ -90,9 +88,7 @@ fn a_sync_lies() {
 
 #[test]
 fn what_a_failed_sync_did_not_write_is_lost_though_the_next_one_works() {
-    let Some((mut bench, once)) = bench() else {
-        return;
-    };
+    let (mut bench, once) = bench();
     let path = bench.at.join("file");
     let mut file = File::create(&path).unwrap();
     File::open(&bench.at).unwrap().sync_all().unwrap();
@@ -107,7 +103,7 @@ fn what_a_failed_sync_did_not_write_is_lost_though_the_next_one_works() {
 
 #[test]
 fn each_open_file_hears_once_of_a_failed_sync() {
-    let Some((bench, once)) = bench() else { return };
+    let (bench, once) = bench();
     let path = bench.at.join("file");
     let mut one = File::create(&path).unwrap();
     let other = File::open(&path).unwrap();
@@ -139,9 +135,7 @@ impl Watcher for Full {
 
 #[test]
 fn reserved_space_can_be_written_on_a_full_disk() {
-    let Some(bench) = Bench::watched(Arc::new(Full)) else {
-        return;
-    };
+    let bench = Bench::watched(Arc::new(Full));
     // Reserved before the disk was full.
     let below = File::create(bench.files.join("log")).unwrap();
     let reserve = |file: &File, at| fallocate(file, FallocateFlags::empty(), at, 8192);
@@ -161,10 +155,7 @@ fn reserved_space_can_be_written_on_a_full_disk() {
 
 #[test]
 fn removed_files_give_their_space_back() {
-    if own_mounts().is_err() {
-        println!("skipped: no mounts can be made here");
-        return;
-    }
+    own_mounts().unwrap();
     let small = tempfile::tempdir().unwrap();
     mount(
         None::<&str>,
@@ -174,9 +165,7 @@ fn removed_files_give_their_space_back() {
         Some("size=8m"),
     )
     .unwrap();
-    let Some(bench) = Bench::on(small.path(), Arc::new(forgetful_disk::Faultless)) else {
-        return;
-    };
+    let bench = Bench::on(small.path(), Arc::new(forgetful_disk::Faultless));
     for name in ["first", "second", "third"] {
         fs::write(bench.at.join(name), vec![1; 5 << 20]).unwrap();
         fs::remove_file(bench.at.join(name)).unwrap();
@@ -193,7 +182,7 @@ fn removed_files_give_their_space_back() {
 
 #[test]
 fn each_step_is_told() {
-    let Some((bench, once)) = bench() else { return };
+    let (bench, once) = bench();
     fs::create_dir(bench.at.join("d")).unwrap();
     let mut file = File::create(bench.at.join("d/new")).unwrap();
     file.write_all(b"text").unwrap();

@@ -47,9 +47,7 @@ fn write_mapped(file: &File, at: usize, bytes: &[u8], sync: bool) {
 
 #[test]
 fn mapped_pages_are_durable_once_they_are_synced() {
-    let Some(mut bench) = Bench::new() else {
-        return;
-    };
+    let mut bench = Bench::new();
     let path = bench.at.join("map");
     let file = open(&path);
     file.set_len(8192).unwrap();
@@ -66,9 +64,7 @@ fn mapped_pages_are_durable_once_they_are_synced() {
 
 #[test]
 fn direct_writes_need_a_sync_too() {
-    let Some(mut bench) = Bench::new() else {
-        return;
-    };
+    let mut bench = Bench::new();
     let path = bench.at.join("direct");
     let mut options = OpenOptions::new();
     options
@@ -89,9 +85,7 @@ fn direct_writes_need_a_sync_too() {
 
 #[test]
 fn sparse_files_stay_sparse() {
-    let Some(mut bench) = Bench::new() else {
-        return;
-    };
+    let mut bench = Bench::new();
     let path = bench.at.join("sparse");
     let file = open(&path);
     file.write_all_at(b"end", 100 << 20).unwrap();
@@ -116,9 +110,7 @@ fn sparse_files_stay_sparse() {
 
 #[test]
 fn an_open_file_outlives_the_one_that_replaces_it() {
-    let Some(mut bench) = Bench::new() else {
-        return;
-    };
+    let mut bench = Bench::new();
     let (path, new) = (bench.at.join("state"), bench.at.join("state.new"));
     fs::write(&path, "old").unwrap();
     let old = open(&path);
@@ -140,9 +132,7 @@ fn an_open_file_outlives_the_one_that_replaces_it() {
 #[test]
 fn a_rename_to_another_folder_is_durable_as_a_whole() {
     for synced in ["from", "to"] {
-        let Some(mut bench) = Bench::new() else {
-            return;
-        };
+        let mut bench = Bench::new();
         let (from, to) = (bench.at.join("from"), bench.at.join("to"));
         fs::create_dir(&from).unwrap();
         fs::create_dir(&to).unwrap();
@@ -169,9 +159,7 @@ fn a_rename_to_another_folder_is_durable_as_a_whole() {
 #[test]
 fn a_removed_folder_comes_back_with_its_files_or_not_at_all() {
     for is_synced in [false, true] {
-        let Some(mut bench) = Bench::new() else {
-            return;
-        };
+        let mut bench = Bench::new();
         let folder = bench.at.join("folder");
         fs::create_dir(&folder).unwrap();
         fs::write(folder.join("file"), "text").unwrap();
@@ -195,9 +183,7 @@ fn a_removed_folder_comes_back_with_its_files_or_not_at_all() {
 
 #[test]
 fn links_lead_to_the_file_whatever_its_names_are() {
-    let Some(mut bench) = Bench::new() else {
-        return;
-    };
+    let mut bench = Bench::new();
     let path = |name: &str| bench.at.join(name);
     fs::write(path("a"), "a").unwrap();
     fs::write(path("other"), "other").unwrap();
@@ -221,7 +207,7 @@ fn links_lead_to_the_file_whatever_its_names_are() {
 
 #[test]
 fn a_folder_can_be_emptied_while_it_is_read() {
-    let Some(bench) = Bench::new() else { return };
+    let bench = Bench::new();
     for count in [1000, 3000] {
         let folder = bench.at.join("folder");
         fs::create_dir(&folder).unwrap();
@@ -235,7 +221,7 @@ fn a_folder_can_be_emptied_while_it_is_read() {
 
 #[test]
 fn sockets_and_pipes_can_be_made() {
-    let Some(bench) = Bench::new() else { return };
+    let bench = Bench::new();
     let socket = bench.at.join("socket");
     let listener = UnixListener::bind(&socket).unwrap();
     UnixStream::connect(&socket)

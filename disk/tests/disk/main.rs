@@ -40,20 +40,16 @@ struct Bench {
 }
 
 impl Bench {
-    fn new() -> Option<Self> {
+    fn new() -> Self {
         Self::watched(Arc::new(Faultless))
     }
 
-    /// A disk with this watcher; `None` on a machine without FUSE.
-    fn watched(watcher: Arc<dyn Watcher>) -> Option<Self> {
+    /// A disk with this watcher.
+    fn watched(watcher: Arc<dyn Watcher>) -> Self {
         Self::on(&std::env::temp_dir(), watcher)
     }
 
-    fn on(folder: &Path, watcher: Arc<dyn Watcher>) -> Option<Self> {
-        if !Path::new("/dev/fuse").exists() {
-            println!("skipped: there is no /dev/fuse");
-            return None;
-        }
+    fn on(folder: &Path, watcher: Arc<dyn Watcher>) -> Self {
         // Without the right to that, a killed test leaves a dead mount.
         let _ = own_mounts();
         let work = tempfile::tempdir_in(folder).unwrap();
@@ -61,13 +57,13 @@ impl Bench {
         fs::create_dir(&at).unwrap();
         let disk = Disk::open(&files, work.path().join("held"), watcher).unwrap();
         let mounted = Some(disk.mount("test", &at).unwrap());
-        Some(Self {
+        Self {
             _work: work,
             disk,
             mounted,
             files,
             at,
-        })
+        }
     }
 
     /// Cuts the power and brings it back.

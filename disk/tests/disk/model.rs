@@ -187,9 +187,7 @@ impl Case {
 #[test]
 fn after_a_loss_of_power_exactly_the_durable_is_left() {
     for seed in 0..20 {
-        let Some(mut bench) = Bench::new() else {
-            return;
-        };
+        let mut bench = Bench::new();
         for folder in FOLDERS {
             fs::create_dir(bench.at.join(folder)).unwrap();
         }

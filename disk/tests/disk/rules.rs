@@ -39,7 +39,7 @@ fn pages(path: &Path) -> String {
 }
 
 /// The remains after many losses of power, each after `work` in a new folder where `a` has four
-/// durable pages of `A`. Empty on a machine that can't mount the disk.
+/// durable pages of `A`.
 fn losses(
     file_system: FileSystem,
     work: impl Fn(&Path),
@@ -47,7 +47,6 @@ fn losses(
 ) -> impl Iterator<Item = String> {
     let bench = Bench::new();
     (0..ROUNDS_MAX).scan(bench, move |bench, seed| {
-        let bench = bench.as_mut()?;
         let folder = bench.at.join(seed.to_string());
         fs::create_dir(&folder).unwrap();
         fs::write(folder.join("a"), [b'A'; 4 * PAGE]).unwrap();

@@ -1,5 +1,4 @@
-//! Containers of a real engine. Without one the tests are left out, and say so; on a CI
-//! that is a failure.
+//! Containers of a real engine.
 
 mod healing;
 mod images;
@@ -11,7 +10,6 @@ mod stage;
 
 use std::process::ExitCode;
 
-use keyquake_docker::{Engine, Images};
 use libtest_mimic::Trial;
 
 type Scenario = (&'static str, fn());
@@ -30,7 +28,7 @@ const SCENARIOS: [Scenario; 19] = [
     ("a_cut_survives_a_kill_and_silences_tcp", links::silence),
     ("a_node_out_of_memory_is_said_to_be", limits::memory),
     ("less_processor_time_is_less_work", limits::processor),
-    ("a_node_keeps_its_data_on_its_disk", nodes::on_disk),
+    ("as_root::a_node_keeps_its_data_on_its_disk", nodes::on_disk),
     ("an_image_by_name", images::by_name),
     ("a_static_program_becomes_an_image", images::of_program),
     ("images_that_can_not_be_had_are_named", images::wrong),
@@ -53,33 +51,11 @@ fn main() -> ExitCode {
         parts::play(&part);
         return ExitCode::SUCCESS;
     }
-    let engine = stage::block_on(Engine::find());
-    if let Err(error) = &engine {
-        if std::env::var_os("CI").is_some() {
-            eprintln!("the tests of containers need Docker: {error}");
-            return ExitCode::FAILURE;
-        }
-        println!(
-            "left out all {} tests of containers: {error}",
-            SCENARIOS.len()
-        );
-        return ExitCode::SUCCESS;
-    }
     let trials = SCENARIOS.map(|(name, play)| {
         Trial::test(name, move || {
             play();
             Ok(())
         })
     });
-    let conclusion = libtest_mimic::run(&stage::arguments(), trials.into());
-    stage::block_on(async {
-        // The images of this very executable are of no use to other runs.
-        if let Ok(engine) = &engine
-            && let Ok(images) = Images::prepare(engine, &stage::own()).await
-            && let Err(error) = images.forget(engine).await
-        {
-            eprintln!("left behind: {error}");
-        }
-    });
-    conclusion.exit_code()
+    stage::run(trials.into())
 }

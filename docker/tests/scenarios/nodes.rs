@@ -162,10 +162,6 @@ pub fn replace() {
 }
 
 pub fn on_disk() {
-    // In the engine's sight only root can mount.
-    if !nix::unistd::geteuid().is_root() {
-        return;
-    }
     block_on(async {
         let fixture = Fixture::on_disks(1, "idle", 4 << 20).await;
         fixture.start(0).await;

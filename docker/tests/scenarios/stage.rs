@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
@@ -14,7 +15,7 @@ use keyquake_cluster::{
 use keyquake_docker::{
     ContainerRuntime, ContainerUndoer, Containers, Engine, ImageSources, Images, RunSpec,
 };
-use libtest_mimic::Arguments;
+use libtest_mimic::{Arguments, Trial};
 use tempfile::TempDir;
 
 use crate::parts::{DATA, PART};
@@ -54,12 +55,23 @@ impl Drop for Sweeper {
     }
 }
 
-/// The number of test threads: tests wait for the engine rather than compute.
-pub fn arguments() -> Arguments {
-    let mut arguments = Arguments::from_args();
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    arguments.test_threads.get_or_insert(3 * cores);
-    arguments
+/// Runs the test harness, and then removes the images of this executable, which no other run can use.
+///
+/// Under nextest each test is a process of its own, so `.config/nextest.toml` runs these tests one at a time.
+pub fn run(trials: Vec<Trial>) -> ExitCode {
+    let arguments = Arguments::from_args();
+    let conclusion = libtest_mimic::run(&arguments, trials);
+    if !arguments.list {
+        block_on(async {
+            if let Ok(engine) = Engine::find().await
+                && let Ok(images) = Images::prepare(&engine, &own()).await
+                && let Err(error) = images.forget(&engine).await
+            {
+                eprintln!("left behind: {error}");
+            }
+        });
+    }
+    conclusion.exit_code()
 }
 
 /// Runs to the end on a runtime with two threads.

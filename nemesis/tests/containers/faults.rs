@@ -262,10 +262,6 @@ pub fn memory_limit() {
 }
 
 pub fn full_disk() {
-    // In the engine's sight only root can mount.
-    if !nix::unistd::geteuid().is_root() {
-        return;
-    }
     block_on(async {
         let fixture = up(Fixture::on_disks(2, "scribe", SIZE).await).await;
         let full = fault(&FULL_DISK, Target::Leader, 700);

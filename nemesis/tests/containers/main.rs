@@ -1,5 +1,4 @@
-//! Faults on containers of a real engine. Without one the tests are left out, and say so; on a
-//! CI that is a failure.
+//! Faults on containers of a real engine.
 
 #[expect(dead_code, reason = "shared with scenarios that need more of it")]
 #[path = "../scenarios/actors.rs"]
@@ -15,7 +14,6 @@ mod stage;
 
 use std::process::ExitCode;
 
-use keyquake_docker::{Engine, Images};
 use libtest_mimic::Trial;
 
 const SCENARIOS: [(&str, fn()); 10] = [
@@ -27,7 +25,7 @@ const SCENARIOS: [(&str, fn()); 10] = [
     ("network", faults::network),
     ("slow_cpu", faults::slow_cpu),
     ("memory_limit", faults::memory_limit),
-    ("full_disk", faults::full_disk),
+    ("as_root::full_disk", faults::full_disk),
     ("clock", faults::clock),
 ];
 
@@ -40,15 +38,6 @@ fn main() -> ExitCode {
         parts::play(&part);
         return ExitCode::SUCCESS;
     }
-    let engine = stage::block_on(Engine::find());
-    if let Err(error) = &engine {
-        if std::env::var_os("CI").is_some() {
-            eprintln!("the tests of containers need Docker: {error}");
-            return ExitCode::FAILURE;
-        }
-        println!("left out all tests of containers: {error}");
-        return ExitCode::SUCCESS;
-    }
     let trials = SCENARIOS.map(|(name, play)| {
         Trial::test(
             format!("{name}_takes_effect_and_its_failing_is_noticed"),
@@ -58,15 +47,5 @@ fn main() -> ExitCode {
             },
         )
     });
-    let conclusion = libtest_mimic::run(&docker_stage::arguments(), trials.into());
-    stage::block_on(async {
-        // The images of this very executable are of no use to another run.
-        if let Ok(engine) = &engine
-            && let Ok(images) = Images::prepare(engine, &docker_stage::own()).await
-            && let Err(error) = images.forget(engine).await
-        {
-            eprintln!("left behind: {error}");
-        }
-    });
-    conclusion.exit_code()
+    docker_stage::run(trials.into())
 }

@@ -67,10 +67,7 @@ fn wrong(field: &str, value: &str, target: Target, hold_ms: u64) -> PlannedFault
 
 fn play(part: &str, scene: impl AsyncFnOnce(&Fixture)) {
     let kind = loopback::enter();
-    if let Err(error) = check_clocks() {
-        println!("left out: {error}");
-        return;
-    }
+    check_clocks().unwrap();
     block_on(async {
         let fixture = up(Fixture::new(&kind, 2, launch_part(part)).await).await;
         scene(&fixture).await;

@@ -84,12 +84,6 @@ pub fn part_reserver() {
 
 /// Plays scenes, each with two new nodes on disks that can fail.
 fn play_each<S: AsyncFnOnce(&Fixture)>(part: &str, scenes: impl IntoIterator<Item = S>) {
-    // Some systems let only root use it.
-    let fuse = fs::File::options().read(true).write(true).open("/dev/fuse");
-    if let Err(error) = fuse {
-        println!("skipped: /dev/fuse can't be used: {error}");
-        return;
-    }
     let kind = loopback::enter();
     enter_own_mounts().unwrap();
     for scene in scenes {

@@ -58,13 +58,9 @@ pub fn part_writer() {
     }
 }
 
-/// Runs a schedule on two nodes that can be limited, if the user has the right to that.
+/// Runs a schedule on two nodes that can be limited.
 fn play(part: &str, scene: impl AsyncFnOnce(&Fixture)) {
     let kind = loopback::enter();
-    if Groups::possible().is_err() {
-        assert!(!nix::unistd::geteuid().is_root());
-        return;
-    }
     block_on(async {
         let fixture = up(Fixture::grouped(&kind, 2, launch_part(part)).await).await;
         scene(&fixture).await;

@@ -22,11 +22,6 @@ fn play(scene: impl AsyncFnOnce(&Fixture, &NetworkKind)) {
 }
 
 fn play_on(wiring: Wiring, scene: impl AsyncFnOnce(&Fixture, &NetworkKind)) {
-    // Some systems let only root use it.
-    if let Err(error) = check_devices() {
-        println!("skipped: {error}");
-        return;
-    }
     let kind = enter_namespace();
     block_on(async {
         let launch = launch_shell("exec sleep 1000");

@@ -13,8 +13,6 @@ mod lists;
 mod messages;
 mod objects;
 mod registers;
-#[cfg(test)]
-mod tests;
 mod watchers;
 
 use std::net::SocketAddr;
@@ -31,7 +29,7 @@ use self::watchers::Watcher;
 use crate::system::own_protocol;
 
 /// The operations of the clients.
-pub(super) const CAPABILITIES: Capabilities = Capabilities {
+pub const CAPABILITIES: Capabilities = Capabilities {
     lists: true,
     registers: true,
     swap: true,
@@ -49,7 +47,7 @@ pub(super) const CAPABILITIES: Capabilities = Capabilities {
 };
 
 /// Clients of the nodes at these addresses, in the order of their positions.
-pub(super) fn connector(
+pub fn connector(
     addresses: Vec<SocketAddr>,
     canary: Canary,
     capabilities: Capabilities,

@@ -21,7 +21,7 @@ use jetstream::Streams;
 use crate::system::own_protocol;
 
 /// The operations that the clients offer.
-pub(super) const CAPABILITIES: Capabilities = Capabilities {
+pub const CAPABILITIES: Capabilities = Capabilities {
     registers: true,
     compare_and_set: true,
     lists: true,
@@ -30,7 +30,7 @@ pub(super) const CAPABILITIES: Capabilities = Capabilities {
 };
 
 /// Clients of the nodes at these addresses, in the order of their positions.
-pub(super) fn connector(
+pub fn connector(
     addresses: Vec<SocketAddr>,
     canary: Canary,
     capabilities: Capabilities,

@@ -295,13 +295,13 @@ impl Lab {
     }
 }
 
-/// Whether the long tests were asked for; says so where not.
-pub fn slow(what: &str) -> bool {
-    let asked = std::env::var_os("KEYQUAKE_SLOW").is_some();
-    if !asked {
-        println!("skipped: {what}; ./test --slow runs it");
+/// Returns `long` under `./test --slow`, and `short` otherwise.
+pub fn scaled<T>(short: T, long: T) -> T {
+    if std::env::var_os("KEYQUAKE_SLOW").is_some() {
+        long
+    } else {
+        short
     }
-    asked
 }
 
 /// Runs clusters side by side: they mostly wait for elections.

@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 use crate::kit::envelopes::assert_entries;
 use crate::kit::load::Load;
 use crate::kit::sidecar::copy_folder;
-use crate::kit::{Call, Lab, Purpose, Setup, Sidecar, slow, together};
+use crate::kit::{Call, Lab, Purpose, Setup, Sidecar, scaled, together};
 
 const ALL: Setup = Setup::all("6f");
 /// The points of a cluster's life at which it is restarted.
@@ -112,38 +112,19 @@ async fn live(mut lab: Lab, rounds: usize, busy: bool) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_idle_cluster_restarts_at_every_point() {
-    let rounds = if slow("five rounds of restarts, idle") {
-        5
-    } else {
-        1
-    };
+    let rounds = scaled(1, 5);
     live(Lab::started(3, ALL).await, rounds, false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_busy_cluster_with_snapshots_restarts_at_every_point() {
-    let rounds = if slow("five rounds of restarts, busy") {
-        5
-    } else {
-        1
-    };
+    let rounds = scaled(1, 5);
     live(Lab::snapshotting(3, ALL).await, rounds, true).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn restarts_with_snapshots_idle_and_without_busy() {
-    if slow("restarts, idle with snapshots and busy without") {
-        live(Lab::snapshotting(3, ALL).await, 3, false).await;
-        live(Lab::started(3, ALL).await, 3, true).await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lone_node_restarts_again_and_again() {
-    let restarts = match slow("forty restarts of a lone node") {
-        true => 40,
-        false => 4,
-    };
+    let restarts = scaled(4, 40);
     together([false, true].map(|every_50| restart_lone_node(restarts, every_50))).await;
 }
 
@@ -295,11 +276,7 @@ async fn done_among_elections(lab: &mut Lab, call: &Call, round: u64, how: Lost)
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_moves_inside_every_operation() {
-    let lives = if slow("twelve lives with leaders killed inside operations") {
-        12
-    } else {
-        1
-    };
+    let lives = scaled(1, 12);
     let mut round = rand::random::<u64>() % 16;
     for _ in 0..lives {
         let mut lab = Lab::started(3, ALL).await;
@@ -343,10 +320,7 @@ async fn leadership_moves_inside_every_operation() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_are_rotated_under_load_while_leadership_moves() {
-    let rounds = match slow("forty rotations under load while leadership moves") {
-        true => 40,
-        false => 4,
-    };
+    let rounds = scaled(4, 40);
     let mut lab = Lab::started(3, ALL).await;
     lab.watch = true;
     lab.enter_phase_1().await;
@@ -460,4 +434,14 @@ async fn every_call_ends_without_a_majority() {
     lab.settle().await;
     assert!(lab.keys_of(0).keys.len() <= 3);
     lab.check_everywhere().await;
+}
+
+mod slow {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn restarts_with_snapshots_idle_and_without_busy() {
+        live(Lab::snapshotting(3, ALL).await, 3, false).await;
+        live(Lab::started(3, ALL).await, 3, true).await;
+    }
 }

@@ -4,7 +4,7 @@ use elastickv_wire::RaftAdminStatusResponse;
 
 use crate::kit::members::As;
 use crate::kit::sidecar::bytes_of;
-use crate::kit::{Lab, Purpose, Refused, Setup, disk, slow};
+use crate::kit::{Lab, Purpose, Refused, Setup, disk, scaled};
 
 const ALL: Setup = Setup::all("6f");
 
@@ -100,16 +100,6 @@ async fn a_follower_misses_one_step_after_another() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_misses_each_step_alone() {
-    if !slow("a follower away during each step alone") {
-        return;
-    }
-    for step in STEPS {
-        away(step, step).await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_misses_bootstrap_and_rotations_at_once() {
     let mut lab = Lab::snapshotting(3, ALL).await;
     lab.write("first", 10).await;
@@ -178,11 +168,7 @@ async fn a_follower_killed_while_it_catches_up_can_still_do_so() {
     lab.rotate(Purpose::Storage).await;
     lab.rotate(Purpose::Raft).await;
     lab.write("missed", 150).await;
-    let tries = if slow("thirty kills while a follower catches up") {
-        30
-    } else {
-        4
-    };
+    let tries = scaled(4, 30);
     for life in 0..tries {
         lab.start(2);
         let moment = std::time::Duration::from_millis(15 + 97 * life % 120);
@@ -295,4 +281,15 @@ fn assert_snapshot_header(lab: &Lab, node: usize, cutover: u64) {
         }
     }
     assert!(seen > 0, "no snapshot above {cutover}");
+}
+
+mod slow {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_follower_misses_each_step_alone() {
+        for step in STEPS {
+            away(step, step).await;
+        }
+    }
 }

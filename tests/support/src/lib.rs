@@ -1,5 +1,7 @@
 //! Helpers for tests that run the `keyquake` binary and inspect its output and results.
 
+pub mod manual;
+pub mod matrix;
 mod retry;
 
 use std::path::{Path, PathBuf};
@@ -127,10 +129,11 @@ impl CommandOutput {
 
 /// Sends a process a signal.
 pub fn signal(child: &Child, name: &str) {
-    let status = Command::new("kill")
-        .args([name, &child.id().to_string()])
+    // The shell's builtin is available where the `kill` binary is not installed.
+    let status = Command::new("sh")
+        .args(["-c", &format!("kill {name} {}", child.id())])
         .status();
-    assert!(status.expect("kill runs").success());
+    assert!(status.expect("sh runs").success());
 }
 
 /// The binary under test.

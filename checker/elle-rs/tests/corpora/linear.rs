@@ -60,9 +60,7 @@ fn linearizable(path: &Path, options: &Options) -> bool {
 
 #[test]
 fn porcupine() {
-    let Some(corpora) = corpora("linear::porcupine") else {
-        return;
-    };
+    let corpora = corpora();
     let expected = std::fs::read_to_string(corpora.join("porcupine/expected.json")).unwrap();
     let expected: BTreeMap<String, bool> = serde_json::from_str(&expected).unwrap();
     let mut looked_at = 0;
@@ -84,9 +82,7 @@ fn porcupine() {
 
 #[test]
 fn knossos() {
-    let Some(corpora) = corpora("linear::knossos") else {
-        return;
-    };
+    let corpora = corpora();
     let mut looked_at = 0;
     for (model, initial) in [
         (ModelName::CasRegister, None),

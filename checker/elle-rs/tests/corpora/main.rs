@@ -9,20 +9,17 @@ use elle_rs::{list_append, rw_register};
 
 mod linear;
 
-/// The corpora, or `None`, said on stdout.
-fn corpora(test: &str) -> Option<PathBuf> {
+fn corpora() -> PathBuf {
     let path = std::env::var_os("KEYQUAKE_CORPORA").map_or_else(
         || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/corpora"),
         PathBuf::from,
     );
-    if path.join("MANIFEST.md").is_file() {
-        return Some(path);
-    }
-    println!(
-        "skipped {test}: no corpora at {}; set KEYQUAKE_CORPORA",
+    assert!(
+        path.join("MANIFEST.md").is_file(),
+        "no corpora at {}; set KEYQUAKE_CORPORA",
         path.display()
     );
-    None
+    path
 }
 
 fn files(folder: &Path) -> Vec<PathBuf> {
@@ -36,9 +33,7 @@ fn files(folder: &Path) -> Vec<PathBuf> {
 
 #[test]
 fn elle_list_append() {
-    let Some(corpora) = corpora("elle_list_append") else {
-        return;
-    };
+    let corpora = corpora();
     use Level::{Serializable, SnapshotIsolation, StrictSerializable};
     for (file, level, valid) in [
         ("huge-scc.edn", StrictSerializable, false),
@@ -81,9 +76,7 @@ fn elle_list_append() {
 
 #[test]
 fn elle_rw_register() {
-    let Some(corpora) = corpora("elle_rw_register") else {
-        return;
-    };
+    let corpora = corpora();
     let path = corpora.join("elle/rw-perfect-10000-c10.edn.gz");
     let transactions = txn::read(&path, None, false).unwrap();
     for level in Level::all() {

@@ -33,15 +33,9 @@ pub struct RealDisk {
 }
 
 impl RealDisk {
-    /// Mounts a new one; prints the reason if that is not possible here.
-    pub fn new(kind: FileSystem) -> Option<Self> {
-        match Self::make(kind) {
-            Ok(disk) => Some(disk),
-            Err(reason) => {
-                println!("left out: no {kind} can be mounted here: {reason}");
-                None
-            }
-        }
+    /// Mounts a new file system. Needs root, loop devices and its `mkfs`.
+    pub fn new(kind: FileSystem) -> Self {
+        Self::make(kind).unwrap_or_else(|reason| panic!("failed to mount {kind}: {reason}"))
     }
 
     fn make(kind: FileSystem) -> Result<Self, String> {

@@ -61,16 +61,16 @@ struct Unsynced {
 }
 
 impl Pair {
-    fn new(their_root: &Path, seed: u64) -> Option<Self> {
-        let bench = Bench::new()?;
-        Some(Self {
+    fn new(their_root: &Path, seed: u64) -> Self {
+        let bench = Bench::new();
+        Self {
             ours: Program::new(&bench.at),
             theirs: Program::new(their_root),
             bench,
             random: ChaCha8Rng::seed_from_u64(seed),
             log: vec![format!("seed {seed}")],
             unsynced: Unsynced::default(),
-        })
+        }
     }
 
     fn draw(&mut self) {
@@ -213,14 +213,10 @@ impl Pair {
 
 #[test]
 fn calls_have_the_same_results_as_on_ext4() {
-    let Some(real) = RealDisk::new(FileSystem::Ext4) else {
-        return;
-    };
+    let real = RealDisk::new(FileSystem::Ext4);
     let mut count = 0;
     for seed in seeds() {
-        let Some(mut pair) = Pair::new(&real.folder(seed), seed) else {
-            return;
-        };
+        let mut pair = Pair::new(&real.folder(seed), seed);
         pair.begin(200);
         let log = pair.log.join("\n");
         assert_eq!(tree(&pair.ours.root), tree(&pair.theirs.root), "{log}");
@@ -234,14 +230,10 @@ fn calls_have_the_same_results_as_on_ext4() {
 /// A real file system's remains are among those that the disk can leave, and synced files are
 /// there.
 fn cut(file_system: FileSystem) {
-    let Some(real) = RealDisk::new(file_system) else {
-        return;
-    };
+    let real = RealDisk::new(file_system);
     let (mut count, mut promises) = (0, 0);
     for seed in seeds() {
-        let Some(mut pair) = Pair::new(&real.folder(seed), seed) else {
-            return;
-        };
+        let mut pair = Pair::new(&real.folder(seed), seed);
         let promised = pair.calls(|| real.sync());
         real.lose_power();
         pair.bench.unmount();
@@ -267,12 +259,8 @@ fn xfs_leaves_what_the_disk_can_leave() {
 fn what_was_synced_is_left_as_on_a_real_file_system() {
     for seed in seeds() {
         let file_system = FileSystem::ALL[seed as usize % FileSystem::ALL.len()];
-        let Some(mut other) = Bench::new() else {
-            return;
-        };
-        let Some(mut pair) = Pair::new(&other.at.clone(), seed) else {
-            return;
-        };
+        let mut other = Bench::new();
+        let mut pair = Pair::new(&other.at.clone(), seed);
         let promised = pair.calls(|| other.disk.sync().unwrap());
         pair.bench.unmount();
         other.lose_power(Loss::Like(file_system, seed));

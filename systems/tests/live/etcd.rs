@@ -1,32 +1,20 @@
-//! All operations on a real etcd: one node on loopback, which ends with the test. Without an `etcd` in `PATH` they are
-//! left out, and say so.
+//! All operations on a real etcd: one node on loopback, which ends with the test.
 
-use std::path::{Path, PathBuf};
+use std::net::{SocketAddr, TcpListener};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use elle_rs::history::{Step, Value};
-use keyquake_cluster::NetworkKind;
+use elle_rs::history::{Action, Step, Value};
+use keyquake_systems::Canary;
+use keyquake_systems::etcd::{CAPABILITIES, connector};
+use keyquake_test_support::require_program;
 use keyquake_workloads::{
-    Collection, CollectionKind, EMPTY_VALUE, PutIf, RegisterStep, Validated, with_letters,
+    Client, Collection, CollectionKind, Completion, EMPTY_VALUE, ObjectAction, Protocol, PutIf,
+    RegisterStep, Validated, with_letters,
 };
 
-use super::*;
-use crate::addresses;
-
-const SERVICES: [&str; 2] = ["client", "peer"];
 /// Long enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
-
-fn program() -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    let mut places = std::env::split_paths(&path).map(|folder| folder.join("etcd"));
-    let found = places.find(|place| place.is_file());
-    if found.is_none() {
-        println!("left out: no etcd here (on Debian: apt-get install etcd-server)");
-    }
-    found
-}
 
 struct Node {
     process: Child,
@@ -35,19 +23,16 @@ struct Node {
 }
 
 impl Node {
-    async fn start(program: &Path) -> Node {
-        let network = NetworkKind::Loopback {
-            why: "test".to_owned(),
-        };
-        let at = addresses::assign(&SERVICES, 1, &network, None).unwrap();
-        let [client, peer] =
-            SERVICES.map(|service| SocketAddr::new(at[0].ip, at[0].ports[service]));
+    async fn start() -> Node {
+        // Both listeners are open at the same time, so that the ports differ.
+        let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let [client, peer] = listeners.map(|listener| listener.local_addr().unwrap());
         let folder = tempfile::tempdir().unwrap();
         let (client_url, peer_url) = (format!("http://{client}"), format!("http://{peer}"));
         // The kernel ends etcd with this thread, also when the test is killed.
         let process = Command::new("setpriv")
             .args(["--pdeathsig", "KILL", "--"])
-            .arg(program)
+            .arg(require_program("etcd"))
             .args(["--name", "n1", "--data-dir"])
             .arg(folder.path().join("data"))
             .args(["--listen-client-urls", &client_url])
@@ -102,8 +87,7 @@ fn ok<A: std::fmt::Debug>(completion: Completion<A>) -> A {
 
 #[tokio::test]
 async fn registers_and_lists() {
-    let Some(program) = program() else { return };
-    let node = Node::start(&program).await;
+    let node = Node::start().await;
     let mut client = node.client();
     let read = |value| Action::Read { key: 1, value };
     let write = |value| Action::Write { key: 1, value };
@@ -173,8 +157,7 @@ async fn registers_and_lists() {
 /// and else not at all.
 #[tokio::test]
 async fn a_failed_comparison_writes_nothing() {
-    let Some(program) = program() else { return };
-    let node = Node::start(&program).await;
+    let node = Node::start().await;
     let clients = (0..8).map(|client| {
         let mut connection = node.client();
         async move {
@@ -215,8 +198,7 @@ async fn a_failed_comparison_writes_nothing() {
 
 #[tokio::test]
 async fn collections() {
-    let Some(program) = program() else { return };
-    let node = Node::start(&program).await;
+    let node = Node::start().await;
     let mut client = node.client();
     let of = |key| Collection {
         kind: CollectionKind::Set,
@@ -336,8 +318,7 @@ async fn collections() {
 
 #[tokio::test]
 async fn other_objects() {
-    let Some(program) = program() else { return };
-    let node = Node::start(&program).await;
+    let node = Node::start().await;
     let mut client = node.client();
     let count = |count| ObjectAction::Count { key: 1, count };
     let increment = |count| ObjectAction::Increment { key: 1, count };
@@ -393,8 +374,7 @@ async fn other_objects() {
 
 #[tokio::test]
 async fn watchers_are_told_of_each_change_once() {
-    let Some(program) = program() else { return };
-    let node = Node::start(&program).await;
+    let node = Node::start().await;
     let mut client = node.client();
     let watched = |steps: &[Step]| ObjectAction::Watched {
         steps: steps.to_vec(),
@@ -434,8 +414,7 @@ async fn watchers_are_told_of_each_change_once() {
 
 #[tokio::test]
 async fn what_expires_is_there_first_and_gone_at_last() {
-    let Some(program) = program() else { return };
-    let node = Node::start(&program).await;
+    let node = Node::start().await;
     let mut client = node.client();
     let to = Collection {
         kind: CollectionKind::Strings,
@@ -465,8 +444,7 @@ async fn what_expires_is_there_first_and_gone_at_last() {
 /// After its connection broke while it was idle, a client knows that nothing was sent.
 #[tokio::test]
 async fn a_node_that_is_down_refuses_definitely() {
-    let Some(program) = program() else { return };
-    let mut node = Node::start(&program).await;
+    let mut node = Node::start().await;
     let mut client = node.client();
     let write = Action::Write { key: 1, value: 1 };
     ok(client.invoke(&write).await);

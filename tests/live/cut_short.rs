@@ -1,10 +1,9 @@
 //! Runs that end before their time: Ctrl-C, and a `kill -9` of the suite.
 
+use keyquake_test_support::{CommandOutput, Scene, leftovers, signal};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
-
-use keyquake_test_support::{CommandOutput, Scene, leftovers, signal};
 
 /// Starts a long run and waits until its clients are at work.
 fn under_way(scene: &Scene) -> Child {

@@ -1,10 +1,7 @@
 //! The adapter against a real store: three nodes on loopback, all its protocols, both workloads, a
 //! node killed and started again under load.
 //!
-//! Needs `KEYQUAKE_STORE_BINARY=PATH` (and `KEYQUAKE_STORE=elastickv
-//!
-//! reference`, by default elastickv; for the reference store PATH is the `keyquake` executable).
-//! Without it the test says that it was skipped. `--nocapture` shows the outcomes.
+//! The store is the reference store, or the build of elastickv that `KEYQUAKE_STORE_BINARY` names.
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -27,13 +24,14 @@ use tokio::sync::watch;
 
 const NODES: u16 = 3;
 
-fn store() -> Option<(SystemName, PathBuf)> {
-    let Some(binary) = std::env::var_os("KEYQUAKE_STORE_BINARY") else {
-        println!("skipped: KEYQUAKE_STORE_BINARY names no store's program");
-        return None;
-    };
-    let name = std::env::var("KEYQUAKE_STORE").unwrap_or_else(|_| "elastickv".to_owned());
-    Some((name.parse().unwrap(), binary.into()))
+fn store() -> (SystemName, PathBuf) {
+    match std::env::var_os("KEYQUAKE_STORE_BINARY") {
+        Some(binary) => ("elastickv".parse().unwrap(), binary.into()),
+        None => (
+            SystemName::Reference,
+            keyquake_test_support::binary().into(),
+        ),
+    }
 }
 
 /// Nodes as children of the test; they die with it.
@@ -281,25 +279,27 @@ fn assert_failures_had_no_effect(ops: &[Op]) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_real_store_is_driven_through_a_kill_of_its_leader() {
-    let Some((name, binary)) = store() else {
-        return;
-    };
-    let ops = history_with_a_kill(name, &binary, Duration::from_secs(24)).await;
-    show_errors(&ops);
-    let ok: Vec<&Op> = ops.iter().filter(|op| op.kind == Kind::Ok).collect();
-    let count = |is: fn(&Action) -> bool| ok.iter().filter(|op| is(&op.action)).count();
-    assert!(count(|action| matches!(action, Action::Read { value: Some(_), .. })) > 100);
-    assert!(count(|action| matches!(action, Action::Write { .. })) > 100);
-    assert!(count(|action| matches!(action, Action::Swap { old: Some(_), .. })) > 100);
-    assert!(count(|action| matches!(action, Action::Cas { swapped: true, .. })) > 10);
-    assert!(count(|action| matches!(action, Action::Txn { .. })) > 100);
-    assert_failures_had_no_effect(&ops);
-    for node in 0..NODES {
-        assert!(
-            ok.iter().any(|op| op.node == Some(node)),
-            "no answer of node {node}"
-        );
+mod slow {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_real_store_is_driven_through_a_kill_of_its_leader() {
+        let (name, binary) = store();
+        let ops = history_with_a_kill(name, &binary, Duration::from_secs(24)).await;
+        show_errors(&ops);
+        let ok: Vec<&Op> = ops.iter().filter(|op| op.kind == Kind::Ok).collect();
+        let count = |is: fn(&Action) -> bool| ok.iter().filter(|op| is(&op.action)).count();
+        assert!(count(|action| matches!(action, Action::Read { value: Some(_), .. })) > 100);
+        assert!(count(|action| matches!(action, Action::Write { .. })) > 100);
+        assert!(count(|action| matches!(action, Action::Swap { old: Some(_), .. })) > 100);
+        assert!(count(|action| matches!(action, Action::Cas { swapped: true, .. })) > 10);
+        assert!(count(|action| matches!(action, Action::Txn { .. })) > 100);
+        assert_failures_had_no_effect(&ops);
+        for node in 0..NODES {
+            assert!(
+                ok.iter().any(|op| op.node == Some(node)),
+                "no answer of node {node}"
+            );
+        }
     }
 }

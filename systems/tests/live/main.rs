@@ -1,0 +1,5 @@
+//! The clients against real servers, run by `./test --live`.
+
+mod etcd;
+mod nats;
+mod store;

@@ -1,0 +1,141 @@
+//! All operations on a real NATS server.
+
+use std::net::{Ipv4Addr, SocketAddr, TcpListener as Listener};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use elle_rs::history::{Action, Step};
+use keyquake_systems::Canary;
+use keyquake_systems::nats::{CAPABILITIES, connector};
+use keyquake_test_support::require_program;
+use keyquake_workloads::{
+    Client, Collection, CollectionKind, Completion, EMPTY_VALUE, ObjectAction, Protocol,
+};
+use tokio::net::TcpStream;
+
+const READ: Action = Action::Read {
+    key: 1,
+    value: None,
+};
+const WRITE: Action = Action::Write { key: 1, value: 2 };
+
+/// A real server; it ends with this value, and with the thread of the test.
+struct Server {
+    process: Child,
+    address: SocketAddr,
+    _data: tempfile::TempDir,
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+impl Server {
+    async fn start(program: &Path) -> Server {
+        let data = tempfile::tempdir().unwrap();
+        let free = Listener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let address = free.local_addr().unwrap();
+        drop(free);
+        let process = Command::new("setpriv")
+            .args(["--pdeathsig", "KILL"])
+            .arg(program)
+            .args(["--jetstream", "--addr", "127.0.0.1", "--port"])
+            .arg(address.port().to_string())
+            .arg("--store_dir")
+            .arg(data.path())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
+        for _ in 0..400 {
+            if TcpStream::connect(address).await.is_ok() {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(25)).await;
+        }
+        Server {
+            process,
+            address,
+            _data: data,
+        }
+    }
+}
+
+async fn answers(client: &mut dyn Client, asked: Action, expected: Action) {
+    assert_eq!(client.invoke(&asked).await, Completion::Ok(expected));
+}
+
+#[tokio::test]
+async fn a_real_server_keeps_registers_lists_and_streams() {
+    let server = Server::start(&require_program("nats-server")).await;
+    let connect = connector(vec![server.address], Canary::of_seed(1), CAPABILITIES);
+    let mut first = connect.connect(Protocol::Resp, 0);
+    let mut second = connect.connect(Protocol::Resp, 0);
+    answers(&mut *first, READ, READ).await;
+    // Both need the bucket, and neither has it.
+    let other = Action::Write { key: 4, value: 8 };
+    let (one, two) = tokio::join!(first.invoke(&WRITE), second.invoke(&other));
+    assert_eq!((one, two), (Completion::Ok(WRITE), Completion::Ok(other)));
+
+    let read = |value| Action::Read { key: 1, value };
+    let cas = |expected, value, swapped| Action::Cas {
+        key: 1,
+        expected,
+        value,
+        swapped,
+    };
+    answers(&mut *second, READ, read(Some(2))).await;
+    answers(&mut *second, cas(2, 3, false), cas(2, 3, true)).await;
+    answers(&mut *first, cas(2, 4, false), cas(2, 4, false)).await;
+    answers(&mut *first, READ, read(Some(3))).await;
+    let empty = Action::Write {
+        key: 1,
+        value: EMPTY_VALUE,
+    };
+    answers(&mut *first, empty.clone(), empty).await;
+    answers(&mut *first, READ, read(Some(EMPTY_VALUE))).await;
+    let absent = Action::Read {
+        key: 9,
+        value: None,
+    };
+    answers(&mut *first, absent.clone(), absent).await;
+
+    let txn = |step| Action::Txn { steps: vec![step] };
+    let list = |list| txn(Step::Read { key: 5, list });
+    answers(&mut *first, list(None), list(Some(vec![]))).await;
+    for value in 1..=3 {
+        let append = txn(Step::Append { key: 5, value });
+        answers(&mut *first, append.clone(), append).await;
+    }
+    answers(&mut *second, list(None), list(Some(vec![1, 2, 3]))).await;
+
+    let of = Collection {
+        kind: CollectionKind::Stream,
+        key: 5,
+    };
+    for element in 1..=2 {
+        let add = ObjectAction::Add {
+            to: of,
+            element,
+            lifetime_ms: None,
+            added: None,
+        };
+        assert_eq!(second.invoke_object(&add).await, Completion::Ok(add));
+    }
+    let size = |size| ObjectAction::Size { of, size };
+    let elements = |elements| ObjectAction::Elements {
+        of,
+        way: 0,
+        elements,
+    };
+    for (asked, expected) in [
+        (size(None), size(Some(2))),
+        (elements(None), elements(Some(vec![1, 2]))),
+    ] {
+        assert_eq!(first.invoke_object(&asked).await, Completion::Ok(expected));
+    }
+}

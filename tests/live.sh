@@ -1,0 +1,151 @@
+#!/usr/bin/env bash
+# The part of `./test --live` and `./test --slow` that needs more than Rust: provides the prerequisites, and runs the
+# targets named `live*` with nextest.
+#
+#   tests/live.sh live|slow [NAME]
+#
+# Root on Debian gets missing packages installed. Otherwise the tests that need one are skipped, and the summary says
+# what to install. In CI, a missing package is an error.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+tier=$1
+shift
+
+tools=$PWD/target/tools
+PATH=$PATH:$tools/nextest/bin:$tools/moto/bin
+# The tests to run as a nextest filterset, and one line for each group that it excludes.
+selected='all()'
+skipped=()
+
+is_root() { [ "$(id -u)" = 0 ]; }
+has() { command -v "$1" >/dev/null; }
+
+apt_updated=false
+apt_install() { # package
+    is_root && has apt-get || return 1
+    $apt_updated || apt-get update -q || return 1
+    apt_updated=true
+    DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends "$1"
+}
+
+skip() { # filterset, reason
+    selected+=" & not ($1)"
+    skipped+=("$2")
+}
+
+missing() { # filterset, what is missing and how to get it
+    if [ -n "${CI:-}" ]; then
+        echo "test: $2" >&2
+        exit 4
+    fi
+    skip "$@"
+}
+
+need() { # program, Debian package, filterset of the tests that use it
+    has "$1" || apt_install "$2" || missing "$3" "$1 is missing (on Debian: apt-get install $2)"
+}
+
+install_nextest() {
+    local manager
+    for manager in micromamba mamba conda; do
+        if has "$manager" &&
+            "$manager" create --yes --quiet --prefix "$tools/nextest" --override-channels --channel conda-forge \
+                cargo-nextest=0.9.132; then
+            return
+        fi
+    done
+    cargo install --locked --root "$tools/nextest" --version 0.9.132 cargo-nextest
+}
+
+install_moto() {
+    python3 -c 'import ensurepip' 2>/dev/null || apt_install python3-venv || return 1
+    python3 -m venv "$tools/moto" &&
+        "$tools/moto/bin/pip" install --quiet --disable-pip-version-check 'moto[s3,sqs,dynamodb]==5.2.7' flask flask-cors
+}
+
+docker_responds() { has docker && timeout 10 docker info >/dev/null 2>&1; }
+
+dockerd_pid=
+start_docker() {
+    is_root || return 1
+    has dockerd || apt_install docker.io || return 1
+    dockerd --data-root "$TMPDIR/docker" >"$TMPDIR/dockerd.log" 2>&1 &
+    dockerd_pid=$!
+    for _ in $(seq 60); do
+        docker_responds && return
+        sleep 0.5
+    done
+    tail -5 "$TMPDIR/dockerd.log" >&2
+    return 1
+}
+
+clean_up() {
+    if [ -n "$dockerd_pid" ]; then
+        kill "$dockerd_pid" || true
+        wait "$dockerd_pid" || true
+    fi
+    if mountpoint --quiet "$TMPDIR"; then
+        umount --recursive "$TMPDIR" || true
+    fi
+    rm -rf --one-file-system "$TMPDIR"
+}
+
+TMPDIR=$(mktemp -d)
+export TMPDIR
+trap clean_up EXIT
+if is_root; then
+    # A shared disk can delay a sync for seconds, and clusters then miss their deadlines.
+    mount -t tmpfs keyquake-test "$TMPDIR" || echo "test: no tmpfs; temporary files are written to the disk"
+fi
+# Some tests switch to another user.
+chmod 1777 "$TMPDIR"
+
+has cargo-nextest || install_nextest
+need etcd etcd-server 'test(etcd)'
+need nats-server nats-server 'test(nats::)'
+need redis-server redis-server 'test(redis_)'
+need python3 python3 'test(python) | test(your-store.md)'
+need qemu-system-x86_64 qemu-system-x86 'test(/^exact::/)'
+need mkfs.ext4 e2fsprogs 'test(ext4)'
+need mkfs.xfs xfsprogs 'test(xfs)'
+has chromium || need chromium-headless-shell chromium-headless-shell 'test(/^browser::/)'
+need chromium-headless-shell chromium-headless-shell 'test(/^manual::.*browser::/)'
+if [ "$tier" = slow ]; then
+    need go golang 'test(_in_go) | package(process-clock)'
+fi
+has moto_server || install_moto || missing 'test(/^aws::/)' "moto could not be installed (on Debian: apt-get install python3-venv)"
+docker_responds || start_docker ||
+    missing 'test(/^docker::|in_containers/) | package(keyquake-docker) | binary(live-containers)' \
+        "no Docker daemon responds (on Debian, as root: apt-get install docker.io)"
+
+# These depend on the host, and no package provides them.
+is_root || skip 'test(as_root::) | package(forgetful-disk)' "some tests need root"
+[ -w /dev/fuse ] || skip 'test(/fuse_disk|^crash_points::/) | package(forgetful-disk)' "/dev/fuse is not writable"
+[ -w /dev/net/tun ] || skip 'test(/^links::/)' "/dev/net/tun is not writable"
+grep -qw xfs /proc/filesystems || modprobe xfs 2>/dev/null || skip 'test(xfs)' "the kernel does not support XFS"
+[ -f "${KEYQUAKE_CORPORA:-../shared/corpora}/MANIFEST.md" ] ||
+    skip 'binary(live-corpora)' "the histories of other projects are missing (set KEYQUAKE_CORPORA)"
+
+# The global limit on concurrent clusters. A cluster mostly waits, and takes about a third of a core.
+export NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$((3 * $(nproc)))}
+export KEYQUAKE_TEST_RETRIES=$TMPDIR/retries
+cargo build --release --locked --workspace --example run
+status=0
+cargo nextest run --release --locked --workspace --test 'live*' --profile "$tier" --filterset "$selected" "$@" ||
+    status=$?
+
+if [ "$tier" = slow ] && [ $# = 0 ]; then
+    if docker_responds; then
+        tests/release.sh || status=$?
+    else
+        skipped+=("the release files need Docker")
+    fi
+fi
+
+for reason in "${skipped[@]}"; do
+    echo "skipped: $reason"
+done
+if [ -s "$KEYQUAKE_TEST_RETRIES" ]; then
+    sed 's/^/retried: /' "$KEYQUAKE_TEST_RETRIES"
+fi
+exit "$status"

@@ -1,0 +1,310 @@
+//! Runs on clusters with keys, which are made before the workloads or by the steps of a plan.
+
+use keyquake_test_support::{
+    Scene, anomalies_of, binary, leftovers, retry, run_folders, verdict_of,
+};
+use serde_json::Value;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+fn json(path: &Path) -> Value {
+    let text = std::fs::read(path).expect("a file of the run");
+    serde_json::from_slice(&text).expect("JSON")
+}
+
+/// The indexes of the steps that `run.json` names, in order.
+fn indexes(info: &Value) -> Vec<u64> {
+    let steps = info["encryption"]["steps"].as_array().expect("steps");
+    let index = |step: &Value| step["applied_index"].as_u64().expect("an index");
+    steps.iter().map(index).collect()
+}
+
+#[test]
+fn a_cluster_that_refuses_its_keys_ends_the_run() {
+    let scene = Scene::new();
+    // A store that is never told to encrypt.
+    let script = format!(
+        "#!/bin/sh\nfor word; do shift; [ \"$word\" = --encryption-enabled ] || set -- \"$@\" \"$word\"; \
+         done\nexec {} node \"$@\"\n",
+        binary().display()
+    );
+    let program = scene.file("store", script);
+    let executable = std::fs::Permissions::from_mode(0o755);
+    std::fs::set_permissions(&program, executable).expect("a mode");
+    let said = scene.say(&[
+        "run",
+        "--system",
+        "elastickv",
+        "--binary",
+        &program,
+        "--encryption",
+        "raft",
+        "--faults",
+        "none",
+    ]);
+    assert_eq!(said.code, 4);
+    for piece in [
+        "the cluster could not be prepared: bootstrap failed",
+        "proposer-not-configured",
+        "logs",
+    ] {
+        assert!(said.stderr.contains(piece), "{piece}");
+    }
+    assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
+}
+
+/// A plan of one workload on three nodes, with these words in `[cluster]` and these faults.
+fn plan(cluster: &str, faults: &str) -> String {
+    format!(
+        "format = 1\nseed = 1\ntime = \"6s\"\n[cluster]\nsystem = \"reference\"\nnodes = 3\n\
+         {cluster}\n[[workloads]]\nname = \"register\"\n{faults}"
+    )
+}
+
+#[test]
+fn a_step_s_outcome_is_compared_with_the_expected_one() {
+    let scene = Scene::new();
+    let step = "[[faults]]\nat = \"1s\"\nfault = \"admin\"\ncall = \"bootstrap\"\n";
+    // A second bootstrap may be refused, by the rules.
+    let file = scene.file("plan.toml", plan("encryption = \"keys\"", step));
+    let said = scene.conclusive(&["run", "--json", "--plan", &file]);
+    assert_eq!(said.code, 0);
+    assert_eq!(verdict_of(&said.json(), "ROL-IDEMPOTENT"), "valid");
+    let report = scene.run_folder().join("report.html");
+    let report = std::fs::read_to_string(report).expect("a report");
+    for piece in [
+        "admin bootstrap",
+        "already-bootstrapped",
+        "keys are unchanged",
+    ] {
+        assert!(report.contains(piece), "{piece}");
+    }
+    // A plan that expects something else overrides the rules.
+    let step = format!("{step}expect = \"accepted\"\n");
+    let file = scene.file("plan.toml", plan("encryption = \"keys\"", &step));
+    let said = scene.conclusive(&["run", "--json", "--plan", &file]);
+    assert_eq!(said.code, 1);
+    let judgement = said.json();
+    assert_eq!(verdict_of(&judgement, "LIN"), "valid");
+    assert_eq!(verdict_of(&judgement, "ROL-IDEMPOTENT"), "violated");
+    assert_eq!(
+        anomalies_of(&judgement, "ROL-IDEMPOTENT"),
+        ["unexpected-outcome"]
+    );
+}
+
+#[test]
+fn flags_are_rolled_on_and_off_a_node() {
+    let scene = Scene::new();
+    let roll = |at: &str, flags: &str| {
+        format!(
+            "[[faults]]\nat = \"{at}\"\nfault = \"roll\"\ntarget = \"follower\"\n\
+             encryption = \"{flags}\"\n"
+        )
+    };
+    // Without keys nothing holds a node to its flags.
+    let faults = [roll("1s", "on"), roll("3s", "off")].concat();
+    let file = scene.file("plan.toml", plan("release = \"6b\"", &faults));
+    assert_eq!(scene.conclusive(&["run", "--plan", &file]).code, 0);
+    let report = scene.run_folder().join("report.html");
+    let report = std::fs::read_to_string(report).expect("a report");
+    for piece in ["a sidecar path", "no sidecar path", "0.1.0-6b"] {
+        assert!(report.contains(piece), "{piece}");
+    }
+}
+
+/// Runs a plan that begins on 5d in the clear and ends on 6f with both envelopes on.
+fn live(plan: &str, words: &[&str]) {
+    let scene = Scene::new();
+    let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join(plan);
+    let run = ["run", "--json", "--plan", plan.to_str().expect("UTF-8")];
+    let said = scene.conclusive(&[&run[..], words].concat());
+    assert_eq!(said.code, 0, "{}", said.stderr);
+    let judgement = said.json();
+    for id in [
+        "LIN",
+        "SSER",
+        "DUR",
+        "AVAIL",
+        "ROL-RESTART",
+        "SELF-NONEMPTY",
+    ] {
+        assert_eq!(verdict_of(&judgement, id), "valid", "{id}");
+    }
+    let folder = scene.run_folder();
+    let info = json(&folder.join("run.json"));
+    let sidecar = |place: usize| {
+        let path = info["encryption"]["sidecars"][place].as_str();
+        json(&folder.join(path.expect("a path")))
+    };
+    let first = sidecar(0);
+    // Two keys at the bootstrap, one more by each rotation, unless a rotation that lost its answer failed.
+    let keys = first["keys"].as_object().map_or(0, serde_json::Map::len);
+    assert!((4..=6).contains(&keys), "{keys} keys");
+    assert_eq!(first["storage_envelope_active"], true);
+    let cutover = first["raft_envelope_cutover_index"].as_u64();
+    assert!(cutover.is_some_and(|index| index > 0));
+    for place in [1, 2] {
+        let other = sidecar(place);
+        for field in [
+            "active",
+            "raft_applied_index",
+            "raft_envelope_cutover_index",
+        ] {
+            assert_eq!(other[field], first[field], "{field}");
+        }
+    }
+    let log = std::fs::read_to_string(folder.join("logs/n2.log")).expect("a log");
+    for release in ["5d", "6a", "6b", "6c", "6d", "6e", "6f"] {
+        let started = format!(", release {release}");
+        assert!(log.contains(&started), "n2 ran on {release}");
+    }
+}
+
+/// The evidence that a run's report gives for each fault of a kind.
+fn evidence(folder: &Path, name: &str) -> Vec<String> {
+    let text = std::fs::read_to_string(folder.join("report.html")).expect("a report");
+    let marks = text.split(name).skip(1);
+    marks.map(str::to_owned).collect()
+}
+
+/// A kill 20 ms after a rotation was asked for, and a bug that shows only for 50 ms from then.
+const IN_THE_WINDOW: &str = r#"
+format = 1
+seed = 1
+time = "8s"
+faults = [
+  { at = "2s", fault = "admin", call = "rotate-storage" },
+  { when = { during = "rotate-storage" }, after = "20ms", for = "1500ms", fault = "kill", target = "leader" },
+]
+[cluster]
+system = "reference"
+nodes = 3
+release = "6f"
+encryption = "storage"
+bugs = ["state-before-sidecar"]
+[[workloads]]
+name = "register"
+"#;
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_cluster_begins_at_the_level_asked_for_and_keeps_its_flags_over_kills() {
+        let levels = [
+            ("keys", "none", "4s", 1),
+            ("storage", "none", "4s", 2),
+            ("raft", "kill", "10s", 3),
+        ];
+        for (level, faults, time, count) in levels {
+            let scene = Scene::new();
+            let words = ["--seed", "2", "--faults", faults, "--time", time];
+            let said = scene.conclusive(&[&["run", "--encryption", level], &words[..]].concat());
+            assert_eq!(said.code, 0, "{level}");
+            let folder = scene.run_folder();
+            let info = json(&folder.join("run.json"));
+            let steps = indexes(&info);
+            assert!(steps.len() == count && steps.is_sorted(), "{steps:?}");
+            let told = format!("encryption: keys bootstrapped at index {}", steps[0]);
+            assert!(said.stderr.contains(&told), "{told}");
+            assert_eq!(info["encryption"]["level"], level);
+            assert_eq!(info["phases"][1]["name"], "encrypt");
+
+            let kek = folder.join(info["encryption"]["kek"].as_str().expect("a path"));
+            let about = std::fs::metadata(&kek).expect("the KEK is kept");
+            assert_eq!(
+                (about.len(), about.permissions().mode() & 0o7777),
+                (32, 0o600)
+            );
+            for place in 0..3 {
+                let path = info["encryption"]["sidecars"][place].as_str();
+                let sidecar = json(&folder.join(path.expect("a path")));
+                assert_eq!(sidecar["raft_applied_index"], steps[count - 1]);
+                assert_eq!(sidecar["storage_envelope_active"], count > 1);
+                let cutover = steps.get(2).copied().unwrap_or(0);
+                assert_eq!(sidecar["raft_envelope_cutover_index"], cutover);
+            }
+            assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
+        }
+    }
+
+    /// With kills between the steps and while calls are in flight, so it covers the plan without kills too.
+    #[test]
+    fn a_rollout_from_5d_to_6f_under_kills_is_valid() {
+        live("docs/plans/whole-life-with-kills.toml", &[]);
+    }
+
+    #[test]
+    fn a_rollout_from_5d_to_6f_without_kills_is_valid() {
+        live("docs/plans/whole-life.toml", &[]);
+    }
+
+    #[test]
+    fn a_rollout_from_5d_to_6f_under_kills_is_valid_in_containers() {
+        live(
+            "docs/plans/whole-life-with-kills.toml",
+            &["--runtime", "docker"],
+        );
+    }
+
+    #[test]
+    fn faults_hit_changes_of_keys_in_flight() {
+        let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/plans/kill-mid-rotation.toml");
+        let scene = Scene::new();
+        let said = scene.conclusive(&["run", "--json", "--plan", plan.to_str().expect("UTF-8")]);
+        assert_eq!(said.code, 0);
+        let judgement = said.json();
+        for id in ["LIN", "SSER", "DUR", "ROL-RESTART", "SELF-NONEMPTY"] {
+            assert_eq!(verdict_of(&judgement, id), "valid", "{id}");
+        }
+        assert_eq!(judgement["stats"]["faults"]["effective"], 8);
+        let folder = scene.run_folder();
+        let hits = evidence(&folder, " was sent, before its answer: ");
+        assert_eq!(hits.len(), 4, "each says when it hit its call");
+    }
+
+    #[test]
+    fn a_trigger_finds_a_bug_that_shows_for_fifty_milliseconds() {
+        // On a busy machine the window opens later, and not always at the same time.
+        let mut delays = ["20ms", "40ms", "30ms", "60ms", "20ms", "40ms"].into_iter();
+        retry(delays.len(), || {
+            let delay = delays.next().expect("a delay for each attempt");
+            let scene = Scene::new();
+            let file = scene.file("plan.toml", IN_THE_WINDOW.replace("20ms", delay));
+            let said = scene.say(&["run", "--json", "--plan", &file]);
+            if verdict_of(&said.json(), "ROL-RESTART") != "violated" {
+                return Err(format!("a kill after {delay} missed the bug"));
+            }
+            assert_eq!(said.code, 1);
+            Ok(())
+        });
+        let scene = Scene::new();
+        // Without the bug the answer is there long before, and a trigger that was missed is no pass.
+        let clean = IN_THE_WINDOW
+            .replace("bugs = [\"state-before-sidecar\"]", "")
+            .replace("after = \"20ms\"", "after = \"900ms\"");
+        let file = scene.file("clean.toml", clean);
+        let said = scene.say(&["run", "--json", "--plan", &file]);
+        assert_eq!(said.code, 3);
+        let judgement = said.json();
+        assert_eq!(verdict_of(&judgement, "ROL-RESTART"), "valid");
+        assert_eq!(verdict_of(&judgement, "SELF-NONEMPTY"), "inconclusive");
+    }
+
+    #[test]
+    fn a_long_plan_of_many_faults_is_valid() {
+        let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/plans/hard-life.toml");
+        let plan = std::fs::read_to_string(plan).expect("a plan");
+        for (seed, snapshots_every) in [(1, "50"), (2, "80"), (3, "10000")] {
+            let scene = Scene::new();
+            let every = format!("snapshot-every = {snapshots_every}");
+            let text = plan
+                .replace("\nseed = 1\n", &format!("\nseed = {seed}\n"))
+                .replace("snapshot-every = 50", &every);
+            let file = scene.file("plan.toml", text);
+            let said = scene.conclusive(&["run", "--plan", &file]);
+            assert_eq!(said.code, 0, "seed {seed}");
+        }
+    }
+}

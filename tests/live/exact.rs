@@ -1,0 +1,110 @@
+//! Runs in an emulated machine: a seed reproduces them byte for byte, and a shell opens at any time. Needs QEMU.
+
+use keyquake_test_support::{CommandOutput, Scene};
+use serde_json::Value;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+/// Followers drop writes in any case.
+const PLAN: &str = r#"
+format = 1
+seed = 1
+time = "4s"
+faults = [{ at = "1s", for = "500ms", fault = "kill", target = "n2" }]
+
+[cluster]
+system = "reference"
+nodes = 3
+release = "6d"
+bugs = ["drops-writes-from-6d"]
+
+[[workloads]]
+name = "append"
+rate = 40.0
+"#;
+
+/// For the shell in the machine: one node alone stands still for a while, so that messages to it wait.
+const COMMANDS: &[u8] = b"nodes
+set -- $(nodes)
+kill -CONT -1; kill -STOP $1
+sleep 0.2
+kill -STOP -1
+packets
+ls nodes
+";
+
+/// Machines are kept for the next test run: the kernel need not be fetched again.
+fn keyquake(scene: &Scene, words: &[&str]) -> Command {
+    let mut command = scene.keyquake(words);
+    let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("emulated");
+    command.env("XDG_CACHE_HOME", cache);
+    command
+}
+
+fn say(scene: &Scene, words: &[&str]) -> CommandOutput {
+    CommandOutput::heard(keyquake(scene, words))
+}
+
+/// What `run.json` says of the emulated machine.
+fn exact_run(folder: &Path) -> Value {
+    let text = std::fs::read_to_string(folder.join("run.json")).expect("run.json");
+    let run: Value = serde_json::from_str(&text).expect("JSON");
+    run["exact"].clone()
+}
+
+#[test]
+fn a_seed_repeats_a_run_in_an_emulated_machine() {
+    let scene = Scene::new();
+    scene.file("plan.toml", PLAN);
+    let run = |seed: &str| -> PathBuf {
+        let said = say(&scene, &["run", "--plan", "plan.toml", "--exact", seed]);
+        assert_eq!(said.code, 1, "{}", said.stderr);
+        let line = said
+            .stdout
+            .lines()
+            .find_map(|line| line.strip_prefix("report  "));
+        let page = PathBuf::from(line.expect("a report").trim());
+        page.parent()
+            .expect("it lies in the run's folder")
+            .to_owned()
+    };
+    let (first, other) = (run("1"), run("2"));
+    let [one, two] = [&first, &other].map(|folder| exact_run(folder));
+    assert_eq!(one["seed"], "1", "{one}");
+    assert_ne!(
+        one["digest"], two["digest"],
+        "another seed makes another run"
+    );
+
+    // The machine is made again by the seed that the run names, and leaves the same.
+    let name = first.file_name().expect("an id").to_str().expect("plain");
+    let replayed = say(&scene, &["replay", name, "--exact", "--json"]);
+    assert_eq!(replayed.code, 0, "{}", replayed.stderr);
+    let replayed = replayed.json();
+    assert!(
+        replayed["seed"] == "1" && replayed["trials"] == 2,
+        "{replayed}"
+    );
+    let again = replayed["run"].as_str().expect("a folder");
+    assert_eq!(exact_run(Path::new(again)), one);
+
+    // All nodes are there at that moment, with their disks.
+    let mut look = keyquake(&scene, &["look", name, "--at", "2500ms"]);
+    look.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut look = look.spawn().expect("keyquake starts");
+    let mut commands = look.stdin.take().expect("it is piped");
+    commands.write_all(COMMANDS).expect("it reads them");
+    drop(commands);
+    let shown = CommandOutput::of(look.wait_with_output().expect("it ends"));
+    assert_eq!(shown.code, 0);
+    let processes = shown
+        .stdout
+        .lines()
+        .filter(|line| line.contains("--raftId"));
+    assert_eq!(processes.count(), 3, "{}", shown.stdout);
+    let waits = |line: &str| line.contains(" → n") && line.contains("bytes to read: ");
+    assert!(shown.stdout.lines().any(waits), "{}", shown.stdout);
+    let disks: Vec<&str> = shown.stdout.split_whitespace().rev().take(3).collect();
+    assert_eq!(disks, ["n3", "n2", "n1"], "{}", shown.stdout);
+}

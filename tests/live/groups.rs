@@ -1,0 +1,37 @@
+//! A run on a cluster of several Raft groups.
+
+use keyquake_test_support::{Scene, binary, verdict_of};
+use serde_json::Value;
+use std::path::Path;
+
+#[test]
+fn groups_are_split_led_apart_and_audited() {
+    let scene = Scene::new();
+    let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/plans/matrix/groups-change.toml");
+    let judgement = scene
+        .conclusive(&["run", "--json", "--plan", plan.to_str().expect("UTF-8")])
+        .json();
+    for id in [
+        "LIN",
+        "SSER",
+        "GROUP-ATOMIC",
+        "GROUP-ORDER",
+        "CONV",
+        "ENC-PLAIN",
+        "ENC-OPEN",
+    ] {
+        assert_eq!(verdict_of(&judgement, id), "valid", "{id}");
+    }
+    assert_eq!(judgement["stats"]["faults"]["effective"], 3);
+    let run = scene.run_folder();
+    let evidence = std::fs::read(run.join("evidence/evidence.json")).expect("the evidence");
+    let evidence: Value = serde_json::from_slice(&evidence).expect("JSON");
+    assert_ne!(evidence["leaders_apart"][0], Value::Null, "{evidence}");
+
+    // A replica that lacks the last group's state is noticed.
+    let state = |node: &str, group: u8| run.join(format!("nodes/{node}/group-{group}/fsm.db"));
+    std::fs::remove_dir_all(state("n2", 3)).expect("a state");
+    std::fs::rename(state("n1", 2), state("n2", 3)).expect("another group's state");
+    let again = scene.say(&["check", "--json", "latest"]).json();
+    assert_eq!(verdict_of(&again, "CONV"), "violated");
+}

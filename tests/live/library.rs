@@ -1,0 +1,94 @@
+//! The library: concurrent runs in one process.
+
+use keyquake::{
+    ImageSource, NetworkKind, Observer, Plan, Programs, RunErrorKind, RunOptions, RunState,
+    StopToken,
+};
+use keyquake_judge::Verdict;
+use keyquake_test_support::{ATTEMPTS, Scene, binary, leftovers, retry};
+use std::process::Command;
+
+/// A plan on three nodes of the reference store, with more lines for the cluster.
+fn plan(time: &str, faults: &str, cluster: &str) -> Plan {
+    let text = format!(
+        "format = 1\nseed = 7\ntime = \"{time}\"\nfaults = [{faults}]\n\
+         [cluster]\nnodes = 3\n{cluster}\n[[workloads]]\nname = \"register\"\n"
+    );
+    Plan::parse(&text).expect("a plan")
+}
+
+const REFERENCE: &str = "system = \"reference\"";
+
+fn options(scene: &Scene, program: &str) -> RunOptions {
+    let mut programs = Programs::default();
+    let program = ImageSource::Program(program.into());
+    programs.add(None, program);
+    RunOptions {
+        programs,
+        ..RunOptions::new(scene.dir.path().join("runs"))
+    }
+}
+
+fn own_program() -> &'static str {
+    binary().to_str().expect("UTF-8")
+}
+
+#[test]
+fn runs_of_one_process_have_networks_of_their_own() {
+    let scene = Scene::new();
+    let mut options = options(&scene, own_program());
+    // Others can have namespaces only if the process asked for them before it had threads.
+    let fault = if nix::unistd::geteuid().is_root() {
+        options.network = NetworkKind::Namespace;
+        "partition-one"
+    } else {
+        "kill"
+    };
+    let fault =
+        format!("{{ at = \"2s\", for = \"1s\", fault = \"{fault}\", target = \"leader\" }}");
+    let plan = plan("6s", &fault, REFERENCE);
+    let runs = retry(ATTEMPTS, || {
+        let runs = std::thread::scope(|scope| {
+            let run = || scope.spawn(|| keyquake::run(&plan, &options));
+            [run(), run()].map(|thread| thread.join().expect("no panic").expect("a verdict"))
+        });
+        for run in &runs {
+            assert_ne!(
+                run.judgement.verdict,
+                Verdict::Violated,
+                "{}",
+                run.judgement
+            );
+        }
+        if runs
+            .iter()
+            .any(|run| run.judgement.verdict == Verdict::Inconclusive)
+        {
+            return Err("inconclusive".to_owned());
+        }
+        Ok(runs)
+    });
+    for run in &runs {
+        assert_eq!(run.judgement.verdict, Verdict::Valid, "{}", run.judgement);
+        let written = |file: &str| {
+            let about = std::fs::metadata(run.folder.path().join(file)).expect(file);
+            about.modified().expect("a time")
+        };
+        // Certifying may take long, and must not cost the verdict.
+        assert!(written("verdict.json") <= written("certificates/LIN.json"));
+    }
+    assert_ne!(runs[0].folder, runs[1].folder);
+    assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
+}
+
+/// `examples/run.rs` is also the example in the crate's documentation. `tests/live.sh` builds it.
+#[test]
+fn the_example_program_is_valid() {
+    let scene = Scene::new();
+    let output = scene.conclusive_with(|| {
+        let mut command = Command::new(binary().with_file_name("examples/run"));
+        command.env("TMPDIR", scene.dir.path());
+        command
+    });
+    assert_eq!(output.code, 0);
+}

@@ -1,0 +1,29 @@
+//! Links that lose, delay or hold back packets, on the reference store.
+
+use keyquake_test_support::{Scene, verdict_of};
+use std::path::Path;
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_store_lives_with_packets_that_come_late_or_never() {
+        let scene = Scene::new();
+        let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/plans/late-packets.toml");
+        let said = scene.conclusive(&["run", "--json", "--plan", plan.to_str().expect("UTF-8")]);
+        let judgement = said.json();
+        for id in ["LIN", "SSER", "DUR", "SELF-NONEMPTY"] {
+            assert_eq!(verdict_of(&judgement, id), "valid", "{id}");
+        }
+        assert_eq!(judgement["stats"]["faults"]["effective"], 5);
+        let report = scene.run_folder().join("report.html");
+        let report = std::fs::read_to_string(report).expect("a report");
+        for evidence in [
+            "that were held back arrived in order",
+            "→clients",
+            "a proxy withholds answers to /keyquake.node.Forward/Execute",
+        ] {
+            assert!(report.contains(evidence), "{evidence}");
+        }
+    }
+}

@@ -1,0 +1,31 @@
+//! Settings that a run inherits from its parent process, and that must not change its verdict.
+
+use keyquake_cluster::Ending;
+use keyquake_judge::LOST_STATUS;
+use keyquake_test_support::{CommandOutput, Scene, verdict_of};
+use nix::sys::signal::{SigHandler, Signal, signal};
+use std::os::unix::process::CommandExt;
+
+/// Some window managers ignore SIGCHLD, and all their children inherit that.
+#[test]
+fn kills_are_seen_below_a_parent_that_ignores_its_children() {
+    let scene = Scene::new();
+    let words = [
+        "run", "--json", "--seed", "7", "--time", "8s", "--faults", "kill",
+    ];
+    let deafen = || {
+        // SAFETY: no handler runs.
+        unsafe { signal(Signal::SIGCHLD, SigHandler::SigIgn) }?;
+        Ok(())
+    };
+    let said = scene.conclusive_with(|| {
+        let mut command = scene.keyquake(&words);
+        // SAFETY: one system call.
+        unsafe { command.pre_exec(deafen) };
+        command
+    });
+    assert_eq!(said.code, 0, "{}", said.stderr);
+    let judgement = said.json();
+    assert_eq!(verdict_of(&judgement, "ROL-RESTART"), "valid");
+    assert!(judgement["stats"]["faults"]["effective"].as_u64() > Some(0));
+}

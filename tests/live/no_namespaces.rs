@@ -1,0 +1,50 @@
+//! Runs on a host that does not permit network namespaces.
+
+use keyquake_test_support::{CommandOutput, Scene, binary, run_folders};
+use std::net::TcpListener;
+
+#[test]
+fn no_permission_for_namespaces() {
+    let scene = Scene::new();
+    // A user namespace that allows no network namespaces stands for such a host.
+    let denied = |words: &str| {
+        let script = format!(
+            "echo 0 > /proc/sys/user/max_net_namespaces && exec {} {words}",
+            binary().display()
+        );
+        let mut command = std::process::Command::new("unshare");
+        command.args(["--user", "--map-root-user", "sh", "-c", &script]);
+        command.env("KEYQUAKE_RESULTS", scene.dir.path().join("runs"));
+        command
+    };
+    let forced = CommandOutput::heard(denied("run --network namespace"));
+    assert_eq!(forced.code, 4, "{}", forced.stderr);
+    assert!(
+        forced
+            .stderr
+            .contains("no permission to create network namespaces")
+    );
+    assert!(
+        forced.stderr.contains("--network loopback"),
+        "{}",
+        forced.stderr
+    );
+    let asked = CommandOutput::heard(denied("run --faults partition"));
+    assert_eq!(asked.code, 4, "{}", asked.stderr);
+    assert!(
+        asked.stderr.contains("--faults kill,pause"),
+        "{}",
+        asked.stderr
+    );
+    let fallen_back = scene.conclusive_with(|| denied("run --seed 1 --time 6s"));
+    assert_eq!(
+        fallen_back.code, 0,
+        "{}{}",
+        fallen_back.stdout, fallen_back.stderr
+    );
+    assert!(
+        fallen_back
+            .stderr
+            .contains("network: loopback, so no partitions")
+    );
+}

@@ -1,0 +1,209 @@
+//! Triggers: each kind fires on the reference store, and each can be missed.
+
+use keyquake_test_support::{Scene, verdict_of};
+use std::path::Path;
+
+/// The text of a run's report.
+fn report(folder: &Path) -> String {
+    std::fs::read_to_string(folder.join("report.html")).expect("a report")
+}
+
+const MISSED: &str = r#"
+format = 1
+seed = 1
+time = "6s"
+faults = [
+  { when = { operations = 10_000_000 }, within = "1s", for = "1s", fault = "kill", target = "leader" },
+  { when = { log = "no such words" }, within = "1s", for = "1s", fault = "kill", target = "leader" },
+  { when = { answer = "raft-cutover" }, within = "1s", fault = "admin", call = "rotate-raft" },
+  { at = "3s", fault = "admin", call = "bootstrap" },
+  { when = { between = "bootstrap" }, within = "1s", for = "1s", fault = "pause", target = "n1" },
+]
+[cluster]
+system = "reference"
+nodes = 3
+release = "6f"
+encryption = "storage"
+[[workloads]]
+name = "register"
+"#;
+
+#[test]
+fn triggers_that_do_not_fire_are_no_pass() {
+    let scene = Scene::new();
+    let said = scene.say(&["run", "--json", "--plan", &scene.file("plan.toml", MISSED)]);
+    assert_eq!(said.code, 3);
+    let judgement = said.json();
+    for (id, verdict) in [
+        ("LIN", "valid"),
+        ("ROL-RESTART", "valid"),
+        ("SELF-NONEMPTY", "inconclusive"),
+    ] {
+        assert_eq!(verdict_of(&judgement, id), verdict, "{id}");
+    }
+    let report = report(&scene.run_folder());
+    let missed = report.matches("the moment did not come: ").count();
+    assert_eq!(missed, 4);
+    for why in [
+        "did not come: operation 10000000: only ",
+        " wrote in time contains it",
+        "did not come: another raft-cutover: n1 is still 0, n2 is still 0, n3 is still 0",
+        "did not come: bootstrap: ",
+    ] {
+        assert!(report.contains(why), "{why}");
+    }
+}
+
+/// A follower is paused while a key is rotated.
+const AWAY: &str = r#"
+format = 1
+seed = 1
+time = "14s"
+faults = [
+  { at = "2s", until = "snapshot", for = "9s", fault = "pause", target = "follower" },
+  { at = "3s", fault = "admin", call = "rotate-storage" },
+]
+[cluster]
+system = "reference"
+nodes = 3
+release = "6f"
+encryption = "raft"
+snapshot-every = 100
+[[workloads]]
+name = "register"
+"#;
+
+const AT_A_STEP: &str = r#"
+format = 1
+seed = 1
+time = "12s"
+faults = [
+  { at = "1s", fault = "admin", call = "rotate-storage" },
+  { when = { file = "sidecar.json", event = "renamed", node = "n1" }, within = "4s", for = "500ms", fault = "kill", target = "n1" },
+  { at = "7s", fault = "admin", call = "rotate-storage" },
+  { when = { file = "sidecar.json", event = "renamed", before = "folder-sync", node = "n2" }, within = "4s", for = "500ms", fault = "power-loss", target = "n2" },
+]
+[cluster]
+system = "reference"
+nodes = 3
+release = "6f"
+encryption = "storage"
+[[workloads]]
+name = "register"
+"#;
+
+#[test]
+fn a_node_dies_exactly_at_a_step_on_its_fuse_disk() {
+    let scene = Scene::new();
+    let said = scene.conclusive(&[
+        "run",
+        "--json",
+        "--plan",
+        &scene.file("plan.toml", AT_A_STEP),
+    ]);
+    assert_eq!(said.code, 0, "{}", said.stdout);
+    assert_eq!(said.json()["stats"]["faults"]["effective"], 4);
+    let folder = scene.run_folder();
+    let report = report(&folder);
+    for moment in [
+        "n1 was held at keys/sidecar.json renamed",
+        "n2 was held before keys was synced",
+    ] {
+        assert_eq!(report.matches(moment).count(), 1, "{moment}");
+    }
+    let steps = std::fs::read_to_string(folder.join("disk-steps.json")).expect("the steps");
+    let steps: serde_json::Value = serde_json::from_str(&steps).expect("JSON");
+    let steps = steps["steps"].as_array().expect("steps");
+    let of_n1: Vec<_> = steps.iter().filter(|step| step["node"] == "n1").collect();
+    // The rename was its last step before it died.
+    let renamed = |step: &&serde_json::Value| step["event"] == "renamed";
+    let at = of_n1.iter().position(renamed).expect("the rename");
+    let next = of_n1[at + 1]["time_ns"].as_u64().expect("a time");
+    let pause = next - of_n1[at]["time_ns"].as_u64().expect("a time");
+    assert!(pause > 400_000_000, "{pause} ns");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn faults_and_steps_begin_when_their_triggers_fire() {
+        let scene = Scene::new();
+        let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/plans/moments.toml");
+        let said = scene.conclusive(&["run", "--json", "--plan", plan.to_str().expect("UTF-8")]);
+        assert_eq!(said.code, 0);
+        let judgement = said.json();
+        for id in [
+            "LIN",
+            "SSER",
+            "DUR",
+            "AVAIL",
+            "ROL-RESTART",
+            "SELF-NONEMPTY",
+        ] {
+            assert_eq!(verdict_of(&judgement, id), "valid", "{id}");
+        }
+        assert_eq!(judgement["stats"]["faults"]["effective"], 8);
+        let report = report(&scene.run_folder());
+        for moment in [
+            " ms after operation 400 was done (4",
+            " ms after rotate-storage was shown by ",
+            ", and not yet by ",
+            " ms after leader of ",
+            " ms after n1 wrote ",
+        ] {
+            assert_eq!(report.matches(moment).count(), 1, "{moment}");
+        }
+    }
+
+    #[test]
+    fn a_follower_is_paused_until_it_must_catch_up_by_snapshot() {
+        let scene = Scene::new();
+        let said = scene.conclusive(&["run", "--json", "--plan", &scene.file("plan.toml", AWAY)]);
+        assert_eq!(said.code, 0);
+        let judgement = said.json();
+        for id in ["LIN", "DUR", "AVAIL", "SELF-NONEMPTY"] {
+            assert_eq!(verdict_of(&judgement, id), "valid", "{id}");
+        }
+        let folder = scene.run_folder();
+        let told = report(&folder);
+        for evidence in [
+            " can have entries up to ",
+            " has caught up by a snapshot: its own is at ",
+        ] {
+            assert_eq!(told.matches(evidence).count(), 1, "{evidence}");
+        }
+        let installed = |node: &str| {
+            let log = std::fs::read_to_string(folder.join(format!("logs/{node}.log")));
+            log.expect("a log").contains("installing a snapshot")
+        };
+        let installed = ["n1", "n2", "n3"].map(installed);
+        assert_eq!(
+            installed.iter().filter(|&&it| it).count(),
+            1,
+            "{installed:?}"
+        );
+    }
+
+    #[test]
+    fn a_snapshot_that_is_never_taken_is_no_pass() {
+        let scene = Scene::new();
+        let text = AWAY.replace("snapshot-every = 100", "snapshot-every = 1_000_000");
+        let text = text.replace("9s", "3s").replace("14s", "8s");
+        let said = scene.say(&["run", "--json", "--plan", &scene.file("plan.toml", text)]);
+        assert_eq!(said.code, 3);
+        assert_eq!(verdict_of(&said.json(), "SELF-NONEMPTY"), "inconclusive");
+        assert!(report(&scene.run_folder()).contains("it was held for too short: "));
+    }
+
+    #[test]
+    fn a_follower_catches_up_across_changes_of_keys() {
+        let scene = Scene::new();
+        let plan =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/plans/catch-up-by-snapshot.toml");
+        let said = scene.conclusive(&["run", "--plan", plan.to_str().expect("UTF-8")]);
+        assert_eq!(said.code, 0);
+        let caught_up = " has caught up by a snapshot: ";
+        assert_eq!(report(&scene.run_folder()).matches(caught_up).count(), 3);
+    }
+}

@@ -1,0 +1,184 @@
+//! Runs the commands of the manual as a reader would: one test per page, each in a directory of its own.
+//!
+//! Each command in a block marked `sh` must exit with the code in its comment `# exit code N`, and otherwise with 0.
+//! A block that starts with a comment containing only a file name is written to that file.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::net::TcpListener;
+use std::os::unix::fs::symlink;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use keyquake_test_support::manual::{NOT_RUN, Shown, blocks, commands, pages};
+use keyquake_test_support::{ATTEMPTS, CommandOutput, INCONCLUSIVE, Scene, binary, retry, root};
+use libtest_mimic::Trial;
+
+/// Text in a command that reveals a prerequisite, and the word by which `./test` finds the tests to skip without it.
+const PREREQUISITES: [(&str, &str); 3] = [
+    ("--runtime docker", "in_containers"),
+    ("etcd", "etcd"),
+    ("chromium", "browser"),
+];
+
+/// The exit code of a page's script when a command that should find a seeded bug was valid.
+const MISSED_BUG: i32 = 10;
+
+pub fn tests() -> Vec<Trial> {
+    let mut tests = Vec::new();
+    for (path, page) in pages() {
+        let commands = runnable(&page);
+        if commands.is_empty() {
+            continue;
+        }
+        let mut name = "manual::".to_owned();
+        for (text, prerequisite) in PREREQUISITES {
+            if commands.iter().any(|command| command.text.contains(text)) {
+                name += &format!("{prerequisite}::");
+            }
+        }
+        tests.push(Trial::test(
+            format!("{name}{}", path.display()),
+            move || {
+                assert_page_works(&page, &commands);
+                Ok(())
+            },
+        ));
+    }
+    tests
+}
+
+fn runnable(page: &str) -> Vec<Shown> {
+    let mut commands = commands(page);
+    commands.retain(|command| !NOT_RUN.iter().any(|(text, _)| *text == command.text));
+    commands
+}
+
+fn assert_page_works(page: &str, commands: &[Shown]) {
+    retry(ATTEMPTS, || {
+        let output = follow(page, commands);
+        println!("{}{}", output.stdout, output.stderr);
+        let last = output.stdout.lines().rfind(|line| line.starts_with("$ "));
+        let last = last.unwrap_or_default();
+        match output.code {
+            0 => Ok(()),
+            INCONCLUSIVE => Err(format!("inconclusive: {last}")),
+            MISSED_BUG => Err(format!("missed the bug: {last}")),
+            _ => panic!("unexpected exit code: {last}"),
+        }
+    });
+}
+
+/// Runs the commands of a page, and stops at the first one with an unexpected exit code.
+fn follow(page: &str, commands: &[Shown]) -> CommandOutput {
+    let scene = Scene::new();
+    let dir = scene.dir.path();
+    for name in ["docs", "examples", "scripts"] {
+        symlink(root().join(name), dir.join(name)).expect("a link");
+    }
+    for release in ["6a", "6b", "6e", "6f"] {
+        symlink(binary(), dir.join(format!("keyquake-node-{release}"))).expect("a link");
+    }
+    for block in blocks(page) {
+        if let Some(name) = block.lines.first().and_then(|line| file_name(line)) {
+            std::fs::write(dir.join(name), block.lines.join("\n") + "\n").expect("a file");
+        }
+    }
+    let path = std::env::var("PATH").unwrap_or_default();
+    let bin = binary().parent().expect("the binary is in a directory");
+    let mut shell = Command::new("sh");
+    shell
+        .args(["-c", &script(commands)])
+        .env("PATH", format!("{}:{path}", bin.display()))
+        // Files that a page installs for its user are removed with the directory.
+        .env("HOME", dir)
+        .env_remove("KEYQUAKE_RESULTS")
+        .process_group(0)
+        .current_dir(dir);
+    CommandOutput::of(shell.output().expect("a shell"))
+}
+
+/// Returns a script that exits with `INCONCLUSIVE` or `MISSED_BUG` if the page may be retried, and with 1 if not.
+fn script(commands: &[Shown]) -> String {
+    // Nodes that a page leaves running are in its process group.
+    let mut script = "trap 'trap : TERM; kill 0; wait' EXIT\n".to_owned();
+    let ports = free_ports();
+    for Shown { text, code } in commands {
+        let quoted = text.replace('\'', "'\\''");
+        let if_valid = if text.contains("--bug") {
+            MISSED_BUG
+        } else {
+            1
+        };
+        let _ = writeln!(
+            script,
+            "printf '$ %s\\n' '{quoted}'
+{}
+status=$?
+if [ $status != {code} ]; then
+    echo \"exit code $status, expected {code}\"
+    case $status in 0) exit {if_valid} ;; {INCONCLUSIVE}) exit {INCONCLUSIVE} ;; *) exit 1 ;; esac
+fi",
+            shortened(text, &ports)
+        );
+    }
+    script
+}
+
+/// The file name in a line such as `# plan.toml`.
+fn file_name(line: &str) -> Option<&str> {
+    let name = line.trim_start_matches([';', '#']).strip_prefix(' ')?;
+    let is_comment = line.starts_with([';', '#']);
+    (is_comment && name.contains('.') && !name.contains([' ', '/'])).then_some(name)
+}
+
+/// Under this seed, all faults that pages name come within the shortened time.
+const SEED: &str = "1";
+
+/// Adapts a command: less time, the reference store in place of others, and free ports.
+fn shortened(command: &str, ports: &BTreeMap<&str, String>) -> String {
+    // An operator's steps take longer than faults.
+    let time = if command.contains("operator") {
+        "14s"
+    } else {
+        "6s"
+    };
+    let mut words: Vec<&str> = command.split(' ').collect();
+    let draws = command.contains("keyquake run")
+        && !command.contains("--plan")
+        && !command.contains("--scenario");
+    match words.iter().position(|word| *word == "--time") {
+        Some(at) => words[at + 1] = time,
+        None if draws => {
+            let at = words.iter().position(|word| *word == "run");
+            let at = at.expect("`run` is a word") + 1;
+            words.splice(at..at, ["--time", time]);
+        }
+        None => {}
+    }
+    if draws && command.contains("--system elastickv") {
+        // The reference store stands in for elastickv, and lacks DynamoDB and streams.
+        words.extend(["--protocol", "resp", "--workload", "register,append"]);
+    }
+    if draws && !words.contains(&"--seed") {
+        // Within the shortened time, not every seed draws all named faults.
+        words.extend(["--seed", SEED]);
+    }
+    let mut text = words.join(" ");
+    text = text.replace("$(seq 1 50)", "1");
+    text = text.replace("./elastickv-", "./keyquake-node-");
+    text = text.replace("./elastickv", "./keyquake-node-6f");
+    for (shown, free) in ports {
+        text = text.replace(shown, free);
+    }
+    text
+}
+
+/// Free ports in place of those on the pages, without the last digit: ports 1 to 3 of each ten are free.
+fn free_ports() -> BTreeMap<&'static str, String> {
+    let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
+    let mut free = (2000 + std::process::id() as u16 % 500..3200)
+        .filter(|tens| (1..4).all(|digit| is_free(tens * 10 + digit)));
+    let mut next = || free.next().expect("free ports").to_string();
+    BTreeMap::from([("5005", next()), ("6379", next())])
+}

@@ -1,0 +1,56 @@
+//! A plan in `docs/plans`, and the test that runs it.
+
+use std::fs;
+
+use keyquake::Plan;
+use keyquake::plan::RuntimeName;
+use keyquake_test_support::{Scene, root};
+use libtest_mimic::Trial;
+
+/// Reads the plan at `path`, relative to `docs`.
+pub fn read(path: &str) -> Plan {
+    Plan::read(&root().join("docs").join(path)).expect("a valid plan")
+}
+
+/// Returns the name of a plan without `plans/` and the extension, such as `rollout/only-6a`.
+pub fn short_name(path: &str) -> &str {
+    path.trim_start_matches("plans/").trim_end_matches(".toml")
+}
+
+/// Returns the plan for containers if `path` is a rollout plan. Only those are tested in both runtimes.
+pub fn in_containers(path: &str) -> Option<Plan> {
+    path.starts_with("plans/rollout/").then(|| {
+        let mut plan = read(path);
+        plan.cluster.runtime = RuntimeName::Docker;
+        plan
+    })
+}
+
+/// Writes `plan` into the scene and returns its path.
+pub fn write(scene: &Scene, plan: &Plan) -> String {
+    scene.file("plan.toml", plan.to_toml().expect("a plan is TOML"))
+}
+
+/// Creates a test that is ignored if the host lacks something that `plan` needs.
+pub fn test(name: String, plan: Plan, body: impl FnOnce(Plan) + Send + 'static) -> Trial {
+    let supported = is_supported(&plan);
+    Trial::test(name, move || {
+        body(plan);
+        Ok(())
+    })
+    .with_ignored_flag(!supported)
+}
+
+fn is_supported(plan: &Plan) -> bool {
+    let can_open = |device| {
+        fs::File::options()
+            .read(true)
+            .write(true)
+            .open(device)
+            .is_ok()
+    };
+    (!plan.mounts_disks() || can_open("/dev/fuse"))
+        && (!plan.needs_switch() || can_open("/dev/net/tun"))
+        && (!plan.needs_groups() || nix::unistd::geteuid().is_root())
+        && (!plan.needs_clocks() || cfg!(target_arch = "x86_64"))
+}
