@@ -2,6 +2,7 @@
 
 pub mod manual;
 pub mod matrix;
+pub mod recorded;
 mod retry;
 
 use std::path::{Path, PathBuf};
