@@ -27,6 +27,7 @@ mod operator_schedules;
 mod operator_steps;
 mod output;
 mod programs;
+mod recorded;
 mod repeat;
 mod replay_shards;
 mod serve;

@@ -1,0 +1,255 @@
+//! Snapshots of the verdicts, findings and pages that keyquake derives from the runs in `tests/recorded`.
+
+mod facts;
+mod json;
+mod text;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use expect_test::expect_file;
+use keyquake_test_support::{Scene, recorded, verdict_of};
+use serde_json::Value;
+
+use self::json::{items, string};
+
+/// The recordings that also have snapshots of their report and their web pages.
+const WITH_PAGES: [&str; 7] = [
+    "inconclusive",
+    "lost-commit-aborted",
+    "snapshot-not-synced",
+    "stale-read-paused",
+    "valid",
+    "valid-cutovers",
+    "valid-halt",
+];
+
+/// Defines one test per recording. The name of the recording is that of the test, with hyphens.
+macro_rules! recordings {
+    ($($test:ident),* $(,)?) => {
+        const TESTS: &[&str] = &[$(stringify!($test)),*];
+        $(
+            #[test]
+            fn $test() {
+                check_recording(&stringify!($test).replace('_', "-"));
+            }
+        )*
+    };
+}
+
+recordings![
+    cleartext_values,
+    drops_writes_from_6d,
+    epoch_not_synced,
+    guard_skips_kek,
+    inconclusive,
+    kek_in_log,
+    late_local_read,
+    lost_commit_aborted,
+    lost_increments,
+    node_aborts,
+    nonce_of_another,
+    reads_by_wall_clock,
+    removed_member_counts,
+    sidecar_late,
+    snapshot_not_synced,
+    stale_read,
+    stale_read_paused,
+    valid,
+    valid_cutovers,
+    valid_encrypted,
+    valid_etcd,
+    valid_halt,
+    valid_objects,
+    writes_wait_for_slowest,
+];
+
+#[test]
+fn every_recording_has_a_test() {
+    let tested: Vec<_> = TESTS.iter().map(|test| test.replace('_', "-")).collect();
+    assert_eq!(tested, recorded::names());
+    for name in WITH_PAGES {
+        assert!(
+            tested.iter().any(|test| test == name),
+            "{name} is not recorded"
+        );
+    }
+}
+
+#[test]
+fn findings_are_grouped_across_runs() {
+    let scene = Scene::new();
+    let runs: Vec<_> = recorded::names()
+        .into_iter()
+        .map(|name| (recorded::run_id(&unpack(&scene, &name)), name))
+        .collect();
+    let mut grouping = facts::of_findings(&findings(&scene));
+    for (id, name) in &runs {
+        grouping = grouping.replace(id, name);
+    }
+    assert_snapshot("all-runs.facts.txt", &grouping);
+}
+
+/// Both runs were recorded on a saturated host, which makes their unavailability inconclusive.
+#[test]
+fn unavailability_is_a_violation_unless_the_host_was_busy() {
+    for name in ["removed-member-counts", "writes-wait-for-slowest"] {
+        let scene = Scene::new();
+        let run = unpack(&scene, name);
+        assert_eq!(verdict_of(&read_verdict(&run), "AVAIL"), "inconclusive");
+
+        let path = run.join("evidence/evidence.json");
+        let mut evidence: Value =
+            serde_json::from_slice(&fs::read(&path).expect("evidence")).expect("JSON");
+        for periods in ["starved", "busy"] {
+            evidence["machine"][periods] = Value::Array(Vec::new());
+        }
+        fs::write(path, evidence.to_string()).expect("the evidence is written");
+
+        let result = recompute(&scene, &run);
+        assert_eq!(verdict_of(&result.verdict, "AVAIL"), "violated");
+        let variant = format!("{name}.idle");
+        result.assert_facts(&variant);
+        result.assert_messages(&scene, &variant);
+    }
+}
+
+fn check_recording(name: &str) {
+    let scene = Scene::new();
+    let run = unpack(&scene, name);
+    let stored_verdict = facts::of_verdict(&read_verdict(&run));
+    let stored_findings = facts::of_findings(&findings(&scene));
+    let stored_certificates = verify(&scene, &run);
+
+    let result = recompute(&scene, &run);
+
+    result.assert_facts(name);
+    // Updating the snapshots cannot hide a difference from the version that recorded the run.
+    assert_eq!(facts::of_verdict(&result.verdict), stored_verdict);
+    assert_eq!(facts::of_findings(&result.findings), stored_findings);
+    assert_eq!(result.certificates, stored_certificates);
+
+    result.assert_messages(&scene, name);
+    if WITH_PAGES.contains(&name) {
+        let report = text::of_page(&run.join("report.html"));
+        assert_text(&scene, &format!("{name}.report.txt"), &report);
+        let pages = site_text(&scene, &run, &result.findings);
+        assert_text(&scene, &format!("{name}.pages.txt"), &pages);
+    }
+}
+
+/// What the binary under test derives from a run.
+struct Recomputed {
+    exit_code: i32,
+    verdict: Value,
+    findings: Value,
+    certificates: String,
+    summary: String,
+}
+
+/// Checks the only run of a scene again.
+fn recompute(scene: &Scene, run: &Path) -> Recomputed {
+    // `findings` and `serve` read the stored verdict, so replace it with the one that `report` computes.
+    remove_derived_files(run);
+    let checked = scene.say(&["check", "latest", "--json"]);
+    let verdict = checked.json();
+    let reported = scene.say(&["report", "latest"]);
+    assert_eq!(reported.code, checked.code);
+    assert_eq!(
+        facts::of_verdict(&read_verdict(run)),
+        facts::of_verdict(&verdict)
+    );
+    Recomputed {
+        exit_code: checked.code,
+        verdict,
+        findings: findings(scene),
+        certificates: verify(scene, run),
+        summary: reported.stdout,
+    }
+}
+
+impl Recomputed {
+    fn assert_facts(&self, name: &str) {
+        let facts = format!(
+            "exit code {}\n{}\n# Certificates\n{}\n# Findings\n{}",
+            self.exit_code,
+            facts::of_verdict(&self.verdict),
+            self.certificates,
+            facts::of_findings(&self.findings)
+        );
+        assert_snapshot(&format!("{name}.facts.txt"), &facts);
+    }
+
+    fn assert_messages(&self, scene: &Scene, name: &str) {
+        let details = text::of_verdict(&self.verdict, &self.findings);
+        let messages = format!("# Summary\n{}\n{details}", self.summary);
+        assert_text(scene, &format!("{name}.messages.txt"), &messages);
+    }
+}
+
+fn unpack(scene: &Scene, name: &str) -> PathBuf {
+    recorded::unpack(name, &scene.dir.path().join("runs"))
+}
+
+fn read_verdict(run: &Path) -> Value {
+    let bytes = fs::read(run.join("verdict.json")).expect("a stored verdict");
+    serde_json::from_slice(&bytes).expect("the verdict is JSON")
+}
+
+fn findings(scene: &Scene) -> Value {
+    let output = scene.say(&["findings", "--json"]);
+    assert_eq!((output.code, output.stderr.as_str()), (0, ""));
+    output.json()
+}
+
+/// Verifies the certificates of a run, and returns what they prove.
+fn verify(scene: &Scene, run: &Path) -> String {
+    let output = scene.say(&["verify", "latest", "--json"]);
+    // Only registers and lists have certificates.
+    if !run.join("certificates").exists() {
+        assert_eq!(output.code, 2);
+        return String::new();
+    }
+    assert_eq!(output.code, 0, "the certificates hold");
+    facts::of_certificates(&output.json())
+}
+
+fn remove_derived_files(run: &Path) {
+    for file in ["verdict.json", "audit.json", "report.html", "junit.xml"] {
+        if run.join(file).exists() {
+            fs::remove_file(run.join(file)).expect("the file is deleted");
+        }
+    }
+    if run.join("certificates").exists() {
+        fs::remove_dir_all(run.join("certificates")).expect("the certificates are deleted");
+    }
+}
+
+/// Returns the text of the web pages of a scene with one run.
+fn site_text(scene: &Scene, run: &Path, findings: &Value) -> String {
+    assert_eq!(scene.say(&["serve", "--write", "site"]).code, 0);
+    let mut pages = vec![
+        "index.html".to_owned(),
+        "runs.html".to_owned(),
+        format!("runs/{}/index.html", recorded::run_id(run)),
+    ];
+    for finding in items(findings) {
+        pages.push(format!("findings/{}.html", string(&finding["id"])));
+    }
+    let site = scene.dir.path().join("site");
+    let texts: Vec<_> = pages
+        .iter()
+        .map(|page| format!("# {page}\n{}", text::of_page(&site.join(page))))
+        .collect();
+    texts.join("\n")
+}
+
+/// Compares text that may contain the path of the scene.
+fn assert_text(scene: &Scene, file: &str, actual: &str) {
+    let path = scene.dir.path().to_str().expect("a UTF-8 path");
+    assert_snapshot(file, &actual.replace(path, "$TMP"));
+}
+
+fn assert_snapshot(file: &str, actual: &str) {
+    expect_file![recorded::directory().join("snapshots").join(file)].assert_eq(actual);
+}
