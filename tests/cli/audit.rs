@@ -1,5 +1,4 @@
-//! `keyquake audit` on the disks of real clusters: killed, restarted, cut over and rotated
-//! under load, with a snapshot every 50 entries.
+//! `keyquake audit` on the disks of recorded runs, intact and tampered with.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,60 +7,18 @@ use std::time::SystemTime;
 use keyquake_audit::nonces::NonceRegistry;
 use serde_json::Value;
 
-use keyquake_test_support::{CommandOutput, Scene, anomalies_of, verdict_of};
+use keyquake_test_support::recorded::unpack;
+use keyquake_test_support::{Scene, anomalies_of, verdict_of};
 
-/// Forces snapshots and cuts of the log within a second.
-const SNAPSHOT_EVERY: (&str, &str) = ("ELASTICKV_RAFT_SNAPSHOT_COUNT", "50");
+/// A run with both cutovers, two rotations and two kills under load, and a snapshot every 50 entries. Its values date
+/// from before phase 1, from between the phases, and from after phase 2.
+const CUTOVERS: &str = "valid-cutovers";
 
-/// A cluster with keys; cutovers, rotations and kills while clients write: values from
-/// before phase 1, from between the phases, and from after phase 2.
-const LIFE: &str = r#"
-format = 1
-seed = 7
-time = "9s"
-[cluster]
-system = "reference"
-nodes = 3
-encryption = "keys"
-[[workloads]]
-name = "register"
-[[workloads]]
-name = "append"
-[[faults]]
-at = "1s"
-fault = "admin"
-call = "enable-storage-envelope"
-[[faults]]
-at = "2s"
-fault = "admin"
-call = "enable-raft-envelope"
-[[faults]]
-at = "3s"
-for = "700ms"
-fault = "kill"
-target = "leader"
-[[faults]]
-at = "5s"
-fault = "admin"
-call = "rotate-storage"
-[[faults]]
-at = "5500ms"
-fault = "admin"
-call = "rotate-raft"
-[[faults]]
-at = "6s"
-for = "700ms"
-fault = "kill"
-target = "n2"
-"#;
-
-fn run(scene: &Scene, words: &[&str]) -> PathBuf {
-    let (name, value) = SNAPSHOT_EVERY;
-    let mut command = scene.keyquake(&[&["run"], words].concat());
-    let said = CommandOutput::of(command.env(name, value).output().expect("keyquake starts"));
-    println!("{}{}", said.stdout, said.stderr);
-    assert!([0, 1].contains(&said.code), "the run was judged");
-    scene.run_folder()
+/// Returns a scene that contains one recorded run, and the directory of that run.
+fn scene_with(recording: &str) -> (Scene, PathBuf) {
+    let scene = Scene::new();
+    let run = unpack(recording, &scene.dir.path().join("runs"));
+    (scene, run)
 }
 
 /// Envelopes that opened in a kind of place, and those that did not, over all nodes.
@@ -90,8 +47,7 @@ fn listing(folder: &Path) -> Vec<(PathBuf, u64, SystemTime)> {
 
 #[test]
 fn after_cutovers_rotations_and_kills_every_envelope_opens_and_no_canary_is_left() {
-    let scene = Scene::new();
-    let folder = run(&scene, &["--plan", &scene.file("plan.toml", LIFE)]);
+    let (scene, folder) = scene_with(CUTOVERS);
     let before = listing(&folder);
     let said = scene.say(&["audit", "latest", "--json"]);
     assert_eq!(said.code, 0);
@@ -127,13 +83,11 @@ fn after_cutovers_rotations_and_kills_every_envelope_opens_and_no_canary_is_left
         (count("living_seen"), 0)
     );
     assert_eq!(audit["gaps"], serde_json::json!([]));
-
-    tampered_copies(&scene, &folder);
-    older_state_put_back(&scene, &folder);
 }
 
-/// A node's state as it was copied during the run, put in the place of the one at the end.
-fn older_state_put_back(scene: &Scene, run: &Path) {
+#[test]
+fn a_state_that_was_replaced_by_an_older_copy_is_found() {
+    let (scene, run) = scene_with(CUTOVERS);
     let index = fs::read(run.join("evidence/evidence.json")).expect("evidence");
     let index: Value = serde_json::from_slice(&index).expect("JSON");
     let collections = index["collections"].as_array().expect("collections");
@@ -152,18 +106,15 @@ fn older_state_put_back(scene: &Scene, run: &Path) {
         .expect("a copy");
     let (folder, id) = (copy["folder"].as_str(), copy["raft_id"].as_str());
     let id = id.expect("a name");
-    let older = run
+    // Take the older state from a second copy of the run, so that the evidence stays complete.
+    let older = unpack(CUTOVERS, &scene.dir.path().join("second"))
         .join(folder.expect("a folder"))
         .join("data")
         .join(id)
         .join("fsm.db");
     let state = run.join("nodes").join(id).join("fsm.db");
     fs::remove_dir_all(&state).expect("a state");
-    let copied = std::process::Command::new("cp")
-        .args(["-a", "--sparse=always"])
-        .args([older, state])
-        .status();
-    assert!(copied.expect("cp starts").success());
+    fs::rename(older, state).expect("the state is replaced");
     let said = scene.say(&["audit", "latest", "--json"]);
     assert_eq!(said.code, 1);
     let audit = said.json();
@@ -172,7 +123,9 @@ fn older_state_put_back(scene: &Scene, run: &Path) {
 }
 
 /// A registry takes in the nonces of an audit once, and only one process at a time can use it.
-fn remembered(scene: &Scene, run: &Path) {
+#[test]
+fn a_nonce_registry_counts_an_audit_once_and_is_exclusive() {
+    let (scene, run) = scene_with(CUTOVERS);
     let file = scene.dir.path().join("nonces");
     let word = file.to_str().expect("UTF-8");
     for _ in 0..2 {
@@ -197,8 +150,9 @@ fn remembered(scene: &Scene, run: &Path) {
     assert!(said.stderr.contains("no nonce registry"));
 }
 
-/// The same disks as a folder of data directories, whole and with one bit changed.
-fn tampered_copies(scene: &Scene, run: &Path) {
+#[test]
+fn a_flipped_bit_is_found_in_bare_data_directories() {
+    let (scene, run) = scene_with(CUTOVERS);
     let history = run.join("history.kqh");
     let kek = run.join("kek");
     let sidecar = |node: &str| {
@@ -220,14 +174,8 @@ fn tampered_copies(scene: &Scene, run: &Path) {
         scene.say(&words)
     };
     assert_eq!(audit(&run.join("nodes")).code, 0, "the disks as they are");
-    remembered(scene, run);
 
-    let copy = scene.dir.path().join("copy");
-    let copied = std::process::Command::new("cp")
-        .args(["-a", "--sparse=always"])
-        .args([run.join("nodes"), copy.clone()])
-        .status();
-    assert!(copied.expect("cp starts").success());
+    let copy = unpack(CUTOVERS, &scene.dir.path().join("second")).join("nodes");
     let snapshots = fs::read_dir(copy.join("n3/fsm-snap")).expect("snapshots");
     let newest = snapshots.map(|entry| entry.expect("a file").path()).max();
     let newest = newest.expect("a snapshot");
@@ -251,8 +199,7 @@ fn tampered_copies(scene: &Scene, run: &Path) {
 
 #[test]
 fn where_nothing_is_encrypted_the_scan_finds_the_values() {
-    let scene = Scene::new();
-    run(&scene, &["--seed", "3", "--time", "6s", "--faults", "kill"]);
+    let (scene, _) = scene_with("valid");
     let said = scene.say(&["audit", "latest", "--json"]);
     assert_eq!(said.code, 0);
     let audit = said.json();
@@ -267,9 +214,7 @@ fn where_nothing_is_encrypted_the_scan_finds_the_values() {
 
 #[test]
 fn between_the_phases_values_are_in_the_clear_in_the_log_only() {
-    let scene = Scene::new();
-    let words = ["--seed", "3", "--time", "4s", "--faults", "none"];
-    run(&scene, &[&words[..], &["--encryption", "storage"]].concat());
+    let (scene, _) = scene_with("valid-encrypted");
     let said = scene.say(&["audit", "latest", "--json"]);
     assert_eq!(said.code, 0);
     let audit = said.json();

@@ -1,153 +1,36 @@
-//! Evidence collected while a run goes on, and judged with it.
+//! The evidence that recorded runs collected: how it is reported, and what happens when it is missing.
 
-use std::path::Path;
+use std::fs;
 
-use serde_json::Value;
-
-use keyquake_test_support::{Scene, anomalies_of, leftovers, verdict_of};
-
-fn evidence(folder: &Path) -> Value {
-    let text = std::fs::read(folder.join("evidence/evidence.json")).expect("an index");
-    serde_json::from_slice(&text).expect("JSON")
-}
-
-/// The storage key is rotated twice, the raft key once.
-const ROTATIONS: &str = r#"
-format = 1
-seed = 1
-time = "8s"
-faults = [
-  { at = "1s", fault = "admin", call = "rotate-storage" },
-  { at = "3s", fault = "admin", call = "rotate-raft" },
-  { at = "5s", fault = "admin", call = "rotate-storage" },
-]
-[cluster]
-system = "reference"
-nodes = 3
-release = "6f"
-encryption = "raft"
-[[workloads]]
-name = "register"
-rate = 100.0
-"#;
+use keyquake_test_support::recorded::unpack;
+use keyquake_test_support::{Scene, verdict_of};
 
 #[test]
-fn a_clean_run_is_valid_and_keeps_its_evidence() {
+fn reports_show_the_evidence() {
     let scene = Scene::new();
-    let plan = scene.file("plan.toml", ROTATIONS);
-    let said = scene.say(&["run", "--json", "--plan", &plan]);
-    assert_eq!(said.code, 0);
-    let judgement = said.json();
-    for id in [
-        "ENC-PLAIN",
-        "ENC-NONCE",
-        "ENC-OPEN",
-        "ENC-AGREE",
-        "ENC-SIDECAR-DURABLE",
-        "ENC-SIDECAR-MONO",
-        "ENC-EPOCH",
+    let run = unpack("valid-encrypted", &scene.dir.path().join("runs"));
+    for file in ["report.html", "junit.xml"] {
+        fs::remove_file(run.join(file)).expect("the recorded report is deleted");
+    }
+    assert_eq!(scene.say(&["report", "latest"]).code, 0);
+    let page = fs::read_to_string(run.join("report.html")).expect("a report");
+    for text in [
+        "Keys over time",
         "ENC-REGISTRY",
-        "ENC-ROTATE",
-        "ENC-RETIRE",
-        "ENC-ONEWAY",
-        "ENC-KEYS-SECRET",
+        "while its files were copied (after fault",
     ] {
-        assert_eq!(verdict_of(&judgement, id), "valid", "{id}");
+        assert!(page.contains(text), "{text} is missing");
     }
-    let folder = scene.run_folder();
-    let index = evidence(&folder);
-    assert_eq!(
-        (&index["complete"], &index["lost"]),
-        (&true.into(), &Value::Array(vec![]))
-    );
-    // After each of three faults, and at the end.
-    let collections = index["collections"].as_array().expect("collections");
-    assert!(collections.len() >= 4, "{index}");
-    for collection in collections {
-        for node in collection["nodes"].as_array().expect("nodes") {
-            assert_eq!(node["stood"], "stopped");
-            assert!(node["stopped_ns"].as_u64() > Some(0));
-            let copy = folder.join(node["folder"].as_str().expect("a path"));
-            assert!(
-                copy.join("keys/sidecar.json").exists(),
-                "{}",
-                copy.display()
-            );
-        }
-        assert_eq!(collection["answers"].as_array().map(Vec::len), Some(6));
-    }
-    // Three changes of keys are three more states of each sidecar.
-    let states = index["sidecars"].as_array().map_or(0, Vec::len);
-    assert!(states >= 3 * 4, "{states} states");
-    let page = std::fs::read_to_string(folder.join("report.html")).expect("a report");
-    assert!(page.contains("Keys over time") && page.contains("ENC-REGISTRY"));
-    // What collecting evidence cost the nodes stands beside what the faults did.
-    assert!(page.contains("while its files were copied (after fault"));
-    let junit = std::fs::read_to_string(folder.join("junit.xml")).expect("a JUnit file");
+    let junit = fs::read_to_string(run.join("junit.xml")).expect("a JUnit file");
     assert!(junit.contains("ENC-RETIRE"));
+}
 
-    // Without the copies of the disks a run can't be judged again, and that is no pass.
-    std::fs::remove_dir_all(folder.join("nodes")).expect("the disks go");
+#[test]
+fn a_run_without_its_disks_is_inconclusive() {
+    let scene = Scene::new();
+    let run = unpack("valid-encrypted", &scene.dir.path().join("runs"));
+    fs::remove_dir_all(run.join("nodes")).expect("the disks are deleted");
     let checked = scene.say(&["check", "latest", "--json"]);
     assert_eq!(checked.code, 3);
     assert_eq!(verdict_of(&checked.json(), "SELF-NONEMPTY"), "inconclusive");
-    assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
-}
-
-/// Phase 2 is accepted before phase 1. Then values are in the clear in the tables, as they may be, and not in
-/// the log. A request that is sent again later is accepted, and changes nothing.
-#[test]
-fn phase_2_alone_leaves_values_in_the_tables() {
-    const PLAN: &str = r#"
-format = 1
-seed = 5
-time = "7s"
-faults = [
-  { at = "1s", fault = "admin", call = "enable-raft-envelope" },
-  { at = "3s", fault = "admin", call = "bootstrap", send = "late" },
-  { at = "4s", fault = "admin", call = "rotate-raft" },
-]
-[cluster]
-system = "reference"
-nodes = 3
-encryption = "keys"
-[[workloads]]
-name = "register"
-"#;
-    let scene = Scene::new();
-    let plan = scene.file("plan.toml", PLAN);
-    let said = scene.say(&["run", "--plan", &plan, "--json"]);
-    assert_eq!(said.code, 0, "{}{}", said.stdout, said.stderr);
-    assert_eq!(verdict_of(&said.json(), "ENC-BOUNDARY"), "valid");
-}
-
-#[test]
-fn epochs_that_are_used_again_are_found_by_what_a_kill_left() {
-    let scene = Scene::new();
-    let plan =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/plans/matrix/everyone-restarts.toml");
-    let plan = std::fs::read_to_string(plan).expect("the plan");
-    let with_bug = "[cluster]\nbugs = [\"epoch-not-synced\"]\n";
-    let plan = scene.file("plan.toml", plan.replace("[cluster]\n", with_bug));
-    let said = scene.say(&["run", "--json", "--plan", &plan]);
-    assert_eq!(said.code, 1);
-    let anomalies = anomalies_of(&said.json(), "ENC-EPOCH");
-    assert!(
-        anomalies.contains(&"epoch-used-again".to_owned()),
-        "{anomalies:?}"
-    );
-    let index = evidence(&scene.run_folder());
-    let collections = index["collections"].as_array().expect("collections");
-    let down = collections
-        .iter()
-        .flat_map(|collection| collection["nodes"].as_array().expect("nodes"))
-        .filter(|node| node["stood"] == "down");
-    assert_eq!(
-        down.count(),
-        3,
-        "one for each time that a node was down: {index}"
-    );
-    let checked = scene.say(&["check", "latest", "--json"]);
-    assert_eq!(checked.code, 1, "the same evidence gives the same verdict");
-    assert_eq!(verdict_of(&checked.json(), "ENC-EPOCH"), "violated");
 }

@@ -1,13 +1,20 @@
 //! Many stored runs: listed, chosen, deleted, completed by a shell, and shown on a terminal.
 
 use std::fs::{self, File};
+use std::path::Path;
 
+use jiff::{SignedDuration, Timestamp};
+use keyquake_test_support::recorded::{run_id, unpack};
 use keyquake_test_support::{CommandOutput, Scene, run_folders};
+use serde_json::Value;
 
 /// What the command shows on a terminal of 80 columns.
 fn on_terminal(scene: &Scene, words: &[&str]) -> String {
     let mut command = scene.keyquake(words);
-    command.env("CLICOLOR_FORCE", "1").env("COLUMNS", "80");
+    command
+        .env_remove("NO_COLOR")
+        .env("CLICOLOR_FORCE", "1")
+        .env("COLUMNS", "80");
     let said = CommandOutput::of(command.output().expect("keyquake starts"));
     println!("$ keyquake {}\n{}", words.join(" "), said.stdout);
     assert_eq!(said.stderr, "");
@@ -24,19 +31,22 @@ fn completed(scene: &Scene, words: &[&str]) -> Vec<String> {
     said.stdout.lines().map(str::to_owned).collect()
 }
 
+/// Changes the start time of a run, so that its age does not depend on the date of the recording.
+fn set_age(run: &Path, age: SignedDuration) {
+    let path = run.join("run.json");
+    let mut info: Value =
+        serde_json::from_slice(&fs::read(&path).expect("run.json")).expect("JSON");
+    info["started"] = (Timestamp::now() - age).to_string().into();
+    fs::write(path, info.to_string()).expect("run.json is written");
+}
+
 /// All of it needs a run with a finding.
 #[test]
 fn runs_are_chosen_shown_completed_and_deleted() {
     let scene = Scene::new();
-    let words = "run --bug lost-increments --workload counter --faults none --time 6s --seed 1";
-    let run = scene.say(&words.split(' ').collect::<Vec<_>>());
-    assert_eq!(run.code, 1, "{}", run.stderr);
-    let folder = scene.run_folder();
-    let id = folder
-        .file_name()
-        .expect("a name")
-        .to_string_lossy()
-        .into_owned();
+    let folder = unpack("lost-increments", &scene.dir.path().join("runs"));
+    let id = run_id(&folder);
+    set_age(&folder, SignedDuration::from_hours(3));
 
     // On a terminal.
     let shown = on_terminal(&scene, &["report", &id]);
@@ -67,7 +77,7 @@ fn runs_are_chosen_shown_completed_and_deleted() {
     );
     let listed = on_terminal(&scene, &["list"]);
     assert!(
-        listed.contains("just now") && listed.contains("lost-increments"),
+        listed.contains("3h ago") && listed.contains("lost-increments"),
         "{listed}"
     );
     // Into a pipe it is as it was.
@@ -107,13 +117,15 @@ fn runs_are_chosen_shown_completed_and_deleted() {
     for (words, count) in [
         (&["--verdict", "violated,none", "--invariant", "obj"][..], 1),
         (
-            &["--finding", &finding, "--release", "6F", "--since", "1h"],
+            &["--finding", &finding, "--release", "6F", "--since", "4h"],
             1,
         ),
         (&["--verdict", "valid"], 0),
         (&["--system", "redis"], 0),
         (&["--invariant", "LIN"], 0),
-        (&["--before", "1h"], 0),
+        (&["--before", "4h"], 0),
+        (&["--before", "2h"], 1),
+        (&["--since", "2h"], 0),
     ] {
         assert_eq!(ids(words), count, "{words:?}");
     }
@@ -167,7 +179,8 @@ fn runs_are_chosen_shown_completed_and_deleted() {
     going_on.lock().expect("a lock");
     let refused = scene.say(&["delete", &id, "--with-findings"]);
     assert!(refused.stderr.contains("it goes on"), "{}", refused.stderr);
-    drop(going_on);
+    // Closing the file is not enough: a child that another test has just forked may share the lock.
+    going_on.unlock().expect("the lock is released");
     let dry = scene.say(&["delete", &id, "--with-findings", "--dry-run"]);
     assert!(
         dry.stdout.contains("1 run would be deleted"),

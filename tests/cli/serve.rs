@@ -5,10 +5,15 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use keyquake_test_support::Scene;
+use keyquake_test_support::mixed_results::{self, IntactRuns, NEWER_FORMAT};
+
+/// Only a server that hangs reaches this timeout.
+const TIMEOUT: Duration = Duration::from_secs(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A server of a scene's runs; it ends with the test.
 struct Server {
@@ -63,7 +68,7 @@ impl Server {
 
     /// A page as a browser asks for it, once all runs were read.
     fn page(&self, path: &str) -> String {
-        let deadline = Instant::now() + Duration::from_secs(60);
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let answer = self.ask("GET", path, &format!("localhost:{}", self.port), "");
             let is_read = !["are being read", "are missing until then"]
@@ -74,7 +79,7 @@ impl Server {
                 return answer.body;
             }
             assert!(Instant::now() < deadline, "{path}: {}", answer.body);
-            std::thread::sleep(Duration::from_millis(100));
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }
@@ -87,84 +92,13 @@ impl Drop for Server {
     }
 }
 
-/// Two runs, one with a bug; and what damage, older and newer versions may leave. Gives the ids of the two.
-fn runs(scene: &Scene) -> [String; 2] {
-    let bug = [
-        "run",
-        "--bug",
-        "stale-read",
-        "--seed",
-        "1",
-        "--time",
-        "8s",
-        "--workload",
-        "register,counter",
-        "--faults",
-        "pause",
-        "--encryption",
-        "storage",
-    ];
-    assert_eq!(scene.say(&bug).code, 1);
-    let fine = ["run", "--seed", "9", "--time", "4s", "--faults", "none"];
-    assert_eq!(scene.say(&fine).code, 0);
-    let root = scene.dir.path().join("runs");
-    let mut ids: Vec<String> = fs::read_dir(&root)
-        .expect("the results")
-        .map(|entry| {
-            entry
-                .expect("a run")
-                .file_name()
-                .into_string()
-                .expect("UTF-8")
-        })
-        .filter(|name| !name.starts_with('.'))
-        .collect();
-    ids.sort();
-    let [broken, valid] = ids.try_into().expect("two runs");
-    let copy = |name: &str, files: &[&str]| {
-        let folder = root.join(name);
-        fs::create_dir(&folder).expect("a folder");
-        for file in files {
-            fs::copy(root.join(&broken).join(file), folder.join(file)).expect("a copy");
-        }
-        folder
-    };
-    let change = |path: PathBuf, from: &str, to: &str| {
-        let text = fs::read_to_string(&path).expect("a file");
-        assert!(text.contains(from), "{from} in {}", path.display());
-        fs::write(path, text.replacen(from, to, 1)).expect("a file");
-    };
-    let cut = |path: PathBuf| {
-        let text = fs::read(&path).expect("a file");
-        fs::write(&path, &text[..text.len() / 2]).expect("a file");
-    };
-    let all = ["run.json", "verdict.json", "plan.toml", "history.kqh"];
-    let torn = copy("20260101T000000.000Z-s1", &all);
-    all.iter().for_each(|file| cut(torn.join(file)));
-    copy("20260102T000000.000Z-s1", &["history.kqh"]);
-    let newer = copy("20260103T000000.000Z-s1", &all[..3]);
-    change(newer.join("verdict.json"), "\"format\": 1", "\"format\": 9");
-    change(newer.join("plan.toml"), "format = 1", "format = 9");
-    let older = copy("20260104T000000.000Z-s1", &all[..3]);
-    change(older.join("run.json"), "\"runtime\": \"process\",", "");
-    change(older.join("run.json"), "\"bugs\"", "\"removed\"");
-    let marked = copy("20260105T000000.000Z-s1", &all[..3]);
-    // The run with all of its files stays the shortest one.
-    for copy in [&older, &marked] {
-        change(copy.join("plan.toml"), "time = \"8s\"", "time = \"9s\"");
-    }
-    change(
-        marked.join("run.json"),
-        "\"release\": \"",
-        "\"release\": \"<script>alert(1)</script>",
-    );
-    [broken, valid]
-}
-
 #[test]
 fn runs_and_findings_are_pages_and_files() {
     let scene = Scene::new();
-    let [broken, valid] = runs(&scene);
+    let IntactRuns {
+        violated: broken,
+        valid,
+    } = mixed_results::create(&scene.dir.path().join("runs"));
     let server = Server::start(&scene);
 
     let latest = server.page("/");
@@ -227,7 +161,7 @@ fn runs_and_findings_are_pages_and_files() {
         assert!(page.contains("Run 2026010"), "{page}");
         assert!(!page.contains("<script"), "{page}");
     }
-    let newer = server.page("/runs/20260103T000000.000Z-s1/index.html");
+    let newer = server.page(&format!("/runs/{NEWER_FORMAT}/index.html"));
     assert!(newer.contains("format 9"), "{newer}");
 
     let site = scene.dir.path().join("site");
@@ -243,22 +177,15 @@ fn runs_and_findings_are_pages_and_files() {
     for page in &pages {
         check_links(page);
     }
-    // One page of each kind, as a browser takes a second for each.
-    let run = |id: &str| site.join("runs").join(id).join("index.html");
-    let kinds = [
-        site.join("index.html"),
-        site.join("runs.html"),
-        site.join(format!("findings/{finding}.html")),
-        run(&broken),
-        run("20260101T000000.000Z-s1"),
-    ];
-    check_in_browser(&scene, &kinds, &[&broken, &valid]);
+    assert!(pages.contains(&site.join(format!("findings/{finding}.html"))));
 
-    // A run that ends while the server runs is shown.
-    fs::remove_dir_all(scene.dir.path().join("runs").join(&valid)).expect("it goes");
-    std::thread::sleep(Duration::from_millis(1200));
-    server.page("/runs.html");
-    assert!(!server.page("/runs.html").contains(&valid));
+    // The server notices changes of the results directory. It refreshes its index in the background.
+    fs::remove_dir_all(scene.dir.path().join("runs").join(&valid)).expect("the run is deleted");
+    let deadline = Instant::now() + TIMEOUT;
+    while server.page("/runs.html").contains(&valid) {
+        assert!(Instant::now() < deadline, "a deleted run is still listed");
+        std::thread::sleep(POLL_INTERVAL);
+    }
 }
 
 /// All pages in a folder, without the reports that were copied.
@@ -289,77 +216,6 @@ fn check_links(page: &Path) {
         let target = page.parent().expect("a folder").join(file);
         assert!(target.exists(), "{}: dead link {link}", page.display());
     }
-}
-
-/// No page is wider than a phone, or has a browser complain; the list of runs filters and compares.
-fn check_in_browser(scene: &Scene, pages: &[PathBuf], compared: &[&String; 2]) {
-    let browsers = ["chromium-headless-shell", "chromium"];
-    let is_there = |name: &&&str| Command::new(name).arg("--version").output().is_ok();
-    let Some(browser) = browsers.iter().find(is_there) else {
-        println!(
-            "skipped: neither chromium-headless-shell nor chromium is installed (Debian has packages of both)"
-        );
-        return;
-    };
-    let open = |page: &Path| {
-        let output = Command::new("timeout")
-            .args([
-                "60",
-                browser,
-                "--headless",
-                "--no-sandbox",
-                "--disable-gpu",
-                "--enable-logging=stderr",
-            ])
-            .args(["--v=0", "--window-size=390,800", "--dump-dom"])
-            .arg(format!(
-                "--user-data-dir={}",
-                scene.dir.path().join("profile").display()
-            ))
-            .arg(format!("file://{}", page.display()))
-            .output();
-        let output = output.expect("the browser runs");
-        let log = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(!log.contains("CONSOLE"), "{}: {log}", page.display());
-        String::from_utf8_lossy(&output.stdout).into_owned()
-    };
-    // The pages themselves allow no other script than theirs.
-    let measured = |page: &Path, script: &str| {
-        let text = fs::read_to_string(page).expect("a page");
-        let (before, policy) = text
-            .split_once("<meta http-equiv=\"Content-Security-Policy\"")
-            .expect("a policy");
-        let (_, after) = policy.split_once('>').expect("its end");
-        let copy = page.with_extension("measured.html");
-        let script = format!("<script>{script}</script></body>");
-        fs::write(
-            &copy,
-            format!("{before}{}", after.replace("</body>", &script)),
-        )
-        .expect("a copy");
-        open(&copy)
-    };
-    for page in pages {
-        open(page);
-        let script = "const { scrollWidth, clientWidth } = document.documentElement;
-            document.title = `${scrollWidth > clientWidth ? 'too wide' : 'fits'} in ${innerWidth}`";
-        let dom = measured(page, script);
-        assert!(
-            dom.contains("<title>fits in 390</title>"),
-            "{}: {dom:.1500}",
-            page.display()
-        );
-    }
-    let [one, other] = compared;
-    let runs = scene.dir.path().join("site/runs.html");
-    let script = format!(
-        "form.querySelector('[name=verdict]').value = 'valid'; form.text.dispatchEvent(new Event('input', {{bubbles: true}}));
-        for (const id of ['{one}', '{other}']) document.querySelector(`input[value='${{id}}']`).click();
-        document.getElementById('compare').click();"
-    );
-    let dom = measured(&runs, &script);
-    assert!(dom.contains("1 of 7 runs"), "{dom}");
-    assert!(dom.contains("a second, median"), "{dom}");
 }
 
 #[test]

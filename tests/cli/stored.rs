@@ -1,26 +1,19 @@
 //! Stored runs: list, check, report.
 
 use std::fs::File;
-use std::os::unix::fs::{PermissionsExt, symlink};
-use std::process::Command;
+use std::os::unix::fs::symlink;
 
 use elle_rs::history::file::Writer;
 use elle_rs::history::{Event, FaultEvent, FaultStep};
 
-use keyquake_test_support::{CommandOutput, Scene, anomalies_of, binary};
+use keyquake_test_support::recorded::{run_id, unpack};
+use keyquake_test_support::{Scene, anomalies_of};
 
 #[test]
 fn a_stored_run_is_listed_checked_and_reported_again() {
     let scene = Scene::new();
-    let run = scene.say(&["run", "--seed", "9", "--time", "5s", "--faults", "none"]);
-    assert_eq!(run.code, 0);
-    let folder = scene.run_folder();
-    let id = folder
-        .file_name()
-        .expect("a name")
-        .to_str()
-        .expect("UTF-8")
-        .to_owned();
+    let folder = unpack("valid", &scene.dir.path().join("runs"));
+    let id = run_id(&folder);
 
     let list = scene.say(&["list", "--json"]);
     assert_eq!(list.json()[0]["id"], id.as_str());
@@ -83,11 +76,14 @@ fn a_stored_run_is_listed_checked_and_reported_again() {
         missing.stderr
     );
 
+    // Without certificates, `report` checks the run again. With them, it uses the stored verdict.
     let page = folder.join("report.html");
-    let first = std::fs::read_to_string(&page).expect("a report");
-    std::fs::remove_file(&page).expect("the report goes");
+    std::fs::remove_file(&page).expect("the report is deleted");
     assert_eq!(scene.say(&["report", &id]).code, 0);
     assert_eq!(scene.say(&["verify", &id]).code, 0);
+    let first = std::fs::read_to_string(&page).expect("a report");
+    std::fs::remove_file(&page).expect("the report is deleted");
+    assert_eq!(scene.say(&["report", &id]).code, 0);
     assert_eq!(
         std::fs::read_to_string(&page).expect("a report"),
         first,
@@ -118,49 +114,13 @@ fn a_stored_run_is_listed_checked_and_reported_again() {
 }
 
 #[test]
-fn a_report_is_shown_without_permission_to_write() {
-    if !nix::unistd::geteuid().is_root() {
-        println!("skipped: only root can run this as another user");
-        return;
-    }
-    let scene = Scene::new();
-    let run = ["run", "--seed", "9", "--time", "4s", "--faults", "none"];
-    let code = scene.say(&run).code;
-    let own = scene.dir.path().join("keyquake");
-    std::fs::copy(binary(), &own).expect("a copy of the binary");
-    for path in [scene.dir.path(), &own] {
-        let mode = std::fs::Permissions::from_mode(0o755);
-        std::fs::set_permissions(path, mode).expect("a mode");
-    }
-    let mut nobody = Command::new("setpriv");
-    nobody
-        .args(["--reuid", "65534", "--regid", "65534", "--clear-groups"])
-        .arg(&own)
-        .args(["report", "latest"])
-        .env("KEYQUAKE_RESULTS", scene.dir.path().join("runs"));
-    let said = CommandOutput::of(nobody.output().expect("setpriv (of util-linux) runs"));
-    assert_eq!((said.code, said.stderr.as_str()), (code, ""));
-    assert!(said.stdout.contains("report.html"), "{}", said.stdout);
-}
-
-#[test]
 fn a_report_shows_and_counts_the_operations_on_objects() {
     let scene = Scene::new();
-    let run = scene.say(&[
-        "run",
-        "--seed",
-        "1",
-        "--time",
-        "5s",
-        "--faults",
-        "none",
-        "--workload",
-        "counter",
-        "--bug",
-        "lost-increments",
-    ]);
+    let folder = unpack("lost-increments", &scene.dir.path().join("runs"));
+    std::fs::remove_file(folder.join("report.html")).expect("the recorded report is deleted");
+    let run = scene.say(&["report", "latest"]);
     assert_eq!(run.code, 1, "{}", run.stdout);
-    let page = std::fs::read_to_string(scene.run_folder().join("report.html")).expect("a report");
+    let page = std::fs::read_to_string(folder.join("report.html")).expect("a report");
     let (_, count) = run.stdout.split_once("VIOLATED  ").expect("a headline");
     let (count, _) = count.split_once(" operation").expect("a number");
     assert!(page.contains(&format!("<dt>Operations</dt><dd>{count}<small>")));

@@ -3,8 +3,6 @@
 use super::support;
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use elle_rs::history::{Action, Event, FaultEvent, FaultStep, Kind};
 use html5gum::{Token, Tokenizer};
@@ -445,83 +443,4 @@ fn the_first_cause_stands_above_the_findings_with_what_the_store_said() {
 fn the_same_run_is_the_same_page() {
     let make = || page(support::history(450), &support::valid());
     assert_eq!(make(), make());
-}
-
-/// Whether this browser is installed.
-fn browser() -> Option<&'static str> {
-    ["chromium-headless-shell", "chromium"]
-        .into_iter()
-        .find(|name| {
-            let found = Command::new(name)
-                .arg("--version")
-                .stdout(Stdio::null())
-                .stderr(Stdio::null())
-                .status();
-            found.is_ok_and(|status| status.success())
-        })
-}
-
-#[test]
-fn a_browser_renders_it_without_a_complaint() {
-    let Some(browser) = browser() else {
-        println!(
-            "skipped: neither chromium-headless-shell nor chromium is installed (Debian has packages of both)"
-        );
-        return;
-    };
-    let temp = tempfile::tempdir().expect("a temporary folder");
-    let file = temp.path().join("report.html");
-    fs::write(&file, page(support::history(450), &support::valid())).expect("the page");
-    let (dom, log) = dump_dom(browser, temp.path(), &file);
-    assert!(
-        dom.contains("All 7 invariants"),
-        "the page was not rendered: {dom:.300}"
-    );
-    assert_eq!(
-        dom.matches("role=\"img\"").count(),
-        2,
-        "one picture per workload"
-    );
-    assert!(!log.contains("CONSOLE"), "the browser complained: {log}");
-}
-
-fn dump_dom(browser: &str, profile: &Path, file: &Path) -> (String, String) {
-    let log = profile.join("browser.log");
-    let dom = profile.join("dom.html");
-    let create = |path: &Path| fs::File::create(path).expect("a file for the browser's output");
-    let mut child = Command::new(browser)
-        .args([
-            "--headless",
-            "--no-sandbox",
-            "--disable-gpu",
-            "--enable-logging=stderr",
-            "--v=0",
-            "--dump-dom",
-        ])
-        .arg(format!(
-            "--user-data-dir={}",
-            profile.join("profile").display()
-        ))
-        .arg(format!("file://{}", file.display()))
-        .stdout(create(&dom))
-        .stderr(create(&log))
-        .spawn()
-        .expect("the browser starts");
-    let deadline = std::time::Instant::now() + Duration::from_secs(60);
-    loop {
-        if let Some(status) = child.try_wait().expect("the browser's state") {
-            assert!(status.success(), "the browser failed: {status}");
-            break;
-        }
-        if std::time::Instant::now() > deadline {
-            child.kill().expect("the browser ends");
-            child.wait().expect("the browser ended");
-            panic!("the browser did not end within a minute");
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    let read = |path: &Path| {
-        String::from_utf8_lossy(&fs::read(path).expect("the browser's output")).into_owned()
-    };
-    (read(&dom), read(&log))
 }

@@ -2,6 +2,7 @@
 
 pub mod manual;
 pub mod matrix;
+pub mod mixed_results;
 pub mod recorded;
 mod retry;
 

@@ -1,0 +1,162 @@
+//! Evidence collected while a run goes on, and judged with it.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use keyquake_test_support::{Scene, leftovers, verdict_of};
+
+fn evidence(folder: &Path) -> Value {
+    let text = std::fs::read(folder.join("evidence/evidence.json")).expect("an index");
+    serde_json::from_slice(&text).expect("JSON")
+}
+
+/// The storage key is rotated twice, the raft key once.
+const ROTATIONS: &str = r#"
+format = 1
+seed = 1
+time = "8s"
+faults = [
+  { at = "1s", fault = "admin", call = "rotate-storage" },
+  { at = "3s", fault = "admin", call = "rotate-raft" },
+  { at = "5s", fault = "admin", call = "rotate-storage" },
+]
+[cluster]
+system = "reference"
+nodes = 3
+release = "6f"
+encryption = "raft"
+[[workloads]]
+name = "register"
+rate = 100.0
+"#;
+
+#[test]
+fn a_clean_run_is_valid_and_keeps_its_evidence() {
+    let scene = Scene::new();
+    let plan = scene.file("plan.toml", ROTATIONS);
+    let said = scene.conclusive(&["run", "--json", "--plan", &plan]);
+    assert_eq!(said.code, 0);
+    let judgement = said.json();
+    for id in [
+        "ENC-PLAIN",
+        "ENC-NONCE",
+        "ENC-OPEN",
+        "ENC-AGREE",
+        "ENC-SIDECAR-DURABLE",
+        "ENC-SIDECAR-MONO",
+        "ENC-EPOCH",
+        "ENC-REGISTRY",
+        "ENC-ROTATE",
+        "ENC-RETIRE",
+        "ENC-ONEWAY",
+        "ENC-KEYS-SECRET",
+    ] {
+        assert_eq!(verdict_of(&judgement, id), "valid", "{id}");
+    }
+    let folder = scene.run_folder();
+    let index = evidence(&folder);
+    assert_eq!(
+        (&index["complete"], &index["lost"]),
+        (&true.into(), &Value::Array(vec![]))
+    );
+    // After each of three faults, and at the end.
+    let collections = index["collections"].as_array().expect("collections");
+    assert!(collections.len() >= 4, "{index}");
+    for collection in collections {
+        for node in collection["nodes"].as_array().expect("nodes") {
+            assert_eq!(node["stood"], "stopped");
+            assert!(node["stopped_ns"].as_u64() > Some(0));
+            let copy = folder.join(node["folder"].as_str().expect("a path"));
+            assert!(
+                copy.join("keys/sidecar.json").exists(),
+                "{}",
+                copy.display()
+            );
+        }
+        assert_eq!(collection["answers"].as_array().map(Vec::len), Some(6));
+    }
+    // Three changes of keys are three more states of each sidecar.
+    let states = index["sidecars"].as_array().map_or(0, Vec::len);
+    assert!(states >= 3 * 4, "{states} states");
+    let page = std::fs::read_to_string(folder.join("report.html")).expect("a report");
+    assert!(page.contains("Keys over time") && page.contains("ENC-REGISTRY"));
+    // What collecting evidence cost the nodes stands beside what the faults did.
+    assert!(page.contains("while its files were copied (after fault"));
+    let junit = std::fs::read_to_string(folder.join("junit.xml")).expect("a JUnit file");
+    assert!(junit.contains("ENC-RETIRE"));
+    assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
+}
+
+/// Phase 2 is accepted before phase 1. Then values are in the clear in the tables, as they may be, and not in
+/// the log. A request that is sent again later is accepted, and changes nothing.
+#[test]
+fn phase_2_alone_leaves_values_in_the_tables() {
+    const PLAN: &str = r#"
+format = 1
+seed = 5
+time = "7s"
+faults = [
+  { at = "1s", fault = "admin", call = "enable-raft-envelope" },
+  { at = "3s", fault = "admin", call = "bootstrap", send = "late" },
+  { at = "4s", fault = "admin", call = "rotate-raft" },
+]
+[cluster]
+system = "reference"
+nodes = 3
+encryption = "keys"
+[[workloads]]
+name = "register"
+"#;
+    let scene = Scene::new();
+    let plan = scene.file("plan.toml", PLAN);
+    let said = scene.conclusive(&["run", "--plan", &plan, "--json"]);
+    assert_eq!(said.code, 0, "{}{}", said.stdout, said.stderr);
+    assert_eq!(verdict_of(&said.json(), "ENC-BOUNDARY"), "valid");
+}
+
+mod slow {
+    use keyquake_test_support::{Scene, anomalies_of, root, verdict_of};
+
+    use super::evidence;
+
+    #[test]
+    fn epochs_that_are_used_again_are_found_by_what_a_kill_left() {
+        let scene = Scene::new();
+        let path = root().join("docs/plans/matrix/everyone-restarts.toml");
+        let text = std::fs::read_to_string(path).expect("the plan");
+        let with_bug = "[cluster]\nbugs = [\"epoch-not-synced\"]\n";
+        // A node that restarts before the collector reaches it is not copied, so keep each one down for longer.
+        let edited = text
+            .replace("[cluster]\n", with_bug)
+            .replace("\"500ms\"", "\"2s\"");
+        let plan = scene.file("plan.toml", edited);
+        let said = scene.conclusive(&["run", "--json", "--plan", &plan]);
+        assert_eq!(said.code, 1);
+        let anomalies = anomalies_of(&said.json(), "ENC-EPOCH");
+        assert!(
+            anomalies.contains(&"epoch-used-again".to_owned()),
+            "{anomalies:?}"
+        );
+        let index = evidence(&scene.run_folder());
+        let collections = index["collections"].as_array().expect("collections");
+        let down = collections
+            .iter()
+            // A collection after another fault may also find a node down.
+            .filter(|collection| {
+                collection["why"]
+                    .as_str()
+                    .is_some_and(|why| why.contains("went down"))
+            })
+            .flat_map(|collection| collection["nodes"].as_array().expect("nodes"))
+            .filter(|node| node["stood"] == "down");
+        assert_eq!(
+            down.count(),
+            3,
+            "one for each time that a node was down: {index}"
+        );
+        let checked = scene.say(&["check", "latest", "--json"]);
+        assert_eq!(checked.code, 1, "the same evidence gives the same verdict");
+        assert_eq!(verdict_of(&checked.json(), "ENC-EPOCH"), "violated");
+    }
+}

@@ -1,0 +1,135 @@
+//! A run reaches its verdict despite closed pipes and full disks.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::os::unix::fs::symlink;
+use std::process::{Child, Command, Stdio};
+
+use keyquake_test_support::{CommandOutput, Scene, leftovers, signal};
+
+/// A device that is always full.
+fn full() -> File {
+    File::options()
+        .write(true)
+        .open("/dev/full")
+        .expect("/dev/full")
+}
+
+/// The exit code of the verdict that the only run has stored. On a slow machine too little may
+/// happen for a valid one; a run that crashed has none.
+fn stored_code(scene: &Scene) -> i32 {
+    let text = std::fs::read(scene.run_folder().join("verdict.json"));
+    let judgement: serde_json::Value =
+        serde_json::from_slice(&text.expect("a verdict is stored")).expect("JSON");
+    code_of(judgement["verdict"].as_str().expect("a word"))
+}
+
+fn code_of(verdict: &str) -> i32 {
+    match verdict.to_lowercase().as_str() {
+        "valid" => 0,
+        "inconclusive" => 3,
+        other => panic!("a store without faults is {other}"),
+    }
+}
+
+/// Waits until the workloads of a run are under way.
+fn wait_for_progress(run: &mut Child) -> BufReader<std::process::ChildStderr> {
+    let mut said = BufReader::new(run.stderr.take().expect("its stderr is a pipe"));
+    let mut line = String::new();
+    while !line.contains("op/s") {
+        line.clear();
+        assert_ne!(
+            said.read_line(&mut line).expect("text"),
+            0,
+            "it shows progress"
+        );
+    }
+    said
+}
+
+const RUN: [&str; 9] = [
+    "run",
+    "--seed",
+    "5",
+    "--time",
+    "7s",
+    "--faults",
+    "none",
+    "--workload",
+    "register",
+];
+
+#[test]
+fn a_run_outlives_its_reader_and_its_terminal() {
+    let scene = Scene::new();
+    let mut run = scene.keyquake(&RUN);
+    let run = run.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut run = run.spawn().expect("keyquake starts");
+    // What `head -1` does, and then the terminal's end.
+    drop((wait_for_progress(&mut run), run.stdout.take()));
+    signal(&run, "-HUP");
+    let code = run.wait().expect("it ends").code();
+    assert_eq!(code, Some(stored_code(&scene)));
+    assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
+}
+
+#[test]
+fn a_run_outlives_a_full_disk_under_its_output() {
+    let scene = Scene::new();
+    let run = scene.keyquake(&RUN).stdout(full()).stderr(full()).status();
+    let code = run.expect("keyquake starts").code();
+    assert_eq!(code, Some(stored_code(&scene)));
+}
+
+#[test]
+fn a_run_outlives_a_full_disk_under_its_results() {
+    let scene = Scene::new();
+    let mut run = scene.keyquake(&RUN);
+    let run = run.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut run = run.spawn().expect("keyquake starts");
+    let mut said = wait_for_progress(&mut run);
+    // From now on whole files can't be written; each is written beside its place first.
+    for file in [
+        "verdict.json",
+        "run.json",
+        "junit.xml",
+        "report.html",
+        "audit.json",
+    ] {
+        let beside = scene.run_folder().join(format!("{file}.tmp"));
+        symlink("/dev/full", beside).expect("a link");
+    }
+    let mut warnings = String::new();
+    std::io::Read::read_to_string(&mut said, &mut warnings).expect("text");
+    let said = CommandOutput::of(run.wait_with_output().expect("it ends"));
+    let verdict = said.stdout.split(' ').next().unwrap_or_default();
+    assert_eq!(said.code, code_of(verdict), "{warnings}");
+    for file in ["verdict.json", "run.json", "junit.xml", "report.html"] {
+        let told = warnings.lines().filter(|line| line.contains(file));
+        let told: Vec<_> = told.collect();
+        assert_eq!(told.len(), 1, "{warnings}");
+        assert_eq!(told[0].matches("No space left").count(), 1, "{}", told[0]);
+    }
+}
+
+#[test]
+fn a_history_that_the_disk_cuts_short_is_judged() {
+    let scene = Scene::new();
+    let mut run = scene.keyquake(&["run", "--seed", "5", "--time", "60s"]);
+    let run = run.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut run = run.spawn().expect("keyquake starts");
+    let mut said = wait_for_progress(&mut run);
+    let limit = ["--fsize=20000", "--pid", &run.id().to_string()];
+    let limited = Command::new("prlimit").args(limit).status();
+    assert!(limited.expect("prlimit (of util-linux) runs").success());
+    let mut warnings = String::new();
+    std::io::Read::read_to_string(&mut said, &mut warnings).expect("text");
+    let said = CommandOutput::of(run.wait_with_output().expect("it ends"));
+    assert_eq!(said.code, 3, "{}{warnings}", said.stdout);
+    assert!(said.stdout.contains("INCONCLUSIVE"), "{}", said.stdout);
+    assert!(
+        warnings.contains("failed to write the history"),
+        "{warnings}"
+    );
+    assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
+}
