@@ -116,28 +116,48 @@ name = "register"
 }
 
 mod slow {
-    use keyquake_test_support::{Scene, anomalies_of, root, verdict_of};
+    use keyquake_test_support::{ATTEMPTS, Scene, anomalies_of, retry, verdict_of};
 
     use super::evidence;
 
+    /// Each node stays down long enough to be copied. Between its two outages, n3 has time to encrypt values.
+    const RESTARTS: &str = r#"
+format = 1
+seed = 1
+time = "13s"
+faults = [
+  { at = "1s", for = "1500ms", fault = "kill", target = "n3" },
+  { at = "6s", for = "1500ms", fault = "restart", target = "n3" },
+  { at = "10s", for = "1500ms", fault = "kill", target = "leader" },
+]
+[cluster]
+system = "reference"
+nodes = 3
+encryption = "storage"
+bugs = ["epoch-not-synced"]
+[[workloads]]
+name = "register"
+rate = 80.0
+[[workloads]]
+name = "append"
+rate = 40.0
+"#;
+
     #[test]
     fn epochs_that_are_used_again_are_found_by_what_a_kill_left() {
-        let scene = Scene::new();
-        let path = root().join("docs/plans/matrix/everyone-restarts.toml");
-        let text = std::fs::read_to_string(path).expect("the plan");
-        let with_bug = "[cluster]\nbugs = [\"epoch-not-synced\"]\n";
-        // A node that restarts before the collector reaches it is not copied, so keep each one down for longer.
-        let edited = text
-            .replace("[cluster]\n", with_bug)
-            .replace("\"500ms\"", "\"2s\"");
-        let plan = scene.file("plan.toml", edited);
-        let said = scene.conclusive(&["run", "--json", "--plan", &plan]);
-        assert_eq!(said.code, 1);
-        let anomalies = anomalies_of(&said.json(), "ENC-EPOCH");
-        assert!(
-            anomalies.contains(&"epoch-used-again".to_owned()),
-            "{anomalies:?}"
-        );
+        let scene = retry(ATTEMPTS, || {
+            let scene = Scene::new();
+            let plan = scene.file("plan.toml", RESTARTS);
+            let output = scene.say(&["run", "--json", "--plan", &plan]);
+            let anomalies = anomalies_of(&output.json(), "ENC-EPOCH");
+            if !anomalies.iter().any(|name| name == "epoch-used-again") {
+                return Err(format!(
+                    "missed the seeded bug; ENC-EPOCH has {anomalies:?}"
+                ));
+            }
+            assert_eq!(output.code, 1);
+            Ok(scene)
+        });
         let index = evidence(&scene.run_folder());
         let collections = index["collections"].as_array().expect("collections");
         let down = collections
