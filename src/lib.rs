@@ -7,6 +7,9 @@
 #![doc = include_str!("../examples/run.rs")]
 //! ```
 
+// The command line imports the library by name, like any other caller.
+extern crate self as keyquake;
+
 pub mod exact;
 pub mod judge;
 pub mod names;
@@ -14,6 +17,29 @@ mod observer;
 pub mod plan;
 mod programs;
 mod run;
+
+// The command line. `terminal` overrides the print macros for the modules that are declared after it.
+#[macro_use]
+mod terminal;
+
+mod campaign;
+mod cli;
+mod clock;
+mod commands;
+mod crash_points;
+mod draw;
+#[doc(hidden)]
+pub mod entry;
+mod exit;
+mod gate;
+mod lines;
+mod matrix;
+mod progress;
+mod repeat;
+mod screen;
+mod serve;
+mod share;
+mod trials;
 
 use std::ffi::OsString;
 use std::path::Path;

@@ -2,9 +2,9 @@
 //! closed terminal and a full disk, and nothing that a store, a file or a name holds can give
 //! orders to the terminal.
 //!
-//! `main.rs` names this file first, so `print!`, `println!`, `eprint!` and `eprintln!` mean the
-//! macros below in all of the program. Those of the standard library panic where a text can't be
-//! written, and a run would die of it.
+//! `lib.rs` declares this module before the rest of the command line, so there `print!`, `println!`,
+//! `eprint!` and `eprintln!` are the macros below. Those of the standard library panic where a text
+//! can't be written, and a run would die of it.
 
 use std::borrow::Cow;
 use std::fmt::{Arguments, Write as _};

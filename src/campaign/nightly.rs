@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
-use std::thread;
 use std::time::{Duration, Instant};
 
-use jiff::{Timestamp, ZonedDateTime};
+use jiff::Timestamp;
 use keyquake::{StopToken, with_causes};
 use keyquake_results::counted;
 use keyquake_trials::{Coverage, Features, JobShard, TrialNote, TrialRecord};
@@ -23,6 +22,7 @@ use super::patience::Patience;
 use super::progress::{how, percent};
 use super::store::{TrialStore, of_system};
 use super::summary::CampaignSummary;
+use crate::clock;
 use crate::share::uploads::Uploads;
 use crate::trials::engine::{EndedTrial, NextTrial, Trial, TrialQueue};
 use crate::trials::examine::{ExaminedTrial, examine};
@@ -88,7 +88,7 @@ pub struct Nightly<'a> {
 
 impl Nightly<'_> {
     fn time_left(&self) -> Duration {
-        self.until.saturating_duration_since(Instant::now())
+        self.until.saturating_duration_since(clock::now())
     }
 
     /// The results so far, with the file of known findings as it is at this moment.
@@ -134,21 +134,21 @@ impl Nightly<'_> {
 
     /// Counts a trial that could not be run. After too many in a row the campaign ends.
     fn failed(&mut self, reason: &str) {
-        if let Some(failures) = self.patience.failed(Instant::now()) {
+        if let Some(failures) = self.patience.failed(clock::now()) {
             let text = format!(
                 "it gave up, as {failures} trials in a row could not be run, the last one because: {reason}"
             );
             say(format_args!("warning: {text}"));
             self.notes.gave_up.get_or_insert(text);
-            self.until = Instant::now();
+            self.until = clock::now();
         }
     }
 
     /// Waits after failed trials, unless the campaign is stopped.
     fn pause(&self) {
-        let until = (Instant::now() + self.patience.wait()).min(self.until);
-        while Instant::now() < until && !self.stop.is_stopped() {
-            thread::sleep(PAUSE.min(until.saturating_duration_since(Instant::now())));
+        let until = (clock::now() + self.patience.wait()).min(self.until);
+        while clock::now() < until && !self.stop.is_stopped() {
+            clock::sleep(PAUSE.min(until.saturating_duration_since(clock::now())));
         }
     }
 
@@ -240,7 +240,7 @@ impl TrialQueue for Nightly<'_> {
             "{done} done, {}, {} of all pairs tried, until {}",
             counted(self.open as u64, "open finding"),
             percent(pairs.pairs, pairs.pairs_possible),
-            (ZonedDateTime::now() + self.time_left()).strftime("%H:%M")
+            (clock::local() + self.time_left()).strftime("%H:%M")
         )
     }
 

@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use crate::clock;
+
 /// The first wait; each further one is twice as long.
 const FIRST_WAIT: Duration = Duration::from_millis(100);
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
@@ -22,7 +24,7 @@ impl Patience {
     pub fn new(time: Duration) -> Patience {
         Patience {
             failures: 0,
-            since: Instant::now(),
+            since: clock::now(),
             limit: time / PART,
         }
     }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use jiff::Timestamp;
 use keyquake::with_causes;
 use keyquake_systems::SystemName;
 use keyquake_trials::{Coverage, CoverageSummary, TrialRecord, stable_hash};
@@ -13,6 +12,7 @@ use super::file::CampaignFile;
 use super::lacks::{CampaignNotes, once};
 use super::named::Untried;
 use super::store::{TrialStore, of_system};
+use crate::clock;
 use crate::share::job::SharedJob;
 use crate::share::kind::JobKind;
 use crate::share::place::SharedPlace;
@@ -111,7 +111,7 @@ impl<'a> OpenShare<'a> {
     ) -> Uploads {
         let shard = self.job.part.shard;
         let found = &self.found;
-        let now = Timestamp::now();
+        let now = clock::timestamp();
         let session = ShardSession {
             format: ShardSession::FORMAT,
             mark: about.mark.to_owned(),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use jiff::{Timestamp, ZonedDateTime};
+use jiff::Timestamp;
 use keyquake_judge::Verdict;
 use keyquake_trials::{CoverageSummary, JobShard, TrialRecord};
 use serde::{Deserialize, Serialize};
@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::findings::TrackedFinding;
 use super::known::{KnownFinding, KnownFindings};
 use super::lacks::{CampaignNotes, lacks, once};
+use crate::clock;
 use crate::trials::title::title;
 
 /// A finding is gone if at its rate this many sightings were expected, and there was none.
@@ -158,7 +159,7 @@ impl CampaignSummary {
     ) -> CampaignSummary {
         let counting = once(tonight);
         let decided = counting.iter().filter(|one| one.tried().is_some()).count();
-        let today = ZonedDateTime::now().date();
+        let today = clock::local().date();
         let (mut open, mut accepted, mut gone) = (Vec::new(), Vec::new(), Vec::new());
         let ids: HashSet<&str> = tonight.iter().map(|trial| trial.id.as_str()).collect();
         for (finding, entry) in known.findings(trials.iter().copied()) {
@@ -191,7 +192,7 @@ impl CampaignSummary {
             under_way: false,
             command: String::new(),
             began,
-            ended: Timestamp::now(),
+            ended: clock::timestamp(),
             open,
             known: accepted,
             gone,

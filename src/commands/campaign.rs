@@ -2,10 +2,9 @@
 
 use std::collections::VecDeque;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::ensure;
-use jiff::Timestamp;
 use keyquake::{Programs, can_lose_power};
 use keyquake_cluster::NetworkMode;
 use keyquake_nemesis::{FAULTS, FaultKind};
@@ -29,6 +28,7 @@ use crate::campaign::shared::{OpenShare, SessionOf};
 use crate::campaign::store::{FOLDER, TrialStore};
 use crate::campaign::summary::CampaignSummary;
 use crate::cli::{CampaignArgs, ShareArgs};
+use crate::clock;
 use crate::draw::Machine;
 use crate::exit::{Done, Failure, input};
 use crate::screen::print_markdown;
@@ -174,10 +174,10 @@ fn run(args: &CampaignArgs, given: GivenCampaign<'_>) -> Result<Done, Failure> {
         command,
         store,
         results,
-        until: Instant::now() + left.unwrap_or(args.time),
+        until: clock::now() + left.unwrap_or(args.time),
         repeats: VecDeque::new(),
         running: 0,
-        began: Timestamp::now(),
+        began: clock::timestamp(),
         stop: setup.options.stop.clone(),
         patience: Patience::new(args.time),
         known,

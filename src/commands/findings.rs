@@ -1,6 +1,5 @@
 //! `keyquake findings`: what all stored runs found, one line per bug.
 
-use jiff::ZonedDateTime;
 use keyquake::Plan;
 use keyquake::plan::Must;
 use keyquake_judge::Verdict;
@@ -17,6 +16,7 @@ use crate::cli::{
     FindingsAcceptArgs, FindingsArgs, FindingsCommand, FindingsListArgs, FindingsPinArgs,
     FindingsShowArgs,
 };
+use crate::clock;
 use crate::exit::{Done, Failure, input};
 use crate::repeat::frequencies;
 use crate::repeat::kept_plan::{as_comment, write_new};
@@ -61,7 +61,7 @@ fn list(args: &FindingsListArgs) -> Result<Done, Failure> {
 
 /// A finding on a terminal.
 fn row(finding: &TrackedFinding, entry: Option<&KnownFinding>) -> Vec<TonedText> {
-    let is_over = entry.is_some_and(|entry| entry.is_over(ZonedDateTime::now().date()));
+    let is_over = entry.is_some_and(|entry| entry.is_over(clock::local().date()));
     let accepted = match entry {
         Some(entry) if is_over => format!("{}, which has passed", entry.reason()),
         Some(entry) => entry.reason(),
@@ -84,9 +84,7 @@ fn row(finding: &TrackedFinding, entry: Option<&KnownFinding>) -> Vec<TonedText>
 fn line(finding: &TrackedFinding, known: Option<&KnownFinding>) -> String {
     let sighting = &finding.sighting;
     let accepted = match known {
-        Some(known) if known.is_over(ZonedDateTime::now().date()) => {
-            "  (its date has passed)".to_owned()
-        }
+        Some(known) if known.is_over(clock::local().date()) => "  (its date has passed)".to_owned(),
         Some(known) => format!("  (accepted: {})", known.reason()),
         None => String::new(),
     };

@@ -1,10 +1,9 @@
 //! `keyquake gate`: may this build be released?
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
-use jiff::Timestamp;
 use keyquake::{ImageSource, Programs, allow_own_networks, can_lose_power};
 use keyquake_cluster::NetworkMode;
 use keyquake_results::{counted, digest_file, shell_word};
@@ -18,6 +17,7 @@ use crate::campaign::named::Untried;
 use crate::campaign::nightly::AROUND;
 use crate::campaign::releases::{leave_out_missing, warn_of_missing};
 use crate::cli::{GateArgs, ShareArgs};
+use crate::clock;
 use crate::draw::Machine;
 use crate::exit::{Done, Failure, input};
 use crate::gate::baseline::Baseline;
@@ -115,7 +115,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     let mounts_disks = trials.iter().any(|trial| trial.plan.mounts_disks());
     let then = "ending the trials under way; what is left does not pass";
     setup.begin(mounts_disks, then)?;
-    let began = Timestamp::now();
+    let began = clock::timestamp();
     let random = trials.iter().filter(|trial| trial.about.name == RANDOM);
     let random = random.count();
     eprintln!(
@@ -130,7 +130,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
         trials: PlannedTrials::new([]),
         baseline: &baseline,
         slower: rules.slower,
-        until: Instant::now() + rules.limit,
+        until: clock::now() + rules.limit,
         results,
         known,
         done: Vec::new(),

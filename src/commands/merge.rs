@@ -1,7 +1,6 @@
 //! `keyquake merge`: one result of what many machines have left in a share.
 
 use anyhow::anyhow;
-use jiff::Timestamp;
 use keyquake_judge::Verdict;
 use keyquake_results::counted;
 use serde::Serialize;
@@ -14,6 +13,7 @@ use crate::campaign::page;
 use crate::campaign::store::{FOLDER, TrialStore};
 use crate::campaign::summary::CampaignSummary;
 use crate::cli::MergeArgs;
+use crate::clock;
 use crate::exit::{Done, Failure, input};
 use crate::screen::print_markdown;
 use crate::share::kind::JobKind;
@@ -67,7 +67,7 @@ fn merge_campaigns(args: &MergeArgs, place: &SharedPlace) -> Result<Done, Failur
     for what in &missing {
         eprintln!("warning: left out {what}");
     }
-    let summaries = summaries(&found, &known, Timestamp::now());
+    let summaries = summaries(&found, &known, clock::timestamp());
     let mut pages = Vec::new();
     for (_, summary) in &summaries {
         pages.push((&summary.job, page::write(results, summary)?));

@@ -1,13 +1,13 @@
 //! `keyquake shrink`: the smallest plan that still shows a finding.
 
 use std::path::{Path, PathBuf};
-use std::time::Instant;
 
 use anyhow::anyhow;
 use keyquake::Plan;
 use keyquake_systems::SystemName;
 
 use crate::cli::ShrinkArgs;
+use crate::clock;
 use crate::exit::{Done, Failure, input};
 use crate::repeat::exact::bring_back;
 use crate::repeat::hints::hints;
@@ -58,7 +58,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
         )));
     }
     // The trials that chose the plan showed the finding more often than others will.
-    session.trials.until = Instant::now() + NO_LIMIT;
+    session.trials.until = clock::now() + NO_LIMIT;
     if args.repeat.exact {
         return keep_exact(session, plan, &path);
     }

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Instant;
 
-use jiff::ZonedDateTime;
 use keyquake::Plan;
 use keyquake::judge::History;
 use keyquake_judge::Verdict;
@@ -21,6 +20,7 @@ use crate::campaign::file::CampaignFile;
 use crate::campaign::known::KnownFile;
 use crate::campaign::named::{Named, Untried};
 use crate::campaign::nightly::AROUND;
+use crate::clock;
 use crate::trials::engine::{EndedTrial, NextTrial, Trial, TrialQueue};
 use crate::trials::examine::{ExaminedTrial, examine};
 use crate::trials::features::features;
@@ -99,7 +99,7 @@ impl GateQueue<'_> {
 
     /// Whether a busy machine can explain everything that a trial shows and that is not accepted.
     fn may_be_spoilt(&mut self, trial: &TrialRecord) -> bool {
-        let today = ZonedDateTime::now().date();
+        let today = clock::local().date();
         let known = self.known.read();
         let is_open = |one: &&Sighting| !known.accepts(one, today);
         let open: Vec<&str> = (trial.sightings.iter().filter(is_open))
@@ -116,7 +116,7 @@ impl TrialQueue for GateQueue<'_> {
 
     fn next(&mut self) -> anyhow::Result<NextTrial<GateTrial>> {
         let next = self.trials.first();
-        if next.is_some_and(|next| Instant::now() + next.plan.time + AROUND > self.until) {
+        if next.is_some_and(|next| clock::now() + next.plan.time + AROUND > self.until) {
             self.give_up("there was no time left for it: raise `limit`");
         }
         Ok(self.trials.next())

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::Timestamp;
 use jiff::civil::Date;
-use jiff::{Timestamp, ZonedDateTime};
 use keyquake_judge::Verdict;
 use keyquake_trials::JobShard;
 use serde::Serialize;
@@ -15,6 +15,7 @@ use crate::campaign::file::GateRules;
 use crate::campaign::findings::TrackedFinding;
 use crate::campaign::known::{KnownFinding, KnownFindings};
 use crate::campaign::named::Untried;
+use crate::clock;
 
 #[derive(Debug, Serialize)]
 pub struct GateReport {
@@ -198,7 +199,7 @@ impl GateReport {
         GateReport {
             verdict: worst.unwrap_or(Verdict::Valid),
             began,
-            ended: Timestamp::now(),
+            ended: clock::timestamp(),
             command: String::new(),
             part: None,
             builds: (done.iter())
@@ -240,7 +241,7 @@ struct GateFindings {
 impl GateFindings {
     /// Adds findings that are not accepted to the problems.
     fn of(done: &[GateResult], known: &KnownFindings, problems: &mut Vec<Problem>) -> Self {
-        let today = ZonedDateTime::now().date();
+        let today = clock::local().date();
         let mut found = GateFindings::default();
         for (finding, entry) in known.findings(done.iter().map(|one| &one.trial)) {
             match entry.filter(|known| !known.is_over(today)) {

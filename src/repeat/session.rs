@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use keyquake::{ExactRuns, Plan, Programs, with_causes};
 use keyquake_cluster::NetworkMode;
@@ -15,6 +15,7 @@ use super::rate::Tally;
 use super::subject::Subject;
 use super::trials::Trials;
 use crate::cli::RepeatArgs;
+use crate::clock;
 use crate::exit::{Failure, input};
 use crate::trials::setup::TrialSetup;
 use crate::trials::width::Width;
@@ -68,7 +69,7 @@ impl Session {
             options: setup.options,
             progress: Arc::new(setup.progress),
             until_found: false,
-            until: Instant::now() + time,
+            until: clock::now() + time,
             left: trials,
             done: 0,
             found: 0,

@@ -11,6 +11,7 @@ use keyquake_trials::TrialRecord;
 
 use super::rate::Tally;
 use super::shard::ReplayShare;
+use crate::clock;
 use crate::trials::engine::{EndedTrial, NextTrial, Trial, TrialQueue, run_all};
 use crate::trials::features::features;
 use crate::trials::progress::{TrialProgress, log, say};
@@ -64,7 +65,7 @@ pub struct Trials {
 
 impl PlanRunner for Trials {
     fn are_over(&self) -> bool {
-        self.options.stop.is_stopped() || self.left == 0 || Instant::now() >= self.until
+        self.options.stop.is_stopped() || self.left == 0 || clock::now() >= self.until
     }
 
     fn run(&mut self, plans: &[Plan], needs_more: &NeedsMore) -> anyhow::Result<Vec<Tally>> {

@@ -4,7 +4,6 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, bail, ensure};
-use jiff::Timestamp;
 use keyquake_results::counted;
 use keyquake_trials::{JobShard, Shard};
 
@@ -12,6 +11,7 @@ use super::engine::EngineVariables;
 use super::kind::JobKind;
 use super::place::SharedPlace;
 use crate::cli::ShareArgs;
+use crate::clock;
 
 /// A process of a job with a share.
 #[derive(Clone)]
@@ -58,7 +58,7 @@ impl SharedJob {
                 job.clone()
             }
             None => {
-                let id = id.unwrap_or_else(|| Timestamp::now().strftime("%Y-%m-%d").to_string());
+                let id = id.unwrap_or_else(|| clock::timestamp().strftime("%Y-%m-%d").to_string());
                 format!("{campaign}-{}", plain(&id))
             }
         };

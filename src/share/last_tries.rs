@@ -1,7 +1,8 @@
 //! The last tries to reach a share, when there is nothing else to do.
 
-use std::thread;
 use std::time::Duration;
+
+use crate::clock;
 
 /// How often the share is tried, and the time between.
 const TRIES: usize = 3;
@@ -13,7 +14,7 @@ pub fn try_again<T>(mut bring: impl FnMut() -> anyhow::Result<T>) -> anyhow::Res
         if let Ok(done) = bring() {
             return Ok(done);
         }
-        thread::sleep(PAUSE);
+        clock::sleep(PAUSE);
     }
     bring()
 }

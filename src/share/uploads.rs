@@ -7,7 +7,6 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use jiff::Timestamp;
 use keyquake::with_causes;
 use keyquake_results::{RunFolder, Runs, counted};
 use keyquake_trials::{CoverageSummary, Segment, TrialRecord};
@@ -18,6 +17,7 @@ use super::place::SharedPlace;
 use super::room::SharedRoom;
 use super::session::{SIGN_OF_LIFE, ShardSession};
 use crate::campaign::lacks::CampaignNotes;
+use crate::clock;
 use crate::trials::progress::say;
 
 /// Records in one file: it is written again after each trial.
@@ -218,7 +218,7 @@ impl Work {
             self.segments.pop_front();
             self.first += 1;
         }
-        session.seen = Timestamp::now();
+        session.seen = clock::timestamp();
         place.put(&session.file(), serde_json::to_vec_pretty(session)?)?;
         self.is_changed = false;
         Ok(())

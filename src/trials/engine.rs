@@ -5,13 +5,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use keyquake::{JudgedRun, Plan, RunError, RunErrorKind, RunOptions};
 
 use super::progress::TrialProgress;
 use super::width::Width;
+use crate::clock;
 
 /// How often a full queue looks for trials that are judged for long.
 const LOOK: Duration = Duration::from_secs(1);
@@ -94,11 +95,11 @@ pub fn run_all<Q: TrialQueue>(
                 ..options.clone()
             };
             let run = move || {
-                let begun = Instant::now();
+                let begun = clock::now();
                 let run = keyquake::run(&trial.plan, &options);
                 let ended = EndedTrial {
                     run,
-                    took: begun.elapsed(),
+                    took: clock::now() - begun,
                     side_by_side: at_start.max(running.load(Ordering::SeqCst)),
                     was_stopped: options.stop.is_stopped(),
                 };
@@ -141,6 +142,7 @@ pub fn run_all<Q: TrialQueue>(
                     };
                     start(trial)?;
                 }
+                clock::engine_idle(running_now());
                 let (shown, ended) = loop {
                     match ended.recv_timeout(LOOK) {
                         Ok(ended) => break ended,

@@ -19,6 +19,7 @@ pub mod progress;
 pub mod record;
 pub mod results;
 mod roles;
+pub mod runner;
 pub mod setup;
 pub mod timeline;
 pub mod title;

@@ -6,6 +6,7 @@ use keyquake::{Programs, RunOptions, allow_own_networks, enter_own_mounts};
 use keyquake_cluster::NetworkMode;
 
 use super::progress::TrialProgress;
+use super::runner;
 use super::work_dir::WorkDir;
 use crate::terminal;
 
@@ -28,6 +29,7 @@ impl TrialSetup {
         let options = RunOptions {
             network: allow_own_networks(network)?,
             programs,
+            elsewhere: runner::installed(),
             ..RunOptions::new(work_dir.results())
         };
         Ok(TrialSetup {

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use anyhow::Context;
-use jiff::Timestamp;
 use keyquake::with_causes;
 use keyquake_results::RunFolder;
 
 use super::session::{PlannedSession, PlannedWork};
+use crate::clock;
 use crate::exit::{Failure, input};
 use crate::share::archive::{RunPart, pack};
 use crate::share::job::SharedJob;
@@ -102,7 +102,7 @@ impl<W: PlannedWork> PlannedResults<W> {
 
     /// Records come before runs: the verdict needs only them.
     fn bring(&mut self) -> anyhow::Result<()> {
-        self.session.seen = Timestamp::now();
+        self.session.seen = clock::timestamp();
         let content = serde_json::to_vec_pretty(&self.session)?;
         self.place.put(&self.session.object(), content)?;
         while let Some((run, part)) = self.waiting.front() {

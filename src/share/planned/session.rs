@@ -10,6 +10,7 @@ use keyquake_trials::{JobShard, stable_hash};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::clock;
 use crate::share::archive::RunPart;
 use crate::share::kind::JobKind;
 use crate::share::place::SharedPlace;
@@ -46,7 +47,7 @@ pub struct PlannedSession<W> {
 impl<W: PlannedWork> PlannedSession<W> {
     /// A session that begins at this moment.
     pub fn begin(part: JobShard, mark: &str, work: W) -> PlannedSession<W> {
-        let now = Timestamp::now();
+        let now = clock::timestamp();
         PlannedSession {
             format: FORMAT,
             mark: mark.to_owned(),

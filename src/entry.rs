@@ -1,0 +1,97 @@
+//! The entry point of the command line: parses the arguments, runs one command, and returns the exit code that
+//! `docs/command-line.md` lists. It is public only for the binary and its tests, and is not a stable API.
+//!
+//! Nothing here may start a thread before `allow_own_networks` was called: the
+//! kernel lets only a single-threaded process make a user namespace.
+
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use keyquake::Elsewhere;
+use nix::sys::signal::{SigHandler, Signal, signal};
+
+use crate::cli::{Cli, Command};
+pub use crate::clock::Clock;
+use crate::{clock, commands, exit, trials};
+
+/// Like [`main`], but `runner` runs the trials and `clock` schedules them. `keyquake run` is not affected.
+///
+/// # Panics
+/// If it is called twice in one process.
+pub fn main_with(runner: Arc<dyn Elsewhere>, clock: Arc<dyn Clock>) -> ExitCode {
+    trials::runner::install(runner);
+    clock::install(clock);
+    main()
+}
+
+/// Runs the command that the arguments of this process specify.
+pub fn main() -> ExitCode {
+    // Lets the kernel tell how children ended. A parent that ignores SIGCHLD (some window managers,
+    // and every shell below them) hands that down, and then each exit status is lost.
+    reset(Signal::SIGCHLD);
+    if let Some(code) = keyquake::serve(std::env::args_os()) {
+        return code;
+    }
+    commands::completion::answer_shell();
+    let cli = Cli::read();
+    if let Err(error) = cli.check_defaults() {
+        return exit::exit_code(Err(exit::input(error)));
+    }
+    if !matches!(
+        cli.command,
+        Command::Run(_)
+            | Command::Matrix(_)
+            | Command::Campaign(_)
+            | Command::Gate(_)
+            | Command::Replay(_)
+            | Command::Shrink(_)
+            | Command::Bisect(_)
+            | Command::CrashPoints(_)
+            | Command::Serve(_)
+    ) {
+        // Lets `keyquake bugs | head` end in silence, as other programs do. A run goes on instead, and a
+        // matrix of them: it has a cluster to take down. A server goes on when a browser has gone.
+        reset(Signal::SIGPIPE);
+    }
+    let outcome = match cli.command {
+        Command::Run(args) => commands::run::run(args),
+        Command::Plan(args) => commands::plan::print(args),
+        Command::Check(args) => commands::check::check(args),
+        Command::Verify(args) => commands::verify::command(args),
+        Command::Audit(args) => commands::audit::audit(args),
+        Command::Report(args) => commands::report::report(args),
+        Command::List(args) => commands::list::list(&args),
+        Command::Compare(args) => commands::compare::compare(&args),
+        Command::Delete(args) => commands::delete::delete(&args),
+        Command::Serve(args) => commands::serve::serve(&args),
+        Command::Heal(args) => commands::heal::heal(args),
+        Command::Faults(args) => commands::catalogue::faults(args),
+        Command::Bugs(args) => commands::catalogue::bugs(args),
+        Command::Invariants(args) => commands::catalogue::invariants(args),
+        Command::Campaign(args) => commands::campaign::campaign(args),
+        Command::Merge(args) => commands::merge::merge(&args),
+        Command::Gate(args) => commands::gate::gate(args),
+        Command::Findings(args) => commands::findings::findings(args),
+        Command::Replay(args) => commands::replay::replay(&args),
+        Command::Look(args) => commands::look::look(&args),
+        Command::Shrink(args) => commands::shrink::shrink(&args),
+        Command::Bisect(args) => commands::bisect::bisect(&args),
+        Command::CrashPoints(args) => commands::crash_points::crash_points(&args),
+        Command::Matrix(args) => commands::matrix::matrix(args),
+        Command::Store(args) => commands::store::store(args),
+        Command::Admin(args) => commands::admin::admin(args),
+        Command::Completions(args) => commands::install::completions(&args),
+        Command::ManPages(args) => commands::install::man_pages(&args),
+        // Listed for the help text only: both were handled above.
+        Command::Node | Command::Agent => {
+            unreachable!("the first words `node` and `agent` are handled before clap")
+        }
+    };
+    exit::exit_code(outcome)
+}
+
+fn reset(inherited: Signal) {
+    // SAFETY: the default action runs no code of this process.
+    let set = unsafe { signal(inherited, SigHandler::SigDfl) };
+    debug_assert!(set.is_ok(), "{inherited} can always be reset");
+}
