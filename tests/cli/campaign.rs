@@ -1,130 +1,6 @@
-//! `keyquake campaign` and `keyquake findings`: a seeded bug is one finding, until it is accepted; a campaign that
-//! is killed leaves nothing that counts.
+//! `keyquake campaign` without trials: rejected input and dry runs. `tests/fake_runner` has the tests with trials.
 
-use std::os::unix::fs::PermissionsExt;
-use std::process::Stdio;
-use std::time::{Duration, Instant};
-
-use keyquake_test_support::{CommandOutput, Scene, leftovers, run_folders};
-
-const CAMPAIGN: &str = r#"
-format = 1
-time = "5s"
-known = "known.toml"
-
-[combine]
-encryption = ["storage"]
-faults = ["none"]
-bug = ["kek-in-log"]
-"#;
-
-/// Enough for two trials side by side, and for no third.
-const COMMAND: &str = "campaign campaign.toml --time 21s --side-by-side 2 --seed 1";
-
-#[test]
-fn a_bug_is_one_finding_until_it_is_accepted() {
-    let scene = Scene::new();
-    scene.file("campaign.toml", CAMPAIGN);
-    let words: Vec<&str> = COMMAND.split(' ').collect();
-    let mut killed = scene.keyquake(&words);
-    let mut killed = killed.stderr(Stdio::null()).spawn().expect("it starts");
-    std::thread::sleep(Duration::from_secs(4));
-    killed.kill().expect("it runs");
-    killed.wait().expect("it is over");
-
-    let words = [&words[..], &["--json"]].concat();
-    let night = scene.say(&words);
-    assert_eq!(night.code, 1, "{}", night.stderr);
-    let summary = night.json();
-    assert_eq!(summary["trials"]["violated"], 2, "{summary}");
-    let open = summary["open"].as_array().expect("a list");
-    assert_eq!(open.len(), 1, "{summary}");
-    assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
-
-    // Each report has the command that repeats its trial, from where that is stored.
-    for run in run_folders(&scene.dir.path().join("runs")) {
-        let command = format!("keyquake run --plan {}", run.join("plan.toml").display());
-        for file in ["report.html", "run.json"] {
-            let text = std::fs::read_to_string(run.join(file)).expect("it is stored");
-            assert!(text.contains(&command), "{command} is not in {file}");
-        }
-    }
-
-    let all = scene.say(&["findings", "--json"]).json();
-    assert_eq!(all.as_array().expect("a list").len(), 1, "{all}");
-    assert_eq!(all[0]["trials"].as_array().expect("a list").len(), 2);
-    let id = all[0]["id"].as_str().expect("a name");
-    let report = scene.say(&["findings", "show", id, "--markdown"]);
-    assert_eq!(report.code, 0);
-    for part in [
-        "# ENC-KEYS-SECRET",
-        "**Expected.**",
-        "bugs = [\"kek-in-log\"]",
-    ] {
-        assert!(report.stdout.contains(part), "{part}: {}", report.stdout);
-    }
-    let accept = format!("findings accept {id} --because issue-1 --known known.toml");
-    let accept: Vec<&str> = accept.split(' ').collect();
-    assert_eq!(scene.say(&accept).code, 0);
-    let night = scene.say(&words);
-    assert_eq!(night.code, 0, "{}", night.stdout);
-    assert_eq!(night.json()["known"][0]["id"], id);
-    // The ledger can be made anew.
-    std::fs::remove_dir_all(scene.dir.path().join("runs/.campaign")).expect("it is there");
-    let again = scene.say(&["findings", "--json"]).json();
-    assert_eq!(again[0]["trials"].as_array().expect("a list").len(), 4);
-}
-
-/// A store that ends at once.
-const BROKEN: &str = r#"
-format = 1
-system = "redis"
-binary = ["./broken"]
-time = "15s"
-
-[combine]
-nodes = [1]
-encryption = ["off"]
-faults = ["kill"]
-"#;
-
-#[test]
-fn a_campaign_without_a_single_trial_proves_nothing_and_ends_early() {
-    let scene = Scene::new();
-    scene.file("campaign.toml", BROKEN);
-    let broken = scene.file("broken", "#!/bin/sh\necho no such luck >&2\nexit 1\n");
-    std::fs::set_permissions(&broken, std::fs::Permissions::from_mode(0o755)).expect("a mode");
-    let words = ["campaign", "campaign.toml", "--time", "2m", "--json"];
-    let mut campaign = scene.keyquake(&words);
-    let campaign = campaign.stdout(Stdio::piped()).spawn();
-    let campaign = campaign.expect("it starts");
-    // The campaign writes the page after its first trial.
-    let pages = scene.dir.path().join("runs/campaigns");
-    let deadline = Instant::now() + Duration::from_secs(60);
-    let page = loop {
-        let entries = std::fs::read_dir(&pages).into_iter().flatten().flatten();
-        let mut paths = entries.map(|entry| entry.path());
-        if let Some(page) = paths.find(|path| path.to_string_lossy().ends_with("Z.html")) {
-            break page;
-        }
-        assert!(Instant::now() < deadline, "there is a page");
-        std::thread::sleep(Duration::from_millis(50));
-    };
-    let said = CommandOutput::of(campaign.wait_with_output().expect("it ends"));
-    assert_eq!(said.code, 3, "{}", said.stdout);
-    let summary = said.json();
-    assert_eq!(summary["verdict"], "inconclusive");
-    let (trials, lacks) = (&summary["trials"], &summary["lacks"]);
-    assert_eq!(trials["all"], trials["failed"], "{trials}");
-    assert!(trials["all"].as_u64().expect("a number") < 40, "{trials}");
-    let first = lacks[0].as_str().expect("a reason");
-    assert!(first.contains("in a row could not be run"), "{lacks}");
-    let page = std::fs::read_to_string(page).expect("a page");
-    assert!(page.contains("in a row could not be run"), "{page}");
-    let coverage = scene.say(&["campaign", "campaign.toml", "--coverage", "--json"]);
-    assert_eq!(coverage.json()["pairs"], 0);
-    assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
-}
+use keyquake_test_support::Scene;
 
 #[test]
 fn what_no_trial_can_have_is_refused_before_anything_starts() {
@@ -152,4 +28,66 @@ fn what_no_trial_can_have_is_refused_before_anything_starts() {
     let said = scene.say(&["findings", "show", "F-0000"]);
     assert_eq!(said.code, 2);
     assert!(said.stderr.contains("no finding F-0000"), "{}", said.stderr);
+}
+
+#[test]
+fn a_dry_run_tells_what_would_run_and_makes_nothing() {
+    let scene = Scene::new();
+    let plan = "format = 1\nseed = 1\ntime = \"9s\"\n\
+        faults = [{ at = \"1s\", for = \"1s\", fault = \"kill\", target = \"n1\" }]\n\
+        [cluster]\nsystem = \"reference\"\nnodes = 3\n[[workloads]]\nname = \"register\"\n";
+    scene.file("plan.toml", plan);
+    let file = "format = 1\ntime = \"45s\"\nbinary = [\"6e=./none\"]\n\
+        [combine]\nrelease = [\"6f\", \"6e\"]\nfaults = [\"kill\"]\n\
+        [gate]\nrandom = 2\nlimit = \"1m\"\n[[plan]]\nfile = \"plan.toml\"\n";
+    scene.file("night.toml", file);
+    let night = "campaign night.toml --time 1h --side-by-side 2 --dry-run";
+    let night: Vec<&str> = night.split(' ').collect();
+    let said = scene.say(&night);
+    assert_eq!(said.code, 0, "{}", said.stderr);
+    for part in [
+        "about 120 trials, 2 at a time, in 1h",
+        "plan.toml     9 s  kill; once in 10 trials",
+        "release     6e",
+        "not known before the first trial",
+        "there is no such program",
+    ] {
+        assert!(said.stdout.contains(part), "{part}: {}", said.stdout);
+    }
+    let gate = scene
+        .say(&["gate", "night.toml", "--dry-run", "--json"])
+        .json();
+    let trials = gate["trials"].as_array().expect("a list");
+    assert_eq!(trials.len(), 3, "{gate}");
+    assert_eq!(trials[0]["what"], "kill");
+    // 9 s and twice 45 s, each with 15 s around, two at a time.
+    assert_eq!(gate["takes_s"], 72);
+    assert!(!scene.dir.path().join("runs").exists());
+}
+
+#[test]
+fn a_share_or_shard_that_can_t_be_is_refused() {
+    let scene = Scene::new();
+    let file = scene.file(
+        "nightly.toml",
+        "format = 1\ntime = \"6s\"\nshare = \"share\"\n",
+    );
+    let campaign = |more: &[&str]| scene.say(&[&["campaign", &file], more].concat());
+    for (words, why) in [
+        (&["--shard", "4/3"][..], "more than the number of shards"),
+        (&["--share", "/none/such/folder"], "there is no folder"),
+        (&["--job", "a/b"], "letters, digits"),
+    ] {
+        let said = campaign(words);
+        assert_eq!(said.code, 2, "{}", said.stderr);
+        assert!(said.stderr.contains(why), "{why}: {}", said.stderr);
+    }
+    std::fs::create_dir(scene.dir.path().join("empty")).expect("a folder");
+    let said = scene.say(&["merge", "empty"]);
+    assert_eq!(said.code, 2, "{}", said.stderr);
+    assert!(
+        said.stderr.contains("no machine has left results"),
+        "{}",
+        said.stderr
+    );
 }

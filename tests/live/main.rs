@@ -23,6 +23,7 @@ mod output;
 mod programs;
 mod stored;
 mod stores;
+mod trials;
 mod triggers;
 mod unprivileged;
 mod valid;

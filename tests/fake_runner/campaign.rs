@@ -1,0 +1,106 @@
+//! `keyquake campaign`: its deadline, and what it does after a kill, an inconclusive trial or a runner failure.
+
+use nix::sys::signal::Signal;
+
+use crate::end_to_end::campaign::{CAMPAIGN, COMMAND};
+use crate::end_to_end::{self, Cli, array, assert_contains, string};
+use crate::fake::Outcome;
+use crate::fake_cli::FakeCli;
+
+/// A campaign without a bug. A trial takes 5 min 3 s, and starts only if 5 min 15 s are left.
+const CLEAN: &str = r#"
+format = 1
+time = "5m"
+
+[combine]
+encryption = ["storage"]
+faults = ["none"]
+"#;
+
+pub fn a_killed_campaign_leaves_no_trials_that_count(cli: &FakeCli) {
+    cli.write("campaign.toml", CAMPAIGN);
+    cli.pause_after(COMMAND, 0).signal(Signal::SIGKILL);
+    // The page is written while the campaign runs.
+    assert_contains(
+        &cli.campaign_page("html"),
+        "keyquake campaign campaign.toml",
+    );
+    end_to_end::a_bug_is_one_finding_until_it_is_accepted(cli);
+}
+
+pub fn trials_start_until_the_deadline(cli: &FakeCli) {
+    cli.write("campaign.toml", CLEAN);
+    // The third round starts at 10 min 6 s, so it needs a deadline after 15 min 21 s.
+    for (time, rounds) in [("15m20s", 2), ("15m22s", 3)] {
+        let start = cli.time();
+        let campaign = cli.run(&format!(
+            "campaign campaign.toml --time {time} --side-by-side 2 --seed 1 --json"
+        ));
+        assert_eq!(campaign.code, 0);
+        let trials = &campaign.json()["trials"];
+        assert_eq!(trials["valid"], 2 * rounds);
+        assert_eq!(trials["side_by_side"], 2);
+        assert_eq!(cli.time().duration_since(start).as_secs(), 303 * rounds);
+    }
+}
+
+pub fn an_inconclusive_trial_is_repeated_alone(cli: &FakeCli) {
+    cli.write("campaign.toml", CLEAN);
+    let line = "campaign campaign.toml --time 16m --side-by-side 2 --seed 1 --json";
+    let campaign = cli.run_scripted(line, &[Outcome::Inconclusive]);
+    assert_eq!(campaign.code, 0);
+    let summary = campaign.json();
+    assert_eq!(summary["trials"]["inconclusive"], 0);
+    let trials = array(&summary["all_trials"]);
+    let inconclusive = trials
+        .iter()
+        .find(|trial| trial["verdict"] == "inconclusive");
+    let id = &inconclusive.expect("the first attempt is listed")["id"];
+    assert_eq!(array(&summary["flaky"]), std::slice::from_ref(id));
+
+    let notes = trials.iter().map(|trial| {
+        let note = cli.read(&format!("runs/{}/trial.json", string(&trial["id"])));
+        serde_json::from_str::<serde_json::Value>(&note).expect("JSON")
+    });
+    let repeats: Vec<_> = notes.filter(|note| note["repeats"] == *id).collect();
+    assert_eq!(repeats.len(), 1);
+    assert_eq!(repeats[0]["side_by_side"], 1);
+}
+
+pub fn a_failing_runner_ends_the_campaign_early(cli: &FakeCli) {
+    cli.write("campaign.toml", CAMPAIGN);
+    let start = cli.time();
+    let line = "campaign campaign.toml --time 8h --side-by-side 1 --seed 1 --json";
+    let campaign = cli.run_scripted(line, &[Outcome::Fail; 100]);
+    assert_eq!(campaign.code, 3);
+    let summary = campaign.json();
+    assert_eq!(summary["verdict"], "inconclusive");
+    let trials = &summary["trials"];
+    assert_eq!(trials["all"], trials["failed"]);
+    // Without backoff there would be 180 attempts.
+    assert!(trials["all"].as_u64().expect("a number") < 40, "{trials}");
+    let reason = "in a row could not be run, the last one because: scripted failure";
+    assert_contains(string(&summary["lacks"][0]), reason);
+    // The campaign gives up at the first failure after 5% of its time.
+    let minutes = cli.time().duration_since(start).as_mins();
+    assert!((24..=25).contains(&minutes), "{minutes}");
+
+    assert_contains(&cli.campaign_page("html"), reason);
+    let coverage = cli.run("campaign campaign.toml --coverage --json");
+    assert_eq!(coverage.json()["pairs"], 0);
+}
+
+pub fn a_brief_runner_failure_does_not_end_the_campaign(cli: &FakeCli) {
+    cli.write("campaign.toml", CLEAN);
+    // There are more failures than the limit of six, but never six in a row.
+    let mut script = [Outcome::Fail; 8];
+    script[5] = Outcome::ByPlan;
+    let line = "campaign campaign.toml --time 51m --side-by-side 1 --seed 1 --json";
+    let summary = cli.run_scripted(line, &script).json();
+    assert_eq!(summary["trials"]["failed"], 7);
+    assert_eq!(summary["trials"]["valid"], 3);
+    assert_contains(
+        string(&summary["lacks"][0]),
+        "7 of 10 trials could not be run",
+    );
+}

@@ -1,0 +1,68 @@
+//! `keyquake campaign` and `keyquake findings`: a seeded bug is one finding, until it is accepted.
+
+use std::fs;
+
+use keyquake_test_support::run_folders;
+
+use super::{Cli, array, assert_contains, string};
+
+/// A campaign in which every trial finds the same bug.
+pub const CAMPAIGN: &str = r#"
+format = 1
+time = "5s"
+known = "known.toml"
+
+[combine]
+encryption = ["storage"]
+faults = ["none"]
+bug = ["kek-in-log"]
+"#;
+
+/// Has time for two concurrent trials, but not for a third.
+pub const COMMAND: &str = "campaign campaign.toml --time 21s --side-by-side 2 --seed 1 --json";
+
+/// Expects [`CAMPAIGN`] in `campaign.toml`, and no trials that count.
+pub fn a_bug_is_one_finding_until_it_is_accepted(cli: &impl Cli) {
+    let first = cli.run(COMMAND);
+    assert_eq!(first.code, 1);
+    let summary = first.json();
+    assert_eq!(summary["trials"]["violated"], 2);
+    assert_eq!(array(&summary["open"]).len(), 1);
+    cli.assert_no_leftovers();
+
+    // The command that repeats a trial names the trial's final directory.
+    let runs = run_folders(&cli.path("runs"));
+    assert_eq!(runs.len(), 2);
+    for run in runs {
+        let command = format!("keyquake run --plan {}", run.join("plan.toml").display());
+        for file in ["report.html", "run.json"] {
+            let text = fs::read_to_string(run.join(file)).expect("a stored file");
+            assert!(text.contains(&command), "{command} is not in {file}");
+        }
+    }
+
+    let findings = cli.run("findings --json").json();
+    assert_eq!(array(&findings).len(), 1);
+    assert_eq!(array(&findings[0]["trials"]).len(), 2);
+    let id = string(&findings[0]["id"]);
+    let report = cli.run(&format!("findings show {id} --markdown"));
+    assert_eq!(report.code, 0);
+    for part in [
+        "# ENC-KEYS-SECRET",
+        "**Expected.**",
+        "bugs = [\"kek-in-log\"]",
+    ] {
+        assert_contains(&report.stdout, part);
+    }
+
+    let accept = format!("findings accept {id} --because issue-1 --known known.toml");
+    assert_eq!(cli.run(&accept).code, 0);
+    let second = cli.run(COMMAND);
+    assert_eq!(second.code, 0);
+    assert_eq!(second.json()["known"][0]["id"], id);
+
+    // The ledger can be rebuilt from the run directories.
+    fs::remove_dir_all(cli.path("runs/.campaign")).expect("the ledger exists");
+    let rebuilt = cli.run("findings --json").json();
+    assert_eq!(array(&rebuilt[0]["trials"]).len(), 4);
+}

@@ -1,0 +1,111 @@
+//! `keyquake replay`, `shrink`, `bisect` and `findings pin`: a seeded bug is reproduced, in a smaller plan, and from
+//! the release that introduced it.
+
+use std::fs;
+use std::path::Path;
+
+use keyquake_test_support::run_folders;
+
+use super::{Cli, assert_contains, string};
+
+/// Followers always drop writes, so the faults and the second workload are unnecessary.
+pub const PLAN: &str = r#"
+format = 1
+seed = 1
+time = "7s"
+faults = [
+  { at = "1s", for = "1s", fault = "pause", target = "n2" },
+  { at = "4s", fault = "transfer", target = "n1" },
+]
+
+[cluster]
+system = "reference"
+nodes = 3
+release = "6d"
+bugs = ["drops-writes-from-6d"]
+
+[[workloads]]
+name = "register"
+rate = 100.0
+
+[[workloads]]
+name = "append"
+rate = 50.0
+"#;
+
+/// Stores a violated run of [`PLAN`], and returns the ID of its finding.
+pub fn store_finding(cli: &impl Cli) -> String {
+    cli.store_run_that_drops_writes();
+    string(&cli.run("findings --json").json()[0]["id"]).to_owned()
+}
+
+pub fn a_finding_is_replayed_shrunk_and_bisected(cli: &impl Cli) {
+    let id = store_finding(cli);
+    replay(cli, &id);
+    shrink(cli, &id);
+    bisect(cli, &id);
+    pin(cli, &id);
+    cli.assert_no_leftovers();
+}
+
+fn replay(cli: &impl Cli, id: &str) {
+    let rate = cli.run("replay latest --times 2 --json").json();
+    assert!(rate["shown"] == 2 && rate["trials"] == 2, "{rate}");
+
+    // The first trial that reproduces the finding ends the replay, and its run is kept.
+    let found = cli.run(&format!("replay {id} --until-found --json")).json();
+    assert_eq!(found["shown"], 1);
+    let run = Path::new(string(&found["run"]));
+    assert!(run.join("report.html").is_file());
+    fs::remove_dir_all(run).expect("the run exists");
+
+    let without_bug = cli.run(&format!("replay {id} --release 6b --times 1"));
+    let hint = format!("try      it may be rare: `keyquake replay {id} --until-found`");
+    assert_contains(&without_bug.stdout, &hint);
+}
+
+fn shrink(cli: &impl Cli, id: &str) {
+    // The default concurrency depends on the host, and affects how the 40 trials are spent.
+    let shrink = format!("shrink {id} --trials 40 --side-by-side 6 --out small.toml");
+    assert_eq!(cli.run(&shrink).code, 0);
+    let plan = cli.read("small.toml");
+    assert!(plan.starts_with(&format!("# Shows {id} in ")), "{plan}");
+    assert!(!plan.contains("faults"), "{plan}");
+    assert_eq!(plan.matches("[[workloads]]").count(), 1, "{plan}");
+    let replay = cli.run("replay small.toml --times 1 --json");
+    assert_eq!(replay.json()["finding"], id);
+    // One run of the small plan is kept, in addition to the original run.
+    assert_eq!(run_folders(&cli.path("runs")).len(), 2);
+
+    let again = cli.run(&shrink);
+    assert_eq!(again.code, 2);
+    assert_contains(&again.stderr, "is there already");
+}
+
+fn bisect(cli: &impl Cli, id: &str) {
+    let introduced = cli.run(&format!("bisect {id} --release 6b,6c,6d,6e --json"));
+    assert_eq!(introduced.json()["first"], "6d");
+    // In reverse order, the bug looks as if it was fixed.
+    let fixed = cli.run(&format!("bisect {id} --mended --release 6e,6d,6c --json"));
+    assert_eq!(fixed.json()["first_without"], "6c");
+}
+
+fn pin(cli: &impl Cli, id: &str) {
+    let pin = format!("findings pin {id} kept.toml --on 6d --valid-from 6e");
+    assert_eq!(cli.run(&pin).code, 0);
+    // Shrinking has measured the reproduction rate, which determines the number of trials.
+    let pinned = cli.read("kept.toml");
+    let (plan, _) = pinned.split_once("[must.frequency]").expect("a frequency");
+    assert_eq!(cli.run("replay kept.toml").code, 0);
+    let always = format!("{plan}[must.frequency]\nshown = 10\ntrials = 10\n");
+    cli.write("always.toml", &always);
+    let not_fixed = cli.run("replay always.toml --release 6e --json");
+    assert_eq!(not_fixed.code, 1);
+    assert_eq!(not_fixed.json()["trials"], 2);
+
+    let unordered = cli.run("replay kept.toml --release main");
+    assert_eq!(unordered.code, 2);
+    assert_contains(&unordered.stderr, "older or newer than `6e`");
+    let pin_unordered = format!("findings pin {id} other.toml --valid-from main");
+    assert_eq!(cli.run(&pin_unordered).code, 2);
+}

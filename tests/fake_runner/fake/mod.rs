@@ -1,0 +1,70 @@
+//! The child process of a test: the real command line with a fake runner and a simulated clock.
+
+mod clock;
+mod runner;
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use self::clock::SimulatedClock;
+pub use self::clock::{read_time, write_time};
+use self::runner::FakeRunner;
+
+/// The environment variable that holds the [`Config`] as JSON.
+pub const CONFIG: &str = "FAKE_RUNNER_CONFIG";
+
+/// The instructions from a test to its child process.
+#[derive(Serialize, Deserialize)]
+pub struct Config {
+    /// The directory that all processes of one test share: the simulated time and the unpacked recordings.
+    pub state: PathBuf,
+    /// The outcomes of the first trials, in the order in which they end. Later trials use [`Outcome::ByPlan`].
+    pub script: Vec<Outcome>,
+}
+
+/// How a trial ends.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub enum Outcome {
+    /// With the recording that matches the plan's seeded bug, release and faults.
+    ByPlan,
+    /// With a valid run, even if the plan has a bug.
+    Valid,
+    /// With an inconclusive run.
+    Inconclusive,
+    /// With an error and no run directory.
+    Fail,
+    /// Not an outcome: the next trial to start creates [`pause_file`], and waits until it is deleted or the trial is
+    /// stopped. No simulated time passes meanwhile.
+    Pause,
+}
+
+impl Config {
+    /// Returns `None` in the process that runs the tests.
+    pub fn from_env() -> Option<Config> {
+        let json = std::env::var(CONFIG).ok()?;
+        Some(serde_json::from_str(&json).expect("a valid configuration"))
+    }
+}
+
+/// Returns the path of the file that exists while a trial is paused.
+pub fn pause_file(state: &Path) -> PathBuf {
+    state.join("paused")
+}
+
+/// Runs the command line.
+pub fn main(config: Config) -> ExitCode {
+    // Unwinding would join trial threads that wait for simulated time, and the test would hang.
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        std::process::exit(101);
+    }));
+    let clock = Arc::new(SimulatedClock::resume(&config.state));
+    let runner = Arc::new(FakeRunner::new(config, clock.clone()));
+    let code = keyquake::entry::main_with(runner, clock.clone());
+    clock.save();
+    code
+}

@@ -1,0 +1,63 @@
+//! Tests of `campaign`, `gate`, `replay`, `shrink`, `bisect` and `merge` with recorded runs and a simulated clock.
+//!
+//! The tests re-execute this binary, which then acts as `keyquake` with the fake runner and clock from [`fake`].
+
+mod campaign;
+mod end_to_end;
+mod fake;
+mod fake_cli;
+mod gate;
+mod new_findings;
+mod repeat;
+mod shards;
+
+use std::process::ExitCode;
+
+use libtest_mimic::{Arguments, Trial};
+
+use self::fake_cli::FakeCli;
+
+/// Lists test functions that take a fresh [`FakeCli`]. A function that is missing here causes a dead code warning.
+macro_rules! tests {
+    ($($module:ident::$name:ident,)*) => {
+        vec![$(Trial::test(concat!(stringify!($module), "::", stringify!($name)), || {
+            $module::$name(&FakeCli::new());
+            Ok(())
+        })),*]
+    };
+}
+
+fn main() -> ExitCode {
+    if let Some(config) = fake::Config::from_env() {
+        return fake::main(config);
+    }
+    let tests = tests![
+        campaign::a_killed_campaign_leaves_no_trials_that_count,
+        campaign::trials_start_until_the_deadline,
+        campaign::an_inconclusive_trial_is_repeated_alone,
+        campaign::a_failing_runner_ends_the_campaign_early,
+        campaign::a_brief_runner_failure_does_not_end_the_campaign,
+        end_to_end::a_build_is_compared_with_the_last_release,
+        end_to_end::a_finding_is_replayed_shrunk_and_bisected,
+        end_to_end::a_shard_uploads_its_results_and_another_host_merges_them,
+        gate::shards_of_a_gate_have_one_verdict,
+        gate::an_accepted_bug_passes_and_hides_no_other_bug,
+        gate::an_acceptance_expires,
+        gate::each_seeded_bug_fails_the_gate,
+        gate::plans_beyond_the_time_limit_are_missing,
+        gate::an_inconclusive_plan_is_repeated_once,
+        gate::a_plan_that_cannot_run_fails_the_gate,
+        new_findings::a_new_finding_is_reported_once_and_can_end_the_campaign,
+        new_findings::a_failing_notification_command_is_a_warning,
+        repeat::shrink_keeps_the_fault_that_the_bug_needs,
+        repeat::shrink_stops_at_its_time_limit,
+        repeat::replay_counts_the_trials_that_reproduce_the_finding,
+        repeat::replay_gives_up_after_three_runner_failures,
+        shards::shards_of_a_replay_have_one_rate,
+        shards::missing_results_keep_a_job_from_being_valid,
+        shards::a_gate_that_lost_its_share_must_run_again,
+        shards::a_campaign_that_lost_its_share_must_run_again,
+        shards::a_stopped_replay_must_run_again,
+    ];
+    libtest_mimic::run(&Arguments::from_args(), tests).exit_code()
+}

@@ -1,0 +1,171 @@
+//! The commands that run many trials, on real clusters. `tests/fake_runner` covers their logic; these tests cover the
+//! interaction with real processes.
+
+#[path = "../fake_runner/end_to_end/mod.rs"]
+mod end_to_end;
+
+use std::process::Command;
+
+use keyquake_test_support::{CommandOutput, Scene};
+
+use self::end_to_end::Cli;
+
+impl Cli for Scene {
+    fn scene(&self) -> &Scene {
+        self
+    }
+
+    fn command(&self, line: &str) -> Command {
+        self.keyquake(&Vec::from_iter(line.split_whitespace()))
+    }
+
+    fn output(&self, command: Command) -> CommandOutput {
+        CommandOutput::heard(command)
+    }
+
+    fn store_run_that_drops_writes(&self) {
+        self.write("plan.toml", end_to_end::repeat::PLAN);
+        assert_eq!(self.conclusive(&["run", "--plan", "plan.toml"]).code, 1);
+    }
+}
+
+mod slow {
+    use std::fs;
+    use std::os::unix::fs::PermissionsExt;
+    use std::path::Path;
+    use std::process::{Command, Stdio};
+    use std::time::{Duration, Instant};
+
+    use keyquake_test_support::{Scene, binary, leftovers, require_program};
+
+    use super::end_to_end::campaign::{CAMPAIGN, COMMAND};
+    use super::end_to_end::{self, Cli, assert_contains, string};
+
+    /// A campaign on a store that exits immediately.
+    const BROKEN: &str = r#"
+format = 1
+system = "redis"
+binary = ["./broken"]
+time = "15s"
+
+[combine]
+nodes = [1]
+encryption = ["off"]
+faults = ["kill"]
+"#;
+
+    fn write_script(scene: &Scene, name: &str, commands: &str) {
+        let path = scene.file(name, format!("#!/bin/sh\n{commands}\n"));
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("a mode");
+    }
+
+    /// Writes a campaign that runs `commands` for each new finding.
+    fn write_notifying_campaign(scene: &Scene, commands: &str) {
+        scene.write(
+            "campaign.toml",
+            &format!("on-new = \"./notify.sh\"{CAMPAIGN}"),
+        );
+        write_script(scene, "notify.sh", commands);
+    }
+
+    /// Returns the number of processes with this working directory.
+    fn processes_in(directory: &Path) -> usize {
+        let directory = directory.canonicalize().expect("the directory exists");
+        fs::read_dir("/proc")
+            .expect("/proc")
+            .flatten()
+            .filter(|process| {
+                fs::read_link(process.path().join("cwd")).is_ok_and(|cwd| cwd == directory)
+            })
+            .count()
+    }
+
+    #[test]
+    fn campaign_recovers_from_a_kill_and_tracks_a_finding() {
+        let scene = Scene::new();
+        scene.write("campaign.toml", CAMPAIGN);
+        let mut command = scene.command(COMMAND);
+        let mut killed = command
+            .stderr(Stdio::null())
+            .spawn()
+            .expect("the campaign starts");
+        // Nodes have the work directory in their arguments.
+        let deadline = Instant::now() + Duration::from_secs(60);
+        let mut has_nodes = false;
+        while !has_nodes && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(500));
+            has_nodes = !leftovers(&scene.path("runs/.campaign")).is_empty();
+        }
+        killed.kill().expect("the campaign is running");
+        killed.wait().expect("the campaign exits");
+        assert!(has_nodes, "no node was started");
+        end_to_end::a_bug_is_one_finding_until_it_is_accepted(&scene);
+    }
+
+    #[test]
+    fn gate_compares_a_build_with_the_last_release() {
+        end_to_end::a_build_is_compared_with_the_last_release(&Scene::new());
+    }
+
+    #[test]
+    fn a_finding_is_replayed_shrunk_and_bisected() {
+        end_to_end::a_finding_is_replayed_shrunk_and_bisected(&Scene::new());
+    }
+
+    #[test]
+    fn merge_collects_the_results_of_a_shard() {
+        end_to_end::a_shard_uploads_its_results_and_another_host_merges_them(&Scene::new());
+    }
+
+    #[test]
+    fn a_store_that_exits_at_startup_ends_the_campaign_early() {
+        let scene = Scene::new();
+        scene.write("campaign.toml", BROKEN);
+        write_script(&scene, "broken", "echo no such luck >&2\nexit 1");
+        let campaign = scene.run("campaign campaign.toml --time 2m --json");
+        assert_eq!(campaign.code, 3);
+        let summary = campaign.json();
+        let trials = &summary["trials"];
+        assert_eq!(trials["all"], trials["failed"]);
+        assert!(trials["all"].as_u64().expect("a number") < 40, "{trials}");
+        assert_contains(string(&summary["lacks"][0]), "in a row could not be run");
+        // Unlike the fake runner's failures, these trials have run directories.
+        let coverage = scene.run("campaign campaign.toml --coverage --json");
+        assert_eq!(coverage.json()["pairs"], 0);
+        scene.assert_no_leftovers();
+    }
+
+    #[test]
+    fn a_daemon_started_by_the_notification_command_is_killed() {
+        require_program("setsid");
+        let scene = Scene::new();
+        write_notifying_campaign(
+            &scene,
+            "setsid sleep 300 > /dev/null 2>&1 &\necho $! > daemon",
+        );
+        let campaign = scene.run("campaign campaign.toml --side-by-side 1 --seed 1 --until-found");
+        assert_eq!(campaign.code, 1);
+        assert!(scene.path("daemon").is_file());
+        assert_eq!(processes_in(scene.dir.path()), 0);
+        scene.assert_no_leftovers();
+    }
+
+    #[test]
+    fn a_terminal_shows_running_trials_and_warnings() {
+        let scene = Scene::new();
+        write_notifying_campaign(&scene, "echo no mail today\nexit 3");
+        let line = format!(
+            "stty cols 200; {} campaign campaign.toml --side-by-side 1 --until-found",
+            binary().display()
+        );
+        let mut terminal = Command::new(require_program("script"));
+        terminal
+            .args(["-qec", &line, "/dev/null"])
+            .env("KEYQUAKE_RESULTS", scene.path("runs"))
+            .current_dir(scene.dir.path());
+        let campaign = scene.output(terminal);
+        assert_eq!(campaign.code, 1);
+        assert_contains(&campaign.stdout, "1 trial under way: no faults (0:0");
+        assert_contains(&campaign.stdout, "exit status: 3: no mail today");
+    }
+}
