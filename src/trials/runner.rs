@@ -1,4 +1,4 @@
-//! The runner that a test installs in place of real clusters.
+//! The runner that a test installs to replace real clusters.
 
 use std::sync::{Arc, OnceLock};
 

@@ -140,7 +140,7 @@ fn run_and_lose_share(cli: &FakeCli, line: &str) -> CommandOutput {
         "the shard uploads its session"
     );
     fs::rename(&share, &moved).expect("the share can be moved");
-    // A file in place of the directory makes uploads fail. A background upload can recreate the directory first.
+    // A file at the same path makes uploads fail. A background upload can recreate the directory first.
     while fs::write(&share, "").is_err() {
         let _ = fs::remove_dir_all(&share);
     }
