@@ -10,7 +10,10 @@ pub struct Seconds(pub Duration);
 
 impl Serialize for Seconds {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&format!("{}s", self.0.as_secs_f64()))
+        // A float would print 1.14 s as 1.1400000000000001, which cannot be parsed again.
+        let decimal = format!("{}.{:09}", self.0.as_secs(), self.0.subsec_nanos());
+        let trimmed = decimal.trim_end_matches('0').trim_end_matches('.');
+        serializer.serialize_str(&format!("{trimmed}s"))
     }
 }
 
