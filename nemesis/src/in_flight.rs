@@ -5,6 +5,9 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
+/// The resolution of tokio's timer.
+const TIMER_TICK: Duration = Duration::from_millis(1);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     /// Not sent yet, or answered and possibly sent again later.
@@ -82,6 +85,12 @@ impl InFlight {
         loop {
             let call = *calls.borrow_and_update();
             match call.state {
+                // The timer would round this delay up, and on a busy host it fires later than a fast response
+                // arrives. Blocking is precise, and the caller shares this task, so it cannot read the response first.
+                State::Sent(sent) if !after.is_zero() && after < TIMER_TICK => {
+                    std::thread::sleep(after.saturating_sub(sent.elapsed()));
+                    return Ok(sent);
+                }
                 State::Sent(sent) => {
                     tokio::select! {
                         // If both are ready, the answer came first.
@@ -122,6 +131,20 @@ mod tests {
         flight.sent();
         let since = waiting.await.unwrap().unwrap();
         assert!(since >= AFTER, "{since:?}");
+    }
+
+    #[tokio::test]
+    async fn a_delay_below_the_timer_resolution_precedes_a_fast_response() {
+        let flight = InFlight::default();
+        let delay = Duration::from_micros(500);
+        let call = async {
+            flight.sent();
+            tokio::task::yield_now().await;
+            flight.answered();
+            flight.over();
+        };
+        let ((), sent) = tokio::join!(biased; call, flight.reach(delay));
+        assert!(sent.unwrap().elapsed() >= delay);
     }
 
     #[tokio::test]

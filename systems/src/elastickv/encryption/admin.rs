@@ -155,7 +155,14 @@ impl AdminClient {
         let deadline = options
             .patience
             .map_or(deadline, |patience| Instant::now() + patience);
-        let outcome = timeout_at(deadline, ask(channel)).await;
+        // If this thread is preempted, the response may be ready at the first poll. Yielding once lets a `during`
+        // trigger see the request in flight even then.
+        let let_triggers_run = async {
+            if flight.is_some() {
+                tokio::task::yield_now().await;
+            }
+        };
+        let (outcome, ()) = tokio::join!(timeout_at(deadline, ask(channel)), let_triggers_run);
         if let Some(flight) = flight {
             flight.answered();
         }
