@@ -50,7 +50,7 @@ pub use keyquake_docker::ImageSource;
 
 pub use self::exact::ExactRuns;
 pub use self::judge::JudgedRun;
-pub use self::observer::{Observer, RunState};
+pub use self::observer::{Observer, RunState, StepChange, StepEvent};
 pub use self::plan::Plan;
 pub use self::programs::Programs;
 pub use self::run::{

@@ -1,5 +1,7 @@
 //! Records of faults and steps.
 
+use std::time::Duration;
+
 use crate::kind::FaultKind;
 
 /// A state that a fault comes to.
@@ -29,6 +31,8 @@ pub struct FaultRecord {
     /// Positions of the nodes that the fault is aimed at.
     pub nodes: Vec<u16>,
     pub state: FaultState,
+    /// The time from the trigger to the start of the injection. Set only in the record that follows the injection.
+    pub after_trigger: Option<Duration>,
     pub evidence: String,
 }
 

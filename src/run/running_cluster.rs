@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use super::environment::Environment;
 use super::evidence::Requests;
 use super::info::known_releases;
-use crate::observer::Observer;
+use crate::observer::{Observer, StepChange, StepEvent};
 use crate::plan::Plan;
 
 /// Everything that watches or changes the cluster works with this.
@@ -123,6 +123,15 @@ impl RunningCluster {
         self.outages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn notify(&self, fault: u32, nodes: &[u16], change: StepChange) {
+        self.observer.step(&StepEvent {
+            elapsed: self.recorder.elapsed(),
+            step: fault as usize,
+            nodes: nodes.to_vec(),
+            change,
+        });
+    }
+
     fn ask(&self) -> Result<&dyn Operator, String> {
         let operator = self.operator.as_deref();
         operator.ok_or_else(|| "this store has no operator that could ask".to_owned())
@@ -199,10 +208,11 @@ impl FaultSink for RunningCluster {
             _ => self.outages().go_on(&record.nodes, now_ns),
         }
         let name = record.name.clone();
+        let change = step_change(&record);
         let _ = self.recorder.record_fault(RecordedFault {
             fault: record.fault,
             name: record.name,
-            nodes: record.nodes,
+            nodes: record.nodes.clone(),
             step: match record.state {
                 FaultState::Armed => FaultStep::Armed,
                 FaultState::Effective => FaultStep::Effective,
@@ -212,6 +222,9 @@ impl FaultSink for RunningCluster {
             },
             evidence: record.evidence,
         });
+        if let Some(change) = change {
+            self.notify(record.fault, &record.nodes, change);
+        }
         let is_over = matches!(record.state, FaultState::Healed | FaultState::HealFailed);
         if let Some(requests) = self.requests.as_ref().filter(|_| is_over) {
             requests.after_fault(record.fault, name);
@@ -220,6 +233,14 @@ impl FaultSink for RunningCluster {
 
     fn outcome(&self, record: OutcomeRecord) {
         let finding = (!is_expected(&record)).then(|| record.subject.clone());
+        if let Ok(outcome) = record.observed.parse() {
+            let change = StepChange::Outcome {
+                node: record.node,
+                outcome,
+                is_expected: finding.is_none(),
+            };
+            self.notify(record.fault, &[], change);
+        }
         // The recorder sets index and time.
         let _ = self.recorder.record_outcome(OutcomeEvent {
             index: 0,
@@ -240,6 +261,19 @@ impl FaultSink for RunningCluster {
 
     fn outage(&self, begins: bool, reason: String) {
         let _ = self.recorder.record_outage(begins, reason);
+    }
+}
+
+fn step_change(record: &FaultRecord) -> Option<StepChange> {
+    let reason = || record.evidence.clone();
+    match record.state {
+        FaultState::Armed => None,
+        FaultState::Effective => Some(StepChange::Applied {
+            after_trigger: record.after_trigger,
+        }),
+        FaultState::Ineffective => Some(StepChange::Ineffective { reason: reason() }),
+        FaultState::Healed => Some(StepChange::Healed),
+        FaultState::HealFailed => Some(StepChange::HealFailed { reason: reason() }),
     }
 }
 

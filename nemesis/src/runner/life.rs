@@ -28,16 +28,18 @@ impl Runner<'_> {
     ) -> FaultOutcome {
         let shown = self.active.show(log.as_active());
         let hold = planned.hold;
-        let offset = |fired: &Fired| {
-            let ms = fired.since.elapsed().as_secs_f64() * 1e3;
-            format!("{ms:.1} ms after {}: ", fired.what)
+        let after_trigger = fired.as_ref().map(|fired| fired.since.elapsed());
+        let offset = match fired.as_ref().zip(after_trigger) {
+            Some((fired, delay)) => {
+                format!("{:.1} ms after {}: ", delay.as_secs_f64() * 1e3, fired.what)
+            }
+            None => String::new(),
         };
-        let offset = fired.as_ref().map(offset).unwrap_or_default();
         let held = fired.and_then(|fired| fired.held);
         let (mut state, evidence) = self.apply(log.fault, fault.as_mut()).await;
         // Lets the process go on that the trigger has held.
         drop(held);
-        log.record(state, offset + &evidence);
+        log.record_after_trigger(state, after_trigger, offset + &evidence);
         let mut isolated = planned.until.map(|_| {
             let node = log.first.unwrap_or_default();
             IsolatedNode::new(self.watcher, self.context.cluster, node)

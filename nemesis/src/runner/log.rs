@@ -1,6 +1,6 @@
 //! Records one fault, for the history and for the view of active faults.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::active::ActiveFault;
 use crate::kind::FaultKind;
@@ -18,12 +18,22 @@ pub(super) struct FaultLog<'a> {
 
 impl FaultLog<'_> {
     pub(super) fn record(&self, state: FaultState, evidence: String) {
+        self.record_after_trigger(state, None, evidence);
+    }
+
+    pub(super) fn record_after_trigger(
+        &self,
+        state: FaultState,
+        after_trigger: Option<Duration>,
+        evidence: String,
+    ) {
         let (fault, name, nodes) = (self.fault, self.title.clone(), self.nodes.clone());
         self.sink.record(FaultRecord {
             fault,
             name,
             nodes,
             state,
+            after_trigger,
             evidence,
         });
     }
