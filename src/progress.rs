@@ -1,13 +1,16 @@
 //! The progress of a run on standard error: one line that renews itself on a terminal, a plain line every
-//! few seconds elsewhere.
+//! few seconds elsewhere. A scenario also prints a line for each step.
+
+mod steps;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use keyquake::{Observer, Plan, RunState, with_causes};
+use keyquake::{Observer, Plan, RunState, StepEvent, with_causes};
 use keyquake_workloads::{Workload, WorkloadLive};
 
+use self::steps::StepLines;
 use crate::terminal::{self, visible};
 
 /// How often a plain line is printed.
@@ -20,6 +23,8 @@ pub struct RunProgress {
     total: Duration,
     /// Time and completed operations of the line before.
     last: Mutex<(Duration, u64)>,
+    /// `None` if steps are not shown.
+    steps: Option<Mutex<StepLines>>,
 }
 
 impl RunProgress {
@@ -30,6 +35,15 @@ impl RunProgress {
             names: plan.workloads.iter().map(|one| one.name).collect(),
             total: plan.time,
             last: Mutex::default(),
+            steps: None,
+        }
+    }
+
+    /// Also prints each step. In a pipe, the steps replace the periodic counters.
+    pub fn with_steps(plan: &Plan) -> RunProgress {
+        RunProgress {
+            steps: Some(Mutex::new(StepLines::new(plan))),
+            ..RunProgress::new(plan)
         }
     }
 
@@ -77,6 +91,18 @@ impl Observer for RunProgress {
         eprintln!("warning: {}", with_causes(error));
     }
 
+    fn step(&self, event: &StepEvent) {
+        let Some(steps) = &self.steps else { return };
+        let mut steps = steps.lock().unwrap_or_else(PoisonError::into_inner);
+        for line in steps.describe(event) {
+            let text = format!("{:>5.1} s  {line}", event.elapsed.as_secs_f64());
+            match &self.bar {
+                Some(bar) => bar.suspend(|| eprintln!("{text}")),
+                None => eprintln!("{text}"),
+            }
+        }
+    }
+
     fn progress(&self, state: Option<&RunState>) {
         match (&self.bar, state) {
             (Some(bar), Some(state)) => {
@@ -84,6 +110,7 @@ impl Observer for RunProgress {
                 bar.set_message(visible(&self.line(state, true)).into_owned());
             }
             (Some(bar), None) => bar.finish_and_clear(),
+            (None, _) if self.steps.is_some() => {}
             (None, Some(state)) if state.elapsed >= self.last().0 + PLAIN_EVERY => {
                 eprintln!("{}", self.line(state, false));
             }

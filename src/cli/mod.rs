@@ -8,6 +8,7 @@ mod look;
 mod merge;
 mod release_word;
 mod runs;
+mod scenario;
 mod serve;
 mod share;
 mod shared;
@@ -18,7 +19,8 @@ use std::ffi::OsString;
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use keyquake::plan::{Encryption, RuntimeName};
 use keyquake_cluster::NetworkMode;
 use keyquake_results::ExactSeed;
@@ -35,6 +37,7 @@ pub use self::look::LookArgs;
 pub use self::merge::MergeArgs;
 pub use self::release_word::split_release;
 pub use self::runs::{CompareArgs, DeleteArgs, ListArgs, RunFilterArgs};
+use self::scenario::ScenarioArgs;
 pub use self::serve::ServeArgs;
 pub use self::share::ShareArgs;
 pub use self::shared::{ProgramArgs, ResultsArgs, results_root};
@@ -79,10 +82,20 @@ impl Cli {
         }
     }
 
+    fn from_matches(mut matches: ArgMatches) -> Result<Cli, clap::Error> {
+        let run = matches.subcommand_matches("run");
+        let source = run.and_then(|run| run.value_source("system"));
+        let mut cli = Cli::from_arg_matches_mut(&mut matches)?;
+        if let Command::Run(args) = &mut cli.command {
+            args.is_system_given = source == Some(ValueSource::CommandLine);
+        }
+        Ok(cli)
+    }
+
     /// Reads the arguments of the program. Ends the program if they are wrong or ask for help.
     pub fn read() -> Cli {
         let matches = command().try_get_matches();
-        let read = matches.and_then(|mut matches| Cli::from_arg_matches_mut(&mut matches));
+        let read = matches.and_then(Cli::from_matches);
         read.unwrap_or_else(|error| {
             let orders = |word: OsString| word.to_string_lossy().contains(char::is_control);
             if error.use_stderr() && std::env::args_os().any(orders) {
@@ -110,7 +123,7 @@ pub fn command() -> clap::Command {
 pub enum Command {
     /// Run a cluster under faults, and judge it
     Run(Box<RunArgs>),
-    /// Print the plan that a seed draws
+    /// Print the plan of a seed or scenario
     Plan(Box<PlanArgs>),
     /// List the stored runs, newest first
     List(ListArgs),
@@ -189,12 +202,17 @@ pub struct ManPagesArgs {
 #[derive(Args)]
 pub struct RunArgs {
     #[command(flatten)]
+    pub built_in: ScenarioArgs,
+    #[command(flatten)]
     pub shape: ShapeArgs,
     /// Run this plan instead of drawing one: a file, or the plan of a run (id, prefix, `latest`)
     #[arg(long, value_name = "FILE|RUN", conflicts_with_all = ["seed", "time", "nodes", "workload", "faults", "rate",
-        "clients", "protocol", "target", "system", "release", "encryption", "bug", "network", "first_port", "cas", "without",
+        "clients", "protocol", "target", "scenario", "release", "encryption", "bug", "network", "first_port", "cas", "without",
         "snapshot_every", "groups", "leaders_apart"])]
     pub plan: Option<PathBuf>,
+    /// Whether `--system` is on the command line. Only then does it override a plan; the repository's default does not.
+    #[arg(skip)]
+    pub is_system_given: bool,
     /// Run in an emulated machine with this seed, which repeats the run byte for byte; it is not the seed of the plan
     #[arg(long, value_name = "SEED")]
     pub exact: Option<ExactSeed>,
@@ -209,6 +227,8 @@ pub struct RunArgs {
 
 #[derive(Args)]
 pub struct PlanArgs {
+    #[command(flatten)]
+    pub built_in: ScenarioArgs,
     #[command(flatten)]
     pub shape: ShapeArgs,
     #[command(flatten)]
@@ -258,7 +278,7 @@ pub struct ShapeArgs {
     /// Let the register workload use compare-and-set too
     #[arg(long)]
     pub cas: bool,
-    /// The store to test: a name, or the path of the file that describes it
+    /// The store to test: a name, or the path of the file that describes it; with --plan, this overrides the plan
     #[arg(long, value_parser = StoreNameParser, default_value_t = defaults().system.unwrap_or(SystemName::Reference))]
     pub system: SystemName,
     /// The release to run: one for all (`6b`) or one per node (`n1=6a,n2=6b`)

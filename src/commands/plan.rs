@@ -1,4 +1,4 @@
-//! `keyquake plan`: print the plan that a seed draws.
+//! `keyquake plan`: print the plan of a seed or scenario.
 
 use crate::cli::PlanArgs;
 use crate::draw::{self, Machine};
@@ -9,6 +9,11 @@ pub fn print(mut args: Box<PlanArgs>) -> Result<Done, Failure> {
     args.shape.set_runtime();
     let (system, runtime) = (args.shape.system, args.shape.runtime.unwrap_or_default());
     let programs = args.programs.for_store(system, runtime).map_err(input)?;
+    if let Some(scenario) = args.built_in.scenario {
+        let plan = draw::scenario_plan(scenario, &args.shape).map_err(input)?;
+        print!("{}", plan.to_toml()?);
+        return Ok(Done::Fine);
+    }
     let machine = Machine {
         network: None,
         power: keyquake::can_lose_power(),

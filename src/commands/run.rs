@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use anyhow::anyhow;
 use keyquake::{
-    ExactRuns, ImageSource, NetworkKind, RunError, RunErrorKind, RunOptions, allow_own_networks,
-    can_lose_power, enter_own_mounts,
+    ExactRuns, ImageSource, NetworkKind, Plan, Programs, RunError, RunErrorKind, RunOptions,
+    allow_own_networks, can_lose_power, enter_own_mounts,
 };
 use keyquake_cluster::EnterError;
 use keyquake_systems::SystemName;
@@ -20,15 +20,14 @@ use crate::repeat::stored_plan::StoredPlan;
 use crate::terminal;
 use crate::trials::work_dir::heal_dead_runs;
 
-/// Runs a drawn or stored plan, and prints the verdict.
+/// Runs a scenario, a stored plan or a random plan, and prints the verdict.
 pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
     terminal::outlive_terminal()?;
-    let results = &args.results.root;
-    let given = (args.plan.as_deref()).map(|name| StoredPlan::read(results, name));
-    let given = given.transpose().map_err(input)?;
-    if given.is_none() {
+    if args.plan.is_none() {
         args.shape.set_runtime();
     }
+    let given = given_plan(&args).map_err(input)?;
+    let is_scenario = args.built_in.scenario.is_some();
     let cluster = given.as_ref().map(|given| &given.plan.cluster);
     let runtime = args.shape.runtime.or(cluster.map(|one| one.runtime));
     let runtime = runtime.unwrap_or_default();
@@ -88,6 +87,7 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
             "--binary needs --system: the reference store is built in"
         )));
     }
+    check_releases(&plan, &options.programs, is_scenario).map_err(input)?;
     if plan.mounts_disks() && args.exact.is_none() {
         enter_own_mounts().map_err(|error| match args.plan {
             Some(_) => error.into(),
@@ -96,14 +96,57 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
     }
     // Namespaces must be entered before the first thread starts.
     options.stop = terminal::stop_token("ending early; what there is will be judged")?;
-    options.observer = Arc::new(RunProgress::new(&plan));
+    // An emulated machine reports only its clock while it runs.
+    options.observer = Arc::new(if is_scenario && args.exact.is_none() {
+        RunProgress::with_steps(&plan)
+    } else {
+        RunProgress::new(&plan)
+    });
     let run = keyquake::run(&plan, &options).map_err(failure)?;
     verdict::print_notes(&run);
-    match args.json {
-        true => println!("{}", serde_json::to_string_pretty(&run.judgement)?),
-        false => verdict::print(&run, false),
+    if args.json {
+        println!("{}", serde_json::to_string_pretty(&run.judgement)?);
+    } else if is_scenario {
+        verdict::print_with_checks(&run);
+    } else {
+        verdict::print(&run, false);
     }
     Ok(verdict::done(&run))
+}
+
+/// Returns the plan that `--scenario` or `--plan` names, or `None` if a random plan is to be generated.
+fn given_plan(args: &RunArgs) -> anyhow::Result<Option<StoredPlan>> {
+    if let Some(scenario) = args.built_in.scenario {
+        let plan = draw::scenario_plan(scenario, &args.shape)?;
+        return Ok(Some(StoredPlan { plan, run: None }));
+    }
+    let Some(name) = &args.plan else {
+        return Ok(None);
+    };
+    let mut stored = StoredPlan::read(&args.results.root, name)?;
+    if args.is_system_given && args.shape.system != stored.plan.cluster.system {
+        stored.plan.cluster.system = args.shape.system;
+        // The binaries of the earlier run belong to another store.
+        stored.run = None;
+    }
+    Ok(Some(stored))
+}
+
+/// Reports all releases without a build in one error.
+fn check_releases(plan: &Plan, programs: &Programs, is_scenario: bool) -> anyhow::Result<()> {
+    let unnamed = plan.unnamed_releases(programs);
+    let has_fallback = programs.all().any(|(release, _)| release.is_none());
+    let is_acceptable = if is_scenario {
+        // A scenario tests upgrades, so one build must not silently stand in for several releases.
+        has_fallback && unnamed.len() == 1
+    } else {
+        // The run itself reports a single missing release, together with the step that needs it.
+        has_fallback || unnamed.len() == 1
+    };
+    if is_acceptable {
+        return Ok(());
+    }
+    plan.reject_missing_releases(&unnamed)
 }
 
 /// The error of a machine that permits no mounts, for commands without a plan that the user could change. `instead`

@@ -14,6 +14,38 @@ const SHOWN: usize = 3;
 /// Most characters of a text in the short form.
 const TEXT: usize = 230;
 
+/// The main invariants that the summary of a scenario spells out, and what it means that each one holds.
+const MAIN_CHECKS: [(&str, &str); 10] = [
+    ("LIN", "registers are linearizable"),
+    ("SSER", "transactions are strictly serializable"),
+    ("DUR", "no acknowledged write was lost"),
+    ("AVAIL", "the cluster recovered from each fault in time"),
+    (
+        "ROL-HALT",
+        "a node that could not apply a key change halted",
+    ),
+    ("ROL-RECOVER", "the halted node caught up after its upgrade"),
+    ("CONV", "all replicas match"),
+    (
+        "ENC-PLAIN",
+        "no value written after a cutover is on disk in plaintext",
+    ),
+    ("ENC-NONCE", "no nonce was reused"),
+    (
+        "ENC-OPEN",
+        "every envelope decrypts with the key that it names",
+    ),
+];
+
+/// How much of the verdict a terminal gets.
+#[derive(Clone, Copy, PartialEq)]
+enum Form {
+    Short,
+    /// The short form, with a line for each of the [`MAIN_CHECKS`] that holds.
+    Checks,
+    Details,
+}
+
 /// Prints what is missing in the run's folder.
 pub fn print_notes(run: &JudgedRun) {
     for text in &run.uncertified {
@@ -26,14 +58,32 @@ pub fn print_notes(run: &JudgedRun) {
 
 /// Prints the verdict as text. A terminal gets a short form, unless all is asked for.
 pub fn print(run: &JudgedRun, with_details: bool) {
+    print_as(
+        run,
+        if with_details {
+            Form::Details
+        } else {
+            Form::Short
+        },
+    );
+}
+
+/// Like the short form of [`print`], but also describes the main checks.
+pub fn print_with_checks(run: &JudgedRun) {
+    print_as(run, Form::Checks);
+}
+
+fn print_as(run: &JudgedRun, form: Form) {
+    let with_details = form == Form::Details;
     match (&run.summary, Screen::of_output()) {
         (None, _) => println!("{}", run.judgement),
         (Some(summary), None) => print!("{summary}"),
         (Some(summary), Some(mut screen)) => {
             headline(&mut screen, summary, with_details);
-            match with_details {
-                true => details(&mut screen, summary),
-                false => few_lines(&mut screen, summary),
+            match form {
+                Form::Short => few_lines(&mut screen, summary, &[]),
+                Form::Checks => few_lines(&mut screen, summary, &MAIN_CHECKS),
+                Form::Details => details(&mut screen, summary),
             }
             screen.blank();
             if let Some(page) = &summary.report {
@@ -79,8 +129,8 @@ fn headline(screen: &mut Screen, summary: &Summary, with_details: bool) {
     }
 }
 
-/// The causes, and the invariants by verdict.
-fn few_lines(screen: &mut Screen, summary: &Summary) {
+/// The causes, and the invariants by verdict. Each valid invariant in `described` gets its own line.
+fn few_lines(screen: &mut Screen, summary: &Summary, described: &[(&str, &str)]) {
     causes(screen, summary, SHOWN, TEXT);
     screen.blank();
     for verdict in [Verdict::Violated, Verdict::Inconclusive, Verdict::Valid] {
@@ -95,8 +145,14 @@ fn few_lines(screen: &mut Screen, summary: &Summary) {
             let reason = beginning(&line.reason, TEXT);
             screen.hanging(2, &[mark(verdict)], format!("{}: {reason}", line.id));
         }
-        if !named.is_empty() {
-            let ids: Vec<&str> = named.iter().map(|line| line.id.as_str()).collect();
+        let mut ids: Vec<&str> = named.iter().map(|line| line.id.as_str()).collect();
+        for (id, meaning) in described {
+            if verdict == Verdict::Valid && ids.contains(id) {
+                ids.retain(|other| other != id);
+                screen.hanging(2, &[mark(verdict)], format!("{id}: {meaning}"));
+            }
+        }
+        if !ids.is_empty() {
             screen.hanging(2, &[mark(verdict)], ids.join(", "));
         }
     }

@@ -7,6 +7,7 @@ mod length;
 mod long_fault;
 mod next_key;
 mod operator;
+mod scenario;
 mod upkeep;
 mod variety;
 
@@ -21,7 +22,7 @@ use keyquake::plan::version::newest;
 use keyquake::plan::{ClusterPlan, DiskSize, FORMAT, Plan, default_release};
 use keyquake_cluster::{Groups, NetworkKind, node_name};
 use keyquake_nemesis::{FAULTS, FaultKind, hits_clients};
-use keyquake_operator::{CATALOGUE, Leaders};
+use keyquake_operator::{CATALOGUE, Leaders, Scenario};
 use keyquake_systems::SystemName;
 use keyquake_workloads::{Load, REGISTER, Target, Workload, WorkloadOptions};
 
@@ -56,6 +57,12 @@ pub fn plan_beside(
     let seed = shape.seed.unwrap_or_else(random_seed);
     let time = shape.time.unwrap_or(length::USUAL);
     plan_that_takes(time, (seed, 1), shape, programs, machine, tried)
+}
+
+/// Returns the plan of a built-in scenario.
+pub fn scenario_plan(scenario: &Scenario, shape: &ShapeArgs) -> anyhow::Result<Plan> {
+    let seed = shape.seed.unwrap_or_else(random_seed);
+    scenario::plan(scenario, seed, list("--bug", &shape.bug)?, shape)
 }
 
 fn random_seed() -> u64 {

@@ -6,6 +6,7 @@ mod encryption;
 mod groups;
 mod lines;
 mod must;
+mod releases;
 mod runtime;
 pub mod untried;
 pub mod version;

@@ -27,6 +27,7 @@ mod output;
 mod programs;
 mod recorded;
 mod repeat;
+mod scenarios;
 mod serve;
 mod smoke;
 mod stored;

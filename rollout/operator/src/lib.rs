@@ -19,6 +19,7 @@ mod operator;
 mod plan_tests;
 mod request;
 mod rollout;
+mod scenario;
 mod steps;
 mod supervision;
 
@@ -38,6 +39,7 @@ pub use operator::{
 };
 pub use request::{CallRequest, Member, Roll, Save, planned};
 pub use rollout::{Expect, LostNode, Rollout};
+pub use scenario::{SCENARIOS, Scenario};
 pub use steps::{
     ADMIN, CATALOGUE, MEMBER, ROLL, SAVE, SPLIT, Supervision, TRANSFER, transferred_group,
 };

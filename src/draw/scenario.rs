@@ -1,0 +1,72 @@
+//! Builds the plan of a built-in scenario.
+
+use std::collections::BTreeMap;
+
+use anyhow::ensure;
+use humantime::format_duration;
+use keyquake::plan::{ClusterPlan, Encryption, FORMAT, Plan};
+use keyquake_operator::{Leaders, Scenario};
+use keyquake_systems::SystemName;
+use keyquake_workloads::{APPEND, REGISTER, Workload, WorkloadOptions};
+
+use crate::cli::ShapeArgs;
+
+/// The workloads and their operations per second. The rates are below the defaults, so that a small host keeps up.
+static WORKLOADS: [(&Workload, f64); 2] = [(&REGISTER, 120.0), (&APPEND, 40.0)];
+
+/// Returns the plan of a scenario with these seeded bugs, using those options of `shape` that apply to scenarios.
+pub fn plan(
+    scenario: &Scenario,
+    seed: u64,
+    bugs: Vec<String>,
+    shape: &ShapeArgs,
+) -> anyhow::Result<Plan> {
+    ensure!(
+        !matches!(shape.system, SystemName::Described(_)),
+        "scenario {} needs a store with the staged encryption rollout, which {} does not have; \
+         choose another --system, such as {}",
+        scenario.name,
+        shape.system,
+        SystemName::Reference,
+    );
+    let time = shape.time.unwrap_or(scenario.time);
+    ensure!(
+        time >= scenario.time,
+        "scenario {} needs at least {}; --time can only extend it",
+        scenario.name,
+        format_duration(scenario.time),
+    );
+    let workloads = WORKLOADS.iter().map(|&(workload, rate)| WorkloadOptions {
+        rate,
+        ..WorkloadOptions::of(workload)
+    });
+    let plan = Plan {
+        format: FORMAT,
+        seed,
+        time,
+        untried: Vec::new(),
+        cluster: ClusterPlan {
+            system: shape.system,
+            nodes: Scenario::NODES,
+            spares: 0,
+            collide: false,
+            groups: 1,
+            slots: None,
+            leaders: Leaders::Together,
+            runtime: shape.runtime.unwrap_or_default(),
+            network: shape.network.into(),
+            release: Scenario::FIRST_RELEASE.to_string(),
+            encryption: Encryption::Off,
+            first_port: shape.first_port,
+            snapshot_every: None,
+            disk: None,
+            bugs,
+            releases: BTreeMap::new(),
+        },
+        workloads: workloads.collect(),
+        faults: scenario.schedule(seed, time),
+        must: None,
+    };
+    plan.check()?;
+    Ok(plan)
+}
