@@ -115,7 +115,9 @@ pub fn lost_output() -> Option<&'static str> {
 /// Shows control characters as `\u001b`, which JSON reads as the same text. Line ends and tabs stay.
 pub fn visible(text: &str) -> Cow<'_, str> {
     let orders = |letter: char| letter.is_control() && letter != '\n' && letter != '\t';
-    if !text.contains(orders) {
+    // Decoding each character is slow in an unoptimized build. In UTF-8, U+0080 to U+009F start with the byte 0xC2.
+    let is_suspect = |byte: &u8| matches!(*byte, ..0x09 | 0x0b..0x20 | 0x7f | 0xc2);
+    if !text.as_bytes().iter().any(is_suspect) {
         return Cow::Borrowed(text);
     }
     let mut shown = String::with_capacity(text.len() + 16);

@@ -32,7 +32,7 @@ pub const CAPABLE: &str = "scenarios-with-capability";
 /// A scenario's name and function, which runs in a separate process and panics when it fails.
 pub type Scenario = (&'static str, fn());
 
-/// What a group of scenarios needs from the host. A scenario is reported as ignored for a user who doesn't have it.
+/// What a group of scenarios needs from the host. Without it, a scenario is reported as ignored.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Needs {
     Nothing,

@@ -7,8 +7,12 @@ pub const NOT_RUN: &[(&str, &str)] = &[
         "the program is built already",
     ),
     (
-        "cargo run --release -- run",
-        "the program is built already, and `keyquake run` is run on other pages",
+        "cargo run --release -- run --scenario rollout",
+        "first-run.md runs it with the binary that is already built",
+    ),
+    (
+        "cargo run --release -- run --scenario rollout --bug epoch-restarts",
+        "`scenarios` runs it with the binary that is already built",
     ),
     ("./test", "this test is part of it"),
     ("keyquake crash-points rotate-storage", "takes some minutes"),
