@@ -1,5 +1,6 @@
-//! Gives `keyquake --version` the commit that the program is built from.
+//! Gives `keyquake --version` the commit that the program is built from, and selects how it is linked.
 
+use std::env;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -22,6 +23,20 @@ fn main() {
         (None, _) => release.to_owned(),
     };
     println!("cargo::rustc-env=KEYQUAKE_VERSION={version}");
+
+    avoid_relocations();
+}
+
+/// Links an unoptimized build at a fixed address. As a position-independent executable it has about 200,000
+/// relocations, which take most of its startup time. Optimized builds, including all packages, keep ASLR.
+fn avoid_relocations() {
+    let variable = |name| env::var(name).unwrap_or_default();
+    // `-no-pie` conflicts with the `-static-pie` of a static build.
+    let is_dynamic = variable("CARGO_CFG_TARGET_ENV") == "gnu"
+        && !variable("CARGO_CFG_TARGET_FEATURE").contains("crt-static");
+    if is_dynamic && variable("OPT_LEVEL") == "0" {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
 }
 
 /// Names each `src` folder to cargo, down to this depth.
