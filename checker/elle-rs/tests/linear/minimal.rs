@@ -1,7 +1,7 @@
 //! How small counterexamples that were searched are, and that what they leave out can be left out.
 
 use elle_rs::certificate::Proof;
-use elle_rs::linear::{Method, ModelName};
+use elle_rs::linear::{Counterexample, Method, ModelName, Options, Outcome, check_with};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -9,7 +9,7 @@ use crate::names::in_turn;
 use crate::random::{history, rounds};
 use crate::textbook::{edn, linearizable};
 use crate::verifier::denied;
-use crate::{checked, verified};
+use crate::{checked, reader, verified};
 
 /// The operations that the certificate of a violated history names, checked.
 fn conflict(text: &str, model: ModelName) -> Vec<u64> {
@@ -114,4 +114,38 @@ fn no_operations_of_a_linearizable_history_are_in_conflict() {
         }
     }
     assert!(tried > 50_000, "{tried}");
+}
+
+#[test]
+fn minimizing_changes_neither_the_verdict_nor_the_findings() {
+    let mut rng = ChaCha8Rng::seed_from_u64(14);
+    let mut minimized = 0;
+    for model in ModelName::ALL {
+        for _ in 0..rounds() / 20 {
+            let text = edn(&history(&mut rng, model));
+            let minimal = checked(&text, model);
+            let options = Options::new(model);
+            let any = check_with(reader(&text), &options, None, Counterexample::Any).unwrap();
+            assert_eq!(any.parts.len(), minimal.parts.len(), "{text}");
+            for (any, minimal) in any.parts.iter().zip(&minimal.parts) {
+                match (&any.outcome, &minimal.outcome) {
+                    (
+                        Outcome::Violated { finding, proof },
+                        Outcome::Violated {
+                            finding: expected,
+                            proof: smaller,
+                        },
+                    ) => {
+                        assert_eq!(finding, expected, "{text}");
+                        minimized += usize::from(proof != smaller);
+                    }
+                    (outcome, expected) => assert_eq!(outcome, expected, "{text}"),
+                }
+            }
+            if let Some(certificate) = any.certificate() {
+                verified(&certificate, &text).unwrap();
+            }
+        }
+    }
+    assert!(minimized > 100, "{minimized}");
 }
