@@ -106,25 +106,30 @@ pub fn print_verdict(
         println!("{}", serde_json::to_string_pretty(&output)?);
         return Ok(Done::Judged(judged.verdict));
     }
-    println!("{judged}");
+    let mut output = vec![judged.to_string()];
     for finding in &judged.findings {
-        println!("  {}: {}", finding.anomaly, finding.explanation);
+        output.push(format!("  {}: {}", finding.anomaly, finding.explanation));
     }
-    for line in lines {
-        println!("{line}");
-    }
+    output.extend_from_slice(lines);
     for (what, file) in [
         ("certificate", written.certificate),
         ("picture", written.picture),
     ] {
         if let Some(file) = file {
-            println!("{what}: {}", file.display());
+            output.push(format!("{what}: {}", file.display()));
         }
     }
-    for reason in &written.without {
-        println!("{reason}");
-    }
-    println!("{}", judged.verdict);
+    output.extend_from_slice(&written.without);
+    // A single write matters when there are many short histories.
+    println!(
+        "{}
+{}",
+        output.join(
+            "
+"
+        ),
+        judged.verdict
+    );
     Ok(Done::Judged(judged.verdict))
 }
 

@@ -17,8 +17,8 @@ use memchr::memmem;
 use super::edn::{Edn, utf8};
 use super::entry::{Fields, Kind};
 use super::names::kind_named;
-use super::numbers::number;
-use super::token::{Symbols, Token, known};
+use super::numbers::{number, whole};
+use super::token::{Symbol, Symbols, Token, known};
 use super::window::{Trouble, Window};
 
 /// The loggers that write the operations of a run; the second since Jepsen 0.3.12.
@@ -65,7 +65,7 @@ impl<R: Read> Lines<R> {
                 if !is_ended && may_be_torn(line) {
                     return Err(Trouble::Ends);
                 }
-                window.pass_lines(length + usize::from(is_ended));
+                window.pass_line(length, is_ended);
                 continue;
             };
             let (kind, is_porcupine) = (head.kind, head.is_porcupine);
@@ -81,7 +81,7 @@ impl<R: Read> Lines<R> {
                 });
             }
             fields.process = Some(process(head.process, symbols)?);
-            fields.function = Some(symbols.intern(utf8(head.function)?));
+            fields.function = Some(function(head.function, symbols)?);
             fields.kind = Some(kind);
             window.pass(value_at);
             if value_at < length {
@@ -93,7 +93,9 @@ impl<R: Read> Lines<R> {
             if !is_ended && left == 0 && !is_whole(&fields.tape) {
                 return Err(Trouble::NoLineEnd);
             }
-            window.pass_lines(left + usize::from(is_ended));
+            // A value that continues on further lines may have moved the window past the end of this one.
+            let has_line_end = window.peek_at(left).is_some();
+            window.pass_line(left, is_ended && has_line_end);
             let span = (0, fields.tape.len());
             let timed_out = match fields.tape[..] {
                 [Token::Keyword(word)] => symbols.spelling(word) == "timed-out",
@@ -219,7 +221,20 @@ fn head_at(line: &[u8], at: usize, is_porcupine: bool) -> Option<Head<'_>> {
     })
 }
 
+fn function(word: &[u8], symbols: &mut Symbols) -> Result<Symbol, Trouble> {
+    // Most lines have one of these, and comparing is faster than validating and hashing.
+    Ok(match word {
+        b"read" => known::READ,
+        b"write" => known::WRITE,
+        b"cas" => known::CAS,
+        _ => symbols.intern(utf8(word)?),
+    })
+}
+
 fn process(word: &[u8], symbols: &mut Symbols) -> Result<Token, Trouble> {
+    if let Some(number) = whole(word) {
+        return Ok(Token::Int(number));
+    }
     // Text copied from a web page may have blanks outside of ASCII.
     let word = utf8(word)?.trim().as_bytes();
     Ok(match (number(word), word) {

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::hash::BuildHasher;
+use std::sync::LazyLock;
 
 use rustc_hash::FxBuildHasher;
 
@@ -51,15 +52,19 @@ pub struct Symbols {
 
 impl Default for Symbols {
     fn default() -> Self {
-        let mut symbols = Symbols {
-            text: String::new(),
-            ends: Vec::new(),
-            table: vec![0; 256],
-        };
-        for spelling in known::SPELLINGS {
-            symbols.intern(spelling);
-        }
-        symbols
+        // Each history starts with these, and copying them is faster than interning them again.
+        static KNOWN: LazyLock<Symbols> = LazyLock::new(|| {
+            let mut symbols = Symbols {
+                text: String::new(),
+                ends: Vec::new(),
+                table: vec![0; 256],
+            };
+            for spelling in known::SPELLINGS {
+                symbols.intern(spelling);
+            }
+            symbols
+        });
+        KNOWN.clone()
     }
 }
 

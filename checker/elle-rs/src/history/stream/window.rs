@@ -191,6 +191,13 @@ impl<R: Read> Window<R> {
         self.at + length >= self.end && self.peek_at(length).is_none()
     }
 
+    /// Skips the rest of a line, whose `length` is known, and its line end if it has one.
+    #[inline]
+    pub fn pass_line(&mut self, length: usize, is_ended: bool) {
+        self.line += u64::from(is_ended);
+        self.at += length + usize::from(is_ended);
+    }
+
     /// Skips bytes that may contain line ends.
     pub fn pass_lines(&mut self, bytes: usize) {
         self.line += memchr_iter(b'\n', self.ahead(bytes)).count() as u64;
@@ -244,10 +251,12 @@ impl<R: Read> Window<R> {
         if self.ended {
             return false;
         }
+        // An input that did not fill the buffer is probably at its end, so a larger buffer would be wasted.
+        let was_full = self.end == self.bytes.len();
         self.bytes.copy_within(self.at..self.end, 0);
         self.end -= self.at;
         self.at = 0;
-        if self.bytes.len() - self.end < BLOCK_BYTES / 2 {
+        if was_full && self.bytes.len() - self.end < BLOCK_BYTES / 2 {
             self.bytes.resize(self.bytes.len() * 2, 0);
         }
         loop {

@@ -69,7 +69,7 @@ fn events(operations: &[Operation]) -> Vec<Event> {
 
 /// The steps of the first descent, which is enough to find an easy order.
 fn first_descent(operations: usize) -> u64 {
-    2_000 + 8 * operations as u64
+    100 + 8 * operations as u64
 }
 
 /// Searches for an order within `budget` steps. The result is the same on every machine.
