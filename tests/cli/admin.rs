@@ -1,10 +1,7 @@
 //! `keyquake admin`: its arguments and KEK files.
 
-use keyquake_test_support::{CommandOutput, Scene, binary};
-use std::net::TcpListener;
+use keyquake_test_support::Scene;
 use std::os::unix::fs::PermissionsExt;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
 #[test]
 fn a_kek_is_made_once_and_wrong_ones_are_refused() {

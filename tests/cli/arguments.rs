@@ -1,8 +1,6 @@
 //! Arguments of a run: faults that cannot be injected, lists, and misspelled names.
 
-use keyquake_test_support::{CommandOutput, Scene, binary, run_folders, verdict_of};
-use std::path::Path;
-use std::process::Command;
+use keyquake_test_support::{CommandOutput, Scene, verdict_of};
 
 #[test]
 fn a_fault_that_was_asked_for_and_never_tried_is_no_pass() {

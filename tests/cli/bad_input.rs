@@ -1,7 +1,7 @@
 //! Bad input is an error with exit code 2, a host that lacks something one with exit code 4, and neither leaves a run
 //! behind.
 
-use keyquake_test_support::{CommandOutput, Scene, binary, run_folders};
+use keyquake_test_support::{Scene, run_folders};
 use std::net::TcpListener;
 
 /// Runs a command and checks that it is refused with this code and these pieces of text.

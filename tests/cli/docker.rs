@@ -1,8 +1,6 @@
 //! Container options that are rejected before a Docker daemon is needed.
 
-use keyquake_test_support::{Scene, leftovers, run_folders};
-use std::os::unix::net::UnixStream;
-use std::path::Path;
+use keyquake_test_support::Scene;
 
 #[test]
 fn an_engine_that_is_not_there_is_named() {

@@ -1,9 +1,6 @@
 //! Encryption levels and operator steps that are rejected before a run starts.
 
-use keyquake_test_support::{Scene, anomalies_of, binary, leftovers, run_folders, verdict_of};
-use serde_json::Value;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use keyquake_test_support::{Scene, run_folders};
 
 /// A plan of one workload on three nodes, with these words in `[cluster]` and these faults.
 fn plan(cluster: &str, faults: &str) -> String {

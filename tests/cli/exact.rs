@@ -1,10 +1,8 @@
 //! Options that an exact run rejects.
 
 use keyquake_test_support::{CommandOutput, Scene};
-use serde_json::Value;
-use std::io::Write;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::path::Path;
+use std::process::Command;
 
 /// Followers drop writes in any case.
 const PLAN: &str = r#"

@@ -1,7 +1,6 @@
 //! Plans for clusters of several Raft groups.
 
-use keyquake_test_support::{Scene, binary, verdict_of};
-use serde_json::Value;
+use keyquake_test_support::{Scene, binary};
 use std::path::Path;
 
 #[test]

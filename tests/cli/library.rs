@@ -1,10 +1,8 @@
 //! The library: stopping a run, and the kinds of errors.
 
 use keyquake::{
-    ImageSource, NetworkKind, Observer, Plan, Programs, RunErrorKind, RunOptions, RunState,
-    StopToken,
+    ImageSource, Observer, Plan, Programs, RunErrorKind, RunOptions, RunState, StopToken,
 };
-use keyquake_judge::Verdict;
 use keyquake_test_support::{Scene, binary, leftovers};
 use std::sync::Arc;
 

@@ -1,7 +1,6 @@
 //! Link faults that are rejected before a run starts.
 
-use keyquake_test_support::{Scene, verdict_of};
-use std::path::Path;
+use keyquake_test_support::Scene;
 
 #[test]
 fn impossible_faults_of_links_are_refused() {

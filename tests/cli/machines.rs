@@ -2,9 +2,6 @@
 
 use keyquake_cluster::Ending;
 use keyquake_judge::LOST_STATUS;
-use keyquake_test_support::{CommandOutput, Scene, verdict_of};
-use nix::sys::signal::{SigHandler, Signal, signal};
-use std::os::unix::process::CommandExt;
 
 #[test]
 fn a_lost_exit_status_is_recorded_as_the_judge_expects_it() {

@@ -1,11 +1,7 @@
 //! `keyquake matrix` rejects bad input, and its table `docs/matrix.toml` covers every plan.
 
-use keyquake_test_support::{CommandOutput, Scene, leftovers, matrix};
-use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use keyquake_test_support::{Scene, matrix};
+use std::path::Path;
 
 fn docs(below: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))

@@ -1,6 +1,6 @@
 //! Generating random operator schedules.
 
-use keyquake_test_support::{Scene, leftovers, verdict_of};
+use keyquake_test_support::Scene;
 
 #[test]
 fn an_operator_is_refused_for_releases_without_known_rules() {

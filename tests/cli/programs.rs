@@ -1,10 +1,7 @@
 //! A release without a usable binary is reported before a run starts.
 
-use keyquake_test_support::{CommandOutput, Scene, binary, run_folders, verdict_of};
-use serde_json::Value;
-use std::io::Write;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use keyquake_test_support::{Scene, binary, run_folders};
+use std::path::Path;
 
 fn given(release: &str, path: &Path) -> String {
     format!("{release}={}", path.display())

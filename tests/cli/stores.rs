@@ -1,8 +1,7 @@
 //! Errors in store files.
 
-use keyquake_test_support::{CommandOutput, Scene, verdict_of};
+use keyquake_test_support::Scene;
 use std::fs;
-use std::path::{Path, PathBuf};
 
 const STORE: &str = r#"
 format = 1

@@ -1,7 +1,6 @@
 //! Triggered faults that conflict are rejected before a run starts.
 
-use keyquake_test_support::{Scene, verdict_of};
-use std::path::Path;
+use keyquake_test_support::Scene;
 
 /// A follower is paused while a key is rotated.
 const AWAY: &str = r#"

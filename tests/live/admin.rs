@@ -2,7 +2,6 @@
 
 use keyquake_test_support::{CommandOutput, Scene, binary};
 use std::net::TcpListener;
-use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 

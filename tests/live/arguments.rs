@@ -1,6 +1,6 @@
 //! Repeating a stored run, by its name and by the command in its report.
 
-use keyquake_test_support::{CommandOutput, Scene, binary, run_folders, verdict_of};
+use keyquake_test_support::{CommandOutput, Scene, binary, run_folders};
 use std::path::Path;
 use std::process::Command;
 

@@ -2,7 +2,6 @@
 
 use keyquake_test_support::{CommandOutput, Scene, leftovers, signal};
 use std::io::{BufRead, BufReader};
-use std::path::Path;
 use std::process::Stdio;
 
 mod slow {

@@ -1,7 +1,6 @@
 //! Runs in containers. These tests need a Docker daemon.
 
 use keyquake_test_support::{Scene, leftovers, run_folders};
-use std::os::unix::net::UnixStream;
 use std::path::Path;
 
 #[test]

@@ -1,8 +1,6 @@
 //! Runs on clusters with keys, which are made before the workloads or by the steps of a plan.
 
-use keyquake_test_support::{
-    Scene, anomalies_of, binary, leftovers, retry, run_folders, verdict_of,
-};
+use keyquake_test_support::{Scene, anomalies_of, binary, leftovers, retry, verdict_of};
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;

@@ -1,6 +1,6 @@
 //! A run on a cluster of several Raft groups.
 
-use keyquake_test_support::{Scene, binary, verdict_of};
+use keyquake_test_support::{Scene, verdict_of};
 use serde_json::Value;
 use std::path::Path;
 

@@ -1,9 +1,6 @@
 //! The library: concurrent runs in one process.
 
-use keyquake::{
-    ImageSource, NetworkKind, Observer, Plan, Programs, RunErrorKind, RunOptions, RunState,
-    StopToken,
-};
+use keyquake::{ImageSource, NetworkKind, Plan, Programs, RunOptions};
 use keyquake_judge::Verdict;
 use keyquake_test_support::{ATTEMPTS, Scene, binary, leftovers, retry};
 use std::process::Command;

@@ -1,8 +1,6 @@
 //! Settings that a run inherits from its parent process, and that must not change its verdict.
 
-use keyquake_cluster::Ending;
-use keyquake_judge::LOST_STATUS;
-use keyquake_test_support::{CommandOutput, Scene, verdict_of};
+use keyquake_test_support::{Scene, verdict_of};
 use nix::sys::signal::{SigHandler, Signal, signal};
 use std::os::unix::process::CommandExt;
 

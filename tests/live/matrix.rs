@@ -1,8 +1,6 @@
 //! `keyquake matrix` on real clusters. The target `live-plans` runs each seeded bug under its plans.
 
 use keyquake_test_support::{CommandOutput, Scene, leftovers};
-use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

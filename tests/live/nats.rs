@@ -2,8 +2,6 @@
 //!
 //! The store's file is one of a user, since old releases don't know all options of the one that comes with the suite.
 
-use std::path::PathBuf;
-
 use keyquake_test_support::{Scene, anomalies_of, require_program, verdict_of};
 
 const STORE: &str = r#"

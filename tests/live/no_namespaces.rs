@@ -1,7 +1,6 @@
 //! Runs on a host that does not permit network namespaces.
 
-use keyquake_test_support::{CommandOutput, Scene, binary, run_folders};
-use std::net::TcpListener;
+use keyquake_test_support::{CommandOutput, Scene, binary};
 
 #[test]
 fn no_permission_for_namespaces() {

@@ -3,9 +3,7 @@
 use std::io::{ErrorKind, Read, Write};
 use std::time::Duration;
 
-use keyquake_cluster::{
-    AnswerCounts, Network, NetworkKind, Wiring, WithheldAnswers, check_devices,
-};
+use keyquake_cluster::{AnswerCounts, Network, NetworkKind, Wiring, WithheldAnswers};
 use tokio::time::timeout;
 
 use crate::calls::{PORT, call, client, connect, listen, serve};

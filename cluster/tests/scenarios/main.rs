@@ -10,6 +10,7 @@ mod groups;
 mod healing;
 mod links;
 mod nodes;
+#[expect(dead_code, reason = "shared with scenarios that need more of it")]
 #[path = "../stage/mod.rs"]
 mod stage;
 mod switched;

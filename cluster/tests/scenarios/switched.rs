@@ -4,7 +4,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use keyquake_cluster::{Impairment, LinkRule, Matrix, Network, NetworkKind, Wiring, check_devices};
+use keyquake_cluster::{Impairment, LinkRule, Matrix, Network, NetworkKind, Wiring};
 
 use crate::stage::{block_on, enter_namespace};
 

@@ -4,7 +4,7 @@
 use std::io::{Seek, Write};
 use std::time::Duration;
 
-use keyquake_cluster::{Ending, Groups, NodeStatus};
+use keyquake_cluster::{Ending, NodeStatus};
 use keyquake_nemesis::{FaultState, MEMORY_LIMIT, SLOW_CPU, Target};
 
 use crate::actors::{fault, pid, up};

@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::thread;
 use std::time::Duration;
 
-use keyquake_cluster::{NetworkKind, Wiring, check_devices};
+use keyquake_cluster::{NetworkKind, Wiring};
 use keyquake_nemesis::{
     FaultKind, FaultState, NETWORK_DEGRADED, NETWORK_HOLD, PlannedFault, Target,
 };
