@@ -355,10 +355,14 @@ impl Fault for AdminStep<'_> {
         let context = &self.supervision.at(context);
         match &self.result {
             CallResult::Accepted(index) if context.rollout.majority_applies() => {
-                context
-                    .operator
-                    .applied(*index, &nodes_that_can_apply(context))
-                    .await
+                let nodes = nodes_that_can_apply(context);
+                let applied = context.operator.applied(*index, &nodes).await;
+                // Killing a container can take longer than the call, so its victim may have been counted as up.
+                let survivors = nodes_that_can_apply(context);
+                if applied.is_err() && self.hit && survivors.len() < nodes.len() {
+                    return context.operator.applied(*index, &survivors).await;
+                }
+                applied
             }
             CallResult::Accepted(index) => {
                 Ok(format!("no majority can apply index {index}, by design"))
