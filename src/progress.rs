@@ -3,6 +3,7 @@
 
 mod steps;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -25,6 +26,8 @@ pub struct RunProgress {
     last: Mutex<(Duration, u64)>,
     /// `None` if steps are not shown.
     steps: Option<Mutex<StepLines>>,
+    /// Whether the warning about a schedule that outlasts the workloads has been printed.
+    has_warned: AtomicBool,
 }
 
 impl RunProgress {
@@ -36,6 +39,7 @@ impl RunProgress {
             total: plan.time,
             last: Mutex::default(),
             steps: None,
+            has_warned: AtomicBool::new(false),
         }
     }
 
@@ -44,6 +48,24 @@ impl RunProgress {
         RunProgress {
             steps: Some(Mutex::new(StepLines::new(plan))),
             ..RunProgress::new(plan)
+        }
+    }
+
+    fn print_above_bar(&self, line: &str) {
+        match &self.bar {
+            Some(bar) => bar.suspend(|| eprintln!("{line}")),
+            None => eprintln!("{line}"),
+        }
+    }
+
+    /// Warns once if steps are still running after the workloads have ended, because those steps test much less.
+    fn warn_if_late(&self, state: &RunState) {
+        let is_late = self.steps.is_some() && state.elapsed > self.total && state.fault.is_some();
+        if is_late && !self.has_warned.swap(true, Ordering::Relaxed) {
+            self.print_above_bar(
+                "warning: the scenario is behind schedule, and its remaining steps run without client load; \
+                 repeat it with a longer --time",
+            );
         }
     }
 
@@ -95,15 +117,14 @@ impl Observer for RunProgress {
         let Some(steps) = &self.steps else { return };
         let mut steps = steps.lock().unwrap_or_else(PoisonError::into_inner);
         for line in steps.describe(event) {
-            let text = format!("{:>5.1} s  {line}", event.elapsed.as_secs_f64());
-            match &self.bar {
-                Some(bar) => bar.suspend(|| eprintln!("{text}")),
-                None => eprintln!("{text}"),
-            }
+            self.print_above_bar(&format!("{:>5.1} s  {line}", event.elapsed.as_secs_f64()));
         }
     }
 
     fn progress(&self, state: Option<&RunState>) {
+        if let Some(state) = state {
+            self.warn_if_late(state);
+        }
         match (&self.bar, state) {
             (Some(bar), Some(state)) => {
                 bar.set_position(state.elapsed.min(self.total).as_millis() as u64);

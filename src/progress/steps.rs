@@ -24,6 +24,12 @@ struct Observed {
     is_expected: bool,
 }
 
+impl Observed {
+    fn has_stopped(&self) -> bool {
+        matches!(self.outcome, Outcome::Halts(_) | Outcome::Refused(_))
+    }
+}
+
 impl StepLines {
     pub fn new(plan: &Plan) -> StepLines {
         let cluster = &plan.cluster;
@@ -65,7 +71,15 @@ impl StepLines {
                 Some(format!("{} had no effect: {reason}", step.title()))
             }
             StepChange::Healed if self.kills.remove(&event.step) => {
-                Some(format!("{nodes} restarted"))
+                // A node that halts on startup also counts as healed. Its outcome says what happened.
+                let outcomes = self.outcomes.get(&event.step);
+                let has_stopped = outcomes.is_some_and(|all| all.iter().any(Observed::has_stopped));
+                let verb = if has_stopped {
+                    "failed to restart"
+                } else {
+                    "restarted"
+                };
+                Some(format!("{nodes} {verb}"))
             }
             StepChange::HealFailed { .. } if step.kind == &KILL => {
                 Some(format!("{nodes} failed to restart"))
@@ -136,9 +150,8 @@ impl StepLines {
         } else {
             "unexpected"
         };
-        let has_stopped = matches!(seen.outcome, Outcome::Halts(_) | Outcome::Refused(_));
         match seen.node {
-            Some(node) if has_stopped || !seen.is_expected => {
+            Some(node) if seen.has_stopped() || !seen.is_expected => {
                 let release = self.releases.get(usize::from(node))?;
                 Some(format!(
                     "{} on {release} {verb} ({qualifier})",

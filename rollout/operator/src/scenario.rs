@@ -45,7 +45,7 @@ pub static SCENARIOS: [Scenario; 2] = [
     Scenario {
         name: "rollout",
         about: "The same, continued to 6F through both encryption cutovers",
-        time: Duration::from_secs(45),
+        time: Duration::from_secs(40),
         steps: full_rollout,
     },
 ];
@@ -70,7 +70,7 @@ impl Scenario {
         };
         (self.steps)(&mut script);
         // The last part of the run has no steps. It absorbs delays, and lets clients write under the final keys.
-        let available = time.as_millis() * 17 / 20;
+        let available = time.as_millis() * 4 / 5;
         for entry in &mut script.entries {
             if entry.when.is_none() {
                 let scaled = entry.at.as_millis() * available / u128::from(script.now);
