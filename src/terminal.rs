@@ -115,9 +115,7 @@ pub fn lost_output() -> Option<&'static str> {
 /// Shows control characters as `\u001b`, which JSON reads as the same text. Line ends and tabs stay.
 pub fn visible(text: &str) -> Cow<'_, str> {
     let orders = |letter: char| letter.is_control() && letter != '\n' && letter != '\t';
-    // Decoding each character is slow in an unoptimized build. In UTF-8, U+0080 to U+009F start with the byte 0xC2.
-    let is_suspect = |byte: &u8| matches!(*byte, ..0x09 | 0x0b..0x20 | 0x7f | 0xc2);
-    if !text.as_bytes().iter().any(is_suspect) {
+    if !may_have_controls(text.as_bytes()) {
         return Cow::Borrowed(text);
     }
     let mut shown = String::with_capacity(text.len() + 16);
@@ -130,6 +128,19 @@ pub fn visible(text: &str) -> Cow<'_, str> {
         }
     }
     Cow::Owned(shown)
+}
+
+/// Returns false if the text has no control characters other than line ends and tabs. In an unoptimized build, this
+/// loop is much faster than an iterator.
+fn may_have_controls(mut text: &[u8]) -> bool {
+    while let [byte, rest @ ..] = text {
+        // In UTF-8, U+0080 to U+009F start with 0xC2.
+        if matches!(*byte, ..0x09 | 0x0b..0x20 | 0x7f | 0xc2) {
+            return true;
+        }
+        text = rest;
+    }
+    false
 }
 
 /// Ignores the signals for a closed terminal and for a file at its size limit: the write fails, and that is reported.

@@ -10,6 +10,7 @@ use keyquake::judge::{History, StoredRun};
 use keyquake_judge::Verdict;
 use keyquake_results::Runs;
 
+use super::history::Model;
 use super::history_files::history_files;
 use crate::cli::CheckArgs;
 use crate::exit::{Done, Failure, input};
@@ -18,8 +19,9 @@ use crate::exit::{Done, Failure, input};
 /// verdict counts. Writes only the files that an option names.
 pub fn check(args: CheckArgs) -> Result<Done, Failure> {
     let subjects = subjects(&args)?;
+    let model = args.model.as_deref().map(Model::parse).transpose()?;
     if let [subject] = &subjects[..] {
-        return check_one(subject, &args);
+        return check_one(subject, model.as_ref(), &args);
     }
     let files = [
         ("--certificate", &args.history.certificate),
@@ -41,7 +43,9 @@ pub fn check(args: CheckArgs) -> Result<Done, Failure> {
         if !args.json {
             println!("{}:", subject.display());
         }
-        if let Done::Judged(verdict) | Done::Stored(verdict) = check_one(subject, &args)? {
+        if let Done::Judged(verdict) | Done::Stored(verdict) =
+            check_one(subject, model.as_ref(), &args)?
+        {
             worst = worst.max(verdict);
         }
     }
@@ -59,8 +63,8 @@ fn subjects(args: &CheckArgs) -> Result<Vec<PathBuf>, Failure> {
     Ok(files.collect::<Result<Vec<_>, _>>()?.concat())
 }
 
-fn check_one(path: &Path, args: &CheckArgs) -> Result<Done, Failure> {
-    if let Some(model) = &args.model {
+fn check_one(path: &Path, model: Option<&Model<'_>>, args: &CheckArgs) -> Result<Done, Failure> {
+    if let Some(model) = model {
         return super::history::check(path, model, &args.history, args.json);
     }
     let judged = if path.is_file() {

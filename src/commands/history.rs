@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::anyhow;
 use elle_rs::coordination;
+use elle_rs::history::stream::Format;
 use elle_rs::linear::{
     self, CheckError, Counterexample, ModelName, Options, Outcome, Report, UnknownModel,
 };
@@ -17,49 +18,85 @@ use super::{check_output, models, outputs, transactions};
 use crate::cli::HistoryArgs;
 use crate::exit::{Done, Failure, input};
 
-/// Checks a history file by the model of this name.
-pub fn check(path: &Path, model: &str, args: &HistoryArgs, as_json: bool) -> Result<Done, Failure> {
+/// The value of `--model`. It is parsed once for all histories, because each failed attempt computes suggestions.
+pub struct Model<'a> {
+    name: &'a str,
+    family: Family,
+}
+
+#[derive(Clone, Copy)]
+enum Family {
+    Transactions(elle_rs::transactions::Model),
+    Coordination(coordination::Model),
+    Workload,
+    Linear(ModelName),
+}
+
+impl Model<'_> {
+    pub fn parse(name: &str) -> Result<Model<'_>, Failure> {
+        let family = if let Ok(model) = name.parse() {
+            Family::Transactions(model)
+        } else if let Ok(model) = name.parse() {
+            Family::Coordination(model)
+        } else if models::workloads::NAMES.contains(&name) {
+            Family::Workload
+        } else {
+            Family::Linear(name.parse().map_err(unknown_model)?)
+        };
+        Ok(Model { name, family })
+    }
+}
+
+fn unknown_model(error: UnknownModel) -> Failure {
+    input(anyhow!(
+        "{error}; for transactions list-append, rw-register, rmw, bank, long-fork, monotonic; for workloads of \
+         Jepsen {}; for locks, permits and versions {}; did you mean {}?",
+        models::workloads::NAMES.join(", "),
+        coordination::Model::ALL
+            .iter()
+            .map(|model| model.name())
+            .collect::<Vec<_>>()
+            .join(", "),
+        error.suggestions()
+    ))
+}
+
+/// Checks a history file against a model.
+pub fn check(
+    path: &Path,
+    model: &Model<'_>,
+    args: &HistoryArgs,
+    as_json: bool,
+) -> Result<Done, Failure> {
     let format = format(args.format.as_deref())?;
     outputs::check(path, args)?;
-    let coordination = model.parse::<coordination::Model>();
-    if args.permits.is_some() && coordination.is_err() {
+    if args.permits.is_some() && !matches!(model.family, Family::Coordination(_)) {
         return Err(input(anyhow!(
-            "--permits is for semaphores and reentrant locks, not for {model}"
+            "--permits is for semaphores and reentrant locks, not for {}",
+            model.name
         )));
     }
-    let done = if let Ok(model) = model.parse() {
-        Some(transactions::check(path, model, format, args, as_json)?)
-    } else if let Ok(model) = coordination {
-        Some(models::coordination::check(
-            path, model, format, args, as_json,
-        )?)
-    } else if models::workloads::NAMES.contains(&model) {
-        Some(models::workloads::check(
-            path, model, format, args, as_json,
-        )?)
-    } else {
-        None
-    };
-    if let Some(done) = done {
-        if let Some(file) = &args.export {
-            export(path, format, None, file)?;
+    let done = match model.family {
+        Family::Transactions(model) => transactions::check(path, model, format, args, as_json)?,
+        Family::Coordination(model) => {
+            models::coordination::check(path, model, format, args, as_json)?
         }
-        return Ok(done);
+        Family::Workload => models::workloads::check(path, model.name, format, args, as_json)?,
+        Family::Linear(model) => return check_linear(path, model, format, args, as_json),
+    };
+    if let Some(file) = &args.export {
+        export(path, format, None, file)?;
     }
-    let model: ModelName = model.parse().map_err(|error| {
-        let error: UnknownModel = error;
-        input(anyhow!(
-            "{error}; for transactions list-append, rw-register, rmw, bank, long-fork, monotonic; for workloads of \
-             Jepsen {}; for locks, permits and versions {}; did you mean {}?",
-            models::workloads::NAMES.join(", "),
-            coordination::Model::ALL
-                .iter()
-                .map(|model| model.name())
-                .collect::<Vec<_>>()
-                .join(", "),
-            error.suggestions()
-        ))
-    })?;
+    Ok(done)
+}
+
+fn check_linear(
+    path: &Path,
+    model: ModelName,
+    format: Option<Format>,
+    args: &HistoryArgs,
+    as_json: bool,
+) -> Result<Done, Failure> {
     transactions::refuse_bank_options(args, model.name())?;
     if let Some(level) = &args.level {
         return Err(input(anyhow!(
