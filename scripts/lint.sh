@@ -12,7 +12,7 @@ python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 if [ "${#missing[@]}" -gt 0 ]; then
     apt-get update -q && apt-get install -qy --no-install-recommends "${missing[@]}"
 fi
-shellcheck test tests/*.sh .ci/run scripts/*.sh examples/many-machines/*.sh
+shellcheck test tests/*.sh tests/recorded/*.sh .ci/run scripts/*.sh examples/many-machines/*.sh
 flake8 --max-line-length 100 scripts examples/adapters
 mypy --strict --cache-dir /dev/null scripts/*.py examples/adapters/*.py
 unformatted=$(gofmt -l examples/adapters)

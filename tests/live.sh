@@ -79,6 +79,7 @@ start_docker() {
     return 1
 }
 
+# shellcheck disable=SC2317 # The trap calls it.
 clean_up() {
     if [ -n "$dockerd_pid" ]; then
         kill "$dockerd_pid" || true

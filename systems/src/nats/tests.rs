@@ -1,17 +1,12 @@
 //! Clients against servers that break off.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener as Listener};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
-use elle_rs::history::{Action, Step};
+use elle_rs::history::Action;
 use keyquake_formats::canary::Canary;
-use keyquake_workloads::{
-    Client, Collection, CollectionKind, Completion, Connect, EMPTY_VALUE, ObjectAction, Protocol,
-};
+use keyquake_workloads::{Client, Completion, Connect, Protocol};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
