@@ -439,8 +439,11 @@ impl Files {
     /// Records a sync. The disk below is not synced: only the power of this disk is cut. Each open
     /// file reports a failed sync once.
     pub fn sync(&self, id: u64, open: u64, data_only: bool) -> io::Result<()> {
-        let node = self.nodes.get(id)?;
-        self.watched(Action::Sync, whole(&node), |answer| {
+        self.sync_node(&self.nodes.get(id)?, open, data_only)
+    }
+
+    fn sync_node(&self, node: &Arc<Node>, open: u64, data_only: bool) -> io::Result<()> {
+        self.watched(Action::Sync, whole(node), |answer| {
             match answer {
                 DiskAnswer::Lie => return Ok(()),
                 DiskAnswer::Fail(error) => {
@@ -459,7 +462,7 @@ impl Files {
             let allocates = unsynced.allocates;
             unsynced.synced(node.file()?)?;
             drop(unsynced);
-            self.synced(&node, allocates, data_only);
+            self.synced(node, allocates, data_only);
             Ok(())
         })
     }
@@ -482,7 +485,8 @@ impl Files {
     pub fn sync_all(&self) -> io::Result<()> {
         for node in self.nodes.all() {
             if !lock(&node.unsynced).is_empty() {
-                self.sync(node.id, 0, false)?;
+                // Not by ID: the kernel may have forgotten a deleted file since the list was made.
+                self.sync_node(&node, 0, false)?;
             }
         }
         let root = &self.nodes.root;
