@@ -135,6 +135,11 @@ status=0
 cargo nextest run --release --locked --workspace --test 'live*' --profile "$tier" --filterset "$selected" "$@" ||
     status=$?
 
+# Outside of nextest, the executables that test containers remove their images.
+if [ -z "$dockerd_pid" ] && docker_responds; then
+    cargo test --quiet --release --locked --workspace --test live --test live-containers -- --exact no-test >/dev/null
+fi
+
 if [ "$tier" = slow ] && [ $# = 0 ]; then
     if docker_responds; then
         tests/release.sh || status=$?

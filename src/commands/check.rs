@@ -10,7 +10,7 @@ use keyquake::judge::{History, StoredRun};
 use keyquake_judge::Verdict;
 use keyquake_results::Runs;
 
-use super::history::Model;
+use super::history::ModelArg;
 use super::history_files::history_files;
 use crate::cli::CheckArgs;
 use crate::exit::{Done, Failure, input};
@@ -19,7 +19,7 @@ use crate::exit::{Done, Failure, input};
 /// verdict counts. Writes only the files that an option names.
 pub fn check(args: CheckArgs) -> Result<Done, Failure> {
     let subjects = subjects(&args)?;
-    let model = args.model.as_deref().map(Model::parse).transpose()?;
+    let model = args.model.as_deref().map(ModelArg::parse).transpose()?;
     if let [subject] = &subjects[..] {
         return check_one(subject, model.as_ref(), &args);
     }
@@ -63,7 +63,7 @@ fn subjects(args: &CheckArgs) -> Result<Vec<PathBuf>, Failure> {
     Ok(files.collect::<Result<Vec<_>, _>>()?.concat())
 }
 
-fn check_one(path: &Path, model: Option<&Model<'_>>, args: &CheckArgs) -> Result<Done, Failure> {
+fn check_one(path: &Path, model: Option<&ModelArg<'_>>, args: &CheckArgs) -> Result<Done, Failure> {
     if let Some(model) = model {
         return super::history::check(path, model, &args.history, args.json);
     }

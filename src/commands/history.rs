@@ -19,7 +19,7 @@ use crate::cli::HistoryArgs;
 use crate::exit::{Done, Failure, input};
 
 /// The value of `--model`. It is parsed once for all histories, because each failed attempt computes suggestions.
-pub struct Model<'a> {
+pub struct ModelArg<'a> {
     name: &'a str,
     family: Family,
 }
@@ -32,8 +32,8 @@ enum Family {
     Linear(ModelName),
 }
 
-impl Model<'_> {
-    pub fn parse(name: &str) -> Result<Model<'_>, Failure> {
+impl ModelArg<'_> {
+    pub fn parse(name: &str) -> Result<ModelArg<'_>, Failure> {
         let family = if let Ok(model) = name.parse() {
             Family::Transactions(model)
         } else if let Ok(model) = name.parse() {
@@ -43,7 +43,7 @@ impl Model<'_> {
         } else {
             Family::Linear(name.parse().map_err(unknown_model)?)
         };
-        Ok(Model { name, family })
+        Ok(ModelArg { name, family })
     }
 }
 
@@ -64,7 +64,7 @@ fn unknown_model(error: UnknownModel) -> Failure {
 /// Checks a history file against a model.
 pub fn check(
     path: &Path,
-    model: &Model<'_>,
+    model: &ModelArg<'_>,
     args: &HistoryArgs,
     as_json: bool,
 ) -> Result<Done, Failure> {

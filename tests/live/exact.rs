@@ -53,58 +53,71 @@ fn exact_run(folder: &Path) -> Value {
     run["exact"].clone()
 }
 
-#[test]
-fn a_seed_repeats_a_run_in_an_emulated_machine() {
-    let scene = Scene::new();
-    scene.file("plan.toml", PLAN);
-    let run = |seed: &str| -> PathBuf {
-        let said = say(&scene, &["run", "--plan", "plan.toml", "--exact", seed]);
-        assert_eq!(said.code, 1, "{}", said.stderr);
-        let line = said
-            .stdout
-            .lines()
-            .find_map(|line| line.strip_prefix("report  "));
-        let page = PathBuf::from(line.expect("a report").trim());
-        page.parent()
-            .expect("it lies in the run's folder")
-            .to_owned()
-    };
-    let (first, other) = (run("1"), run("2"));
-    let [one, two] = [&first, &other].map(|folder| exact_run(folder));
-    assert_eq!(one["seed"], "1", "{one}");
-    assert_ne!(
-        one["digest"], two["digest"],
-        "another seed makes another run"
-    );
-
-    // The machine is made again by the seed that the run names, and leaves the same.
-    let name = first.file_name().expect("an id").to_str().expect("plain");
-    let replayed = say(&scene, &["replay", name, "--exact", "--json"]);
-    assert_eq!(replayed.code, 0, "{}", replayed.stderr);
-    let replayed = replayed.json();
-    assert!(
-        replayed["seed"] == "1" && replayed["trials"] == 2,
-        "{replayed}"
-    );
-    let again = replayed["run"].as_str().expect("a folder");
-    assert_eq!(exact_run(Path::new(again)), one);
-
-    // All nodes are there at that moment, with their disks.
-    let mut look = keyquake(&scene, &["look", name, "--at", "2500ms"]);
-    look.stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut look = look.spawn().expect("keyquake starts");
-    let mut commands = look.stdin.take().expect("it is piped");
-    commands.write_all(COMMANDS).expect("it reads them");
-    drop(commands);
-    let shown = CommandOutput::of(look.wait_with_output().expect("it ends"));
-    assert_eq!(shown.code, 0);
-    let processes = shown
+/// Runs the plan with an exact seed, and returns the run directory.
+fn run(scene: &Scene, seed: &str) -> PathBuf {
+    let said = say(scene, &["run", "--plan", "plan.toml", "--exact", seed]);
+    assert_eq!(said.code, 1, "{}", said.stderr);
+    let line = said
         .stdout
         .lines()
-        .filter(|line| line.contains("--raftId"));
-    assert_eq!(processes.count(), 3, "{}", shown.stdout);
-    let waits = |line: &str| line.contains(" → n") && line.contains("bytes to read: ");
-    assert!(shown.stdout.lines().any(waits), "{}", shown.stdout);
-    let disks: Vec<&str> = shown.stdout.split_whitespace().rev().take(3).collect();
-    assert_eq!(disks, ["n3", "n2", "n1"], "{}", shown.stdout);
+        .find_map(|line| line.strip_prefix("report  "));
+    let page = PathBuf::from(line.expect("a report").trim());
+    page.parent()
+        .expect("it lies in the run's folder")
+        .to_owned()
+}
+
+#[test]
+fn an_exact_run_finds_a_bug_and_records_its_seed() {
+    let scene = Scene::new();
+    scene.file("plan.toml", PLAN);
+    assert_eq!(exact_run(&run(&scene, "1"))["seed"], "1");
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_seed_repeats_a_run_in_an_emulated_machine() {
+        let scene = Scene::new();
+        scene.file("plan.toml", PLAN);
+        let (first, other) = (run(&scene, "1"), run(&scene, "2"));
+        let [one, two] = [&first, &other].map(|folder| exact_run(folder));
+        assert_eq!(one["seed"], "1", "{one}");
+        assert_ne!(
+            one["digest"], two["digest"],
+            "another seed makes another run"
+        );
+
+        // The machine is made again by the seed that the run names, and leaves the same.
+        let name = first.file_name().expect("an id").to_str().expect("plain");
+        let replayed = say(&scene, &["replay", name, "--exact", "--json"]);
+        assert_eq!(replayed.code, 0, "{}", replayed.stderr);
+        let replayed = replayed.json();
+        assert!(
+            replayed["seed"] == "1" && replayed["trials"] == 2,
+            "{replayed}"
+        );
+        let again = replayed["run"].as_str().expect("a folder");
+        assert_eq!(exact_run(Path::new(again)), one);
+
+        // All nodes are there at that moment, with their disks.
+        let mut look = keyquake(&scene, &["look", name, "--at", "2500ms"]);
+        look.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut look = look.spawn().expect("keyquake starts");
+        let mut commands = look.stdin.take().expect("it is piped");
+        commands.write_all(COMMANDS).expect("it reads them");
+        drop(commands);
+        let shown = CommandOutput::of(look.wait_with_output().expect("it ends"));
+        assert_eq!(shown.code, 0);
+        let processes = shown
+            .stdout
+            .lines()
+            .filter(|line| line.contains("--raftId"));
+        assert_eq!(processes.count(), 3, "{}", shown.stdout);
+        let waits = |line: &str| line.contains(" → n") && line.contains("bytes to read: ");
+        assert!(shown.stdout.lines().any(waits), "{}", shown.stdout);
+        let disks: Vec<&str> = shown.stdout.split_whitespace().rev().take(3).collect();
+        assert_eq!(disks, ["n3", "n2", "n1"], "{}", shown.stdout);
+    }
 }

@@ -35,7 +35,11 @@ pub fn tests() -> Vec<Trial> {
     let mut tests = Vec::new();
     for row in &rows {
         let bug = row.bug.as_str();
-        let name = format!("{bug}::{}", plan_file::short_name(&row.plan));
+        let name = format!(
+            "{}::{bug}::{}",
+            row.breaks,
+            plan_file::short_name(&row.plan)
+        );
         let is_live = DISK_BUGS.contains(&bug)
             || representatives.get(&*row.breaks) == Some(&(bug, &*row.plan));
         let plan = plan_file::read(&row.plan);

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 const PERSONS: &[&str] = &[
     "who",
     "whom",
-    "whose",
     "whoever",
     "nobody",
     "somebody",

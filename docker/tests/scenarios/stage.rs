@@ -57,11 +57,12 @@ impl Drop for Sweeper {
 
 /// Runs the test harness, and then removes the images of this executable, which no other run can use.
 ///
-/// Under nextest each test is a process of its own, so `.config/nextest.toml` runs these tests one at a time.
+/// Under nextest each test is a process of its own, and the others still need the images.
+/// `tests/live.sh` runs the executable once more at the end, without tests.
 pub fn run(trials: Vec<Trial>) -> ExitCode {
     let arguments = Arguments::from_args();
     let conclusion = libtest_mimic::run(&arguments, trials);
-    if !arguments.list {
+    if !arguments.list && std::env::var_os("NEXTEST").is_none() {
         block_on(async {
             if let Ok(engine) = Engine::find().await
                 && let Ok(images) = Images::prepare(&engine, &own()).await

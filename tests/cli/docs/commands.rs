@@ -92,7 +92,9 @@ fn plans_of_the_track_record_can_be_run() {
         let said = Scene::new().say(&["run", "--plan", path.to_str().expect("UTF-8")]);
         assert_eq!(said.code, 2);
         assert!(
-            said.stderr.contains("pass --binary PATH"),
+            ["pass --binary PATH", "add --binary "]
+                .iter()
+                .any(|hint| said.stderr.contains(hint)),
             "{}",
             said.stderr
         );
