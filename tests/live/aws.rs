@@ -28,11 +28,17 @@ fn judged(speaks: &str, workloads: &[&str], lie: &str) -> Value {
 }
 
 fn assert_valid(speaks: &str, workloads: &[&str], invariants: &[&str]) {
-    let judgement = judged(speaks, workloads, "none");
-    assert_ne!(judgement["verdict"], "violated");
-    for id in invariants {
-        assert_eq!(verdict_of(&judgement, id), "valid", "{id}");
-    }
+    let judgement = retry(ATTEMPTS, || {
+        let judgement = judged(speaks, workloads, "none");
+        assert_ne!(judgement["verdict"], "violated");
+        match invariants
+            .iter()
+            .find(|id| verdict_of(&judgement, id) != "valid")
+        {
+            Some(id) => Err(format!("{id} is inconclusive")),
+            None => Ok(judgement),
+        }
+    });
     let workloads = judgement["stats"]["workloads"].as_object();
     for (name, counts) in workloads.expect("statistics") {
         let succeeded = |kind: &str| counts[kind].as_u64().expect("a count");

@@ -132,10 +132,10 @@ fn file_name(line: &str) -> Option<&str> {
     (is_comment && name.contains('.') && !name.contains([' ', '/'])).then_some(name)
 }
 
-/// Under this seed, all faults that pages name come within the shortened time.
+/// With this seed, every fault that a page names fits into the shortened time.
 const SEED: &str = "1";
 
-/// Adapts a command: less time, the reference store in place of others, and free ports.
+/// Adapts a command to the test: a shorter run, the reference store instead of elastickv, and free ports.
 fn shortened(command: &str, ports: &BTreeMap<&str, String>) -> String {
     // An operator's steps take longer than faults.
     let time = if command.contains("operator") {
@@ -144,24 +144,24 @@ fn shortened(command: &str, ports: &BTreeMap<&str, String>) -> String {
         "6s"
     };
     let mut words: Vec<&str> = command.split(' ').collect();
-    let draws = command.contains("keyquake run")
+    let generates_plan = command.contains("keyquake run")
         && !command.contains("--plan")
         && !command.contains("--scenario");
     match words.iter().position(|word| *word == "--time") {
         Some(at) => words[at + 1] = time,
-        None if draws => {
+        None if generates_plan => {
             let at = words.iter().position(|word| *word == "run");
             let at = at.expect("`run` is a word") + 1;
             words.splice(at..at, ["--time", time]);
         }
         None => {}
     }
-    if draws && command.contains("--system elastickv") {
-        // The reference store stands in for elastickv, and lacks DynamoDB and streams.
+    if generates_plan && command.contains("--system elastickv") {
+        // The reference store supports neither DynamoDB nor streams.
         words.extend(["--protocol", "resp", "--workload", "register,append"]);
     }
-    if draws && !words.contains(&"--seed") {
-        // Within the shortened time, not every seed draws all named faults.
+    if generates_plan && !words.contains(&"--seed") {
+        // Within the shortened time, not every seed generates all named faults.
         words.extend(["--seed", SEED]);
     }
     let mut text = words.join(" ");
@@ -174,7 +174,7 @@ fn shortened(command: &str, ports: &BTreeMap<&str, String>) -> String {
     text
 }
 
-/// Free ports in place of those on the pages, without the last digit: ports 1 to 3 of each ten are free.
+/// Maps the port prefixes on the pages to prefixes whose ports ending in 1, 2 and 3 are free.
 fn free_ports() -> BTreeMap<&'static str, String> {
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let mut free = (2000 + std::process::id() as u16 % 500..3200)

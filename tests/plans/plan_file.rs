@@ -31,7 +31,7 @@ pub fn write(scene: &Scene, plan: &Plan) -> String {
     scene.file("plan.toml", plan.to_toml().expect("a plan is TOML"))
 }
 
-/// Creates a test that is ignored if the host lacks something that `plan` needs.
+/// Creates a test that is ignored if the host does not support `plan`.
 pub fn test(name: String, plan: Plan, body: impl FnOnce(Plan) + Send + 'static) -> Trial {
     let supported = is_supported(&plan);
     Trial::test(name, move || {

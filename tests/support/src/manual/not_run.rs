@@ -30,27 +30,27 @@ pub const NOT_RUN: &[(&str, &str)] = &[
     ),
     (
         "keyquake findings pin F-3k9q issue-123.toml",
-        "needs that finding; `replay_shards` keeps one",
+        "needs that finding; `fake_runner` keeps one",
     ),
     (
         "keyquake replay issue-123.toml --times 200 --shard 3/8 --share /mnt/replays --job issue-123",
-        "needs that folder; `replay_shards` splits one",
+        "needs that folder; `fake_runner` splits one",
     ),
     (
         "keyquake merge /mnt/replays --job issue-123",
-        "needs that folder; `replay_shards` merges one",
+        "needs that folder; `fake_runner` merges one",
     ),
     (
         "keyquake campaign nightly.toml --time 8h --shard 1/2 --share /mnt/nights",
-        "takes the night; `many_machines` runs short ones",
+        "takes the night; `fake_runner` runs short ones",
     ),
     (
         "keyquake campaign nightly.toml --time 8h --shard 2/2 --share /mnt/nights",
-        "takes the night; `many_machines` runs short ones",
+        "takes the night; `fake_runner` runs short ones",
     ),
     (
         "keyquake merge /mnt/nights --results merged",
-        "needs that folder; `many_machines` merges one",
+        "needs that folder; `fake_runner` merges one",
     ),
     (
         "keyquake run --groups 2 --workload append,bank --faults kill,operator --encryption storage",
@@ -63,7 +63,7 @@ pub const NOT_RUN: &[(&str, &str)] = &[
     ("sbatch slurm.sh", "needs Slurm"),
     (
         "keyquake merge share --results merged",
-        "needs that job; `many_machines` merges one",
+        "needs that job; `fake_runner` merges one",
     ),
     (
         "keyquake serve --results merged",
