@@ -9,11 +9,13 @@ use libtest_mimic::Trial;
 
 use crate::plan_file;
 
-/// Bugs that depend on a narrow timing window, which many runs miss.
-const OFTEN_MISSED: [&str; 4] = [
+/// Bugs that depend on a narrow timing window or on the speed of the host. Many runs miss them, so only the slow tier
+/// has them.
+const OFTEN_MISSED: [&str; 5] = [
     "back-off-grows",
     "connections-never-freed",
     "large-values-keep-key",
+    "later-leaders-slow",
     "torn-entry-accepted",
 ];
 
