@@ -17,6 +17,7 @@ use keyquake_workloads::Recorder;
 
 use super::docker::Docker;
 use super::error::{RunError, RunErrorKind};
+use super::host_support;
 use super::info::{binaries, run_info};
 use super::rehearsal::rehearse;
 use super::stop::StopToken;
@@ -101,6 +102,10 @@ impl Environment {
         let binaries = binaries(plan, &all, programs)?;
         let images = docker.as_ref().map(|docker| docker.images_of(&all));
         let images = images.transpose()?.unwrap_or_default();
+        // This comes last, so that an invalid plan gets the same error on every host.
+        if docker.is_none() {
+            host_support::check(plan)?;
+        }
         let folder =
             Runs::at(results).create(plan.seed, Timestamp::now(), options.mark.as_deref())?;
         let in_use = folder.begin_use();

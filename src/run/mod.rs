@@ -13,6 +13,7 @@ mod error;
 mod evidence;
 mod exits;
 mod groups;
+mod host_support;
 mod info;
 mod keys;
 mod majority;
@@ -30,9 +31,7 @@ use std::time::Instant;
 
 use anyhow::{Context, anyhow, ensure};
 use keyquake_cluster::journal::{self, HealReport};
-use keyquake_cluster::{
-    Groups, NetworkKind, NetworkMode, check_clocks, check_devices, enter_own_hub,
-};
+use keyquake_cluster::{NetworkKind, NetworkMode, enter_own_hub};
 use keyquake_docker::{ContainerUndoer, ImageSource};
 
 use self::docker::Docker;
@@ -160,7 +159,7 @@ fn on_own_thread(plan: &Plan, options: &RunOptions) -> anyhow::Result<EndedRun> 
     ended
 }
 
-/// The network of a plan on processes; an error if this machine lacks something that the plan needs.
+/// The network of a plan on processes; an error if the plan needs namespaces and there are none.
 fn network(plan: &Plan, options: &RunOptions) -> anyhow::Result<NetworkKind> {
     let network = match plan.cluster.network {
         NetworkMode::Loopback => NetworkKind::Loopback {
@@ -180,23 +179,6 @@ fn network(plan: &Plan, options: &RunOptions) -> anyhow::Result<NetworkKind> {
         );
         let text = format!("network: loopback, so no partitions ({why})");
         options.observer.note(&text);
-    }
-    if plan.needs_switch() {
-        check_devices().map_err(|error| anyhow!(
-            "the plan impairs links, which needs a packet switch: {error}; run as root, or let this user read and write \
-             the device (`modprobe tun` makes it), or leave network-degraded and network-hold out"
-        ))?;
-    }
-    if plan.needs_groups() {
-        Groups::possible().map_err(|error| anyhow!(
-            "the plan limits processor time or memory of nodes, which needs control groups: {error}; run as root \
-             where /sys/fs/cgroup can be written to, or in containers (--runtime docker), or leave slow-cpu and memory-limit out"
-        ))?;
-    }
-    if plan.needs_clocks() {
-        check_clocks().map_err(|error| {
-            anyhow!("the plan changes clocks of nodes: {error}; leave the fault clock out")
-        })?;
     }
     let mut given = options.programs.all();
     if given.any(|(_, source)| matches!(source, ImageSource::Named(_))) {
