@@ -1,10 +1,10 @@
 //! A node's answers to single methods, behind its proxy.
 
 use std::io::{ErrorKind, Read, Write};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use keyquake_cluster::{AnswerCounts, Network, NetworkKind, Wiring, WithheldAnswers};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::calls::{PORT, call, client, connect, listen, serve};
 use crate::stage::{block_on, enter_namespace};
@@ -44,24 +44,47 @@ pub fn one_method() {
         for _ in 0..10 {
             assert_eq!(call(&client, fast).await, fast);
         }
-        let counts = async || network.answer_counts(1).await.unwrap();
-        let one = |waiting, goes_on| AnswerCounts {
-            withheld: 1,
-            waiting,
-            goes_on,
-        };
-        assert_eq!(counts().await, one(1, true));
+        wait_for_counts(network, 1, 1, true).await;
         withhold(None).await;
         assert_eq!(timeout(SOON, held).await.unwrap(), slow);
-        assert_eq!(counts().await, one(0, false));
+        wait_for_counts(network, 1, 0, false).await;
 
         withhold(Some(withheld(None, 1.0))).await;
-        assert!(timeout(PATIENCE, call(&client, slow)).await.is_err());
+        let mut lost = Box::pin(call(&client, slow));
+        assert!(timeout(PATIENCE, &mut lost).await.is_err());
+        wait_for_counts(network, 2, 0, true).await;
+        drop(lost);
+
+        // The connection survives the release of a response to a cancelled request.
+        withhold(Some(withheld(None, 0.0))).await;
+        let mut cancelled = Box::pin(call(&client, slow));
+        assert!(timeout(PATIENCE, &mut cancelled).await.is_err());
+        wait_for_counts(network, 3, 1, true).await;
+        drop(cancelled);
+        assert_eq!(call(&client, fast).await, fast);
+        withhold(None).await;
+        wait_for_counts(network, 3, 0, false).await;
+
         withhold(Some(withheld(Some(PATIENCE), 0.0))).await;
-        assert!(timeout(PATIENCE / 2, call(&client, slow)).await.is_err());
+        let start = Instant::now();
         assert_eq!(timeout(SOON, call(&client, slow)).await.unwrap(), slow);
+        assert!(start.elapsed() >= PATIENCE);
         assert_eq!(call(&client, fast).await, fast);
     });
+}
+
+/// Polls the counts of n2's proxy. It runs concurrently, so a client can see a response before it is counted.
+async fn wait_for_counts(network: &Network, withheld: u64, waiting: u64, goes_on: bool) {
+    let expected = AnswerCounts {
+        withheld,
+        waiting,
+        goes_on,
+    };
+    let deadline = Instant::now() + SOON;
+    while network.answer_counts(1).await.unwrap() != expected && Instant::now() < deadline {
+        sleep(Duration::from_millis(5)).await;
+    }
+    assert_eq!(network.answer_counts(1).await.unwrap(), expected);
 }
 
 pub fn other_protocol() {
