@@ -245,7 +245,7 @@ bugs! {
     SnapshotStopsWrites "snapshot-stops-writes" breaks "AVAIL":
         "a leader takes no changes for a second whenever it begins to write a snapshot",
     LaterLeadersSlow "later-leaders-slow" breaks "AVAIL":
-        "every leader but the cluster's first takes three times as long for each command",
+        "every leader but the cluster's first delays each response by 150 ms",
     ReconnectedNodeLate "reconnected-node-late" breaks "AVAIL":
         "a node whose connection to a leader has broken passes each command on 40 ms late from then on",
     SlowCommandInLog "slow-command-in-log" breaks "ENC-PLAIN":

@@ -11,11 +11,10 @@ use crate::plan_file;
 
 /// Bugs that depend on a narrow timing window or on the speed of the host. Many runs miss them, so only the slow tier
 /// has them.
-const OFTEN_MISSED: [&str; 5] = [
+const OFTEN_MISSED: [&str; 4] = [
     "back-off-grows",
     "connections-never-freed",
     "large-values-keep-key",
-    "later-leaders-slow",
     "torn-entry-accepted",
 ];
 

@@ -223,12 +223,11 @@ impl Executor {
         deadline: Instant,
     ) -> Result<Executed, LocalError> {
         let work = async {
-            let begun = Instant::now();
             let outcome = match self.execute_wrongly(&command).await? {
                 Some(executed) => Ok(executed),
                 None => self.execute_rightly(command).await,
             };
-            self.delay_answer(begun).await;
+            self.delay_response().await;
             outcome
         };
         match timeout_at(deadline, work).await {

@@ -12,6 +12,8 @@ use crate::wire::Command;
 const SLOW: Duration = Duration::from_secs(1);
 /// The term of a cluster's first leader.
 const FIRST_TERM: u64 = 2;
+/// The delay of `later-leaders-slow`. AVAIL ignores increases below 50 ms, which a busy host also causes.
+const RESPONSE_DELAY: Duration = Duration::from_millis(150);
 
 /// `slow-command-in-log`: a command being carried out, which is logged at its end if that took long.
 pub(in crate::api) struct TimedCommand {
@@ -39,10 +41,10 @@ impl Executor {
         })
     }
 
-    /// `later-leaders-slow`: takes twice as long again as a command has taken.
-    pub(in crate::api) async fn delay_answer(&self, begun: Instant) {
+    /// `later-leaders-slow`: delays the response to a command.
+    pub(in crate::api) async fn delay_response(&self) {
         if self.node.status().term > FIRST_TERM && bugs::acts(Bug::LaterLeadersSlow) {
-            tokio::time::sleep(begun.elapsed() * 2).await;
+            tokio::time::sleep(RESPONSE_DELAY).await;
         }
     }
 }
