@@ -461,7 +461,7 @@ def part_exhaustive(section: Section) -> None:
     for test in ["linear", "levels"]:
         done = subprocess.run(["cargo", "test", "--release", "-p", "elle-rs", "--test", test, "--",
                                "--nocapture", "random", "registers", "appends", "exact"],
-                              env={**os.environ, "KEYQUAKE_SLOW": "1"},
+                              env={**os.environ, "KEYQUAKE_ROUNDS": "1000000"},
                               capture_output=True, text=True)
         section.failed |= done.returncode != 0
         counts: dict[str, list[int]] = {}

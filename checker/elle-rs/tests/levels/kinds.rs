@@ -9,7 +9,8 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::draw::{Small, Writes, draw};
 use crate::orders::Orders;
-use crate::random::{certified, counted, edges, order, rounds};
+use crate::random::{certified, counted, edges, order};
+use crate::rounds::rounds;
 use crate::transactions::{Model, edn, reader};
 
 fn compare(checked: Checked, small: Small, level: Level, seed: u64, rounds: u32) {

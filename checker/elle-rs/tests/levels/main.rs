@@ -18,6 +18,8 @@ mod pictures;
 mod planted;
 mod random;
 mod registers;
+#[path = "../common/rounds.rs"]
+mod rounds;
 mod shortest;
 mod threads;
 #[path = "../common/transactions.rs"]

@@ -1,5 +1,4 @@
 //! Random small histories at every level against its definition, and every certificate verified.
-//! With the environment's `KEYQUAKE_SLOW=1`, a million of each.
 
 use elle_rs::history::Kind;
 use elle_rs::levels::Level;
@@ -12,14 +11,8 @@ use rand_chacha::ChaCha8Rng;
 use crate::definition::{Definition, Edges};
 use crate::draw::{Order, Small, Writes, draw};
 use crate::orders::Orders;
+use crate::rounds::rounds;
 use crate::transactions::{Model, Transaction, edn, reader};
-
-pub fn rounds(lean: u32) -> u32 {
-    match std::env::var("KEYQUAKE_SLOW") {
-        Ok(slow) if slow == "1" => 1_000_000,
-        _ => lean,
-    }
-}
 
 pub fn order(level: Level) -> Order {
     match level {

@@ -12,6 +12,8 @@ mod minimal;
 mod names;
 mod random;
 mod registers;
+#[path = "../common/rounds.rs"]
+mod rounds;
 mod textbook;
 mod verifier;
 

@@ -1,5 +1,5 @@
 //! Random small histories of every model, both verdicts frequent, against exhaustive search; each
-//! verdict with its certificate, checked. `KEYQUAKE_SLOW=1` draws a million per model.
+//! verdict with its certificate, checked.
 
 use elle_rs::certificate::Certificate;
 use elle_rs::linear::ModelName;
@@ -12,10 +12,7 @@ use crate::textbook::{Act, State, Timed, edn, initial, linearizable, step};
 use crate::{checked, confirmed};
 
 pub fn rounds() -> u32 {
-    match std::env::var_os("KEYQUAKE_SLOW") {
-        Some(_) => 1_000_000,
-        None => 20_000,
-    }
+    crate::rounds::rounds(20_000)
 }
 
 /// An operation, its answer to be filled in. `own` is a value that no other operation has.

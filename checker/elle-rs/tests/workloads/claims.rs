@@ -12,12 +12,8 @@ use rand_chacha::ChaCha8Rng;
 use crate::timed::{Timed, edn};
 use crate::{checked, reader, reasons, verdict};
 
-/// `KEYQUAKE_SLOW=1` draws a hundred times as many.
 fn rounds() -> u32 {
-    match std::env::var_os("KEYQUAKE_SLOW") {
-        Some(_) => 1_000_000,
-        None => 10_000,
-    }
+    crate::rounds::rounds(10_000)
 }
 
 /// Compares the verdicts on drawn histories with those of a definition. Each verdict must be frequent, and each

@@ -9,6 +9,8 @@ mod ids;
 mod jepsen;
 mod logs;
 mod queues;
+#[path = "../common/rounds.rs"]
+mod rounds;
 mod rows;
 mod sets;
 mod timed;

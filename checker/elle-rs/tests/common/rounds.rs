@@ -1,0 +1,12 @@
+//! The number of random histories that a comparison with exhaustive search generates.
+
+/// Returns `default`, or ten times as many under `./test --slow`. `KEYQUAKE_ROUNDS` overrides both.
+pub fn rounds(default: u32) -> u32 {
+    if let Ok(rounds) = std::env::var("KEYQUAKE_ROUNDS") {
+        rounds.parse().expect("KEYQUAKE_ROUNDS is a number")
+    } else if std::env::var_os("KEYQUAKE_SLOW").is_some() {
+        10 * default
+    } else {
+        default
+    }
+}
