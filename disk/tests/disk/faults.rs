@@ -203,3 +203,35 @@ fn each_step_is_told() {
         ]
     );
 }
+
+/// Closes its files during the first sync.
+#[derive(Default)]
+struct CloseOnSync(Mutex<Vec<File>>);
+
+impl Watcher for CloseOnSync {
+    fn before(&self, action: Action, _: &Place<'_>) -> DiskAnswer {
+        if action == Action::Sync {
+            self.0.lock().unwrap().clear();
+            // The kernel forgets the files asynchronously.
+            std::thread::sleep(std::time::Duration::from_millis(200));
+        }
+        DiskAnswer::Do
+    }
+}
+
+#[test]
+fn syncing_the_disk_tolerates_deleted_files_that_are_closed_concurrently() {
+    let watcher = Arc::new(CloseOnSync::default());
+    let bench = Bench::watched(watcher.clone());
+    for name in ["a", "b"] {
+        let path = bench.at.join(name);
+        let mut file = File::create(&path).unwrap();
+        file.write_all(b"unsynced").unwrap();
+        File::open(&bench.at).unwrap().sync_all().unwrap();
+        fs::remove_file(&path).unwrap();
+        File::open(&bench.at).unwrap().sync_all().unwrap();
+        watcher.0.lock().unwrap().push(file);
+    }
+    bench.disk.sync().unwrap();
+    assert!(watcher.0.lock().unwrap().is_empty(), "no file was synced");
+}
