@@ -7,7 +7,6 @@ use keyquake::Programs;
 use keyquake::names::unknown;
 use keyquake::plan::untried::{NONE, OPERATOR};
 use keyquake::plan::{ClusterPlan, Encryption};
-use keyquake_cluster::node_name;
 use keyquake_operator::{Call, InitialCluster, Release, Setup};
 use keyquake_systems::SystemName;
 
@@ -28,8 +27,7 @@ pub(super) fn initial_cluster(
     tried: &BTreeMap<String, u32>,
 ) -> anyhow::Result<InitialCluster> {
     let setup = |node: u16| {
-        let named = cluster.releases.get(&node_name(node));
-        let release = stage(named.unwrap_or(&cluster.release))?;
+        let release = stage(cluster.initial_release(node))?;
         Ok(match cluster.encryption {
             Encryption::Off => Setup::bare(release),
             _ => Setup::full(release),

@@ -135,9 +135,9 @@ fn check_flags(state: &NodeState) -> anyhow::Result<()> {
 fn initial_states(plan: &Plan) -> anyhow::Result<Vec<NodeState>> {
     let cluster = &plan.cluster;
     let level = cluster.encryption;
-    let state = |name: String| {
-        let release = cluster.releases.get(&name).unwrap_or(&cluster.release);
-        let release = parse(release)?;
+    let state = |node: u16| {
+        let name = node_name(node);
+        let release = parse(cluster.initial_release(node))?;
         if let Some(needed) = level.changes().iter().copied().map(Call::needs).max() {
             ensure!(
                 release >= needed,
@@ -156,5 +156,5 @@ fn initial_states(plan: &Plan) -> anyhow::Result<Vec<NodeState>> {
         })
     };
     parse(&cluster.release)?;
-    (0..plan.all_nodes()).map(node_name).map(state).collect()
+    (0..plan.all_nodes()).map(state).collect()
 }

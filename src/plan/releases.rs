@@ -7,17 +7,21 @@ use keyquake_cluster::node_name;
 use keyquake_operator::Roll;
 use keyquake_systems::SystemName;
 
-use crate::plan::Plan;
+use crate::plan::{ClusterPlan, Plan};
 use crate::programs::Programs;
+
+impl ClusterPlan {
+    /// Returns the release that a node starts on.
+    pub(crate) fn initial_release(&self, node: u16) -> &str {
+        self.releases.get(&node_name(node)).unwrap_or(&self.release)
+    }
+}
 
 impl Plan {
     /// Returns the releases that nodes start on or are rolled to, sorted by name.
     fn releases(&self) -> BTreeSet<String> {
-        let cluster = &self.cluster;
-        let initial = (0..self.all_nodes()).map(|node| {
-            let own = cluster.releases.get(&node_name(node));
-            own.unwrap_or(&cluster.release).clone()
-        });
+        let initial =
+            (0..self.all_nodes()).map(|node| self.cluster.initial_release(node).to_owned());
         let rolled = self
             .faults
             .iter()

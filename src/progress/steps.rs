@@ -32,11 +32,8 @@ impl Observed {
 
 impl StepLines {
     pub fn new(plan: &Plan) -> StepLines {
-        let cluster = &plan.cluster;
-        let releases = (0..plan.all_nodes()).map(|node| {
-            let own = cluster.releases.get(&node_name(node));
-            own.unwrap_or(&cluster.release).to_uppercase()
-        });
+        let releases =
+            (0..plan.all_nodes()).map(|node| plan.cluster.initial_release(node).to_uppercase());
         StepLines {
             schedule: plan.faults.clone(),
             releases: releases.collect(),

@@ -232,8 +232,9 @@ impl FaultSink for RunningCluster {
     }
 
     fn outcome(&self, record: OutcomeRecord) {
-        let finding = (!is_expected(&record)).then(|| record.subject.clone());
+        let mut finding = None;
         if let Ok(outcome) = record.observed.parse() {
+            finding = (!is_expected(&record, &outcome)).then(|| record.subject.clone());
             let change = StepChange::Outcome {
                 node: record.node,
                 outcome,
@@ -277,10 +278,7 @@ fn step_change(record: &FaultRecord) -> Option<StepChange> {
     }
 }
 
-fn is_expected(record: &OutcomeRecord) -> bool {
-    let Ok(observed) = record.observed.parse::<Outcome>() else {
-        return true;
-    };
+fn is_expected(record: &OutcomeRecord, observed: &Outcome) -> bool {
     let expected = record.expected.iter().map(|word| word.parse::<Outcome>());
-    expected.flatten().any(|may| may.allows(&observed))
+    expected.flatten().any(|may| may.allows(observed))
 }
