@@ -3,19 +3,9 @@
 use keyquake::{
     ImageSource, Observer, Plan, Programs, RunErrorKind, RunOptions, RunState, StopToken,
 };
+use keyquake_test_support::plans::{REFERENCE, registers};
 use keyquake_test_support::{Scene, binary, leftovers};
 use std::sync::Arc;
-
-/// A plan on three nodes of the reference store, with more lines for the cluster.
-fn plan(time: &str, faults: &str, cluster: &str) -> Plan {
-    let text = format!(
-        "format = 1\nseed = 7\ntime = \"{time}\"\nfaults = [{faults}]\n\
-         [cluster]\nnodes = 3\n{cluster}\n[[workloads]]\nname = \"register\"\n"
-    );
-    Plan::parse(&text).expect("a plan")
-}
-
-const REFERENCE: &str = "system = \"reference\"";
 
 fn options(scene: &Scene, program: &str) -> RunOptions {
     let mut programs = Programs::default();
@@ -45,7 +35,7 @@ fn a_stopped_run_is_judged_if_it_has_begun() {
     let scene = Scene::new();
     let mut options = options(&scene, own_program());
     options.observer = Arc::new(Impatient(options.stop.clone()));
-    let plan = plan("10m", "", REFERENCE);
+    let plan = Plan::parse(&registers("10m", "", REFERENCE)).expect("a plan");
     let run = keyquake::run(&plan, &options).expect("a verdict");
     assert_eq!(run.info.ended_early.as_deref(), Some("enough"));
     let error = keyquake::run(&plan, &options).err().expect("no verdict");
@@ -57,7 +47,8 @@ fn a_stopped_run_is_judged_if_it_has_begun() {
 fn errors_say_whether_plan_or_store_is_wrong() {
     let scene = Scene::new();
     let failed = |program: &str, cluster: &str| {
-        let run = keyquake::run(&plan("5s", "", cluster), &options(&scene, program));
+        let plan = Plan::parse(&registers("5s", "", cluster)).expect("a plan");
+        let run = keyquake::run(&plan, &options(&scene, program));
         run.err().expect("no verdict")
     };
     let error = failed(own_program(), &format!("{REFERENCE}\nbugs = [\"gremlin\"]"));

@@ -1,14 +1,6 @@
 //! `keyquake matrix` rejects bad input, and its table `docs/matrix.toml` covers every plan.
 
-use keyquake_test_support::{Scene, matrix};
-use std::path::Path;
-
-fn docs(below: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("docs")
-        .join(below);
-    path.display().to_string()
-}
+use keyquake_test_support::{Scene, docs, matrix};
 
 #[test]
 fn unknown_bugs_and_plans_are_refused() {

@@ -1,44 +1,17 @@
 //! A release without a usable binary is reported before a run starts.
 
+use keyquake_test_support::plans::{binary_for, write_roll_to};
 use keyquake_test_support::{Scene, binary, run_folders};
 use std::path::Path;
-
-fn given(release: &str, path: &Path) -> String {
-    format!("{release}={}", path.display())
-}
-
-/// A run of six seconds, in which n2 is rolled to another release.
-fn plan(scene: &Scene, to: &str) -> String {
-    let text = format!(
-        r#"
-            format = 1
-            seed = 3
-            time = "6s"
-            [cluster]
-            system = "elastickv"
-            nodes = 3
-            release = "6b"
-            releases = {{ n2 = "6a" }}
-            [[workloads]]
-            name = "register"
-            [[faults]]
-            at = "2s"
-            fault = "roll"
-            target = "n2"
-            release = "{to}"
-        "#
-    );
-    scene.file("plan.toml", text)
-}
 
 #[test]
 fn a_release_without_a_program_is_refused_before_the_run() {
     let scene = Scene::new();
-    let old = given("6a", binary());
-    let new = given("6b", binary());
+    let old = binary_for("6a", binary());
+    let new = binary_for("6b", binary());
     let both = ["--binary", &old, "--binary", &new];
-    let plan = plan(&scene, "6c");
-    let script = given("6c", Path::new(&scene.file("node.sh", "#!/bin/sh\n")));
+    let plan = write_roll_to(&scene, "6c");
+    let script = binary_for("6c", Path::new(&scene.file("node.sh", "#!/bin/sh\n")));
     std::process::Command::new("chmod")
         .args(["+x", script.trim_start_matches("6c=")])
         .status()

@@ -1,39 +1,18 @@
 //! The library: concurrent runs in one process.
 
-use keyquake::{ImageSource, NetworkKind, Plan, Programs, RunOptions};
+use keyquake::{ImageSource, NetworkKind, Plan, RunOptions};
 use keyquake_judge::Verdict;
+use keyquake_test_support::plans::{REFERENCE, registers};
 use keyquake_test_support::{ATTEMPTS, Scene, binary, leftovers, retry};
 use std::process::Command;
-
-/// A plan on three nodes of the reference store, with more lines for the cluster.
-fn plan(time: &str, faults: &str, cluster: &str) -> Plan {
-    let text = format!(
-        "format = 1\nseed = 7\ntime = \"{time}\"\nfaults = [{faults}]\n\
-         [cluster]\nnodes = 3\n{cluster}\n[[workloads]]\nname = \"register\"\n"
-    );
-    Plan::parse(&text).expect("a plan")
-}
-
-const REFERENCE: &str = "system = \"reference\"";
-
-fn options(scene: &Scene, program: &str) -> RunOptions {
-    let mut programs = Programs::default();
-    let program = ImageSource::Program(program.into());
-    programs.add(None, program);
-    RunOptions {
-        programs,
-        ..RunOptions::new(scene.dir.path().join("runs"))
-    }
-}
-
-fn own_program() -> &'static str {
-    binary().to_str().expect("UTF-8")
-}
 
 #[test]
 fn runs_of_one_process_have_networks_of_their_own() {
     let scene = Scene::new();
-    let mut options = options(&scene, own_program());
+    let mut options = RunOptions::new(scene.dir.path().join("runs"));
+    options
+        .programs
+        .add(None, ImageSource::Program(binary().into()));
     // Others can have namespaces only if the process asked for them before it had threads.
     let fault = if nix::unistd::geteuid().is_root() {
         options.network = NetworkKind::Namespace;
@@ -43,7 +22,7 @@ fn runs_of_one_process_have_networks_of_their_own() {
     };
     let fault =
         format!("{{ at = \"2s\", for = \"1s\", fault = \"{fault}\", target = \"leader\" }}");
-    let plan = plan("6s", &fault, REFERENCE);
+    let plan = Plan::parse(&registers("6s", &fault, REFERENCE)).expect("a plan");
     let runs = retry(ATTEMPTS, || {
         let runs = std::thread::scope(|scope| {
             let run = || scope.spawn(|| keyquake::run(&plan, &options));

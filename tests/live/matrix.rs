@@ -1,16 +1,9 @@
 //! `keyquake matrix` on real clusters. The target `live-plans` runs each seeded bug under its plans.
 
-use keyquake_test_support::{CommandOutput, Scene, leftovers};
+use keyquake_test_support::{CommandOutput, Scene, docs, leftovers};
 use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
-
-fn docs(below: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("docs")
-        .join(below);
-    path.display().to_string()
-}
 
 /// The cells that a matrix is running.
 fn under_way(scene: &Scene) -> Vec<PathBuf> {

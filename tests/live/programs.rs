@@ -1,6 +1,7 @@
 //! Stores with a program for each release. The reference store stands in for one: a
 //! copy of keyquake called `keyquake-node-6b` is a node of that release.
 
+use keyquake_test_support::plans::{binary_for, write_roll_to};
 use keyquake_test_support::{CommandOutput, Scene, binary, run_folders, verdict_of};
 use serde_json::Value;
 use std::io::Write;
@@ -19,34 +20,6 @@ fn program(folder: &Path, release: &str) -> PathBuf {
     path
 }
 
-fn given(release: &str, path: &Path) -> String {
-    format!("{release}={}", path.display())
-}
-
-/// A run of six seconds, in which n2 is rolled to another release.
-fn plan(scene: &Scene, to: &str) -> String {
-    let text = format!(
-        r#"
-            format = 1
-            seed = 3
-            time = "6s"
-            [cluster]
-            system = "elastickv"
-            nodes = 3
-            release = "6b"
-            releases = {{ n2 = "6a" }}
-            [[workloads]]
-            name = "register"
-            [[faults]]
-            at = "2s"
-            fault = "roll"
-            target = "n2"
-            release = "{to}"
-        "#
-    );
-    scene.file("plan.toml", text)
-}
-
 fn run_json(scene: &Scene) -> Value {
     let text = std::fs::read(scene.run_folder().join("run.json")).expect("run.json");
     serde_json::from_slice(&text).expect("JSON")
@@ -55,9 +28,9 @@ fn run_json(scene: &Scene) -> Value {
 #[test]
 fn a_node_is_rolled_from_one_program_to_another() {
     let scene = Scene::new();
-    let old = given("6a", &program(scene.dir.path(), "6a"));
-    let new = given("6B", &program(scene.dir.path(), "6b"));
-    let plan = plan(&scene, "6b");
+    let old = binary_for("6a", &program(scene.dir.path(), "6a"));
+    let new = binary_for("6B", &program(scene.dir.path(), "6b"));
+    let plan = write_roll_to(&scene, "6b");
     let words = ["run", "--plan", &plan, "--binary", &old, "--binary", &new];
     let said = scene.conclusive(&[&words[..], &["--json"]].concat());
     assert_eq!(said.code, 0, "{}", said.stderr);
@@ -80,10 +53,10 @@ fn a_node_is_rolled_from_one_program_to_another() {
 #[test]
 fn a_node_that_runs_another_program_than_the_plan_names_is_noticed() {
     let scene = Scene::new();
-    let old = given("6a", &program(scene.dir.path(), "6a"));
+    let old = binary_for("6a", &program(scene.dir.path(), "6a"));
     let path = program(scene.dir.path(), "6b");
-    let new = given("6b", &path);
-    let plan = plan(&scene, "6b");
+    let new = binary_for("6b", &path);
+    let plan = write_roll_to(&scene, "6b");
     let words = ["run", "--plan", &plan, "--binary", &old, "--binary", &new];
     let mut command = scene.keyquake(&[&words[..], &["--json"]].concat());
     command.stdout(std::process::Stdio::piped());

@@ -4,6 +4,7 @@ use std::fs;
 
 use keyquake::Plan;
 use keyquake::plan::RuntimeName;
+use keyquake_cluster::{Groups, check_clocks, check_devices};
 use keyquake_test_support::{Scene, root};
 use libtest_mimic::Trial;
 
@@ -42,15 +43,9 @@ pub fn test(name: String, plan: Plan, body: impl FnOnce(Plan) + Send + 'static) 
 }
 
 fn is_supported(plan: &Plan) -> bool {
-    let can_open = |device| {
-        fs::File::options()
-            .read(true)
-            .write(true)
-            .open(device)
-            .is_ok()
-    };
-    (!plan.mounts_disks() || can_open("/dev/fuse"))
-        && (!plan.needs_switch() || can_open("/dev/net/tun"))
-        && (!plan.needs_groups() || nix::unistd::geteuid().is_root())
-        && (!plan.needs_clocks() || cfg!(target_arch = "x86_64"))
+    let fuse = || fs::File::options().write(true).open("/dev/fuse");
+    (!plan.mounts_disks() || fuse().is_ok())
+        && (!plan.needs_switch() || check_devices().is_ok())
+        && (!plan.needs_groups() || Groups::possible().is_ok())
+        && (!plan.needs_clocks() || check_clocks().is_ok())
 }

@@ -3,6 +3,7 @@
 pub mod manual;
 pub mod matrix;
 pub mod mixed_results;
+pub mod plans;
 pub mod recorded;
 mod retry;
 
@@ -153,6 +154,11 @@ pub fn binary() -> &'static Path {
 pub fn root() -> &'static Path {
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR"));
     manifest.ancestors().nth(2).expect("the workspace root")
+}
+
+/// Returns the path of a file in `docs`, for use as an argument.
+pub fn docs(relative: &str) -> String {
+    root().join("docs").join(relative).display().to_string()
 }
 
 /// Returns the path of a program in `PATH`.
