@@ -1,9 +1,13 @@
 //! ENC-ROTATE: a node that is registered under a new key seals nothing under an older one any more.
+//!
+//! The log has the exact indexes of rotations and registrations, but it may be compacted between two copies of the
+//! disks. The sidecars then still show the order of the keys, and the writer registry shows the registered nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keyquake_formats::Purpose;
 use keyquake_formats::node_id::node_id;
+use keyquake_formats::sidecar::Sidecar;
 use keyquake_judge::{Location, Place};
 
 use super::rollout::committed;
@@ -33,6 +37,26 @@ fn used_after(purpose: Purpose) -> u64 {
 struct Rotations {
     /// By purpose, writer and key: the last thing that was sealed so.
     last: BTreeMap<(Purpose, u16, u32), LastUse>,
+    /// By key and node id: the lowest index by which a registry is known to have had the row.
+    registered_by: BTreeMap<(u32, u16), u64>,
+}
+
+impl Rotations {
+    /// A node has applied the registrations in its registry, so none of them is beyond the end of its log.
+    fn see_registry(&mut self, look: &Look<'_>) {
+        let compacted = look.found.log_begins_behind;
+        if compacted == 0 && look.entries().next().is_none() {
+            return;
+        }
+        // While a snapshot is being installed, its rows are ahead of the log.
+        let indexes = look.items.iter().filter_map(|item| item.index);
+        let end = indexes.fold(compacted, u64::max);
+        for row in &look.found.registry {
+            let slot = (row.key_id, row.node_id);
+            let index = self.registered_by.entry(slot).or_insert(end);
+            *index = end.min(*index);
+        }
+    }
 }
 
 struct LastUse {
@@ -45,6 +69,7 @@ impl Judge for Rotations {
         if !look.node.is_default_group() {
             return;
         }
+        self.see_registry(look);
         for item in &look.items {
             let (Some((key_id, opened)), Some(index)) = (item.sealed(), item.index) else {
                 continue;
@@ -75,8 +100,18 @@ impl Judge for Rotations {
         for one in committed(all) {
             keys.register(one.index, one.entry);
         }
-        if keys.rotations == 0 {
+        for state in all.known.states.by_node.values().flatten() {
+            keys.see_sidecar(&state.sidecar);
+        }
+        let rotated_to = keys.rotated_to();
+        let rotations = keys.rotations.max(rotated_to.len() as u64);
+        if rotations == 0 {
             return None;
+        }
+        for (&slot @ (key_id, _), &index) in &self.registered_by {
+            if rotated_to.contains(&key_id) {
+                keys.registered.entry(slot).or_insert(index);
+            }
         }
         let members = all.known.members();
         for ((purpose, writer, key_id), last) in &self.last {
@@ -91,7 +126,7 @@ impl Judge for Rotations {
                 all.findings.add(ID, "old-key-used", location, text);
             }
         }
-        let (rotations, registrations) = (keys.rotations, keys.registered.len() as u64);
+        let registrations = keys.registered.len() as u64;
         Some(Ok(format!(
             "{}, {}, and nothing was sealed under an older key after them",
             count(rotations, "rotation"),
@@ -105,7 +140,9 @@ impl Judge for Rotations {
 struct Keys {
     /// By key: its purpose, and the index of the entry that made it. A rotation that is repeated later makes no new key.
     made: BTreeMap<u32, (Purpose, u64)>,
-    /// By key and node id: the index of the first committed registration after a rotation.
+    /// Pairs of a key that was inactive in some sidecar, and the key that was active for the same purpose.
+    replaced: BTreeSet<(u32, u32)>,
+    /// By key and node id: the index of the first committed registration after a rotation, or an upper bound of it.
     registered: BTreeMap<(u32, u16), u64>,
     /// Committed rotations.
     rotations: u64,
@@ -144,6 +181,36 @@ impl Keys {
         self.registered.entry(slot).or_insert(index);
     }
 
+    fn see_sidecar(&mut self, sidecar: &Sidecar) {
+        for (&key_id, key) in &sidecar.keys {
+            let active = match key.purpose {
+                Purpose::Storage => sidecar.active.storage,
+                Purpose::Raft => sidecar.active.raft,
+            };
+            if key_id != active && sidecar.keys.contains_key(&active) {
+                self.replaced.insert((key_id, active));
+            }
+        }
+    }
+
+    /// Returns whether `new` has the same purpose as `old` and was created after it.
+    fn is_newer(&self, new: u32, old: u32) -> bool {
+        match (self.made.get(&new), self.made.get(&old)) {
+            (Some(new), Some(old)) => new.0 == old.0 && new.1 > old.1,
+            // Sidecars that contradict each other prove no order.
+            _ => self.replaced.contains(&(old, new)) && !self.replaced.contains(&(new, old)),
+        }
+    }
+
+    /// Returns the keys that sidecars show to have replaced another.
+    fn rotated_to(&self) -> BTreeSet<u32> {
+        self.replaced
+            .iter()
+            .filter(|(old, new)| self.is_newer(*new, *old))
+            .map(|(_, new)| *new)
+            .collect()
+    }
+
     /// The newer key that a writer had to use at `index` in place of `key_id`, and since when it was registered.
     fn registered_before(
         &self,
@@ -152,12 +219,9 @@ impl Keys {
         key_id: u32,
         index: u64,
     ) -> Option<(u32, u64)> {
-        let (_, made) = self.made.get(&key_id)?;
-        let newer = self.made.iter();
-        let mut newer = newer.filter(|(_, (of, since))| *of == purpose && since > made);
-        newer.find_map(|(newer, _)| {
-            let since = *self.registered.get(&(*newer, writer))?;
-            (index > since + used_after(purpose)).then_some((*newer, since))
+        self.registered.iter().find_map(|(&(newer, node), &since)| {
+            let is_due = node == writer && index > since + used_after(purpose);
+            (is_due && self.is_newer(newer, key_id)).then_some((newer, since))
         })
     }
 }

@@ -10,6 +10,7 @@ mod one_cause;
 mod power_loss;
 mod replicas;
 mod rollback;
+mod rotation;
 mod scan;
 mod tampered;
 mod unknown_format;
