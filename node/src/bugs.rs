@@ -214,7 +214,7 @@ bugs! {
         "a snapshot file still has the strings that the last hundred entries before it deleted",
     LastMemberReturns "last-member-returns" breaks "OBJ":
         "the last member that is taken out of a set is back as soon as another one is added",
-    ListReturnsInExec "list-returns-in-exec" breaks "SSER":
+    ListReturnsInExec "list-returns-in-exec" breaks "OBJ":
         "an RPUSH behind the DEL of its list, both in one EXEC, appends to the deleted items",
     HashFieldReturns "hash-field-returns" breaks "OBJ":
         "a new leader still finds the fields of hashes that the last hundred entries before its election deleted",
