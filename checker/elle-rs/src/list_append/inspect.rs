@@ -162,8 +162,8 @@ impl Inspector<'_> {
         let (store, lists) = (self.store, self.lists);
         let last = self.last_of_transaction();
         let mut next_append = lists.first_append();
-        // By key: the last reader with the length that it read, and the last writer.
-        let mut read: Vec<(Id, u32)> = vec![(NONE, 0); store.keys.len()];
+        // By key: the last reader with the lengths of its last and its longest read, and the last writer.
+        let mut read: Vec<(Id, u32, u32)> = vec![(NONE, 0, 0); store.keys.len()];
         let mut appended: Vec<Id> = vec![NONE; store.keys.len()];
         let mut updaters = Updaters::new(lists);
         for id in store.ids() {
@@ -173,10 +173,10 @@ impl Inspector<'_> {
                     let at = next_append[key as usize];
                     next_append[key as usize] += 1;
                     appended[key as usize] = id;
-                    let (reader, length) = read[key as usize];
+                    let (reader, length, longest) = read[key as usize];
                     if reader == id {
                         let append = lists.append(at);
-                        if append.position < length {
+                        if append.position < longest {
                             self.future(key, id, append.value);
                         }
                         if let Some(first) = updaters.other(key, length, id) {
@@ -189,7 +189,10 @@ impl Inspector<'_> {
                     None => {}
                     Some(Length::Misfit) => self.incompatible(key, id, nth),
                     Some(Length::Fits(length)) => {
-                        read[key as usize] = (id, length);
+                        // Below repeatable read, a later read of a transaction may be shorter.
+                        let (reader, _, longest) = read[key as usize];
+                        let earlier = if reader == id { longest } else { 0 };
+                        read[key as usize] = (id, length, length.max(earlier));
                         if appended[key as usize] == id {
                             self.own_before(key, id, nth, length);
                         }

@@ -85,8 +85,8 @@ fn pair(store: &Store, anomaly: &str, key: u32, one: Id, other: Id) -> Option<Ve
         "incompatible-order" => {
             let differ =
                 |one: &[i64], other: &[i64]| !one.starts_with(other) && !other.starts_with(one);
-            let mut reads = a.others.iter();
-            if reads.any(|one| b.others.iter().any(|other| differ(one, other))) {
+            let mut reads = foreign_prefixes(&a);
+            if reads.any(|one| foreign_prefixes(&b).any(|other| differ(one, other))) {
                 return Some(Vec::new());
             }
             own_order(&a, &b, |list, first, second| {
@@ -101,6 +101,15 @@ fn pair(store: &Store, anomaly: &str, key: u32, one: Id, other: Id) -> Option<Ve
         }),
         _ => None,
     }
+}
+
+/// Returns the reads without any trailing elements of their own transaction. The verifier also ignores duplicates of
+/// these.
+fn foreign_prefixes(part: &Part) -> impl Iterator<Item = &[i64]> {
+    part.others.iter().map(|list| {
+        let last = list.iter().rposition(|value| !part.writes.contains(value));
+        &list[..last.map_or(0, |last| last + 1)]
+    })
 }
 
 /// Finds two successive writes of a transaction that some list of the reader `shows` to be an anomaly.

@@ -202,3 +202,29 @@ fn own_writes_read() {
         compare(Model::Register, small, level, seed, rounds(registers));
     }
 }
+
+/// Histories that only the long runs generate.
+#[test]
+fn rare_reads_of_own_appends_are_certified_violations() {
+    let shorter_second_read = "
+        {:type :invoke, :process 0, :f :txn, :value [[:append 0 1]]}
+        {:type :ok, :process 0, :f :txn, :value [[:append 0 1]]}
+        {:type :invoke, :process 0, :f :txn, :value [[:r 0 nil][:r 0 nil][:append 0 4]]}
+        {:type :ok, :process 0, :f :txn, :value [[:r 0 [1 4]][:r 0 [1]][:append 0 4]]}
+    ";
+    let duplicate_of_own_append = "
+        {:type :invoke, :process 2, :f :txn, :value [[:r 2 nil]]}
+        {:type :invoke, :process 3, :f :txn, :value [[:append 2 1][:r 2 nil]]}
+        {:type :ok, :process 3, :f :txn, :value [[:append 2 1][:r 2 [1 1]]]}
+        {:type :ok, :process 2, :f :txn, :value [[:r 2 [23]]]}
+    ";
+    for (text, level) in [
+        (shorter_second_read, Level::ReadCommitted),
+        (duplicate_of_own_append, Level::RepeatableRead),
+    ] {
+        let report = check_from(reader(text), Checked::ListAppend, level).unwrap();
+        let decision = &report.outcome.decision;
+        assert!(matches!(decision, Decision::Violated { .. }), "{text}");
+        certified(&report, text);
+    }
+}
