@@ -105,7 +105,7 @@ impl Files {
     /// Allocates the blocks of all data, as ext4 does when a file replaces another one.
     fn flush(&self, node: &Node) {
         let mut unsynced = lock(&node.unsynced);
-        if unsynced.allocates {
+        if unsynced.allocates() {
             unsynced.flush(self.journal.add());
             lock(&node.latest).data(&self.journal);
         }
@@ -431,7 +431,7 @@ impl Files {
         if !mode.contains(hole) {
             fallocate(file, mode & keep_size, part.0, part.1)?;
         }
-        unsynced.reserved(self.journal.add(), end, !mode.contains(keep_size));
+        unsynced.reserved(self.journal.add(), at..end, !mode.contains(keep_size));
         lock(&node.latest).data(&self.journal);
         Ok(())
     }
@@ -459,7 +459,7 @@ impl Files {
                 return Err(io::Error::from_raw_os_error(libc::EIO));
             }
             let mut unsynced = lock(&node.unsynced);
-            let allocates = unsynced.allocates;
+            let allocates = unsynced.allocates();
             unsynced.synced(node.file()?)?;
             drop(unsynced);
             self.synced(node, allocates, data_only);

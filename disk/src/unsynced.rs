@@ -1,7 +1,7 @@
 //! The changes of one file since its last sync: a loss of power may take them back.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::ops::Range;
@@ -19,8 +19,8 @@ pub struct Unsynced {
     /// The durable size, and the later ones; none while all of the file is durable.
     sizes: Vec<Size>,
     pages: BTreeMap<u64, Page>,
-    /// Whether a page was written that has no block on the disk yet.
-    pub allocates: bool,
+    /// The written pages that have no block on the disk yet (delayed allocation).
+    delayed: BTreeSet<u64>,
     /// The smallest size that the file was cut to since it was last closed.
     cut_to: Option<u64>,
 }
@@ -43,6 +43,9 @@ enum SizeChange {
 }
 
 const SIZES_MAX: usize = 1000;
+/// Unsynced data can reach the disk before it is truncated, and reappears if the truncation is lost. Beyond this number
+/// of changed pages, such data is dropped instead of being copied into memory.
+const TRUNCATED_PAGES_MAX: usize = 1024;
 
 fn pages(start: u64, end: u64) -> Range<u64> {
     start / PAGE..end.div_ceil(PAGE)
@@ -59,6 +62,11 @@ impl Unsynced {
     /// Whether a loss of power would leave the file as it is.
     pub fn is_empty(&self) -> bool {
         self.sizes.is_empty()
+    }
+
+    /// Whether writing the data out allocates blocks.
+    pub fn allocates(&self) -> bool {
+        !self.delayed.is_empty()
     }
 
     /// Call before a change that is noted afterwards.
@@ -124,16 +132,21 @@ impl Unsynced {
         }
         if size == 0 || size < now {
             self.cut_to = Some(self.cut_to.map_or(size, |least| least.min(size)));
-            // Data that was cut off needs no blocks any more.
-            self.allocates &= size > 0;
+        }
+        if size == 0 {
+            // Truncated data needs no blocks.
+            self.delayed.clear();
         }
         self.resized(change, size, SizeChange::Resize);
         Ok(changes_journal)
     }
 
-    /// Call after all bytes until `end` have got their space or lost it, by this change in the
-    /// journal. The file may have grown by that.
-    pub fn reserved(&mut self, change: u64, end: u64, may_grow: bool) {
+    /// Call after `fallocate` has allocated or freed this range, as this change in the journal. The file may have
+    /// grown.
+    pub fn reserved(&mut self, change: u64, Range { start, end }: Range<u64>, may_grow: bool) {
+        // These pages no longer wait for a block, so closing or renaming the file does not flush them.
+        self.delayed
+            .retain(|page| !pages(start, end).contains(page));
         let size = self.sizes.last().map_or(0, |size| size.bytes);
         let end = if may_grow { end } else { end.min(size) };
         if end > size {
@@ -168,11 +181,10 @@ impl Unsynced {
         is_cut: bool,
     ) -> io::Result<()> {
         let (_, size) = self.size(file)?;
-        let end = end.min(size);
         let Range {
             start: mut page,
             end: last,
-        } = pages(start, end);
+        } = pages(start, end.min(size));
         while page < last {
             // Databases make their logs long at once, and cut them when they open them.
             match first_data(file, page * PAGE)? {
@@ -182,13 +194,15 @@ impl Unsynced {
                     let first = page * PAGE;
                     let from = start.saturating_sub(first) as usize;
                     let to = PAGE.min(end - first) as usize;
-                    // The bytes behind the end are zeros already.
-                    let by = match from..(if end == size { PAGE as usize } else { to }) {
+                    // Truncation frees the last page. XFS keeps it if a hole ends inside it, even beyond the end of
+                    // the file, and overwrites it with zeros.
+                    let by = match from..(if is_cut { PAGE as usize } else { to }) {
                         range if range == ALL || is_cut => PageChange::Zeroed(range),
                         _ => PageChange::Written,
                     };
                     if is_cut
                         && by == PageChange::Zeroed(ALL)
+                        && self.pages.len() > TRUNCATED_PAGES_MAX
                         && self.pages.get(&page).is_some_and(Page::is_new)
                     {
                         self.pages.remove(&page);
@@ -216,8 +230,11 @@ impl Unsynced {
             Entry::Vacant(new) => new.insert(Page::read(file, number, durable_size)?),
         };
         let has_block = page.has_block();
-        if by == PageChange::Written && !has_block && !self.allocates {
-            self.allocates = !has_unwritten_blocks(file)?;
+        let is_delayed = by == PageChange::Written
+            && !has_block
+            && (!self.delayed.is_empty() || !has_unwritten_blocks(file)?);
+        if is_delayed {
+            self.delayed.insert(number);
         }
         page.change(file, number, change, by)?;
         Ok(has_block)
@@ -228,8 +245,8 @@ impl Unsynced {
     /// left nothing. Returns whether the file has new blocks.
     pub fn closed(&mut self, change: impl FnOnce() -> u64) -> bool {
         match self.cut_to.take() {
-            Some(0) if self.allocates => self.flush(change()),
-            Some(_) if self.allocates => self.allocates = false,
+            Some(0) if self.allocates() => self.flush(change()),
+            Some(_) if self.allocates() => self.delayed.clear(),
             _ => return false,
         }
         true
@@ -238,7 +255,7 @@ impl Unsynced {
     /// Notes that the kernel allocates the blocks of all pages by itself, by this change in the
     /// journal.
     pub fn flush(&mut self, change: u64) {
-        self.allocates = false;
+        self.delayed.clear();
         if let Some(&Size { bytes, .. }) = self.sizes.last() {
             self.resized(change, bytes, SizeChange::Flush);
         }

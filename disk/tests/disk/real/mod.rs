@@ -27,9 +27,17 @@ fn duration() -> Duration {
     Duration::from_secs(if is_slow() { 120 } else { 4 })
 }
 
-/// Sequences with changes that ext4 does not write to its journal: data in reserved blocks, a hole behind the end, a
-/// file that is cut to the size it had before its last writes.
-const NOT_JOURNALED: [u64; 3] = [10163, 20490, 20876];
+/// Sequences in which a real file system once left a state that the model did not allow.
+const REGRESSIONS: [u64; 8] = [
+    10163, // ext4 does not journal data in reserved blocks,
+    20490, // a hole beyond the end of the file,
+    20876, // or a truncation to the size before the last writes.
+    333,   // XFS zeroes the last page in place if a hole ends inside it.
+    719,   // `fallocate` leaves nothing for ext4 to flush on close.
+    1188,  // Unsynced data reappears if its truncation is lost: after a rename,
+    1193,  // on XFS,
+    1972,  // and on ext4.
+];
 
 /// Numbers for sequences, until the time is over. `KEYQUAKE_SEED` is the first one.
 fn seeds() -> impl Iterator<Item = u64> {
@@ -37,8 +45,8 @@ fn seeds() -> impl Iterator<Item = u64> {
     let first = first.map_or(0, |seed| seed.parse().expect("KEYQUAKE_SEED is a number"));
     let begun = Instant::now();
     // The same seeds on each machine, however fast it is.
-    let last = first + if is_slow() { 1_000_000 } else { 60 };
-    let known = NOT_JOURNALED.into_iter();
+    let last = first + if is_slow() { 3000 } else { 60 };
+    let known = REGRESSIONS.into_iter();
     known
         .chain(first..last)
         .take_while(move |_| begun.elapsed() < duration())
