@@ -268,9 +268,8 @@ async fn a_second_answer_is_not_taken_for_that_of_the_next_command() {
 
 #[tokio::test]
 async fn without_a_connection_nothing_was_sent() {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let address = listener.local_addr().unwrap();
-    drop(listener);
+    let subnet = keyquake_test_support::LoopbackSubnet::reserve();
+    let address = subnet.address(0, 20_051);
     let connect = system(SystemName::Elastickv).connect(&[node(address)], canary());
     for protocol in [Protocol::Grpc, Protocol::Resp, Protocol::Dynamo] {
         match connect.connect(protocol, 0).invoke(&WRITE).await {

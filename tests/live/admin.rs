@@ -1,7 +1,6 @@
 //! `keyquake admin` against a real cluster that rejects its requests.
 
-use keyquake_test_support::{CommandOutput, Scene, binary};
-use std::net::TcpListener;
+use keyquake_test_support::{CommandOutput, LoopbackSubnet, Scene, binary};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -9,6 +8,7 @@ use std::time::{Duration, Instant};
 struct Nodes {
     processes: Vec<Child>,
     endpoints: Vec<String>,
+    _subnet: LoopbackSubnet,
 }
 
 impl Nodes {
@@ -17,13 +17,12 @@ impl Nodes {
     }
 
     fn start_with(scene: &Scene, count: usize, options: &[&str]) -> Nodes {
-        // Kept until all are known, so that no port is drawn twice.
-        let free = || TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let held: Vec<_> = (0..2 * count).map(|_| free()).collect();
-        let address = |at: usize| held[at].local_addr().expect("an address").to_string();
-        let endpoints: Vec<_> = (0..count).map(address).collect();
-        let redis: Vec<_> = (count..2 * count).map(address).collect();
-        drop(held);
+        let subnet = LoopbackSubnet::reserve();
+        let addresses = |port| -> Vec<String> {
+            let address = |node| subnet.address(node, port).to_string();
+            (0..count).map(address).collect()
+        };
+        let (endpoints, redis) = (addresses(20_051), addresses(20_379));
         let member = |(at, address): (usize, &String)| format!("n{}={address}", at + 1);
         let members: Vec<_> = endpoints.iter().enumerate().map(member).collect();
         let start = |at: usize| {
@@ -43,6 +42,7 @@ impl Nodes {
         let nodes = Nodes {
             processes,
             endpoints,
+            _subnet: subnet,
         };
         nodes.wait_for_leader(scene);
         nodes

@@ -12,6 +12,7 @@ use elastickv_wire::raw_kv_client::RawKvClient;
 use elastickv_wire::{
     RaftAdminStatusRequest, RaftAdminStatusResponse, RawGetRequest, RawPutRequest,
 };
+use keyquake_test_support::LoopbackSubnet;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use redis::aio::MultiplexedConnection;
@@ -29,7 +30,7 @@ pub const HTTP: u16 = 20_080;
 /// Nodes `n1`, `n2`, … (unless named otherwise) and their processes. Indices count from 0.
 pub struct Cluster {
     dir: TempDir,
-    subnet: (u8, u8),
+    subnet: LoopbackSubnet,
     pub members: usize,
     processes: Vec<Option<Child>>,
     /// Other names than `n1`, `n2`, … by index.
@@ -43,11 +44,9 @@ pub struct Cluster {
 impl Cluster {
     /// A cluster of `members` voters, not started.
     pub fn new(members: usize) -> Self {
-        let random = rand::random::<u16>().to_be_bytes();
         Self {
             dir: tempfile::tempdir().expect("a temporary folder"),
-            // 127.0.0.x is where other programs listen.
-            subnet: (random[0] | 1, random[1]),
+            subnet: LoopbackSubnet::reserve(),
             members,
             processes: Vec::new(),
             names: BTreeMap::new(),
@@ -72,7 +71,7 @@ impl Cluster {
     }
 
     pub fn ip(&self, node: usize) -> String {
-        format!("127.{}.{}.{}", self.subnet.0, self.subnet.1, node + 1)
+        self.subnet.ip(node).to_string()
     }
 
     pub fn grpc(&self, node: usize) -> String {

@@ -3,15 +3,16 @@
 //! Each command in a block marked `sh` must exit with the code in its comment `# exit code N`, and otherwise with 0.
 //! A block that starts with a comment containing only a file name is written to that file.
 
-use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::net::TcpListener;
+use std::net::Ipv4Addr;
 use std::os::unix::fs::symlink;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use keyquake_test_support::manual::{NOT_RUN, Shown, blocks, commands, pages};
-use keyquake_test_support::{ATTEMPTS, CommandOutput, INCONCLUSIVE, Scene, binary, retry, root};
+use keyquake_test_support::{
+    ATTEMPTS, CommandOutput, INCONCLUSIVE, LoopbackSubnet, Scene, binary, retry, root,
+};
 use libtest_mimic::Trial;
 
 /// Text in a command that reveals a prerequisite, and the word by which `./test` finds the tests to skip without it.
@@ -86,9 +87,10 @@ fn follow(page: &str, commands: &[Shown]) -> CommandOutput {
     }
     let path = std::env::var("PATH").unwrap_or_default();
     let bin = binary().parent().expect("the binary is in a directory");
+    let subnet = LoopbackSubnet::reserve();
     let mut shell = Command::new("sh");
     shell
-        .args(["-c", &script(commands)])
+        .args(["-c", &script(commands, subnet.ip(0))])
         .env("PATH", format!("{}:{path}", bin.display()))
         // Files that a page installs for its user are removed with the directory.
         .env("HOME", dir)
@@ -99,10 +101,9 @@ fn follow(page: &str, commands: &[Shown]) -> CommandOutput {
 }
 
 /// Returns a script that exits with `INCONCLUSIVE` or `MISSED_BUG` if the page may be retried, and with 1 if not.
-fn script(commands: &[Shown]) -> String {
+fn script(commands: &[Shown], host: Ipv4Addr) -> String {
     // Nodes that a page leaves running are in its process group.
     let mut script = "trap 'trap : TERM; kill 0; wait' EXIT\n".to_owned();
-    let ports = free_ports();
     for Shown { text, code } in commands {
         let quoted = text.replace('\'', "'\\''");
         let if_valid = if text.contains("--bug") {
@@ -119,7 +120,7 @@ if [ $status != {code} ]; then
     echo \"exit code $status, expected {code}\"
     case $status in 0) exit {if_valid} ;; {INCONCLUSIVE}) exit {INCONCLUSIVE} ;; *) exit 1 ;; esac
 fi",
-            shortened(text, &ports)
+            shortened(text, host)
         );
     }
     script
@@ -136,7 +137,7 @@ fn file_name(line: &str) -> Option<&str> {
 const SEED: &str = "1";
 
 /// Adapts a command to the test: a shorter run, the reference store instead of elastickv, and free ports.
-fn shortened(command: &str, ports: &BTreeMap<&str, String>) -> String {
+fn shortened(command: &str, host: Ipv4Addr) -> String {
     // An operator's steps take longer than faults.
     let time = if command.contains("operator") {
         "14s"
@@ -168,17 +169,7 @@ fn shortened(command: &str, ports: &BTreeMap<&str, String>) -> String {
     text = text.replace("$(seq 1 50)", "1");
     text = text.replace("./elastickv-", "./keyquake-node-");
     text = text.replace("./elastickv", "./keyquake-node-6f");
-    for (shown, free) in ports {
-        text = text.replace(shown, free);
-    }
-    text
-}
-
-/// Maps the port prefixes on the pages to prefixes whose ports ending in 1, 2 and 3 are free.
-fn free_ports() -> BTreeMap<&'static str, String> {
-    let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let mut free = (2000 + std::process::id() as u16 % 500..3200)
-        .filter(|tens| (1..4).all(|digit| is_free(tens * 10 + digit)));
-    let mut next = || free.next().expect("free ports").to_string();
-    BTreeMap::from([("5005", next()), ("6379", next())])
+    // Nodes that a page starts by hand get an address of their own, and ports below the ephemeral range.
+    text = text.replace("127.0.0.1:5005", &format!("{host}:2005"));
+    text.replace("127.0.0.1:6379", &format!("{host}:2379"))
 }

@@ -1,6 +1,6 @@
 //! Clients against servers that break off.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener as Listener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -140,10 +140,8 @@ async fn what_was_never_sent_has_certainly_failed() {
         value: 2,
         old: None,
     };
-    let closed = Listener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let nowhere = closed.local_addr().unwrap();
-    drop(closed);
-    let mut unconnected = connect(vec![nowhere]).connect(Protocol::Resp, 0);
+    let subnet = keyquake_test_support::LoopbackSubnet::reserve();
+    let mut unconnected = connect(vec![subnet.address(0, 24_222)]).connect(Protocol::Resp, 0);
     for (outcome, class) in [
         (client.invoke(&long).await, "too-large: "),
         (client.invoke(&swap).await, "unsupported: "),

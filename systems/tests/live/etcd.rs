@@ -1,13 +1,13 @@
 //! All operations on a real etcd: one node on loopback, which ends with the test.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use elle_rs::history::{Action, Step, Value};
 use keyquake_systems::Canary;
 use keyquake_systems::etcd::{CAPABILITIES, connector};
-use keyquake_test_support::require_program;
+use keyquake_test_support::{LoopbackSubnet, require_program};
 use keyquake_workloads::{
     Client, Collection, CollectionKind, Completion, EMPTY_VALUE, ObjectAction, Protocol, PutIf,
     RegisterStep, Validated, with_letters,
@@ -20,13 +20,13 @@ struct Node {
     process: Child,
     address: SocketAddr,
     _folder: tempfile::TempDir,
+    _subnet: LoopbackSubnet,
 }
 
 impl Node {
     async fn start() -> Node {
-        // Both listeners are open at the same time, so that the ports differ.
-        let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-        let [client, peer] = listeners.map(|listener| listener.local_addr().unwrap());
+        let subnet = LoopbackSubnet::reserve();
+        let [client, peer] = [22_379, 22_380].map(|port| subnet.address(0, port));
         let folder = tempfile::tempdir().unwrap();
         let (client_url, peer_url) = (format!("http://{client}"), format!("http://{peer}"));
         // The kernel ends etcd with this thread, also when the test is killed.
@@ -49,6 +49,7 @@ impl Node {
             process,
             address: client,
             _folder: folder,
+            _subnet: subnet,
         };
         let write = Action::Write { key: 0, value: 1 };
         let began = Instant::now();

@@ -1,6 +1,6 @@
 //! All operations on a real NATS server.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener as Listener};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use elle_rs::history::{Action, Step};
 use keyquake_systems::Canary;
 use keyquake_systems::nats::{CAPABILITIES, connector};
-use keyquake_test_support::require_program;
+use keyquake_test_support::{LoopbackSubnet, require_program};
 use keyquake_workloads::{
     Client, Collection, CollectionKind, Completion, EMPTY_VALUE, ObjectAction, Protocol,
 };
@@ -25,6 +25,7 @@ struct Server {
     process: Child,
     address: SocketAddr,
     _data: tempfile::TempDir,
+    _subnet: LoopbackSubnet,
 }
 
 impl Drop for Server {
@@ -37,13 +38,12 @@ impl Drop for Server {
 impl Server {
     async fn start(program: &Path) -> Server {
         let data = tempfile::tempdir().unwrap();
-        let free = Listener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let address = free.local_addr().unwrap();
-        drop(free);
+        let subnet = LoopbackSubnet::reserve();
+        let address = subnet.address(0, 24_222);
         let process = Command::new("setpriv")
             .args(["--pdeathsig", "KILL"])
             .arg(program)
-            .args(["--jetstream", "--addr", "127.0.0.1", "--port"])
+            .args(["--jetstream", "--addr", &address.ip().to_string(), "--port"])
             .arg(address.port().to_string())
             .arg("--store_dir")
             .arg(data.path())
@@ -61,6 +61,7 @@ impl Server {
             process,
             address,
             _data: data,
+            _subnet: subnet,
         }
     }
 }

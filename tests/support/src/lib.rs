@@ -6,6 +6,7 @@ pub mod mixed_results;
 pub mod plans;
 pub mod recorded;
 mod retry;
+mod subnet;
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output};
@@ -15,6 +16,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 pub use self::retry::{ATTEMPTS, retry};
+pub use self::subnet::LoopbackSubnet;
 
 /// The exit code of an inconclusive verdict.
 pub const INCONCLUSIVE: i32 = 3;
