@@ -31,6 +31,7 @@ mod draw;
 #[doc(hidden)]
 pub mod entry;
 mod exit;
+mod findings;
 mod gate;
 mod lines;
 mod matrix;

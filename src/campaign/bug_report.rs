@@ -6,8 +6,8 @@ use std::path::Path;
 
 use keyquake_results::{RunFolder, counted, meaning};
 
-use super::findings::TrackedFinding;
 use super::page::minute;
+use crate::findings::tracked::TrackedFinding;
 use crate::trials::lasting_words::lasting_words;
 
 /// Lines of a log before the quoted one. Of lines with the same words only the last one counts.

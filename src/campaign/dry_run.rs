@@ -14,7 +14,7 @@ use serde::Serialize;
 use super::file::CampaignFile;
 use super::named::Untried;
 use super::nightly::AROUND;
-use super::store::{self, of_system};
+use crate::findings::store::{self, of_system};
 use crate::trials::features::features;
 use crate::trials::needs::MissingNeed;
 use crate::trials::title::title;

@@ -114,8 +114,8 @@ fn most(reasons: &[&str]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::findings::tests::trial;
     use super::*;
+    use crate::findings::tracked::tests::trial;
 
     fn with(id: usize, verdict: Option<Verdict>) -> TrialRecord {
         let mut trial = trial(&id.to_string(), &[]);

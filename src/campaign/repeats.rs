@@ -7,8 +7,8 @@ use keyquake_judge::Verdict;
 use keyquake_results::Runs;
 use keyquake_trials::{Sighting, TrialRecord};
 
-use super::findings::Certain;
 use super::nightly::{Nightly, TrialReason};
+use crate::findings::tracked::Certain;
 use crate::trials::engine::Trial;
 
 /// Repetitions that must miss a finding before it counts as a sign of a busy machine.

@@ -7,10 +7,10 @@ use keyquake_judge::Verdict;
 use keyquake_trials::{CoverageSummary, JobShard, TrialRecord};
 use serde::{Deserialize, Serialize};
 
-use super::findings::TrackedFinding;
-use super::known::{KnownFinding, KnownFindings};
 use super::lacks::{CampaignNotes, lacks, once};
 use crate::clock;
+use crate::findings::known::{KnownFinding, KnownFindings};
+use crate::findings::tracked::TrackedFinding;
 use crate::trials::title::title;
 
 /// A finding is gone if at its rate this many sightings were expected, and there was none.
@@ -283,8 +283,8 @@ fn phases(tonight: &[&TrialRecord]) -> Vec<(String, f64)> {
 mod tests {
     use keyquake_trials::Coverage;
 
-    use super::super::findings::tests::trial;
     use super::*;
+    use crate::findings::tracked::tests::trial;
 
     #[test]
     fn only_decided_trials_make_a_finding_gone_or_a_campaign_valid() {

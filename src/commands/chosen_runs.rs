@@ -6,9 +6,9 @@ use anyhow::anyhow;
 use keyquake::names::unknown;
 use keyquake_results::{ListedRun, Runs};
 
-use crate::campaign::find::find_all;
 use crate::cli::{ResultsArgs, RunFilterArgs};
 use crate::exit::{Failure, input};
+use crate::findings::find::find_all;
 
 /// All stored runs that the options choose, newest first.
 pub fn chosen(results: &ResultsArgs, filter: &RunFilterArgs) -> Result<Vec<ListedRun>, Failure> {

@@ -15,9 +15,9 @@ use keyquake_results::Runs;
 use keyquake_workloads::WORKLOADS;
 use nix::unistd::dup2_stderr;
 
-use crate::campaign::findings::{TrackedFinding, findings};
-use crate::campaign::store;
 use crate::cli;
+use crate::findings::store;
+use crate::findings::tracked::{TrackedFinding, findings};
 
 /// Set by the shell when it asks.
 const VARIABLE: &str = "KEYQUAKE_COMPLETE";

@@ -9,10 +9,10 @@ use serde::Serialize;
 
 use super::chosen_runs::chosen;
 use super::list::size;
-use crate::campaign::findings::findings;
-use crate::campaign::store;
 use crate::cli::DeleteArgs;
 use crate::exit::{Done, Failure, input};
+use crate::findings::store;
+use crate::findings::tracked::findings;
 
 #[derive(Serialize)]
 struct Deletion {

@@ -6,18 +6,19 @@ use keyquake_judge::Verdict;
 use keyquake_results::{Runs, counted};
 use keyquake_trials::Signature;
 
-use crate::campaign::behind::look_behind;
-use crate::campaign::find::{find, find_among};
-use crate::campaign::findings::TrackedFinding;
-use crate::campaign::known::{KnownFinding, KnownFindings};
+use crate::campaign::bug_report;
 use crate::campaign::page::minute;
-use crate::campaign::{bug_report, store};
 use crate::cli::{
     FindingsAcceptArgs, FindingsArgs, FindingsCommand, FindingsListArgs, FindingsPinArgs,
     FindingsShowArgs,
 };
 use crate::clock;
 use crate::exit::{Done, Failure, input};
+use crate::findings::behind::look_behind;
+use crate::findings::find::{find, find_among};
+use crate::findings::known::{KnownFinding, KnownFindings};
+use crate::findings::store;
+use crate::findings::tracked::TrackedFinding;
 use crate::repeat::frequencies;
 use crate::repeat::kept_plan::{as_comment, write_new};
 use crate::screen::{Screen, Tone, TonedText, from_here};

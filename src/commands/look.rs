@@ -8,9 +8,9 @@ use console::Term;
 use keyquake::{ExactRuns, RunOptions};
 use keyquake_results::{RunFolder, Runs, shell_word};
 
-use crate::campaign::find::find as find_finding;
 use crate::cli::LookArgs;
 use crate::exit::{Done, Failure, input};
+use crate::findings::find::find as find_finding;
 use crate::progress::RunProgress;
 use crate::repeat::programs::programs_of;
 use crate::repeat::stored_plan::StoredPlan;

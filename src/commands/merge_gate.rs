@@ -5,9 +5,9 @@ use keyquake_judge::Verdict;
 use keyquake_results::shell_word;
 
 use super::gate::print_report;
-use crate::campaign::known::KnownFindings;
 use crate::cli::MergeArgs;
 use crate::exit::{Done, Failure, input};
+use crate::findings::known::KnownFindings;
 use crate::gate::fetch::fetch_runs;
 use crate::gate::merge::whole_report;
 use crate::gate::report::{Problem, ProblemKind};

@@ -6,8 +6,8 @@ use super::report::{GateReport, Problem, ProblemKind};
 use super::result::{GateResult, RANDOM};
 use super::session::GateSession;
 use crate::campaign::file::GateRules;
-use crate::campaign::known::KnownFindings;
 use crate::campaign::named::Untried;
+use crate::findings::known::KnownFindings;
 use crate::share::planned::shards::{PlannedShards, different_programs};
 
 /// The report of the gate that the latest of these sessions is about. All are of one job, the oldest first.
@@ -89,7 +89,7 @@ mod tests {
     use keyquake_trials::JobShard;
 
     use super::*;
-    use crate::campaign::findings::tests::trial;
+    use crate::findings::tracked::tests::trial;
     use crate::gate::baseline::Baseline;
     use crate::gate::session::{GateOutline, GateWork};
 

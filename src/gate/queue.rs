@@ -17,10 +17,10 @@ use super::session::GateShare;
 use super::speed::Speed;
 use crate::campaign::chooser::DrawnPlan;
 use crate::campaign::file::CampaignFile;
-use crate::campaign::known::KnownFile;
 use crate::campaign::named::{Named, Untried};
 use crate::campaign::nightly::AROUND;
 use crate::clock;
+use crate::findings::known::KnownFile;
 use crate::trials::engine::{EndedTrial, NextTrial, Trial, TrialQueue};
 use crate::trials::examine::{ExaminedTrial, examine};
 use crate::trials::features::features;
@@ -226,7 +226,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::campaign::findings::tests::{signature, trial};
+    use crate::findings::tracked::tests::{signature, trial};
 
     fn queue(baseline: &Baseline, trial: Option<Trial<GateTrial>>) -> GateQueue<'_> {
         GateQueue {

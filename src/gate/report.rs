@@ -12,10 +12,10 @@ use super::baseline::Baseline;
 use super::result::{GateResult, RANDOM};
 use super::speed::Speed;
 use crate::campaign::file::GateRules;
-use crate::campaign::findings::TrackedFinding;
-use crate::campaign::known::{KnownFinding, KnownFindings};
 use crate::campaign::named::Untried;
 use crate::clock;
+use crate::findings::known::{KnownFinding, KnownFindings};
+use crate::findings::tracked::TrackedFinding;
 
 #[derive(Debug, Serialize)]
 pub struct GateReport {
@@ -306,8 +306,8 @@ fn open_finding(finding: &TrackedFinding, entry: Option<&KnownFinding>) -> Probl
 mod tests {
     use super::*;
     use crate::campaign::file::CampaignFile;
-    use crate::campaign::findings::tests::{signature, trial};
-    use crate::campaign::known::KnownFinding;
+    use crate::findings::known::KnownFinding;
+    use crate::findings::tracked::tests::{signature, trial};
 
     fn result(name: &str, verdict: Verdict, found: &[&str], median_ms: f64) -> GateResult {
         let mut trial = trial(name, found);

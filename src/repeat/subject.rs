@@ -10,8 +10,8 @@ use keyquake_results::{ExactRun, RunFolder, RunInfo, Runs};
 use keyquake_trials::is_about_time;
 
 use super::programs::programs_of;
-use crate::campaign::find::find;
-use crate::campaign::findings::TrackedFinding;
+use crate::findings::find::find;
+use crate::findings::tracked::TrackedFinding;
 use crate::trials::record::read_trial;
 
 pub struct Subject {

@@ -132,9 +132,9 @@ mod tests {
     use keyquake_trials::Coverage;
 
     use super::*;
-    use crate::campaign::known::KnownFindings;
     use crate::campaign::lacks::CampaignNotes;
     use crate::campaign::page;
+    use crate::findings::known::KnownFindings;
 
     #[test]
     fn the_summary_of_a_campaign_is_read_back() {

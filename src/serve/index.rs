@@ -15,7 +15,7 @@ use serde::Deserialize;
 
 use super::facet::Facet;
 use super::files::ResultsFolder;
-use crate::campaign::store::FOLDER;
+use crate::findings::store::FOLDER;
 use crate::trials::ledger::Ledger;
 use crate::trials::record::read_trial;
 

@@ -11,8 +11,8 @@ use keyquake_trials::TrialRecord;
 use super::campaigns::{self, StoredCampaign};
 use super::facet::{Facet, FacetCounts};
 use super::index::{IndexedRun, RunIndex};
-use crate::campaign::known::KnownFindings;
 use crate::campaign::summary::ListedFinding;
+use crate::findings::known::KnownFindings;
 
 /// All that pages need of more than one run.
 #[derive(Default)]
@@ -147,8 +147,8 @@ impl<'a> Trials<'a> {
         let today = ZonedDateTime::now().date();
         let all = self.releases(self.trials.iter().copied());
         let found = known.findings(self.trials.iter().copied());
-        let history = |(finding, entry): (crate::campaign::findings::TrackedFinding, Option<_>)| {
-            let entry: Option<&crate::campaign::known::KnownFinding> = entry;
+        let history = |(finding, entry): (crate::findings::tracked::TrackedFinding, Option<_>)| {
+            let entry: Option<&crate::findings::known::KnownFinding> = entry;
             let of_it = finding.trials.iter();
             let of_it: Vec<_> = of_it.filter_map(|id| self.by_id.get(id.as_str())).collect();
             let mut shown = vec![0; self.decided.len()];

@@ -13,10 +13,10 @@ use super::jobs::Job;
 use super::place::SharedPlace;
 use super::results::SharedResults;
 use super::room::SharedRoom;
-use crate::campaign::known::KnownFindings;
 use crate::campaign::lacks::once;
-use crate::campaign::store::TrialStore;
 use crate::campaign::summary::{CampaignSummary, ShardState};
+use crate::findings::known::KnownFindings;
+use crate::findings::store::TrialStore;
 use crate::trials::record::read_trial;
 use crate::trials::work_dir::WorkDir;
 

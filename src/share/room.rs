@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use keyquake_trials::TrialRecord;
 
-use crate::campaign::store::removal_order;
+use crate::findings::store::removal_order;
 
 /// The trials with data, and those with findings, which decide on the choice.
 pub struct SharedRoom {
@@ -81,7 +81,7 @@ mod tests {
     use keyquake_judge::Verdict;
 
     use super::*;
-    use crate::campaign::findings::tests::trial;
+    use crate::findings::tracked::tests::trial;
 
     #[test]
     fn valid_trials_make_room_and_the_shortest_one_of_a_finding_stays() {

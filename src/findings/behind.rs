@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, HashSet};
 use keyquake_operator::Call;
 use keyquake_trials::{TrialRecord, is_outcome};
 
-use super::findings::TrackedFinding;
+use super::tracked::TrackedFinding;
 
 /// A part of the plans counts if trials without it would have shown the finding with this probability.
 const SURE: f64 = 0.95;
@@ -109,8 +109,8 @@ fn advice(feature: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::findings::findings;
-    use super::super::findings::tests::trial;
+    use super::super::tracked::findings;
+    use super::super::tracked::tests::trial;
     use super::*;
 
     fn with(id: usize, features: &[&str], found: &[&str]) -> TrialRecord {

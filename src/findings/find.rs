@@ -6,8 +6,8 @@ use anyhow::anyhow;
 use keyquake::names::unknown;
 use keyquake_trials::{Sighting, TrialRecord};
 
-use super::findings::{TrackedFinding, findings};
 use super::store;
+use super::tracked::{TrackedFinding, findings};
 
 /// The finding with this id in stored runs. A symptom of another finding is found too.
 pub fn find(results: &Path, id: &str) -> anyhow::Result<TrackedFinding> {
@@ -60,7 +60,7 @@ fn alone(trial: &mut TrialRecord, is_wanted: impl Fn(&Sighting) -> bool) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::findings::tests::{signature, trial};
+    use super::super::tracked::tests::{signature, trial};
     use super::*;
 
     #[test]

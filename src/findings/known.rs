@@ -12,7 +12,7 @@ use keyquake::with_causes;
 use keyquake_trials::{Sighting, Signature, TrialRecord, has};
 use serde::{Deserialize, Serialize};
 
-use super::findings::{TrackedFinding, by_store, findings_among};
+use super::tracked::{TrackedFinding, by_store, findings_among};
 
 const FORMAT: u32 = 1;
 
@@ -226,8 +226,8 @@ impl KnownFindings {
 
 #[cfg(test)]
 mod tests {
-    use super::super::findings::findings;
-    use super::super::findings::tests::{signature, trial};
+    use super::super::tracked::findings;
+    use super::super::tracked::tests::{signature, trial};
     use super::*;
 
     #[test]

@@ -11,7 +11,7 @@ use keyquake_systems::SystemName;
 use keyquake_trials::TrialRecord;
 use nix::sys::statvfs::statvfs;
 
-use super::findings::findings;
+use super::tracked::findings;
 use crate::trials::ledger::Ledger;
 use crate::trials::record::read_trial;
 use crate::trials::work_dir::{WorkDir, ledger_below};
