@@ -11,7 +11,7 @@ use keyquake_systems::{SystemError, SystemName, in_folder, text_file};
 use serde::{Deserialize, Deserializer, de};
 use toml::Table;
 
-use crate::cli::{ProgramArgs, split_release};
+use crate::trials::programs::{self, split_release};
 
 const FORMAT: u32 = 1;
 /// The example for stores with releases and keys, which an operator changes.
@@ -216,8 +216,7 @@ impl CampaignFile {
     }
 
     pub fn programs(&self) -> anyhow::Result<Programs> {
-        let (binary, image) = (self.binary.clone(), self.image.clone());
-        ProgramArgs { binary, image }.read()
+        programs::parse(&self.binary, &self.image)
     }
 
     fn within(mut self, folder: &Path) -> CampaignFile {

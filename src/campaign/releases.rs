@@ -5,7 +5,8 @@ use keyquake::Programs;
 use keyquake::plan::version::newest;
 
 use super::file::CampaignFile;
-use crate::cli::split_release;
+use crate::trials::programs::split_release;
+use crate::trials::progress::warn;
 
 /// Leaves the releases without a program out of random trials, and returns their words. A program that was given for no
 /// release by name is one release too: it counts as the newest of those without an own program.
@@ -47,11 +48,11 @@ pub fn leave_out_missing(
 /// Says on standard error which releases no trial has.
 pub fn warn_of_missing(releases: &[String]) {
     if !releases.is_empty() {
-        eprintln!(
-            "warning: no random trial has release {}, as there is no program for it: add `RELEASE=PATH` to `binary`, or \
+        warn(format_args!(
+            "no random trial has release {}, as there is no program for it: add `RELEASE=PATH` to `binary`, or \
              take it out of `release`",
             releases.join(" or ")
-        );
+        ));
     }
 }
 

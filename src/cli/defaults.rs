@@ -11,7 +11,7 @@ use keyquake::plan::RuntimeName;
 use keyquake_systems::{SystemName, in_folder};
 use serde::Deserialize;
 
-use super::release_word::split_release;
+use crate::trials::programs::split_release;
 
 /// From the working directory upwards, the first one counts.
 const FILE: &str = ".config/keyquake.toml";

@@ -6,7 +6,6 @@ mod exit_codes;
 mod findings;
 mod look;
 mod merge;
-mod release_word;
 mod runs;
 mod scenario;
 mod serve;
@@ -35,7 +34,6 @@ pub use self::findings::{
 };
 pub use self::look::LookArgs;
 pub use self::merge::MergeArgs;
-pub use self::release_word::split_release;
 pub use self::runs::{CompareArgs, DeleteArgs, ListArgs, RunFilterArgs};
 use self::scenario::ScenarioArgs;
 pub use self::serve::ServeArgs;

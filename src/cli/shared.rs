@@ -2,14 +2,13 @@
 
 use std::path::PathBuf;
 
-use anyhow::ensure;
 use clap::Args;
+use keyquake::Programs;
 use keyquake::plan::RuntimeName;
-use keyquake::{ImageSource, Programs};
 use keyquake_systems::SystemName;
 
 use super::defaults::defaults;
-use super::release_word::split_release;
+use crate::trials::programs;
 
 /// The programs or images of the releases. For a drawn plan, they say which releases an operator can roll to.
 #[derive(Args)]
@@ -46,40 +45,8 @@ impl ProgramArgs {
 
     /// The program or image of each release (`RELEASE=WHAT`), and of all others (`WHAT`).
     pub fn read(&self) -> anyhow::Result<Programs> {
-        let mut programs = Programs::default();
-        for word in &self.binary {
-            let program = |path: &str| ImageSource::Program(path.into());
-            add(&mut programs, "--binary", word, program)?;
-        }
-        for word in &self.image {
-            let image = |name: &str| ImageSource::Named(name.to_owned());
-            add(&mut programs, "--image", word, image)?;
-        }
-        Ok(programs)
+        programs::parse(&self.binary, &self.image)
     }
-}
-
-fn add(
-    programs: &mut Programs,
-    option: &str,
-    word: &str,
-    source: impl Fn(&str) -> ImageSource,
-) -> anyhow::Result<()> {
-    let (release, what) = split_release(word);
-    ensure!(
-        !what.is_empty() && release != Some(""),
-        "{option} {word} can't be used: write RELEASE=…, or … for all others"
-    );
-    let is_new = programs.add(release, source(what));
-    let releases = release.map_or("all other releases".to_owned(), |one| {
-        format!("release {one}")
-    });
-    ensure!(
-        is_new,
-        "{option} {word} can't be used: two options both say what runs {releases}; \
-         give each release one (RELEASE=…), or all others one"
-    );
-    Ok(())
 }
 
 #[derive(Args, Clone)]
@@ -105,6 +72,8 @@ pub fn results_root() -> PathBuf {
 
 #[cfg(test)]
 mod tests {
+    use keyquake::ImageSource;
+
     use super::*;
 
     fn read(binary: &[&str], image: &[&str]) -> anyhow::Result<Programs> {

@@ -4,7 +4,8 @@ use anyhow::{anyhow, ensure};
 use keyquake::{ImageSource, Programs};
 use serde_json::json;
 
-use crate::cli::{BisectArgs, ProgramArgs, split_release};
+use super::repeat_session::open_session;
+use crate::cli::{BisectArgs, ProgramArgs};
 use crate::exit::{Done, Failure, input};
 use crate::repeat::bisect::{Beginning, SURE};
 use crate::repeat::hints::hints;
@@ -13,6 +14,7 @@ use crate::repeat::rate::Tally;
 use crate::repeat::revisions;
 use crate::repeat::session::{NO_LIMIT, Session};
 use crate::repeat::trials::PlanRunner;
+use crate::trials::programs::split_release;
 use crate::trials::progress::say;
 
 /// Trials of the last build, which has to show the finding.
@@ -38,7 +40,7 @@ pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
         // The last build with the finding is the first one from the other end.
         builds.reverse();
     }
-    let mut session = Session::open(&args.repeat, args.trials, NO_LIMIT)?;
+    let mut session = open_session(&args.repeat, args.trials, NO_LIMIT)?;
     let id = session.subject.id.clone();
     let last = builds.len() - 1;
     if !try_build(&mut session, args, &mut builds[last], FIRST)? {

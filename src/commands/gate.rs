@@ -4,9 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
-use keyquake::{ImageSource, Programs, allow_own_networks, can_lose_power};
+use keyquake::{Programs, allow_own_networks, can_lose_power};
 use keyquake_cluster::NetworkMode;
-use keyquake_results::{counted, digest_file, shell_word};
+use keyquake_results::{counted, shell_word};
 use keyquake_trials::{Coverage, Features, Shard};
 
 use crate::campaign::chooser::Chooser;
@@ -33,6 +33,7 @@ use crate::trials::engine::{Trial, run_all};
 use crate::trials::features::features;
 use crate::trials::needs::{MissingNeed, Needs, missing};
 use crate::trials::planned::PlannedTrials;
+use crate::trials::programs::digests;
 use crate::trials::setup::TrialSetup;
 use crate::trials::width::Width;
 
@@ -253,18 +254,6 @@ fn check_share(args: &GateArgs, job: Option<&SharedJob>) -> anyhow::Result<()> {
 /// The name of a plan, and the digest of what it says.
 fn named_digest(trial: &Trial<GateTrial>) -> anyhow::Result<(String, String)> {
     Ok((trial.about.name.clone(), digest(&trial.plan)?))
-}
-
-/// The store's programs and images, by release.
-fn digests(programs: &Programs) -> anyhow::Result<Vec<String>> {
-    let digests = programs.all().map(|(release, source)| {
-        let source = match source {
-            ImageSource::Program(path) => digest_file(path)?,
-            ImageSource::Named(name) => name.clone(),
-        };
-        Ok(format!("{}={source}", release.unwrap_or_default()))
-    });
-    digests.collect()
 }
 
 /// The random trials of a gate: the same seed draws the same ones.

@@ -16,7 +16,13 @@ use crate::trials::width::Width;
 /// Runs the cells that are not done yet, and prints the whole matrix.
 pub fn matrix(args: MatrixArgs) -> Result<Done, Failure> {
     let table = Table::read(&args.table).map_err(input)?;
-    let rows = cells::rows(&table, &args).map_err(input)?;
+    let selection = cells::RowSelection {
+        table: &args.table,
+        bugs: &args.bugs,
+        plans: &args.plans,
+        clean: args.clean,
+    };
+    let rows = cells::rows(&table, &selection).map_err(input)?;
     let cells = cells::cells(&rows, args.runs).map_err(input)?;
     let (results, folder) = (&args.results.root, (".matrix", "matrix"));
     let mut setup = TrialSetup::open(results, folder, NetworkMode::Auto, Programs::default())?;

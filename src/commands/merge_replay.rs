@@ -42,7 +42,9 @@ pub fn merge_replay(args: &MergeArgs, place: &SharedPlace, job: &str) -> Result<
     if all.is_unchanged && answer.lacks.is_empty() {
         remember(&args.results.root, job, &subject.id, &plan, tally);
     }
-    Ok(answer.print(args.json)?)
+    let (text, verdict) = answer.render(args.json)?;
+    println!("{text}");
+    Ok(verdict.map_or(Done::Fine, Done::Judged))
 }
 
 /// Stores the rate for `keyquake findings pin`. A failure is only a warning.

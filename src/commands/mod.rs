@@ -31,6 +31,7 @@ mod models;
 mod open_history;
 mod outputs;
 pub mod plan;
+mod repeat_session;
 pub mod replay;
 mod replay_exact;
 pub mod report;

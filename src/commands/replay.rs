@@ -5,6 +5,7 @@ use keyquake::Plan;
 use keyquake::plan::Frequency;
 use keyquake::with_causes;
 
+use super::repeat_session::{open_session, use_programs};
 use super::replay_exact::replay_exact;
 use crate::cli::ReplayArgs;
 use crate::exit::{Done, Failure, input};
@@ -25,9 +26,9 @@ pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
     if args.repeat.exact {
         return replay_exact(args);
     }
-    let session = Session::open(&args.repeat, args.times.unwrap_or(USUAL), NO_LIMIT);
+    let session = open_session(&args.repeat, args.times.unwrap_or(USUAL), NO_LIMIT);
     let mut session = session.map_err(|failure| with_advice(failure, args))?;
-    session.use_programs(&args.repeat)?;
+    use_programs(&mut session, &args.repeat)?;
     let mut plan = session.subject.plan.clone();
     if let Some(release) = &args.release {
         run_all_on(&mut plan, release);
@@ -71,12 +72,13 @@ pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
     let mut answer = ReplayAnswer::new(&session.subject, &plan, tally, side_by_side)?;
     answer.until_found = args.until_found;
     answer.run = session.close(args.until_found)?;
-    let done = match job.filter(|job| !job.part.shard.is_whole()) {
-        Some(job) => answer.print_part(&job, args.json)?,
-        None => answer.print(args.json)?,
+    let (text, verdict) = match job.filter(|job| !job.part.shard.is_whole()) {
+        Some(job) => (answer.render_shard(&job, args.json)?, None),
+        None => answer.render(args.json)?,
     };
+    println!("{text}");
     ended.transpose()?;
-    Ok(done)
+    Ok(verdict.map_or(Done::Fine, Done::Judged))
 }
 
 /// Begins to bring results to the share. Gives those of earlier sessions of this shard.

@@ -8,6 +8,7 @@ use keyquake_judge::Verdict;
 use keyquake_results::ExactSeed;
 use serde_json::json;
 
+use super::repeat_session::{open_session, use_programs};
 use crate::cli::ReplayArgs;
 use crate::exit::{Done, Failure, input};
 use crate::repeat::cuts::until;
@@ -22,8 +23,8 @@ const SEEDS: u32 = 20;
 
 pub fn replay_exact(args: &ReplayArgs) -> Result<Done, Failure> {
     let most = args.times.unwrap_or(SEEDS);
-    let mut session = Session::open(&args.repeat, most, NO_LIMIT)?;
-    session.use_programs(&args.repeat)?;
+    let mut session = open_session(&args.repeat, most, NO_LIMIT)?;
+    use_programs(&mut session, &args.repeat)?;
     let mut plan = session.subject.plan.clone();
     if let Some(release) = &args.release {
         run_all_on(&mut plan, release);

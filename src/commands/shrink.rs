@@ -6,6 +6,7 @@ use anyhow::anyhow;
 use keyquake::Plan;
 use keyquake_systems::SystemName;
 
+use super::repeat_session::{open_session, use_programs};
 use crate::cli::ShrinkArgs;
 use crate::clock;
 use crate::exit::{Done, Failure, input};
@@ -27,8 +28,8 @@ const MEASURED: u32 = 10;
 
 /// Writes the smallest plan into a file.
 pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
-    let mut session = Session::open(&args.repeat, args.trials, args.time)?;
-    session.use_programs(&args.repeat)?;
+    let mut session = open_session(&args.repeat, args.trials, args.time)?;
+    use_programs(&mut session, &args.repeat)?;
     let id = session.subject.id.clone();
     let usual = || PathBuf::from(format!("{id}.toml"));
     let path = args.out.clone().unwrap_or_else(usual);

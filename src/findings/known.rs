@@ -13,6 +13,7 @@ use keyquake_trials::{Sighting, Signature, TrialRecord, has};
 use serde::{Deserialize, Serialize};
 
 use super::tracked::{TrackedFinding, by_store, findings_among};
+use crate::trials::progress::warn;
 
 const FORMAT: u32 = 1;
 
@@ -72,7 +73,7 @@ impl KnownFile {
             Err(error) => {
                 let error = with_causes(&error);
                 if self.told.as_ref() != Some(&error) {
-                    eprintln!("warning: {error}; what was known before stays known");
+                    warn(format_args!("{error}; what was known before stays known"));
                     self.told = Some(error);
                 }
             }

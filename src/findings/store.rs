@@ -13,6 +13,7 @@ use nix::sys::statvfs::statvfs;
 
 use super::tracked::findings;
 use crate::trials::ledger::Ledger;
+use crate::trials::progress::warn;
 use crate::trials::record::read_trial;
 use crate::trials::work_dir::{WorkDir, ledger_below};
 
@@ -136,7 +137,9 @@ pub fn read(results: &Path) -> anyhow::Result<Vec<TrialRecord>> {
     };
     let mut trials = stored.unwrap_or_else(|error| {
         let why = with_causes(&error);
-        eprintln!("warning: {why}; trials whose folders were removed are missing here");
+        warn(format_args!(
+            "{why}; trials whose folders were removed are missing here"
+        ));
         BTreeMap::new()
     });
     for trial in read_folders(results, &trials)? {
@@ -169,11 +172,11 @@ fn read_folders(
     for folder in runs.iter().filter(|run| !is_complete(run)) {
         match read_trial(folder) {
             Ok(trial) => new.extend(trial),
-            Err(error) => eprintln!(
-                "warning: {} is left out: {}",
+            Err(error) => warn(format_args!(
+                "{} is left out: {}",
                 folder.id(),
                 with_causes(&error)
-            ),
+            )),
         }
     }
     Ok(new)

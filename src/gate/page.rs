@@ -15,6 +15,7 @@ use super::report::{AcceptedFinding, GateReport, Problem, ProblemKind};
 use super::result::RANDOM;
 use super::speed::Speed;
 use crate::campaign::section::{LinkedText, Section, page};
+use crate::trials::progress::note;
 
 /// The folder of the last report, below the results.
 const FOLDER: &str = "gate";
@@ -183,7 +184,7 @@ pub fn write(results: &Path, report: &GateReport) -> anyhow::Result<PathBuf> {
         written.with_context(|| format!("failed to write {}", path.display()))?;
     }
     if std::env::var_os("GITHUB_ACTIONS").is_some() {
-        eprint!("{}", annotations(report));
+        annotations(report).lines().for_each(note);
     }
     if let Some(path) = std::env::var_os("GITHUB_STEP_SUMMARY") {
         let summary = OpenOptions::new().append(true).create(true).open(&path);

@@ -9,7 +9,6 @@ use keyquake::{Plan, names};
 use keyquake_node::bugs;
 
 use super::table::Table;
-use crate::cli::MatrixArgs;
 use crate::trials::engine::Trial;
 
 /// A plan with its name in the matrix.
@@ -69,25 +68,41 @@ impl fmt::Display for Cell {
     }
 }
 
-/// The rows that the options name: bugs in the catalogue's order, then plans without a bug.
-pub fn rows(table: &Table, args: &MatrixArgs) -> anyhow::Result<Vec<Row>> {
-    for bug in &args.bugs {
+/// The part of the table to run.
+pub struct RowSelection<'a> {
+    /// The table's file. Its plans are relative to that directory.
+    pub table: &'a Path,
+    /// The bugs to run. An empty list selects all bugs.
+    pub bugs: &'a [String],
+    /// The plans to run. An empty list selects the plans in the table.
+    pub plans: &'a [PathBuf],
+    /// Whether each plan also runs without a bug.
+    pub clean: bool,
+}
+
+/// Returns the selected rows: bugs in the catalogue's order, then plans without a bug.
+pub fn rows(table: &Table, selection: &RowSelection<'_>) -> anyhow::Result<Vec<Row>> {
+    for bug in selection.bugs {
         let entry = table.bugs.get(bug).ok_or_else(|| {
             let known: Vec<_> = table.bugs.keys().map(String::as_str).collect();
             let error = format!("there is no bug {bug}; `keyquake bugs` lists them");
             names::unknown(error, bug, &known)
         })?;
-        if let Some(why) = entry.unreachable.as_ref().filter(|_| args.plans.is_empty()) {
+        if let Some(why) = entry
+            .unreachable
+            .as_ref()
+            .filter(|_| selection.plans.is_empty())
+        {
             anyhow::bail!("no plan shows {bug}: {why}");
         }
     }
-    let folder = args.table.parent().unwrap_or(Path::new(""));
-    let given = args.plans.iter();
+    let folder = selection.table.parent().unwrap_or(Path::new(""));
+    let given = selection.plans.iter();
     let given: Vec<_> = given.map(|plan| NamedPlan::new(folder, plan)).collect();
     let mut rows = Vec::new();
     for info in bugs::catalogue() {
-        let named = args.bugs.iter().any(|bug| bug == info.name);
-        if !named && !args.bugs.is_empty() {
+        let named = selection.bugs.iter().any(|bug| bug == info.name);
+        if !named && !selection.bugs.is_empty() {
             continue;
         }
         // A table names every bug of the catalogue.
@@ -103,7 +118,7 @@ pub fn rows(table: &Table, args: &MatrixArgs) -> anyhow::Result<Vec<Row>> {
         let bug = Some(SeededBug { name, breaks });
         rows.extend(plans.into_iter().map(|plan| Row { bug, plan }));
     }
-    if args.clean {
+    if selection.clean {
         let plans: BTreeSet<NamedPlan> = rows.iter().map(|row| row.plan.clone()).collect();
         let plans = plans.into_iter().chain(given).collect::<BTreeSet<_>>();
         rows.extend(plans.into_iter().map(|plan| Row { bug: None, plan }));

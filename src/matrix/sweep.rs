@@ -9,7 +9,7 @@ use super::cells::Cell;
 use super::result::{CellResult, CellRun};
 use crate::trials::engine::{EndedTrial, NextTrial, Trial, TrialQueue, run_all};
 use crate::trials::planned::PlannedTrials;
-use crate::trials::progress::{log, say};
+use crate::trials::progress::{log, note, say};
 use crate::trials::results::StoredResults;
 use crate::trials::setup::TrialSetup;
 use crate::trials::width::Width;
@@ -29,7 +29,7 @@ pub fn sweep(
     let trials = results.missing(trials, Cell::key)?;
     let (all, done) = (cells.len(), results.known.len());
     if done > 0 {
-        eprintln!("{done} of {all} runs are done already");
+        note(format_args!("{done} of {all} runs are done already"));
     }
     let mut sweep = Sweep {
         trials,

@@ -11,7 +11,6 @@ use serde_json::json;
 use super::hints::hints;
 use super::rate::{ERROR, Tally, enough, missed};
 use super::subject::Subject;
-use crate::exit::Done;
 use crate::share::job::SharedJob;
 
 pub struct ReplayAnswer {
@@ -69,58 +68,51 @@ impl ReplayAnswer {
         })
     }
 
-    /// Prints the answer, and gives its verdict.
-    pub fn print(&self, is_json: bool) -> anyhow::Result<Done> {
+    /// Returns the text to print and the verdict. A complete replay of a plan without expectations has no verdict.
+    pub fn render(&self, is_json: bool) -> anyhow::Result<(String, Option<Verdict>)> {
         let (words, verdict) = held(self.expected, self.tally, self.known);
         let verdict = match self.lacks.is_empty() {
             true => verdict,
             false => Some(so_far(self.expected, verdict)),
         };
         if is_json {
-            println!("{}", serde_json::to_string_pretty(&self.json(verdict))?);
-            return Ok(verdict.map_or(Done::Fine, Done::Judged));
+            return Ok((serde_json::to_string_pretty(&self.json(verdict))?, verdict));
         }
-        self.print_rate();
-        self.hints
-            .iter()
-            .for_each(|hint| println!("try      {hint}"));
+        let mut lines = vec![self.rate()];
+        lines.extend(self.hints.iter().map(|hint| format!("try      {hint}")));
         if let Some(run) = &self.run {
-            println!("report   {}", run.join("report.html").display());
+            lines.push(format!("report   {}", run.join("report.html").display()));
         }
         if self.expected != Expected::Anything {
-            println!("on release {}: {words}", self.release);
+            lines.push(format!("on release {}: {words}", self.release));
         }
-        self.lacks
-            .iter()
-            .for_each(|what| println!("lacks    {what}"));
-        Ok(verdict.map_or(Done::Fine, Done::Judged))
+        lines.extend(self.lacks.iter().map(|what| format!("lacks    {what}")));
+        Ok((lines.join("\n"), verdict))
     }
 
-    /// Prints the rate of one shard. What it says of the bug is for all shards together to tell.
-    pub fn print_part(&self, job: &SharedJob, is_json: bool) -> anyhow::Result<Done> {
+    /// Returns the text to print for one shard. Only the merged result of all shards has a verdict.
+    pub fn render_shard(&self, job: &SharedJob, is_json: bool) -> anyhow::Result<String> {
         if is_json {
             let mut answer = self.json(None);
             answer["hints"] = json!([]);
             answer["part"] = serde_json::to_value(&job.part)?;
-            println!("{}", serde_json::to_string_pretty(&answer)?);
-            return Ok(Done::Fine);
+            return Ok(serde_json::to_string_pretty(&answer)?);
         }
-        self.print_rate();
-        println!(
-            "this is shard {}; the rate of all:\n  keyquake merge {} --job {}",
+        Ok(format!(
+            "{}\nthis is shard {}; the rate of all:\n  keyquake merge {} --job {}",
+            self.rate(),
             job.part.shard,
             shell_word(job.place.as_ref()),
             job.part.job
-        );
-        Ok(Done::Fine)
+        ))
     }
 
-    fn print_rate(&self) {
+    fn rate(&self) -> String {
         let came_back = match self.tally.shown {
             1.. if self.until_found => format!("trial {}", self.tally.trials),
             _ => self.tally.to_string(),
         };
-        println!("{}  {}\ncame back in {came_back}", self.id, self.what);
+        format!("{}  {}\ncame back in {came_back}", self.id, self.what)
     }
 
     fn json(&self, verdict: Option<Verdict>) -> serde_json::Value {

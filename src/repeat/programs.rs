@@ -8,6 +8,8 @@ use keyquake::{ImageSource, Programs};
 use keyquake_results::{RunInfo, digest_file};
 use keyquake_systems::SystemName;
 
+use crate::trials::progress::warn;
+
 /// The programs and images of a run; an error if a program has changed.
 pub fn programs_of(run: &RunInfo, cluster: &ClusterPlan) -> anyhow::Result<Programs> {
     let mut programs = Programs::default();
@@ -18,8 +20,8 @@ pub fn programs_of(run: &RunInfo, cluster: &ClusterPlan) -> anyhow::Result<Progr
         let releases = binary.releases.join(", ");
         if is_built_in {
             if !is_same {
-                eprintln!(
-                    "warning: the reference store is part of keyquake, and the run was made by another build of it"
+                warn(
+                    "the reference store is part of keyquake, and the run was made by another build of it",
                 );
             }
             continue;

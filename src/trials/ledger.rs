@@ -17,6 +17,8 @@ use redb::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::progress::warn;
+
 /// Entries as JSON by key. Another format has to get another name; its entries are made anew.
 const ENTRIES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("entries 1");
 /// Entries that are read side by side.
@@ -60,11 +62,11 @@ impl<E: LedgerEntry> Ledger<E> {
                 let aside = free_name(path);
                 fs::rename(path, &aside)
                     .with_context(|| format!("failed to put {} aside", path.display()))?;
-                eprintln!(
-                    "warning: the ledger {} is damaged ({error}); it is kept as {}, and a new one is made",
+                warn(format_args!(
+                    "the ledger {} is damaged ({error}); it is kept as {}, and a new one is made",
                     path.display(),
                     aside.display()
-                );
+                ));
                 Database::create(path)
             }
             opened => opened,

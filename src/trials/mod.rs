@@ -15,6 +15,7 @@ pub mod ledger;
 pub mod needs;
 mod own_limits;
 pub mod planned;
+pub mod programs;
 pub mod progress;
 pub mod record;
 pub mod results;

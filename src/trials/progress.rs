@@ -52,6 +52,16 @@ impl Observer for RunningTrial {
     }
 }
 
+/// Prints a line without the time of day.
+pub fn note(text: impl Display) {
+    eprintln!("{text}");
+}
+
+/// Prints a problem that does not stop the command.
+pub fn warn(text: impl Display) {
+    eprintln!("warning: {text}");
+}
+
 /// Prints a line with the time of day.
 pub fn say(text: impl Display) {
     eprintln!("{} {text}", clock());

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use anyhow::Context;
-use keyquake::{ImageSource, Plan, Programs};
+use keyquake::{Plan, Programs};
 use keyquake_results::digest_file;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::engine::Trial;
 use super::ledger::{Ledger, LedgerEntry};
 use super::planned::PlannedTrials;
+use super::programs::digests;
 use super::setup::TrialSetup;
 
 /// Results of trials by name.
@@ -80,13 +81,7 @@ impl<R: Clone + Serialize + DeserializeOwned + Send> StoredResults<R> {
 
 fn digest(programs: &Programs) -> anyhow::Result<String> {
     let own = std::env::current_exe().context("failed to find this program")?;
-    let mut digests = digest_file(&own)?;
-    for (release, source) in programs.all() {
-        let source = match source {
-            ImageSource::Program(path) => digest_file(path)?,
-            ImageSource::Named(name) => name.clone(),
-        };
-        digests.push_str(&format!(" {}={source}", release.unwrap_or_default()));
-    }
-    Ok(digests)
+    let mut all = digests(programs)?;
+    all.insert(0, digest_file(&own)?);
+    Ok(all.join(" "))
 }

@@ -10,6 +10,8 @@ use keyquake_results::{RunFolder, Runs};
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 
+use super::progress::{note, warn};
+
 /// The ledger in a work folder.
 const LEDGER: &str = "ledger.redb";
 
@@ -56,7 +58,7 @@ impl WorkDir {
     /// Clears away at the end. The next call does it again, so what can't be removed costs no result.
     pub fn end(&self) {
         if let Err(error) = self.clear() {
-            eprintln!("warning: {}", with_causes(&error));
+            warn(with_causes(&error));
         }
     }
 
@@ -84,7 +86,7 @@ pub fn keep(run: &Path, results: &Path) -> anyhow::Result<RunFolder> {
 pub fn heal_dead_runs(results: &Path) -> anyhow::Result<()> {
     let report = keyquake::heal(results)?;
     if !report.is_empty() {
-        eprint!("{report}");
+        note(report.to_string().trim_end());
     }
     Ok(())
 }

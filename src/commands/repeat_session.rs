@@ -1,0 +1,43 @@
+//! Opens the session of `replay`, `shrink` and `bisect` from the options that they share.
+
+use std::time::Duration;
+
+use rayon::ThreadPoolBuilder;
+
+use crate::cli::RepeatArgs;
+use crate::exit::{Failure, input};
+use crate::repeat::session::Session;
+use crate::repeat::subject::Subject;
+
+/// Reads the finding, and prepares at most `trials` trials that must start within `time`.
+pub fn open_session(args: &RepeatArgs, trials: u32, time: Duration) -> Result<Session, Failure> {
+    let (results, exact) = (args.results.root.clone(), args.exact);
+    let read = || Subject::read(&results, &args.subject, args.finding.as_deref(), exact);
+    let subject = without_threads(read)?.map_err(input)?;
+    Ok(Session::open(
+        subject,
+        results,
+        exact,
+        args.side_by_side,
+        trials,
+        time,
+    )?)
+}
+
+/// Selects the binaries from the options, or else those of the run, or the repository's defaults for a saved plan.
+pub fn use_programs(session: &mut Session, args: &RepeatArgs) -> Result<(), Failure> {
+    let cluster = &session.subject.plan.cluster;
+    let of_run = match args.programs.is_empty() {
+        true => session.subject.programs().map_err(input)?,
+        false => None,
+    };
+    let given = || args.programs.for_store(cluster.system, cluster.runtime);
+    session.trials.options.programs = of_run.map_or_else(given, Ok).map_err(input)?;
+    Ok(())
+}
+
+/// Runs `read` without starting worker threads, because a multithreaded process cannot create its own namespaces.
+fn without_threads<T: Send>(read: impl FnOnce() -> T + Send) -> anyhow::Result<T> {
+    let this_thread = ThreadPoolBuilder::new().num_threads(1).use_current_thread();
+    Ok(this_thread.build()?.install(read))
+}
