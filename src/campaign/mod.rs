@@ -1,7 +1,7 @@
 //! `keyquake campaign`: runs random trials until a deadline, and summarizes their findings.
 //!
 //! [`nightly`] is the trial queue, [`chooser`] generates each plan so that it increases coverage, and [`summary`] holds
-//! the result.
+//! the result. With several shards, [`shared`] connects each [`session`] to the share, and [`merge`] combines them.
 
 pub mod bug_report;
 pub mod chooser;
@@ -9,6 +9,7 @@ pub mod dry_run;
 pub mod file;
 pub mod fixed;
 pub mod lacks;
+pub mod merge;
 pub mod named;
 pub mod new_findings;
 pub mod nightly;
@@ -19,6 +20,7 @@ pub mod progress;
 pub mod releases;
 pub mod repeats;
 pub mod section;
+pub mod session;
 pub mod shared;
 pub mod stored;
 pub mod summary;

@@ -18,6 +18,7 @@ use super::new_findings::NewFindings;
 use super::page;
 use super::patience::Patience;
 use super::progress::{how, percent};
+use super::session::CampaignWork;
 use super::summary::CampaignSummary;
 use crate::clock;
 use crate::findings::behind::companion;
@@ -83,7 +84,7 @@ pub struct Nightly<'a> {
     /// The job of many machines that the campaign is a part of.
     pub part: Option<JobShard>,
     /// Brings results to the share.
-    pub uploads: Option<Uploads>,
+    pub uploads: Option<Uploads<CampaignWork>>,
 }
 
 impl Nightly<'_> {
@@ -118,8 +119,11 @@ impl Nightly<'_> {
         if let Err(error) = page::write(self.results, &summary) {
             say(format_args!("warning: {}", with_causes(&error)));
         }
-        if let Some(uploads) = &self.uploads {
-            uploads.progress(&self.notes, &summary.coverage);
+        if let Some(uploads) = &mut self.uploads {
+            uploads.update(None, |work| {
+                work.notes.clone_from(&self.notes);
+                work.coverage.clone_from(&summary.coverage);
+            });
         }
         self.open = summary.open.len();
         let trials: Vec<&TrialRecord> = of_system(self.store.trials(), self.file.system).collect();
@@ -278,8 +282,8 @@ impl TrialQueue for Nightly<'_> {
         // The ledger needs room before it can take the record.
         self.store.make_room(self.file.keep)?;
         self.store.put(record.clone())?;
-        if let Some(uploads) = &self.uploads {
-            uploads.trial(&record);
+        if let Some(uploads) = &mut self.uploads {
+            uploads.update(Some(&record), |work| work.trials += 1);
         }
         self.store.make_room(self.file.keep)?;
         match record.verdict {

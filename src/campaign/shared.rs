@@ -1,31 +1,31 @@
 //! The share of a campaign: what other machines have left there, and what this one adds.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use keyquake::with_causes;
 use keyquake_systems::SystemName;
-use keyquake_trials::{Coverage, CoverageSummary, TrialRecord, stable_hash};
+use keyquake_trials::{Coverage, TrialRecord, stable_hash};
 
 use super::file::CampaignFile;
 use super::lacks::{CampaignNotes, once};
 use super::named::Untried;
-use crate::clock;
+use super::session::{CampaignResults, CampaignWork};
 use crate::findings::store::{TrialStore, of_system};
 use crate::share::job::SharedJob;
 use crate::share::kind::JobKind;
 use crate::share::place::SharedPlace;
-use crate::share::results::SharedResults;
-use crate::share::room::SharedRoom;
+use crate::share::room::{SharedRoom, data_sizes};
 use crate::share::session::ShardSession;
 use crate::share::uploads::{Uploader, Uploads};
+use crate::trials::progress::warn;
+use crate::trials::work_dir::WorkDir;
 
 /// A share with what lies there.
 pub struct OpenShare<'a> {
     job: &'a SharedJob,
     place: SharedPlace,
-    pub found: SharedResults,
+    pub found: CampaignResults,
     /// False if it could not be reached.
     is_read: bool,
 }
@@ -43,25 +43,22 @@ impl<'a> OpenShare<'a> {
     ) -> anyhow::Result<OpenShare<'a>> {
         let began = Instant::now();
         let place = SharedPlace::open(&job.place)?;
-        let read = SharedResults::read(&place, |trials| {
+        let read = CampaignResults::read(&place, None, |trials| {
             let of_store: Vec<&TrialRecord> = of_system(trials.iter(), system).collect();
             let tried = once(&of_store).into_iter();
             tried.for_each(|trial| coverage.add(trial));
             trials.iter().map(TrialRecord::for_findings).collect()
         });
         if let Err(error) = &read {
-            eprintln!(
-                "warning: {}; this campaign does not know what others have tried",
-                with_causes(error)
-            );
+            let error = with_causes(error);
+            warn(format_args!(
+                "{error}; this campaign does not know what others have tried"
+            ));
         }
         let is_read = read.is_ok();
         let found = read.unwrap_or_default();
         for damaged in &found.damaged {
-            eprintln!(
-                "warning: {} in the share is left out: {}",
-                damaged.name, damaged.why
-            );
+            warn(format_args!("skipping {damaged}"));
         }
         if is_read {
             job.check_name(&place, JobKind::Campaign)?;
@@ -77,14 +74,11 @@ impl<'a> OpenShare<'a> {
 
     /// The rest of a time that earlier sessions of this shard have left: those since the last one that came to its end.
     pub fn time_left(&self, time: Duration) -> Duration {
-        let own = self
-            .found
-            .sessions
-            .iter()
-            .filter(|one| one.part == self.job.part);
-        let mut own: Vec<&ShardSession> = own.filter(|_| self.job.is_one_of_its_kind).collect();
-        own.sort_by_key(|session| session.began);
-        let used = own.into_iter().fold(Duration::ZERO, |used, session| {
+        let is_own = |session: &&ShardSession<_>| {
+            self.job.is_one_of_its_kind && session.part == self.job.part
+        };
+        let own = self.found.sessions.iter().filter(is_own);
+        let used = own.fold(Duration::ZERO, |used, session| {
             let worked = session.seen.duration_since(session.began);
             match session.is_done {
                 true => Duration::ZERO,
@@ -101,77 +95,50 @@ impl<'a> OpenShare<'a> {
         own.count()
     }
 
-    /// Begins to bring results, first those of earlier campaigns that could not be brought. The trials of all machines are
-    /// added to `store`.
+    /// Starts the session, and uploads the results that earlier campaigns could not upload. Adds the trials of all hosts
+    /// to `store`. `words` includes the values in the campaign file that this host cannot test.
     pub fn upload(
         self,
         file: &CampaignFile,
-        about: SessionOf<'_>,
+        command: &str,
+        words: &Untried,
+        results: &Path,
+        work_dir: &WorkDir,
         store: &mut TrialStore,
-    ) -> Uploads {
+    ) -> Uploads<CampaignWork> {
         let shard = self.job.part.shard;
         let found = &self.found;
-        let now = clock::timestamp();
-        let session = ShardSession {
-            format: ShardSession::FORMAT,
-            mark: about.mark.to_owned(),
-            part: self.job.part.clone(),
+        let work = CampaignWork {
             campaign: self.job.campaign.clone(),
             system: file.system.to_string(),
-            command: about.command.to_owned(),
+            command: command.to_owned(),
             machine: keyquake::host().kind(),
-            began: now,
-            seen: now,
-            is_done: false,
-            trials: 0,
             keep: file.keep,
-            words: about.words.clone(),
+            words: words.clone(),
             notes: CampaignNotes {
-                untried: about.words,
+                untried: words.clone(),
                 ..CampaignNotes::default()
             },
-            coverage: CoverageSummary::default(),
+            ..CampaignWork::default()
         };
+        let session = ShardSession::new(self.job.part.clone(), work);
         // Without the list there seems to be more room than there is.
-        let data = self.place.list("data").unwrap_or_default().into_iter();
-        let data = data.filter_map(|object| {
-            let id = object
-                .name
-                .strip_prefix("data/")?
-                .strip_suffix(".tar.zst")?;
-            let is_own = shard.owns(stable_hash(id.as_bytes()));
-            is_own.then(|| (id.to_owned(), object.bytes))
-        });
-        let data: BTreeMap<String, u64> = data.collect();
+        let mut data = data_sizes(&self.place).unwrap_or_default();
+        data.retain(|id, _| shard.owns(stable_hash(id.as_bytes())));
         let keep = file.keep / u64::from(shard.total());
-        let uploads = Uploads::start(Uploader {
-            room: SharedRoom::new(keep, data, found.trials.values()),
-            place: self.place,
-            results: about.results.to_owned(),
-            packed: about.packed,
-            session,
-        });
+        let mut uploads = Uploader::new(self.place, session, results, work_dir)
+            .with_ledger(SharedRoom::new(keep, data, found.trials.values()))
+            .start(self.job.clone());
         let is_missing = |trial: &&TrialRecord| {
             let is_there = found.trials.contains_key(&trial.id) && found.stored.contains(&trial.id);
-            trial.note.part.is_some() && !is_there && about.results.join(&trial.id).is_dir()
+            trial.note.part.is_some() && !is_there && results.join(&trial.id).is_dir()
         };
         // Where the share could not be read, all seem to be missing: those of this shard may really be.
         let may_be_missing =
             |trial: &&TrialRecord| self.is_read || trial.note.part.as_ref() == Some(&self.job.part);
         let missing = store.trials().filter(is_missing).filter(may_be_missing);
-        missing.for_each(|trial| uploads.trial(trial));
+        missing.for_each(|trial| uploads.update(Some(trial), |work| work.trials += 1));
         store.add_others(self.found.trials);
         uploads
     }
-}
-
-/// What a session is about.
-pub struct SessionOf<'a> {
-    pub mark: &'a str,
-    pub command: &'a str,
-    /// All words of the campaign file, also those that this machine can't try.
-    pub words: Untried,
-    pub results: &'a Path,
-    /// The file in which a run is packed.
-    pub packed: PathBuf,
 }

@@ -11,6 +11,7 @@ use super::lacks::{CampaignNotes, lacks, once};
 use crate::clock;
 use crate::findings::known::{KnownFinding, KnownFindings};
 use crate::findings::tracked::TrackedFinding;
+use crate::share::jobs::ShardState;
 use crate::trials::title::title;
 
 /// A finding is gone if at its rate this many sightings were expected, and there was none.
@@ -72,26 +73,6 @@ pub struct ListedShard {
     pub machine: Option<String>,
     /// Its last sign of life.
     pub seen: Option<Timestamp>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ShardState {
-    Done,
-    AtWork,
-    Died,
-    NeverBegan,
-}
-
-impl ShardState {
-    pub fn as_str(self) -> &'static str {
-        match self {
-            ShardState::Done => "done",
-            ShardState::AtWork => "at work",
-            ShardState::Died => "died",
-            ShardState::NeverBegan => "never began",
-        }
-    }
 }
 
 #[expect(

@@ -12,6 +12,7 @@ use keyquake_results::shell_word;
 use keyquake_trials::{Coverage, Features, Shard, TrialRecord};
 
 use super::campaign_preview::{coverage, dry_run, surveyed};
+use super::sharding::{share_options, shared_job};
 use crate::campaign::chooser::Chooser;
 use crate::campaign::file::{CampaignFile, Combine, example};
 use crate::campaign::fixed::{FixedTrial, FixedTrials, fixed_trials};
@@ -23,16 +24,16 @@ use crate::campaign::on_new::OnNew;
 use crate::campaign::page;
 use crate::campaign::patience::Patience;
 use crate::campaign::releases::{leave_out_missing, warn_of_missing};
-use crate::campaign::shared::{OpenShare, SessionOf};
+use crate::campaign::shared::OpenShare;
 use crate::campaign::summary::CampaignSummary;
-use crate::cli::{CampaignArgs, ShareArgs};
+use crate::cli::CampaignArgs;
 use crate::clock;
 use crate::draw::Machine;
 use crate::exit::{Done, Failure, input};
 use crate::findings::known::KnownFile;
 use crate::findings::store::{FOLDER, TrialStore};
 use crate::screen::print_markdown;
-use crate::share::job::{SharedJob, session_mark};
+use crate::share::job::SharedJob;
 use crate::trials::engine::run_all;
 use crate::trials::setup::TrialSetup;
 use crate::trials::width::Width;
@@ -69,7 +70,7 @@ pub fn campaign(args: CampaignArgs) -> Result<Done, Failure> {
         return dry_run(&args, &file, &fixed, &programs, missing);
     }
     warn_of_missing(&missing);
-    let job = SharedJob::of(&args.share, path, file.share.as_ref()).map_err(input)?;
+    let job = shared_job(&args.share, path, file.share.as_ref())?;
     check_time(args.time, file.time + AROUND).map_err(input)?;
     let given = GivenCampaign {
         path,
@@ -142,18 +143,16 @@ fn run(args: &CampaignArgs, given: GivenCampaign<'_>) -> Result<Done, Failure> {
     );
     let command = command(args, path, seed);
     let uploads = share.map(|share| {
-        let mark = session_mark();
-        let about = SessionOf {
-            mark: &mark,
-            command: &command,
-            words: words.clone(),
+        share.upload(
+            &file,
+            &command,
+            &words,
             results,
-            packed: setup.work_dir.results().join("packed"),
-        };
-        let uploads = share.upload(&file, about, &mut store);
-        setup.options.mark = Some(mark);
-        uploads
+            &setup.work_dir,
+            &mut store,
+        )
     });
+    setup.options.mark = uploads.as_ref().map(|uploads| uploads.mark.clone());
     let nightly = Nightly {
         file: &file,
         fixed: FixedTrials {
@@ -188,7 +187,7 @@ fn run(args: &CampaignArgs, given: GivenCampaign<'_>) -> Result<Done, Failure> {
         part,
         uploads,
     };
-    let (summary, ended) = run_trials(nightly, args.side_by_side, setup, job.as_ref())?;
+    let (summary, ended) = run_trials(nightly, args.side_by_side, setup)?;
     print_summary(results, &summary, args.json)?;
     ended?;
     Ok(Done::Stored(summary.verdict))
@@ -211,7 +210,6 @@ fn run_trials(
     mut nightly: Nightly<'_>,
     side_by_side: Option<u32>,
     setup: TrialSetup,
-    job: Option<&SharedJob>,
 ) -> anyhow::Result<(CampaignSummary, anyhow::Result<()>)> {
     nightly.take_up()?;
     nightly.write_page();
@@ -223,13 +221,11 @@ fn run_trials(
     nightly.new_findings.end();
     let is_stopped = setup.options.stop.is_stopped() && !nightly.has_found;
     let is_done = ran.is_ok() && !is_stopped;
-    let brought = nightly.uploads.take().map(|uploads| uploads.end(is_done));
+    let ended = nightly.uploads.take().map(|uploads| uploads.end(is_done));
     drop(setup.progress);
     ran?;
     setup.work_dir.end();
-    let ended = job.zip(brought);
-    let ended = ended.map_or(Ok(()), |(job, brought)| job.check_end(brought, is_done));
-    Ok((nightly.summary(), ended))
+    Ok((nightly.summary(), ended.unwrap_or(Ok(()))))
 }
 
 fn print_summary(results: &Path, summary: &CampaignSummary, is_json: bool) -> anyhow::Result<()> {
@@ -258,14 +254,7 @@ fn command(args: &CampaignArgs, file: &Path, seed: u64) -> String {
         ),
         format!("--seed {seed}"),
     ];
-    let ShareArgs { shard, share, job } = &args.share;
-    words.extend(shard.map(|shard| format!("--shard {shard}")));
-    words.extend(
-        share
-            .iter()
-            .map(|share| format!("--share {}", shell_word(share.as_ref()))),
-    );
-    words.extend(job.iter().map(|job| format!("--job {job}")));
+    words.extend(share_options(&args.share));
     let width = args.side_by_side.iter();
     words.extend(width.map(|width| format!("--side-by-side {width}")));
     words.join(" ")

@@ -13,12 +13,12 @@ use crate::campaign::file::{CampaignFile, Combine};
 use crate::campaign::fixed::FixedTrial;
 use crate::campaign::lacks::once;
 use crate::campaign::page;
+use crate::campaign::session::CampaignResults;
 use crate::cli::CampaignArgs;
 use crate::draw::Machine;
 use crate::exit::{Done, Failure, input};
 use crate::findings::store::{self, of_system};
 use crate::share::place::SharedPlace;
-use crate::share::results::SharedResults;
 use crate::trials::needs::{MissingNeed, Needs, missing};
 use crate::trials::width::Width;
 
@@ -117,9 +117,8 @@ pub fn coverage(
     let mut chooser = Chooser::new(file, programs, machine, 0, Shard::WHOLE);
     let mut trials = store::read(&args.results.root)?;
     if let Some(place) = args.share.share.as_ref().or(file.share.as_ref()) {
-        let found = SharedResults::read(&SharedPlace::existing(place).map_err(input)?, |trials| {
-            trials
-        })?;
+        let place = SharedPlace::existing(place).map_err(input)?;
+        let found = CampaignResults::read(&place, None, |trials| trials)?;
         let known: BTreeSet<String> = trials.iter().map(|trial| trial.id.clone()).collect();
         let others = found.trials.into_values();
         trials.extend(others.filter(|trial| !known.contains(&trial.id)));

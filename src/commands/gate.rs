@@ -9,13 +9,14 @@ use keyquake_cluster::NetworkMode;
 use keyquake_results::{counted, shell_word};
 use keyquake_trials::{Coverage, Features, Shard};
 
+use super::sharding::{open_place, share_options, shared_job};
 use crate::campaign::chooser::Chooser;
 use crate::campaign::dry_run::{DiskUse, DryRun, PlannedTrial, drawn_from};
 use crate::campaign::file::{CampaignFile, for_store};
 use crate::campaign::named::Untried;
 use crate::campaign::nightly::AROUND;
 use crate::campaign::releases::{leave_out_missing, warn_of_missing};
-use crate::cli::{GateArgs, ShareArgs};
+use crate::cli::GateArgs;
 use crate::clock;
 use crate::draw::Machine;
 use crate::exit::{Done, Failure, input};
@@ -26,9 +27,11 @@ use crate::gate::parts::{of_shard, take_settled};
 use crate::gate::queue::{GateQueue, GateTrial, plans, trial};
 use crate::gate::report::GateReport;
 use crate::gate::result::{RANDOM, digest};
-use crate::gate::session::{GateOutline, GateShare, GateWork};
+use crate::gate::session::{GateOutline, GateWork};
 use crate::screen::print_markdown;
-use crate::share::job::{SharedJob, session_mark};
+use crate::share::job::SharedJob;
+use crate::share::kind::JobKind;
+use crate::share::planned::resume;
 use crate::trials::engine::{Trial, run_all};
 use crate::trials::features::features;
 use crate::trials::needs::{MissingNeed, Needs, missing};
@@ -77,7 +80,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
         _ => Untried::drawn(&file),
     };
     let missing = leave_out_missing(&mut file, &programs).map_err(input)?;
-    let job = SharedJob::of(&args.share, path, file.share.as_ref()).map_err(input)?;
+    let job = shared_job(&args.share, path, file.share.as_ref())?;
     check_share(&args, job.as_ref()).map_err(input)?;
     let part = job.as_ref().map(|job| job.part.clone());
     let shard = part.as_ref().map(|part| part.shard).or(args.share.shard);
@@ -146,17 +149,20 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     }
     queue.trials = PlannedTrials::new(trials);
     let width = Width::fixed(Some(args.side_by_side));
-    run_all(&mut queue, width, &setup.options, &setup.progress)?;
-    let is_done = !setup.options.stop.is_stopped();
+    let ran = run_all(&mut queue, width, &setup.options, &setup.progress);
+    let is_done = ran.is_ok() && !setup.options.stop.is_stopped();
     drop(setup.progress);
     queue.give_up("the gate was ended before");
     let share = queue.share.take();
     let ended = share.map(|mut share| {
-        let work = share.work();
-        work.missing.clone_from(&queue.missing);
-        work.untried.clone_from(&queue.untried);
+        share.update(None, |work| {
+            work.missing.clone_from(&queue.missing);
+            work.untried.clone_from(&queue.untried);
+        });
         share.end(is_done)
     });
+    // The results of finished trials are uploaded even after an error.
+    ran?;
     setup.work_dir.end();
     let untried = match shard.is_whole() {
         true => queue.untried,
@@ -191,7 +197,7 @@ fn open_share(
     queue: &mut GateQueue<'_>,
     setup: &mut TrialSetup,
 ) -> Result<(), Failure> {
-    let mark = session_mark();
+    let place = open_place(&job, JobKind::Gate)?;
     let work = GateWork {
         gate: job.campaign.clone(),
         outline,
@@ -199,10 +205,9 @@ fn open_share(
         missing: Vec::new(),
         untried: Untried::default(),
     };
-    let packed = setup.work_dir.results().join("packed");
-    let (mut share, earlier) = GateShare::open(job, work, &mark, packed)?;
-    setup.options.mark = Some(mark);
-    let earlier = earlier.into_iter().flat_map(|one| one.work.done).collect();
+    let (mut share, earlier) = resume(job, place, work, queue.results, &setup.work_dir)?;
+    setup.options.mark = Some(share.mark.clone());
+    let earlier = earlier.into_iter().flat_map(|work| work.done).collect();
     for (trial, result) in take_settled(trials, earlier, queue.baseline, queue.slower)? {
         eprintln!(
             "gate: {} has run before, as {}",
@@ -211,9 +216,9 @@ fn open_share(
         if let Some(tried) = result.trial.tried() {
             queue.untried.note(&trial.named, tried);
         }
-        share.work().done.push(result.clone());
         queue.done.push(result);
     }
+    share.update(None, |work| work.done.clone_from(&queue.done));
     queue.share = Some(share);
     Ok(())
 }
@@ -284,11 +289,7 @@ fn command(args: &GateArgs, file: &Path) -> String {
         args.seed, args.side_by_side
     )];
     words.extend(args.save_baseline.then(|| "--save-baseline".to_owned()));
-    let ShareArgs { shard, share, job } = &args.share;
-    words.extend(shard.map(|shard| format!("--shard {shard}")));
-    let share = share.iter().map(|share| shell_word(share.as_ref()));
-    words.extend(share.map(|share| format!("--share {share}")));
-    words.extend(job.iter().map(|job| format!("--job {job}")));
+    words.extend(share_options(&args.share));
     words.join(" ")
 }
 

@@ -2,13 +2,14 @@
 
 use anyhow::anyhow;
 use keyquake_judge::Verdict;
-use keyquake_results::counted;
+use keyquake_results::{counted, shell_word};
 use serde::Serialize;
 
-use super::merge_gate::merge_gate;
-use super::merge_replay::merge_replay;
+use super::gate::print_report;
 use super::merged_job::merged_job;
+use crate::campaign::merge::{deciding, fetch_runs, join_records, make_room, summaries};
 use crate::campaign::page;
+use crate::campaign::session::CampaignResults;
 use crate::campaign::summary::CampaignSummary;
 use crate::cli::MergeArgs;
 use crate::clock;
@@ -17,10 +18,12 @@ use crate::findings::known::KnownFindings;
 use crate::findings::store::{FOLDER, TrialStore};
 use crate::screen::print_markdown;
 use crate::share::kind::JobKind;
-use crate::share::merge::{deciding, fetch_runs, join_records, make_room, summaries};
 use crate::share::place::SharedPlace;
-use crate::share::results::SharedResults;
 use crate::trials::work_dir::WorkDir;
+use crate::{gate, repeat};
+
+/// The file below the results that receives the performance baseline of a passing gate.
+const BASELINE: &str = "gate/baseline.json";
 
 /// What `--json` prints.
 #[derive(Serialize)]
@@ -42,9 +45,29 @@ pub fn merge(args: &MergeArgs) -> Result<Done, Failure> {
     }
 }
 
+fn merge_gate(args: &MergeArgs, place: &SharedPlace, job: &str) -> Result<Done, Failure> {
+    let known = KnownFindings::read(&args.known).map_err(input)?;
+    let results = args.results.root.as_path();
+    let mut report = gate::merge::merge(place, job, &known, results)?;
+    let share = shell_word(args.place.as_ref());
+    report.command = format!("keyquake merge {share} --job {job}");
+    print_report(results, &report, args.json)?;
+    if report.verdict == Verdict::Valid {
+        report.baseline().write(&results.join(BASELINE))?;
+    }
+    Ok(Done::Stored(report.verdict))
+}
+
+fn merge_replay(args: &MergeArgs, place: &SharedPlace, job: &str) -> Result<Done, Failure> {
+    let (text, verdict) =
+        repeat::merge::merge(place, job, &args.results.root)?.render(args.json)?;
+    println!("{text}");
+    Ok(verdict.map_or(Done::Fine, Done::Judged))
+}
+
 fn merge_campaigns(args: &MergeArgs, place: &SharedPlace) -> Result<Done, Failure> {
     let known = KnownFindings::read(&args.known).map_err(input)?;
-    let found = SharedResults::read(place, |trials| trials)?;
+    let found = CampaignResults::read(place, None, |trials| trials)?;
     let name = place.name();
     if found.sessions.is_empty() && found.damaged.is_empty() {
         return Err(input(anyhow!(
@@ -62,8 +85,7 @@ fn merge_campaigns(args: &MergeArgs, place: &SharedPlace) -> Result<Done, Failur
     );
     join_records(&found, &mut store)?;
     let mut missing = fetch_runs(place, &found, &known, &mut store, &work_dir, results)?;
-    let damaged = found.damaged.iter();
-    missing.extend(damaged.map(|object| format!("{}: {}", object.name, object.why)));
+    missing.extend(found.damaged.iter().map(ToString::to_string));
     for what in &missing {
         eprintln!("warning: left out {what}");
     }
@@ -77,21 +99,19 @@ fn merge_campaigns(args: &MergeArgs, place: &SharedPlace) -> Result<Done, Failur
     }
     work_dir.end();
     let jobs = deciding(&summaries, args.job.as_deref());
+    let names: Vec<&str> = summaries
+        .iter()
+        .filter_map(|(_, summary)| summary.job.as_deref())
+        .collect();
     if let Some(job) = args.job.as_ref().filter(|_| jobs.is_empty()) {
-        let known = summaries
-            .iter()
-            .filter_map(|(_, summary)| summary.job.as_deref());
-        let known: Vec<&str> = known.collect();
         let error = anyhow!("there is no job {job} in {name}");
-        return Err(input(keyquake::names::unknown(error, job, &known)));
+        return Err(input(keyquake::names::unknown(error, job, &names)));
     }
     // What can't be read may belong to any job.
-    let homeless = found.damaged.iter().any(|object| {
-        let jobs = summaries
-            .iter()
-            .filter_map(|(_, summary)| summary.job.as_deref());
-        object.is_ours && !jobs.map(Some).any(|job| job == object.job())
-    });
+    let homeless = found
+        .damaged
+        .iter()
+        .any(|object| object.is_ours && !object.job().is_some_and(|job| names.contains(&job)));
     let homeless = homeless.then_some(Verdict::Inconclusive);
     let verdicts = jobs.iter().map(|summary| summary.verdict);
     let verdict = verdicts.chain(homeless).max();

@@ -5,20 +5,19 @@ use std::path::Path;
 use anyhow::{Context, anyhow, ensure};
 use keyquake::names::unknown;
 
-use crate::cli::{MergeArgs, ShareArgs};
+use crate::cli::MergeArgs;
 use crate::exit::{Failure, input};
-use crate::gate::session::GateSession;
-use crate::repeat::shard::ReplaySession;
 use crate::share::job::SharedJob;
 use crate::share::kind::JobKind;
 use crate::share::place::SharedPlace;
+use crate::share::planned::job_names;
 
 /// The kind and name of the job that the options choose. Campaigns are merged together, and need no name.
 pub fn merged_job(args: &MergeArgs, place: &SharedPlace) -> Result<(JobKind, String), Failure> {
     let campaigns = (JobKind::Campaign, String::new());
     let planned = [
-        (JobKind::Gate, GateSession::jobs(place)?),
-        (JobKind::Replay, ReplaySession::jobs(place)?),
+        (JobKind::Gate, job_names(place, JobKind::Gate)?),
+        (JobKind::Replay, job_names(place, JobKind::Replay)?),
     ];
     let planned = planned.iter().filter(|(_, jobs)| !jobs.is_empty());
     let first = planned.clone().next();
@@ -56,14 +55,9 @@ fn own_or_latest(share: &str, jobs: &[String], has_campaigns: bool) -> anyhow::R
         "{share} has results of gates and of campaigns: choose one by --job; the latest gate is {latest}"
     );
     // The gate of another build must not speak for this one.
-    let share_args = ShareArgs {
-        shard: None,
-        share: Some(share.to_owned()),
-        job: None,
-    };
     let file = "gate";
-    match SharedJob::of(&share_args, Path::new(file), None) {
-        Ok(Some(own)) if own.is_one_of_its_kind => {
+    match SharedJob::new(share, None, None, Path::new(file)) {
+        Ok(own) if own.is_one_of_its_kind => {
             let id = own.part.job.strip_prefix(file).unwrap_or_default();
             let own = jobs.iter().rfind(|job| job.ends_with(id));
             let own = own.with_context(|| {

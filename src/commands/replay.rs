@@ -7,15 +7,18 @@ use keyquake::with_causes;
 
 use super::repeat_session::{open_session, use_programs};
 use super::replay_exact::replay_exact;
+use super::sharding::{open_place, shared_job};
 use crate::cli::ReplayArgs;
 use crate::exit::{Done, Failure, input};
 use crate::repeat::answer::{ReplayAnswer, expected};
 use crate::repeat::kept_plan::run_all_on;
 use crate::repeat::rate::{MOST, Tally, enough, missed};
 use crate::repeat::session::{NO_LIMIT, Session};
-use crate::repeat::shard::{ReplayOutline, ReplayShare, ReplayWork, times_of};
+use crate::repeat::shard::{ReplayOutline, ReplayWork, times_of};
 use crate::repeat::trials::PlanRunner;
-use crate::share::job::{SharedJob, session_mark};
+use crate::share::job::SharedJob;
+use crate::share::kind::JobKind;
+use crate::share::planned::resume;
 
 /// Trials of a plan that does not say how often it shows its finding.
 const USUAL: u32 = 20;
@@ -40,7 +43,7 @@ pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
         false => known.map_or(USUAL, enough),
     };
     let times = args.times.unwrap_or_else(usual);
-    let job = SharedJob::of(&args.share, session.subject.file_name(), None).map_err(input)?;
+    let job = shared_job(&args.share, session.subject.file_name(), None)?;
     if let Some(known) = known {
         let id = &session.subject.id;
         eprintln!("{}", before(id, known, times, args.times.is_some()));
@@ -106,12 +109,14 @@ fn open_share(
         builds: Default::default(),
         done: Default::default(),
     };
-    let mark = session_mark();
-    let (mut share, earlier) = ReplayShare::open(job, work, &mark, session.scratch())?;
-    let work = share.work();
-    earlier.iter().for_each(|one| work.take_over(&one.work));
-    let tally = work.tally();
-    session.trials.options.mark = Some(mark);
+    let place = open_place(&job, JobKind::Replay)?;
+    let (mut share, earlier) = resume(job, place, work, &session.results, &session.work_dir)?;
+    let mut tally = Tally::default();
+    share.update(None, |work| {
+        earlier.iter().for_each(|other| work.take_over(other));
+        tally = work.tally();
+    });
+    session.trials.options.mark = Some(share.mark.clone());
     session.trials.share = Some(share);
     Ok(tally)
 }

@@ -1,5 +1,8 @@
 //! One verdict on a gate that many machines have run.
 
+use std::path::Path;
+
+use keyquake::with_causes;
 use keyquake_judge::Verdict;
 
 use super::report::{GateReport, Problem, ProblemKind};
@@ -8,22 +11,49 @@ use super::session::GateSession;
 use crate::campaign::file::GateRules;
 use crate::campaign::named::Untried;
 use crate::findings::known::KnownFindings;
-use crate::share::planned::shards::{PlannedShards, different_programs};
+use crate::share::fetch::fetch_run;
+use crate::share::place::SharedPlace;
+use crate::share::planned::{PlannedShards, different_programs, read_job};
+use crate::share::session::ShardWork;
+use crate::trials::progress::warn;
+use crate::trials::work_dir::WorkDir;
 
-/// The report of the gate that the latest of these sessions is about. All are of one job, the oldest first.
-pub fn whole_report(sessions: &[GateSession], known: &KnownFindings) -> Option<GateReport> {
-    let PlannedShards {
-        sessions,
-        latest,
-        last,
-        lacks,
-    } = PlannedShards::of(sessions)?;
-    let outline = &latest.work.outline;
+/// Returns the report of a job, and downloads the runs that it links to into `results`.
+pub fn merge(
+    place: &SharedPlace,
+    job: &str,
+    known: &KnownFindings,
+    results: &Path,
+) -> anyhow::Result<GateReport> {
+    let found = read_job(place, job)?;
+    let mut report = whole_report(&found.sessions, known);
+    for object in found.damaged {
+        let text = format!("it can't be read: {object}");
+        report.add(Problem::new(ProblemKind::Shard, "share", text, None));
+    }
+    let work_dir = WorkDir::open(results, ".gate", "gate or merge")?;
+    for session in &found.sessions {
+        for id in session.work.runs() {
+            let object = |part| session.run_object(part, id);
+            // The verdict does not depend on the download, because the session has the trial's record.
+            if let Err(error) = fetch_run(place, object, id, &work_dir, results) {
+                warn(format_args!("run {id} is missing: {}", with_causes(&error)));
+            }
+        }
+    }
+    work_dir.end();
+    Ok(report)
+}
+
+/// Returns the report for the sessions of one job, oldest first. The latest session defines the gate.
+fn whole_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport {
+    let PlannedShards { job, last, lacks } = PlannedShards::of(sessions);
+    let outline = &job.latest().work.outline;
     let done = last.iter().flat_map(|one| one.work.done.clone());
     let mut done: Vec<GateResult> = done.collect();
     // A violation counts, whatever a repetition showed.
     let is_violated = |result: &&GateResult| result.trial.verdict == Some(Verdict::Violated);
-    let all = sessions.iter().flat_map(|one| &one.work.done);
+    let all = job.sessions.iter().flat_map(|one| &one.work.done);
     for result in all.filter(is_violated) {
         if !done.iter().any(|one| one.trial.id == result.trial.id) {
             done.push(result.clone());
@@ -54,9 +84,9 @@ pub fn whole_report(sessions: &[GateSession], known: &KnownFindings) -> Option<G
         true => Untried::of_all((last.iter()).map(|one| (&outline.words, &one.work.untried))),
         false => Untried::default(),
     };
-    let began = sessions.iter().map(|session| session.began).min()?;
+    let began = job.began();
     let mut report = GateReport::of(&done, &missing, &rules, &baseline, known, &untried, began);
-    report.ended = sessions.iter().map(|session| session.seen).max()?;
+    report.ended = job.seen();
 
     for text in lacks {
         report.add(Problem::new(ProblemKind::Shard, "shards", text, None));
@@ -80,7 +110,7 @@ pub fn whole_report(sessions: &[GateSession], known: &KnownFindings) -> Option<G
         let name = format!("release {release}");
         report.add(Problem::new(ProblemKind::Shard, &name, text, None));
     }
-    Some(report)
+    report
 }
 
 #[cfg(test)]
@@ -137,12 +167,12 @@ mod tests {
             began: start + began.minutes(),
             seen: start + (began + 5).minutes(),
             is_done: true,
-            ..GateSession::begin(part, &began.to_string(), work)
+            ..GateSession::new(part, work)
         }
     }
 
     fn judged(sessions: &[GateSession]) -> (Verdict, String) {
-        let report = whole_report(sessions, &KnownFindings::default()).unwrap();
+        let report = whole_report(sessions, &KnownFindings::default());
         let problems = report.problems.iter();
         let problems = problems.map(|one| format!("{}: {}", one.name, one.text));
         (report.verdict, problems.collect::<Vec<_>>().join("\n"))

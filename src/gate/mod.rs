@@ -7,7 +7,6 @@
 //! [`merge`] has the verdict on the whole.
 
 pub mod baseline;
-pub mod fetch;
 pub mod merge;
 pub mod page;
 pub mod parts;

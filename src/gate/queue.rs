@@ -8,12 +8,11 @@ use std::time::Instant;
 use keyquake::Plan;
 use keyquake::judge::History;
 use keyquake_judge::Verdict;
-use keyquake_results::RunFolder;
 use keyquake_trials::{JobShard, Sighting, TrialNote, TrialRecord, may_be_spoilt};
 
 use super::baseline::Baseline;
 use super::result::{GateResult, RANDOM, digest};
-use super::session::GateShare;
+use super::session::GateWork;
 use super::speed::Speed;
 use crate::campaign::chooser::DrawnPlan;
 use crate::campaign::file::CampaignFile;
@@ -21,6 +20,7 @@ use crate::campaign::named::{Named, Untried};
 use crate::campaign::nightly::AROUND;
 use crate::clock;
 use crate::findings::known::KnownFile;
+use crate::share::uploads::Uploads;
 use crate::trials::engine::{EndedTrial, NextTrial, Trial, TrialQueue};
 use crate::trials::examine::{ExaminedTrial, examine};
 use crate::trials::features::features;
@@ -56,7 +56,7 @@ pub struct GateQueue<'a> {
     /// Trials without a result, and why.
     pub missing: Vec<(String, String)>,
     /// Where the results of all shards meet.
-    pub share: Option<GateShare>,
+    pub share: Option<Uploads<GateWork>>,
 }
 
 /// The plans of a gate file, by their names in it.
@@ -90,9 +90,9 @@ impl GateQueue<'_> {
         self.missing.extend(missing);
     }
 
-    fn count(&mut self, result: GateResult, run: &RunFolder) {
+    fn count(&mut self, result: GateResult) {
         if let Some(share) = &mut self.share {
-            share.add_result(&result, run);
+            share.update(Some(&result.trial), |work| work.done.push(result.clone()));
         }
         self.done.push(result);
     }
@@ -202,18 +202,18 @@ impl TrialQueue for GateQueue<'_> {
         if let Some(tried) = result.trial.tried() {
             self.untried.note(&trial.named, tried);
         }
-        let run = keep(&folder, self.results)?;
+        keep(&folder, self.results)?;
         match trial.first {
             None if is_repeated => {
                 let first = Some(result);
                 let about = GateTrial { first, ..trial };
                 self.trials.repeat(Trial { plan, about });
             }
-            None => self.count(result, &run),
+            None => self.count(result),
             Some(first) => {
                 let both = result.speed.zip(first.speed);
                 result.speed = both.map(|(one, other)| one.best(other)).or(result.speed);
-                self.count(result, &run);
+                self.count(result);
             }
         }
         Ok(())

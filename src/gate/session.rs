@@ -2,20 +2,15 @@
 
 use std::path::PathBuf;
 
-use keyquake_judge::Verdict;
-use keyquake_results::RunFolder;
 use serde::{Deserialize, Serialize};
 
 use super::baseline::Baseline;
 use super::result::GateResult;
 use crate::campaign::named::Untried;
-use crate::share::archive::RunPart;
 use crate::share::kind::JobKind;
-use crate::share::planned::results::PlannedResults;
-use crate::share::planned::session::{PlannedSession, PlannedWork};
+use crate::share::session::{ShardSession, ShardWork};
 
-pub type GateSession = PlannedSession<GateWork>;
-pub type GateShare = PlannedResults<GateWork>;
+pub type GateSession = ShardSession<GateWork>;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GateWork {
@@ -53,7 +48,7 @@ impl GateOutline {
     }
 }
 
-impl PlannedWork for GateWork {
+impl ShardWork for GateWork {
     const KIND: JobKind = JobKind::Gate;
 
     fn outline(&self) -> &impl Serialize {
@@ -62,17 +57,5 @@ impl PlannedWork for GateWork {
 
     fn runs(&self) -> impl Iterator<Item = &str> {
         self.done.iter().map(|result| result.trial.id.as_str())
-    }
-}
-
-impl GateShare {
-    /// Brings a result with its run.
-    pub fn add_result(&mut self, result: &GateResult, run: &RunFolder) {
-        self.work().done.push(result.clone());
-        let parts = match result.trial.verdict {
-            Some(Verdict::Valid) => &[RunPart::Results][..],
-            _ => &[RunPart::Results, RunPart::Data],
-        };
-        self.add(parts.iter().map(|part| (run.clone(), *part)));
     }
 }

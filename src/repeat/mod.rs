@@ -10,6 +10,7 @@ pub mod exact;
 pub mod frequencies;
 pub mod hints;
 pub mod kept_plan;
+pub mod merge;
 pub mod programs;
 pub mod rate;
 pub mod revisions;

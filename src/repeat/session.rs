@@ -25,8 +25,8 @@ pub const NO_LIMIT: Duration = Duration::from_secs(365 * 24 * 3600);
 pub struct Session {
     pub subject: Subject,
     pub trials: Trials,
-    work_dir: WorkDir,
-    results: PathBuf,
+    pub work_dir: WorkDir,
+    pub results: PathBuf,
 }
 
 impl Session {

@@ -2,16 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use keyquake_trials::{Shard, TrialRecord};
+use keyquake_trials::Shard;
 use serde::{Deserialize, Serialize};
 
 use super::rate::Tally;
 use crate::share::kind::JobKind;
-use crate::share::planned::results::PlannedResults;
-use crate::share::planned::session::{PlannedSession, PlannedWork};
-
-pub type ReplaySession = PlannedSession<ReplayWork>;
-pub type ReplayShare = PlannedResults<ReplayWork>;
+use crate::share::session::ShardWork;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ReplayWork {
@@ -39,7 +35,7 @@ pub struct ReplayOutline {
     pub times: u32,
 }
 
-impl PlannedWork for ReplayWork {
+impl ShardWork for ReplayWork {
     const KIND: JobKind = JobKind::Replay;
 
     fn outline(&self) -> &impl Serialize {
@@ -63,16 +59,6 @@ impl ReplayWork {
         let mut all = Tally::default();
         self.done.values().for_each(|tally| all += *tally);
         all
-    }
-}
-
-impl ReplayShare {
-    /// Brings the result of a trial.
-    pub fn add_trial(&mut self, trial: &TrialRecord, tally: Tally) {
-        let work = self.work();
-        work.builds.extend(trial.builds.iter().cloned());
-        work.done.insert(trial.id.clone(), tally);
-        self.add([]);
     }
 }
 

@@ -10,8 +10,9 @@ use keyquake_judge::Verdict;
 use keyquake_trials::TrialRecord;
 
 use super::rate::Tally;
-use super::shard::ReplayShare;
+use super::shard::ReplayWork;
 use crate::clock;
+use crate::share::uploads::Uploads;
 use crate::trials::engine::{EndedTrial, NextTrial, Trial, TrialQueue, run_all};
 use crate::trials::features::features;
 use crate::trials::progress::{TrialProgress, log, say};
@@ -60,7 +61,7 @@ pub struct Trials {
     /// The last run that showed the finding.
     pub shown: Option<PathBuf>,
     /// Where the results of all shards meet.
-    pub share: Option<ReplayShare>,
+    pub share: Option<Uploads<ReplayWork>>,
 }
 
 impl PlanRunner for Trials {
@@ -164,7 +165,11 @@ impl TrialQueue for Round<'_> {
         };
         *tally += one;
         if let Some(share) = &mut self.trials.share {
-            share.add_trial(&record, one);
+            // A replay uploads only its tallies, because it deletes its runs.
+            share.update(None, |work| {
+                work.builds.extend(record.builds.iter().cloned());
+                work.done.insert(record.id.clone(), one);
+            });
         }
         self.trials.done += 1;
         self.trials.found += u32::from(shows);

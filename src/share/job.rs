@@ -10,8 +10,8 @@ use keyquake_trials::{JobShard, Shard};
 use super::engine::EngineVariables;
 use super::kind::JobKind;
 use super::place::SharedPlace;
-use crate::cli::ShareArgs;
 use crate::clock;
+use crate::trials::progress::note;
 
 /// A process of a job with a share.
 #[derive(Clone)]
@@ -28,34 +28,28 @@ pub struct SharedJob {
 }
 
 impl SharedJob {
-    /// `None` if neither options nor file name a share. `of_file` is the file's.
-    pub fn of(
-        args: &ShareArgs,
+    /// Determines the job that runs `file`. The job scheduler's variables supply a missing `shard` or `name`.
+    pub fn new(
+        place: &str,
+        shard: Option<Shard>,
+        name: Option<&str>,
         file: &Path,
-        of_file: Option<&String>,
-    ) -> anyhow::Result<Option<SharedJob>> {
-        let Some(place) = args.share.as_ref().or(of_file) else {
-            ensure!(
-                args.job.is_none(),
-                "--job names what shards have in common in a share: give --share too"
-            );
-            return Ok(None);
-        };
+    ) -> anyhow::Result<SharedJob> {
         let environment = EngineVariables::of_this_process();
-        let told = match args.shard {
+        let told = match shard {
             Some(shard) => Some((shard, "--shard")),
             None => environment.shard()?,
         };
         let campaign = plain(&file.file_stem().unwrap_or_default().to_string_lossy());
         let id = environment.job();
-        let is_one_of_its_kind = told.is_some() || id.is_some() || args.job.is_some();
-        let job = match &args.job {
+        let is_one_of_its_kind = told.is_some() || id.is_some() || name.is_some();
+        let job = match name {
             Some(job) => {
                 ensure!(
-                    plain(job) == *job && !job.is_empty(),
+                    plain(job) == job && !job.is_empty(),
                     "--job {job:?} can't be used: a name has letters, digits, `.`, `_` and `-`"
                 );
-                job.clone()
+                job.to_owned()
             }
             None => {
                 let id = id.unwrap_or_else(|| clock::timestamp().strftime("%Y-%m-%d").to_string());
@@ -63,13 +57,13 @@ impl SharedJob {
             }
         };
         let shard = told.map_or(Shard::WHOLE, |(shard, _)| shard);
-        Ok(Some(SharedJob {
-            place: place.clone(),
+        Ok(SharedJob {
+            place: place.to_owned(),
             campaign,
             part: JobShard { job, shard },
             told_by: told.map(|(_, source)| source),
             is_one_of_its_kind,
-        }))
+        })
     }
 
     /// Refuses the name of a job of another kind: `keyquake merge` could not tell them apart.
@@ -94,12 +88,12 @@ impl SharedJob {
     pub fn tell(&self, trials: usize, began: Instant) {
         let JobShard { job, shard } = &self.part;
         let told_by = (self.told_by).map_or(String::new(), |source| format!(" (by {source})"));
-        eprintln!(
+        note(format_args!(
             "shard {shard}{told_by} of job {job}: {} from the share {}, read in {:.1} s",
             counted(trials as u64, "trial"),
             self.place,
             began.elapsed().as_secs_f64()
-        );
+        ));
     }
 
     /// Judges the end of a shard. `brought` has the reason if not all of its results are in the share.
@@ -118,11 +112,6 @@ impl SharedJob {
         });
         ended.with_context(|| format!("run shard {shard} of job {job} again"))
     }
-}
-
-/// What the ids of a session's runs end with, so that they differ from those of all other machines.
-pub fn session_mark() -> String {
-    format!("{:05x}", rand::random::<u32>() >> 12)
 }
 
 /// A name that is the same in every store of objects.

@@ -20,6 +20,14 @@ impl JobKind {
             JobKind::Replay => "replays",
         }
     }
+
+    /// Returns the suffix of session objects. A campaign session is a directory, because it also has trial records.
+    pub fn session_suffix(self) -> &'static str {
+        match self {
+            JobKind::Campaign => "/session.json",
+            JobKind::Gate | JobKind::Replay => ".json",
+        }
+    }
 }
 
 impl fmt::Display for JobKind {

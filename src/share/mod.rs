@@ -1,8 +1,9 @@
-//! Jobs of many machines, which don't speak to each other: their results meet in a share.
+//! Sharding for campaigns, gates and replays. Shards do not communicate: they upload their results to a share.
 //!
-//! [`job`] says which shard of which job this process is, by its options or as [`engine`] reads it. [`uploads`] brings the
-//! results of a campaign to a [`place`], beside the trials; [`results`] reads those of all machines, and [`merge`] joins
-//! them. [`planned`] does this for gates and replays.
+//! [`job`] determines the shard of this process, from its options or from the job scheduler's variables ([`engine`]).
+//! Each process is a [`session`], which [`uploads`] writes to a [`place`] while the trials run. [`results`] reads the
+//! sessions back, and [`jobs`] groups them by job and shard. [`planned`] resumes and validates jobs with a fixed set of
+//! trials. Each command defines the content of its sessions, and how they are merged.
 
 pub mod archive;
 mod engine;
@@ -11,8 +12,6 @@ mod https;
 pub mod job;
 pub mod jobs;
 pub mod kind;
-mod last_tries;
-pub mod merge;
 pub mod place;
 pub mod planned;
 pub mod results;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use keyquake_trials::TrialRecord;
 
+use super::place::SharedPlace;
 use crate::findings::store::removal_order;
 
 /// The trials with data, and those with findings, which decide on the choice.
@@ -14,6 +15,15 @@ pub struct SharedRoom {
     data: BTreeMap<String, u64>,
     /// Trials that have data or findings.
     trials: BTreeMap<String, TrialRecord>,
+}
+
+/// Returns the compressed size of each run's data in the share, by run ID.
+pub fn data_sizes(place: &SharedPlace) -> anyhow::Result<BTreeMap<String, u64>> {
+    let sizes = place.list("data")?.into_iter().filter_map(|object| {
+        let name = object.name.strip_prefix("data/")?;
+        Some((name.strip_suffix(".tar.zst")?.to_owned(), object.bytes))
+    });
+    Ok(sizes.collect())
 }
 
 impl SharedRoom {

@@ -1,103 +1,126 @@
-//! What a process of a job says of itself in the share. A shard that runs again is another session of the same shard.
+//! The state that one process of a shard stores in the share. A shard that runs again starts a new session.
 
 use anyhow::{Context, ensure};
 use jiff::{SignedDuration, Timestamp};
-use keyquake_trials::{CoverageSummary, JobShard};
+use keyquake_trials::{JobShard, stable_hash};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::archive::RunPart;
 use super::kind::JobKind;
-use crate::campaign::lacks::CampaignNotes;
-use crate::campaign::named::Untried;
+use crate::clock;
 
 const FORMAT: u32 = 1;
-/// A session that goes on writes its file at least this often.
-pub const SIGN_OF_LIFE: SignedDuration = SignedDuration::from_secs(60);
-/// After so much silence a session is dead.
-const SILENCE: SignedDuration = SignedDuration::from_secs(5 * 60);
-const FILE: &str = "session.json";
+/// A running session rewrites its object at least this often.
+pub const HEARTBEAT: SignedDuration = SignedDuration::from_secs(60);
+/// A session without a heartbeat for this long is considered dead.
+const HEARTBEAT_TIMEOUT: SignedDuration = SignedDuration::from_secs(5 * 60);
+
+/// The part of a session that is specific to campaigns, gates or replays.
+pub trait ShardWork: Clone + Send + Serialize + DeserializeOwned + 'static {
+    const KIND: JobKind;
+
+    /// Returns the definition of the job. Sessions with different outlines cannot be merged.
+    fn outline(&self) -> &impl Serialize {
+        &()
+    }
+
+    /// Returns the IDs of the runs whose results are stored in the session itself.
+    fn runs(&self) -> impl Iterator<Item = &str> {
+        std::iter::empty()
+    }
+}
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ShardSession {
+pub struct ShardSession<W> {
     pub format: u32,
-    /// Differs from session to session; the ids of its runs end with it.
+    /// A random suffix of the session's run IDs, which makes them unique across hosts.
     pub mark: String,
     #[serde(flatten)]
     pub part: JobShard,
-    /// The campaign file's name without its ending: the latest job of each campaign decides.
-    pub campaign: String,
-    /// The store.
-    pub system: String,
-    pub command: String,
-    /// The kind of machine.
-    #[serde(default)]
-    pub machine: Option<String>,
     pub began: Timestamp,
-    /// When it wrote this.
+    /// The time of the last upload.
     pub seen: Timestamp,
-    /// Whether it ran to its end.
+    /// Whether the shard finished its trials and uploaded all results.
     #[serde(default)]
     pub is_done: bool,
-    /// Its trials in the share.
-    #[serde(default)]
-    pub trials: usize,
-    /// Bytes that the data of all trials in the share may take.
-    pub keep: u64,
-    /// The words of the campaign file. The notes have those that were not tried.
-    #[serde(default)]
-    pub words: Untried,
-    #[serde(default)]
-    pub notes: CampaignNotes,
-    #[serde(default)]
-    pub coverage: CoverageSummary,
+    #[serde(flatten)]
+    pub work: W,
 }
 
-impl ShardSession {
-    /// The version of a new session's file.
-    pub const FORMAT: u32 = FORMAT;
+impl<W: ShardWork> ShardSession<W> {
+    /// Returns a session that starts at the current time.
+    pub fn new(part: JobShard, work: W) -> Self {
+        let now = clock::timestamp();
+        ShardSession {
+            format: FORMAT,
+            mark: format!("{:05x}", rand::random::<u32>() >> 12),
+            part,
+            began: now,
+            seen: now,
+            is_done: false,
+            work,
+        }
+    }
 
-    /// The folder of its objects in a share.
-    pub fn folder(&self) -> String {
+    /// Returns the common prefix of the session's object names.
+    pub fn prefix(&self) -> String {
         let JobShard { job, shard } = &self.part;
+        let (kind, number) = (W::KIND.folder(), shard.number());
         let began = self.began.strftime("%Y%m%dT%H%M%SZ");
-        format!(
-            "{}/{job}/{:04}-{began}-{}",
-            JobKind::Campaign.folder(),
-            shard.number(),
-            self.mark
-        )
+        format!("{kind}/{job}/{number:04}-{began}-{}", self.mark)
     }
 
-    pub fn file(&self) -> String {
-        format!("{}/{FILE}", self.folder())
+    /// Returns the name of the object that stores the session.
+    pub fn object(&self) -> String {
+        self.prefix() + W::KIND.session_suffix()
     }
 
-    /// The name of its nth file of records.
+    /// Returns the name of the session's nth object of trial records.
     pub fn segment(&self, number: usize) -> String {
-        format!("{}/trials-{number:04}.json.zst", self.folder())
+        format!("{}/trials-{number:04}.json.zst", self.prefix())
     }
 
-    pub fn read(bytes: &[u8]) -> anyhow::Result<ShardSession> {
-        let session: ShardSession = serde_json::from_slice(bytes).context("it is damaged")?;
+    /// Returns the name of the object that stores a part of a run.
+    pub fn run_object(&self, part: RunPart, run: &str) -> String {
+        match W::KIND {
+            // All campaigns in a share have one set of findings and one storage limit.
+            JobKind::Campaign => part.object(run),
+            kind => format!("{}/{}/{}", kind.folder(), self.part.job, part.object(run)),
+        }
+    }
+
+    /// Returns whether both sessions split the same trials of one job into the same number of shards.
+    pub fn is_compatible(&self, other: &Self) -> bool {
+        let definition = |session: &Self| {
+            let outline = serde_json::to_vec(session.work.outline()).unwrap_or_default();
+            (session.part.shard.total(), stable_hash(&outline))
+        };
+        self.part.job == other.part.job && definition(self) == definition(other)
+    }
+
+    /// Returns whether the session may still be running.
+    pub fn is_alive(&self, now: Timestamp) -> bool {
+        !self.is_done && now.duration_since(self.seen) < HEARTBEAT_TIMEOUT
+    }
+
+    pub fn read(bytes: &[u8]) -> anyhow::Result<Self> {
+        let session: Self = serde_json::from_slice(bytes).context("it is damaged")?;
         ensure!(
             session.format <= FORMAT,
             "it has format {}, this keyquake knows up to {FORMAT}",
             session.format
         );
+        // A run ID becomes the name of a local directory.
+        ensure!(
+            !session.work.runs().any(|id| id.contains('/')),
+            "it is damaged"
+        );
         Ok(session)
     }
-
-    /// Whether it may still be at work.
-    pub fn is_alive(&self, now: Timestamp) -> bool {
-        !self.is_done && now.duration_since(self.seen) < SILENCE
-    }
 }
 
-/// Whether an object is the file of a session, by its name.
-pub fn is_session(object: &str) -> bool {
-    object.ends_with(&format!("/{FILE}"))
-}
-
-/// Whether an object has records of trials, by its name.
+/// Returns whether an object name denotes trial records.
 pub fn is_segment(object: &str) -> bool {
     let name = object.rsplit('/').next().unwrap_or_default();
     name.starts_with("trials-") && name.ends_with(".json.zst")

@@ -58,6 +58,7 @@ fn main() -> ExitCode {
         shards::a_gate_that_lost_its_share_must_run_again,
         shards::a_campaign_that_lost_its_share_must_run_again,
         shards::a_stopped_replay_must_run_again,
+        shards::sessions_keep_the_released_layout,
     ];
     libtest_mimic::run(&Arguments::from_args(), tests).exit_code()
 }

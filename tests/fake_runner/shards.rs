@@ -1,6 +1,7 @@
 //! Jobs with several shards, and shards that must run again. A shard exits with code 4 while the job is missing its
 //! results, so that a job scheduler restarts it.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -207,4 +208,70 @@ pub fn a_stopped_replay_must_run_again(cli: &FakeCli) {
     let merged = cli.run("merge share --json");
     assert_eq!(merged.code, 0);
     assert_eq!(merged.json()["trials"], 2);
+}
+
+/// Shards of different versions can use one share, so the object names and fields must not change.
+pub fn sessions_keep_the_released_layout(cli: &FakeCli) {
+    let id = store_finding(cli);
+    let plan = add_plan(cli, "plan.toml", "matrix/nothing-happens.toml", None);
+    cli.write("gate.toml", &format!("format = 1\n{plan}"));
+    cli.write(
+        "nightly.toml",
+        "format = 1\ntime = \"5s\"\n[combine]\nfaults = [\"none\"]\n",
+    );
+    for (line, directory, suffix, runs, fields) in [
+        (
+            "campaign nightly.toml --side-by-side 1 --seed 1 --time 21s --job a",
+            "jobs/a",
+            "/session.json",
+            Some("runs"),
+            "campaign system command machine trials keep words notes coverage",
+        ),
+        (
+            "gate gate.toml --job b",
+            "gates/b",
+            ".json",
+            Some("gates/b/runs"),
+            "gate outline done missing untried",
+        ),
+        (
+            &format!("replay {id} --times 1 --job c"),
+            "replays/c",
+            ".json",
+            None,
+            "outline subject subject_side_by_side side_by_side is_unchanged builds done",
+        ),
+    ] {
+        cli.run(&format!("{line} --share share"));
+        let names = |directory: &str| {
+            let entries = fs::read_dir(cli.path("share").join(directory)).expect(line);
+            entries
+                .flatten()
+                .map(|entry| entry.file_name().to_string_lossy().into_owned())
+        };
+        let name = names(directory)
+            .find(|name| name.starts_with("0001-"))
+            .expect(line);
+        let stem = name.trim_end_matches(".json");
+        let text = cli.read(&format!("share/{directory}/{stem}{suffix}"));
+        let session: Value = serde_json::from_str(&text).expect("JSON");
+        let mark = string(&session["mark"]);
+        assert!(stem.ends_with(&format!("Z-{mark}")), "{stem}");
+        let expected = format!("format mark job shard began seen is_done {fields}");
+        let keys = session
+            .as_object()
+            .expect("an object")
+            .keys()
+            .map(String::as_str);
+        assert_eq!(
+            BTreeSet::from_iter(keys),
+            BTreeSet::from_iter(expected.split(' '))
+        );
+        if let Some(runs) = runs {
+            assert!(
+                names(runs).any(|run| run.ends_with(&format!("{mark}.tar.zst"))),
+                "{line}"
+            );
+        }
+    }
 }

@@ -7,16 +7,16 @@ use jiff::Timestamp;
 use keyquake::with_causes;
 use keyquake_trials::{Coverage, TrialRecord};
 
-use super::archive::RunPart;
-use super::fetch::fetch_run;
-use super::jobs::Job;
-use super::place::SharedPlace;
-use super::results::SharedResults;
-use super::room::SharedRoom;
-use crate::campaign::lacks::once;
-use crate::campaign::summary::{CampaignSummary, ShardState};
+use super::lacks::once;
+use super::session::{self, CampaignJob, CampaignResults};
+use super::summary::CampaignSummary;
 use crate::findings::known::KnownFindings;
 use crate::findings::store::TrialStore;
+use crate::share::archive::RunPart;
+use crate::share::fetch::fetch_run;
+use crate::share::jobs::{Job, ShardState};
+use crate::share::place::SharedPlace;
+use crate::share::room::{SharedRoom, data_sizes};
 use crate::trials::record::read_trial;
 use crate::trials::work_dir::WorkDir;
 
@@ -24,7 +24,7 @@ use crate::trials::work_dir::WorkDir;
 const LISTED: usize = 1000;
 
 /// Copies the records of all machines into the local ledger.
-pub fn join_records(found: &SharedResults, store: &mut TrialStore) -> anyhow::Result<()> {
+pub fn join_records(found: &CampaignResults, store: &mut TrialStore) -> anyhow::Result<()> {
     let new = found.trials.values().filter(|trial| !store.has(&trial.id));
     // The data is on the machine that ran the trial.
     let new = new.map(|trial| TrialRecord {
@@ -38,7 +38,7 @@ pub fn join_records(found: &SharedResults, store: &mut TrialStore) -> anyhow::Re
 /// Fetches the runs that findings are shown by: the shortest trial of each. Says which are missing.
 pub fn fetch_runs(
     place: &SharedPlace,
-    found: &SharedResults,
+    found: &CampaignResults,
     known: &KnownFindings,
     store: &mut TrialStore,
     work_dir: &WorkDir,
@@ -66,20 +66,11 @@ pub fn fetch_runs(
 }
 
 /// Removes data from the share that is more than the latest job may keep.
-pub fn make_room(place: &SharedPlace, found: &SharedResults) -> anyhow::Result<()> {
-    let latest = found.sessions.iter().max_by_key(|session| session.began);
-    let Some(latest) = latest else {
+pub fn make_room(place: &SharedPlace, found: &CampaignResults) -> anyhow::Result<()> {
+    let Some(latest) = found.sessions.last() else {
         return Ok(());
     };
-    let data = place.list("data")?.into_iter().filter_map(|object| {
-        let id = object
-            .name
-            .strip_prefix("data/")?
-            .strip_suffix(".tar.zst")?;
-        Some((id.to_owned(), object.bytes))
-    });
-    let data: BTreeMap<String, u64> = data.collect();
-    let mut room = SharedRoom::new(latest.keep, data, found.trials.values());
+    let mut room = SharedRoom::new(latest.work.keep, data_sizes(place)?, found.trials.values());
     let excess = room.excess();
     excess
         .iter()
@@ -88,7 +79,7 @@ pub fn make_room(place: &SharedPlace, found: &SharedResults) -> anyhow::Result<(
 
 /// A summary of each job, the latest last. Each knows the trials up to its end, so that later ones don't change it.
 pub fn summaries(
-    found: &SharedResults,
+    found: &CampaignResults,
     known: &KnownFindings,
     now: Timestamp,
 ) -> Vec<(String, CampaignSummary)> {
@@ -96,13 +87,14 @@ pub fn summaries(
     trials.sort_by_key(|trial| (trial.started, &trial.id));
     let mut coverages: BTreeMap<String, (Coverage, usize)> = BTreeMap::new();
     let jobs = Job::all(&found.sessions);
-    let summary = |job: &Job<'_>| {
+    let summary = |job: &CampaignJob<'_>| {
+        let latest = &job.latest().work;
         let end = trials.partition_point(|trial| trial.started <= job.seen());
         let of_store = |from: usize| {
             let trials = trials[from.min(end)..end].iter().copied();
-            trials.filter(|trial| trial.system == job.system())
+            trials.filter(|trial| trial.system == latest.system)
         };
-        let (coverage, counted) = coverages.entry(job.system().to_owned()).or_default();
+        let (coverage, counted) = coverages.entry(latest.system.clone()).or_default();
         once(&of_store(*counted).collect::<Vec<_>>())
             .into_iter()
             .for_each(|trial| coverage.add(trial));
@@ -113,7 +105,7 @@ pub fn summaries(
             part.is_some_and(|part| part.job == job.name)
         };
         let own: Vec<&TrialRecord> = of_store.iter().filter(is_own).copied().collect();
-        let mut shards = job.shards(now);
+        let mut shards = session::shards(job, now);
         let mut trials_of: BTreeMap<u32, usize> = BTreeMap::new();
         for part in own.iter().filter_map(|trial| trial.note.part.as_ref()) {
             *trials_of.entry(part.shard.number()).or_default() += 1;
@@ -121,21 +113,21 @@ pub fn summaries(
         for shard in &mut shards {
             shard.trials = trials_of.get(&shard.number).copied().unwrap_or_default();
         }
-        let notes = job.notes(&shards, found);
-        let coverage = job.coverage(coverage.summary());
+        let notes = session::notes(job, &shards, found);
+        let coverage = session::coverage(job, coverage.summary());
         let mut summary =
             CampaignSummary::of(&of_store, &own, job.began(), &notes, known, coverage);
         summary.more_trials = summary.all_trials.len().saturating_sub(LISTED);
         summary.all_trials.truncate(LISTED);
         let summary = CampaignSummary {
             under_way: shards.iter().any(|shard| shard.state == ShardState::AtWork),
-            command: job.command().to_owned(),
+            command: job.sessions[0].work.command.clone(),
             ended: job.seen(),
             job: Some(job.name.to_owned()),
             shards,
             ..summary
         };
-        (job.campaign().to_owned(), summary)
+        (latest.campaign.clone(), summary)
     };
     jobs.iter().map(summary).collect()
 }

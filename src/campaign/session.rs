@@ -1,0 +1,183 @@
+//! The data that a campaign's shard stores in its session, and its aggregation over all sessions of a job.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use keyquake_trials::CoverageSummary;
+use serde::{Deserialize, Serialize};
+
+use super::lacks::CampaignNotes;
+use super::named::Untried;
+use super::summary::ListedShard;
+use crate::share::jobs::{Job, ShardState};
+use crate::share::kind::JobKind;
+use crate::share::results::SharedResults;
+use crate::share::session::ShardWork;
+
+pub type CampaignJob<'a> = Job<'a, CampaignWork>;
+pub type CampaignResults = SharedResults<CampaignWork>;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct CampaignWork {
+    /// The campaign file's name without its ending: the latest job of each campaign decides.
+    pub campaign: String,
+    /// The store.
+    pub system: String,
+    pub command: String,
+    /// The kind of machine.
+    #[serde(default)]
+    pub machine: Option<String>,
+    /// Its trials in the share.
+    #[serde(default)]
+    pub trials: usize,
+    /// Bytes that the data of all trials in the share may take.
+    pub keep: u64,
+    /// The words of the campaign file. The notes have those that were not tried.
+    #[serde(default)]
+    pub words: Untried,
+    #[serde(default)]
+    pub notes: CampaignNotes,
+    #[serde(default)]
+    pub coverage: CoverageSummary,
+}
+
+impl ShardWork for CampaignWork {
+    const KIND: JobKind = JobKind::Campaign;
+}
+
+/// Returns all shards of a job with their current state. The caller fills in the trial counts.
+pub fn shards(job: &CampaignJob<'_>, now: Timestamp) -> Vec<ListedShard> {
+    let shards = job.shards().map(|(number, sessions)| ListedShard {
+        number,
+        state: ShardState::of(&sessions, now),
+        sessions: sessions.len(),
+        trials: 0,
+        machine: sessions.last().and_then(|last| last.work.machine.clone()),
+        seen: sessions.last().map(|last| last.seen),
+    });
+    shards.collect()
+}
+
+/// Combines the notes of all sessions, and adds the results that are missing from the share.
+pub fn notes(
+    job: &CampaignJob<'_>,
+    shards: &[ListedShard],
+    results: &CampaignResults,
+) -> CampaignNotes {
+    let work = || job.sessions.iter().map(|session| &session.work);
+    let notes = || work().map(|work| &work.notes);
+    CampaignNotes {
+        missing: missing(job, shards, results),
+        failures: notes().flat_map(|notes| notes.failures.clone()).collect(),
+        gave_up: notes().find_map(|notes| notes.gave_up.clone()),
+        waiting: notes().flat_map(|notes| notes.waiting.clone()).collect(),
+        untried: Untried::of_all(work().map(|work| (&work.words, &work.notes.untried))),
+    }
+}
+
+fn missing(
+    job: &CampaignJob<'_>,
+    shards: &[ListedShard],
+    results: &CampaignResults,
+) -> Vec<String> {
+    let mut missing = Vec::new();
+    for (state, text) in [
+        (
+            ShardState::Died,
+            "died: run them again as parts of this job",
+        ),
+        (ShardState::NeverBegan, "never began"),
+        (ShardState::AtWork, "are still at work"),
+    ] {
+        let of_state = shards.iter().filter(|shard| shard.state == state);
+        let numbers: Vec<u32> = of_state.map(|shard| shard.number).collect();
+        missing.extend(job.describe_shards(&numbers, text));
+    }
+    let totals = job.sessions.iter().map(|one| one.part.shard.total());
+    if totals.collect::<BTreeSet<u32>>().len() > 1 {
+        missing.push("its machines were not told the same number of shards".to_owned());
+    }
+    for session in &job.sessions {
+        let found = results.records.get(&session.prefix()).copied();
+        let lost = session
+            .work
+            .trials
+            .saturating_sub(found.unwrap_or_default());
+        let may_have_come_since = shards.iter().any(|shard| {
+            shard.number == session.part.shard.number() && shard.state == ShardState::AtWork
+        });
+        if lost > 0 && !may_have_come_since {
+            missing.push(format!(
+                "{lost} of {} trials of shard {} are not in the share any more",
+                session.work.trials, session.part.shard
+            ));
+        }
+    }
+    let damaged = results.damaged.iter();
+    let damaged = damaged.filter(|object| object.is_ours && object.job() == Some(job.name));
+    missing.extend(damaged.map(|object| format!("{} can't be read: {}", object.name, object.why)));
+    missing
+}
+
+/// Adds the number of possible combinations, as the job's shards estimated it, to the coverage of the trials.
+pub fn coverage(job: &CampaignJob<'_>, tried: CoverageSummary) -> CoverageSummary {
+    let known = || job.sessions.iter().map(|session| &session.work.coverage);
+    let pairs = known().map(|coverage| coverage.pairs_possible).max();
+    let triples = known().map(|coverage| coverage.triples_possible).max();
+    CoverageSummary {
+        pairs_possible: pairs.unwrap_or_default().max(tried.pairs),
+        triples_possible: triples.unwrap_or_default().max(tried.triples),
+        ..tried
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::ToSpan;
+    use keyquake_trials::JobShard;
+
+    use super::*;
+    use crate::share::session::ShardSession;
+
+    fn session(shard: &str, began: i64, seen: i64, is_done: bool) -> ShardSession<CampaignWork> {
+        let start: Timestamp = "2026-12-01T22:00:00Z".parse().unwrap();
+        let part = JobShard {
+            job: "night".to_owned(),
+            shard: shard.parse().unwrap(),
+        };
+        ShardSession {
+            began: start + began.minutes(),
+            seen: start + seen.minutes(),
+            is_done,
+            ..ShardSession::new(part, CampaignWork::default())
+        }
+    }
+
+    #[test]
+    fn shards_that_died_or_never_began_are_named() {
+        let sessions = [
+            session("1/5", 0, 60, true),
+            // Died, and ran again.
+            session("2/5", 0, 20, false),
+            session("2/5", 21, 61, true),
+            session("3/5", 0, 20, false),
+            session("4/5", 0, 59, false),
+        ];
+        let jobs = Job::all(&sessions);
+        assert_eq!(jobs.len(), 1);
+        let now = jobs[0].began() + 61.minutes();
+        let listed = shards(&jobs[0], now);
+        let states: Vec<ShardState> = listed.iter().map(|shard| shard.state).collect();
+        use ShardState::{AtWork, Died, Done, NeverBegan};
+        assert_eq!(states, [Done, Done, Died, AtWork, NeverBegan]);
+        let missing = notes(&jobs[0], &listed, &SharedResults::default()).missing;
+        assert_eq!(missing.len(), 3);
+        assert!(
+            missing[0].starts_with("1 of 5 shards died") && missing[0].ends_with("(3)"),
+            "{missing:?}"
+        );
+        // Later all that go on are dead.
+        let later = shards(&jobs[0], now + 10.minutes());
+        assert_eq!(later[3].state, Died);
+    }
+}

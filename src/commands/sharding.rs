@@ -1,0 +1,47 @@
+//! The options `--share`, `--shard` and `--job` of campaigns, gates and replays.
+
+use std::path::Path;
+
+use anyhow::anyhow;
+use keyquake_results::shell_word;
+
+use crate::cli::ShareArgs;
+use crate::exit::{Failure, input};
+use crate::share::job::SharedJob;
+use crate::share::kind::JobKind;
+use crate::share::place::SharedPlace;
+
+/// Returns the job that runs `file`, or `None` without a share. `--share` overrides `default_share`.
+pub fn shared_job(
+    args: &ShareArgs,
+    file: &Path,
+    default_share: Option<&String>,
+) -> Result<Option<SharedJob>, Failure> {
+    let job = match args.share.as_ref().or(default_share) {
+        Some(place) => SharedJob::new(place, args.shard, args.job.as_deref(), file).map(Some),
+        None if args.job.is_none() => Ok(None),
+        None => Err(anyhow!(
+            "--job names what shards have in common in a share: give --share too"
+        )),
+    };
+    job.map_err(input)
+}
+
+/// Opens the share of a job, and checks that no job of another kind has its name. Starts threads.
+pub fn open_place(job: &SharedJob, kind: JobKind) -> Result<SharedPlace, Failure> {
+    let place = SharedPlace::open(&job.place).map_err(input)?;
+    job.check_name(&place, kind).map_err(input)?;
+    Ok(place)
+}
+
+/// Formats the options for a command line that repeats the shard.
+pub fn share_options(ShareArgs { shard, share, job }: &ShareArgs) -> impl Iterator<Item = String> {
+    let options = [
+        shard.map(|shard| format!("--shard {shard}")),
+        share
+            .as_ref()
+            .map(|share| format!("--share {}", shell_word(share.as_ref()))),
+        job.as_ref().map(|job| format!("--job {job}")),
+    ];
+    options.into_iter().flatten()
+}
