@@ -1,15 +1,14 @@
 //! Two runs side by side: verdicts, operations, speed and errors.
 
-use elle_rs::history::Kind;
+use elle_rs::history::{Kind, Phase};
 use keyquake_judge::Judgement;
-use keyquake_results::RunInfo;
+use keyquake_results::{Completion, RunInfo};
 use maud::{Markup, html};
 use serde::Serialize;
 
 use super::recording::Recording;
 use super::site::OpenRun;
 use crate::gate::speed::percentile_ms;
-use crate::trials::histories::RecordedOperation;
 
 /// A line of the comparison for one run.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -75,16 +74,14 @@ pub fn facts_of(
 }
 
 /// Successful operations until the keys were read back.
-fn speed(run: &Recording, operations: &[RecordedOperation]) -> Option<String> {
-    let events = &run.events;
-    let until = events.final_ns.unwrap_or(events.end_ns);
-    let from = events.main_ns.unwrap_or(0);
-    let in_time = operations.iter().filter(|one| one.outcome == Kind::Ok);
-    let waits = in_time.filter_map(|one| {
-        let ended = one.ended_ns.filter(|ended| *ended <= until)?;
-        (one.began_ns >= from).then(|| ended - one.began_ns)
-    });
-    let mut waits: Vec<u64> = waits.collect();
+fn speed(run: &Recording, operations: &[Completion]) -> Option<String> {
+    let collected = &run.collected;
+    let until = collected.start_of(Phase::Final).unwrap_or(collected.end_ns);
+    let from = collected.start_of(Phase::Main).unwrap_or(0);
+    let mut waits: Vec<u64> = (operations.iter())
+        .filter(|one| one.outcome == Kind::Ok && one.began_ns >= from && one.ended_ns <= until)
+        .map(|one| one.ended_ns - one.began_ns)
+        .collect();
     waits.sort_unstable();
     let seconds = until.saturating_sub(from).max(1) as f64 / 1e9;
     Some(format!(

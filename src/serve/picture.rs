@@ -1,11 +1,11 @@
 //! The timeline of a run: its faults, its leaders, and the operations of all workloads. Links lead to a closer view.
 
-use elle_rs::history::Kind;
+use elle_rs::history::{FaultStep, Kind};
 use keyquake_results::chart::{self, Scale, WIDTH};
+use keyquake_results::{Completion, FaultLife};
 use maud::{Markup, html};
 
 use super::recording::Recording;
-use crate::trials::histories::{RecordedFault, RecordedOperation};
 
 const LEFT: f64 = 70.0;
 const RIGHT: f64 = 20.0;
@@ -135,7 +135,7 @@ pub fn picture(run: &Recording, window: Window, moments: &[u64], is_linked: bool
     let label = format!(
         "Faults, leaders and operations from {}: {} faults, {} workloads.",
         window.name(),
-        run.events.faults.len(),
+        run.collected.faults.len(),
         run.workloads.len()
     );
     let moments = moments.iter().filter(|ns| is_shown(**ns, **ns));
@@ -163,16 +163,16 @@ fn lanes<'a>(
     run: &'a Recording,
     at: &impl Fn(u64) -> f64,
     is_shown: &impl Fn(u64, u64) -> bool,
-) -> Vec<Vec<&'a RecordedFault>> {
-    let mut lanes: Vec<(f64, Vec<&RecordedFault>)> = Vec::new();
-    let mut faults: Vec<&RecordedFault> = run.events.faults.values().collect();
-    faults.sort_by_key(|fault| fault.armed_ns);
+) -> Vec<Vec<&'a FaultLife>> {
+    let mut lanes: Vec<(f64, Vec<&FaultLife>)> = Vec::new();
+    let mut faults: Vec<&FaultLife> = run.collected.faults.iter().collect();
+    faults.sort_by_key(|fault| fault.began_ns());
     for fault in faults {
-        if !is_shown(fault.armed_ns, fault.end()) {
+        if !is_shown(fault.began_ns(), end(fault)) {
             continue;
         }
-        let (from, until) = (at(fault.armed_ns), at(fault.end()));
-        let until = until.max(from + chart::text_width(&fault.title(), FONT)) + 8.0;
+        let (from, until) = (at(fault.began_ns()), at(end(fault)));
+        let until = until.max(from + chart::text_width(&title(fault), FONT)) + 8.0;
         match lanes.iter_mut().find(|(taken, _)| *taken <= from) {
             Some((taken, lane)) => {
                 *taken = until;
@@ -184,10 +184,10 @@ fn lanes<'a>(
     lanes.into_iter().map(|(_, lane)| lane).collect()
 }
 
-fn bar(fault: &RecordedFault, top: f64, bottom: f64, at: &impl Fn(u64) -> f64) -> Markup {
-    let (armed, end) = (at(fault.armed_ns), at(fault.end()));
-    let effective = fault.effective_ns.map(at);
-    let title = fault.title();
+fn bar(fault: &FaultLife, top: f64, bottom: f64, at: &impl Fn(u64) -> f64) -> Markup {
+    let (armed, end) = (at(fault.began_ns()), at(end(fault)));
+    let effective = fault.time_of(FaultStep::Effective).map(at);
+    let title = title(fault);
     let is_at_right = armed + chart::text_width(&title, FONT) > WIDTH - RIGHT;
     let (x, anchor) = match is_at_right {
         true => (WIDTH - RIGHT, "end"),
@@ -211,7 +211,7 @@ fn bar(fault: &RecordedFault, top: f64, bottom: f64, at: &impl Fn(u64) -> f64) -
 
 fn leaders(run: &Recording, window: Window, top: f64, at: &impl Fn(u64) -> f64) -> Markup {
     let ends = run.leaders.iter().skip(1).map(|(since, _)| *since);
-    let spans = run.leaders.iter().zip(ends.chain([run.events.end_ns]));
+    let spans = run.leaders.iter().zip(ends.chain([run.collected.end_ns]));
     let spans =
         spans.filter(|((since, _), until)| *since <= window.until_ns && *until >= window.from_ns);
     html! {
@@ -231,7 +231,7 @@ fn leaders(run: &Recording, window: Window, top: f64, at: &impl Fn(u64) -> f64) 
 /// The answers of a workload in each column, stacked by outcome.
 fn workload(
     name: &str,
-    operations: &[RecordedOperation],
+    operations: &[Completion],
     window: Window,
     top: f64,
     at: &impl Fn(u64) -> f64,
@@ -239,9 +239,7 @@ fn workload(
     let column_ns = window.length_ns() as f64 / COLUMNS as f64;
     let mut counts = [[0_u32; 3]; COLUMNS];
     for operation in operations {
-        let ended = operation
-            .ended_ns
-            .and_then(|ns| ns.checked_sub(window.from_ns));
+        let ended = operation.ended_ns.checked_sub(window.from_ns);
         let column = ended.map_or(COLUMNS, |ns| (ns as f64 / column_ns) as usize);
         if let Some(counts) = counts.get_mut(column) {
             counts[match operation.outcome {
@@ -316,24 +314,20 @@ fn parts(window: Window, bottom: f64, at: &impl Fn(u64) -> f64) -> Markup {
     }
 }
 
-impl RecordedFault {
-    /// "kill n1, n2".
-    pub fn title(&self) -> String {
-        let nodes = self
-            .nodes
-            .iter()
-            .map(|node| format!("n{}", u32::from(*node) + 1));
-        let nodes: Vec<String> = nodes.collect();
-        format!("{} {}", self.name, nodes.join(", "))
-            .trim_end()
-            .to_owned()
-    }
+/// Returns the name of a fault with its nodes: "kill n1, n2".
+pub fn title(fault: &FaultLife) -> String {
+    let nodes: Vec<String> = (fault.nodes.iter())
+        .map(|node| format!("n{}", u32::from(*node) + 1))
+        .collect();
+    format!("{} {}", fault.name, nodes.join(", "))
+        .trim_end()
+        .to_owned()
+}
 
-    /// An operator's step has no end, and lasts as long as it takes to have an effect.
-    fn end(&self) -> u64 {
-        let last = self.ended_ns.or(self.effective_ns);
-        last.unwrap_or(self.armed_ns)
-    }
+/// An operator's step has no end, and lasts as long as it takes to have an effect.
+fn end(fault: &FaultLife) -> u64 {
+    let last = fault.ended_ns().or(fault.time_of(FaultStep::Effective));
+    last.unwrap_or(fault.began_ns())
 }
 
 fn round(number: f64) -> String {

@@ -1,15 +1,14 @@
-//! The histories of one run in the form that pictures and comparisons need.
+//! The histories of one run, as the report reads them, with the details that zooming and comparisons need.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use elle_rs::history::FaultStep;
 use elle_rs::history::file::Reader;
 use keyquake::Plan;
 use keyquake::judge::object_histories;
-use keyquake_judge::Judgement;
-use keyquake_results::RunFolder;
+use keyquake_judge::{Finding, Judgement};
+use keyquake_results::{Collected, Completion, RunFolder};
 
-use crate::trials::histories::{self, RecordedEvents, RecordedFault, RecordedOperation};
+use crate::trials::histories;
 
 /// Different texts of errors that are kept: a store may put a number into each.
 const ERRORS: usize = 100;
@@ -18,34 +17,24 @@ const ERROR: usize = 160;
 
 #[derive(Default)]
 pub struct Recording {
-    /// Their end is that of the longest history.
-    pub events: RecordedEvents,
+    /// The faults, the phases, and the operations that findings name.
+    pub collected: Collected,
     /// Operations that were answered.
-    pub workloads: BTreeMap<String, Vec<RecordedOperation>>,
+    pub workloads: BTreeMap<&'static str, Vec<Completion>>,
     /// Since when each leader was known.
     pub leaders: Vec<(u64, String)>,
     /// The number of operations that ended with each text.
     pub errors: BTreeMap<String, u64>,
-    /// The operations that findings name, by history and index.
-    named: BTreeMap<(Option<String>, u64), RecordedOperation>,
     /// What could not be read.
     pub trouble: Vec<String>,
 }
 
-/// The operations that findings name, by history and index.
-type Named = BTreeSet<(Option<String>, u64)>;
-
 impl Recording {
     /// Parts that can't be read are missing, and named.
     pub fn read(run: &RunFolder, judgement: Option<&Judgement>) -> Recording {
-        let invariants = judgement.iter().flat_map(|judgement| &judgement.invariants);
-        let findings = invariants.flat_map(|one| &one.findings);
-        let wanted = findings.flat_map(|one| one.ops.iter().map(|op| (one.history.clone(), *op)));
-        let wanted = wanted.collect();
         let mut all = Recording::default();
         if run.has_data() {
-            all.read_own(run, &wanted);
-            all.read_objects(run, &wanted);
+            all.read_histories(run, judgement);
         }
         match histories::leaders(run) {
             Ok(leaders) => all.leaders = leaders,
@@ -54,90 +43,48 @@ impl Recording {
         all
     }
 
-    /// An operation by its history (`None`: the run's own) and the index of its invocation.
-    pub fn operation(&self, history: Option<&str>, index: u64) -> Option<&RecordedOperation> {
-        self.named.get(&(history.map(str::to_owned), index))
+    /// Returns the time at which the last operation of a finding completed, or else started.
+    pub fn last_operation_ns(&self, finding: &Finding) -> Option<u64> {
+        let operation = self.collected.operation(finding, *finding.ops.last()?)?;
+        let ending = operation.ending.as_ref();
+        Some(ending.map_or(operation.began_ns, |ending| ending.time_ns))
     }
 
-    fn read_own(&mut self, run: &RunFolder, wanted: &Named) {
-        let events = match Reader::open(&run.history()) {
-            Ok(events) => events,
-            Err(error) => return self.trouble.push(error.to_string()),
-        };
-        let mut recorded = RecordedEvents::default();
-        let read = recorded.read(events, |operation, error| {
-            let workload = operation.workload.unwrap_or_default();
-            self.add(None, workload, operation, error, wanted);
-        });
-        if let Err(error) = read {
-            self.trouble.push(error.to_string());
-        }
-        self.events = recorded;
-    }
-
-    fn read_objects(&mut self, run: &RunFolder, wanted: &Named) {
-        let plan = run.read_plan().map_err(anyhow::Error::from);
-        let Ok(plan) = plan.and_then(|text| Plan::parse(&text)) else {
-            let text = "the plan can't be read, so only registers and lists are shown";
-            return self.trouble.push(text.to_owned());
-        };
-        for history in object_histories(run, &plan) {
-            let name = Some(&*history.name);
-            let read = histories::read_objects(&history.path, |operation, error| {
-                if operation.node.is_some() {
-                    let end_ns = operation.ended_ns.unwrap_or(operation.began_ns);
-                    self.events.end_ns = self.events.end_ns.max(end_ns);
-                    self.add(name, history.workload, operation, error, wanted);
+    fn read_histories(&mut self, run: &RunFolder, judgement: Option<&Judgement>) {
+        let mut report_error = |error: &dyn ToString| self.trouble.push(error.to_string());
+        let reader = Reader::open(&run.history()).inspect_err(|error| report_error(error));
+        let events = (reader.into_iter().flatten())
+            .map_while(|event| event.inspect_err(|error| report_error(error)).ok());
+        let plan = run
+            .read_plan()
+            .ok()
+            .and_then(|text| Plan::parse(&text).ok());
+        let objects = plan.as_ref().map(|plan| object_histories(run, plan));
+        let wanted = (judgement.iter())
+            .flat_map(|judgement| &judgement.invariants)
+            .flat_map(|invariant| &invariant.findings)
+            .flat_map(|finding| finding.ops.iter().map(move |index| (finding, *index)));
+        self.collected = Collected::read(
+            events,
+            &objects.unwrap_or_default(),
+            wanted,
+            |workload, completion, error| {
+                self.workloads
+                    .entry(workload.name())
+                    .or_default()
+                    .push(completion);
+                if let Some(error) = error {
+                    let text: String = error.chars().take(ERROR).collect();
+                    if self.errors.len() < ERRORS || self.errors.contains_key(&text) {
+                        *self.errors.entry(text).or_default() += 1;
+                    }
                 }
-            });
-            if let Err(error) = read {
-                self.trouble.push(format!("{}: {error}", history.name));
-            }
+            },
+        );
+        if plan.is_none() {
+            let text = "the plan can't be read, so only registers and lists are shown";
+            self.trouble.push(text.to_owned());
         }
-    }
-
-    fn add(
-        &mut self,
-        history: Option<&str>,
-        workload: &str,
-        operation: RecordedOperation,
-        error: Option<&str>,
-        wanted: &Named,
-    ) {
-        if !wanted.is_empty() {
-            let name = (history.map(str::to_owned), operation.index);
-            if wanted.contains(&name) {
-                self.named.insert(name, operation);
-            }
-        }
-        if operation.ended_ns.is_some() {
-            match self.workloads.get_mut(workload) {
-                Some(operations) => operations.push(operation),
-                None => _ = self.workloads.insert(workload.to_owned(), vec![operation]),
-            }
-        }
-        if let Some(error) = error {
-            self.add_error(error);
-        }
-    }
-
-    fn add_error(&mut self, text: &str) {
-        let text: String = text.chars().take(ERROR).collect();
-        if self.errors.len() < ERRORS || self.errors.contains_key(&text) {
-            *self.errors.entry(text).or_default() += 1;
-        }
-    }
-}
-
-impl RecordedFault {
-    /// Its last step in words.
-    pub fn outcome(&self) -> &'static str {
-        match (self.last_step, self.effective_ns) {
-            (FaultStep::Armed, _) => "armed only",
-            (FaultStep::HealFailed, _) => "healing failed",
-            (FaultStep::Healed, Some(_)) => "effective, healed",
-            (_, Some(_)) => "effective",
-            _ => "no effect",
-        }
+        self.trouble.append(&mut self.collected.unread);
     }
 }

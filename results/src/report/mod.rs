@@ -12,10 +12,10 @@ mod summary;
 
 use elle_rs::history::Event;
 use keyquake_audit::EvidenceIndex;
-use keyquake_judge::{Judgement, ObjectHistory};
+use keyquake_judge::{Finding, Judgement, ObjectHistory};
 
 use crate::run_info::RunInfo;
-use collect::OperationId;
+pub use collect::{Collected, Completion, Counts, FaultLife};
 pub use junit::{checks as junit_of_checks, render as junit_of_run};
 pub use page::{STYLE, chart, document};
 pub use summary::{InvariantLine, Summary, symbol};
@@ -51,13 +51,11 @@ impl Report {
         judgement: &Judgement,
         evidence: Option<&EvidenceIndex>,
     ) -> Report {
-        let shown = shown_operations(judgement, objects).collect();
-        let collected = collect::Collected::read(events, objects, &shown);
+        let collected = Collected::read(events, objects, shown_operations(judgement), |_, _, _| {});
         let faults = (collected.faults.proven(), collected.faults.len());
         let view = page::View {
             run,
             plan: plan_toml,
-            objects,
             collected: &collected,
             judgement,
             evidence,
@@ -78,16 +76,12 @@ const FINDINGS_IN_FULL: usize = 8;
 const OPERATIONS_PER_FINDING: usize = 12;
 
 /// The operations that the page will show.
-fn shown_operations(
-    judgement: &Judgement,
-    objects: &[ObjectHistory],
-) -> impl Iterator<Item = OperationId> {
+fn shown_operations(judgement: &Judgement) -> impl Iterator<Item = (&Finding, u64)> {
     let invariants = judgement.invariants.iter();
     let findings = invariants.flat_map(|one| one.findings.iter().take(FINDINGS_IN_FULL));
     findings.flat_map(|finding| {
-        let history = finding.object_history(objects);
         let ops = finding.ops.iter().take(OPERATIONS_PER_FINDING);
-        ops.map(move |&index| OperationId { history, index })
+        ops.map(move |&index| (finding, index))
     })
 }
 

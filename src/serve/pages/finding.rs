@@ -137,15 +137,9 @@ fn logs(one: &FindingHistory, open: &OpenRun) -> Markup {
     let findings = invariants.filter(|invariant| invariant.id == sighting.invariant);
     let findings = findings.flat_map(|invariant| &invariant.findings);
     let mut findings = findings.filter(|finding| finding.anomaly == sighting.anomaly);
-    let moment = sighting.time_ns.or_else(|| {
-        findings.find_map(|finding| {
-            let last = finding.ops.last()?;
-            let operation = open
-                .recording
-                .operation(finding.history.as_deref(), *last)?;
-            Some(operation.ended_ns.unwrap_or(operation.began_ns))
-        })
-    });
+    let moment = sighting
+        .time_ns
+        .or_else(|| findings.find_map(|finding| open.recording.last_operation_ns(finding)));
     let nodes = moment.map(|moment| log_lines::around(&open.run.folder, moment));
     html! {
         @if let Some(moment) = moment {
@@ -158,7 +152,7 @@ fn logs(one: &FindingHistory, open: &OpenRun) -> Markup {
             @if nodes.iter().flatten().next().is_none() { p { "No node logged anything then, or the logs were removed." } }
             p {
                 a href={ (up(DEPTH)) "runs/" (super::segment(open.run.id())) "/index.html"
-                    (super::super::picture::Window::around(moment, open.recording.events.end_ns).link()) } { "The run at this moment" }
+                    (super::super::picture::Window::around(moment, open.recording.collected.end_ns).link()) } { "The run at this moment" }
             }
         }
     }

@@ -116,14 +116,14 @@ fn timeline(
     let moments: Vec<u64> = findings.filter_map(|one| moment(open, one)).collect();
     let is_linked = medium == Medium::Server;
     let window = match is_linked {
-        true => Window::of_query(query, recording.events.end_ns),
-        false => Window::whole(recording.events.end_ns),
+        true => Window::of_query(query, recording.collected.end_ns),
+        false => Window::whole(recording.collected.end_ns),
     };
     html! {
         h2 id="time" { "Over time" }
         @for trouble in &recording.trouble { p.soft { (trouble) } }
-        @if recording.events.end_ns == 0 { p { "There is no history to draw." } } @else {
-            @if is_linked { (picture::links(window, recording.events.end_ns)) }
+        @if recording.collected.end_ns == 0 { p { "There is no history to draw." } } @else {
+            @if is_linked { (picture::links(window, recording.collected.end_ns)) }
             (picture::picture(recording, window, &moments, is_linked))
             ul.legend {
                 li.ok { "■ ok" } li.fail { "■ fail" } li.info { "■ unknown effect" }
@@ -135,10 +135,9 @@ fn timeline(
 
 /// When a finding was seen.
 fn moment(open: &OpenRun, finding: &Finding) -> Option<u64> {
-    let last = finding.ops.last();
-    let operation = last.and_then(|op| open.recording.operation(finding.history.as_deref(), *op));
-    let ended = operation.map(|one| one.ended_ns.unwrap_or(one.began_ns));
-    ended.or(finding.time_ns)
+    open.recording
+        .last_operation_ns(finding)
+        .or(finding.time_ns)
 }
 
 fn counterexamples(open: &OpenRun, invariants: &[&InvariantVerdict]) -> Markup {
@@ -159,7 +158,7 @@ fn counterexamples(open: &OpenRun, invariants: &[&InvariantVerdict]) -> Markup {
 }
 
 fn counterexample(open: &OpenRun, finding: &Finding) -> Markup {
-    let operation = |op: &u64| open.recording.operation(finding.history.as_deref(), *op);
+    let operation = |op: &u64| open.recording.collected.operation(finding, *op);
     let operations = finding.ops.iter().take(FINDINGS);
     let operations: Vec<_> = operations
         .filter_map(|op| Some((op, operation(op)?)))
@@ -179,14 +178,14 @@ fn counterexample(open: &OpenRun, finding: &Finding) -> Markup {
                     @for (op, one) in operations {
                         li {
                             "operation " (op) ": " (seconds(one.began_ns)) " to "
-                            (one.ended_ns.map_or("no answer".to_owned(), seconds))
+                            (one.ending.as_ref().map_or("no answer".to_owned(), |ending| seconds(ending.time_ns)))
                             @if let Some(node) = one.node { " on n" (u32::from(node) + 1) }
                         }
                     }
                 }
             }
             @if let Some(moment) = moment(open, finding) {
-                a href=(Window::around(moment, open.recording.events.end_ns).link()) { "Around " (seconds(moment)) }
+                a href=(Window::around(moment, open.recording.collected.end_ns).link()) { "Around " (seconds(moment)) }
             }
         }
     }
@@ -219,22 +218,22 @@ fn faults(open: &OpenRun) -> Markup {
     let recording = &open.recording;
     let clock = |ns: u64| keyquake_results::chart::clock(ns as f64 / 1e9);
     html! {
-        @if !recording.events.faults.is_empty() {
+        @if !recording.collected.faults.is_empty() {
             h2 { "Faults and steps" }
             table.rows {
                 thead { tr { th scope="col" { "Fault" } th scope="col" { "Outcome" } th scope="col" { "From" } th scope="col" { "Until" } } }
                 tbody {
-                    @for fault in recording.events.faults.values().take(ROWS) {
+                    @for fault in recording.collected.faults.iter().take(ROWS) {
                         tr {
-                            th scope="row" { (fault.title()) }
+                            th scope="row" { (picture::title(fault)) }
                             td { (fault.outcome()) }
-                            td.nowrap data-name="From" { a href=(Window::around(fault.armed_ns, recording.events.end_ns).link()) { (clock(fault.armed_ns)) } }
-                            td.nowrap data-name="Until" { (fault.ended_ns.map(clock).unwrap_or_default()) }
+                            td.nowrap data-name="From" { a href=(Window::around(fault.began_ns(), recording.collected.end_ns).link()) { (clock(fault.began_ns())) } }
+                            td.nowrap data-name="Until" { (fault.ended_ns().map(clock).unwrap_or_default()) }
                         }
                     }
                 }
             }
-            @if let Some(more @ 1..) = recording.events.faults.len().checked_sub(ROWS) { p.soft { "And " (more) " more." } }
+            @if let Some(more @ 1..) = recording.collected.faults.len().checked_sub(ROWS) { p.soft { "And " (more) " more." } }
         }
     }
 }

@@ -56,11 +56,13 @@ impl Faults {
         self.lives.len()
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.lives.is_empty()
+    }
+
     /// The numbers of faults that took effect, and that were undone.
     pub fn proven(&self) -> usize {
-        self.iter()
-            .filter(|life| life.outcome() == "effective, healed")
-            .count()
+        self.iter().filter(|life| life.is_proven()).count()
     }
 }
 
@@ -90,19 +92,25 @@ impl FaultLife {
             && self.time_of(FaultStep::Ineffective).is_none()
     }
 
+    /// Whether it took effect and was healed.
+    pub fn is_proven(&self) -> bool {
+        self.was_effective()
+            && self.time_of(FaultStep::Healed).is_some()
+            && self.time_of(FaultStep::HealFailed).is_none()
+    }
+
     /// How it went, in a few words.
     pub fn outcome(&self) -> &'static str {
-        let healed = self.time_of(FaultStep::Healed).is_some();
-        let failed = self.time_of(FaultStep::HealFailed).is_some();
-        match (
-            self.was_effective(),
-            self.time_of(FaultStep::Ineffective).is_some(),
-        ) {
-            _ if failed => "healing failed",
-            (true, _) if healed => "effective, healed",
-            (true, _) => "effective, not healed",
-            (_, true) => "no effect",
-            _ => "armed only",
+        if self.time_of(FaultStep::HealFailed).is_some() {
+            "healing failed"
+        } else if self.is_proven() {
+            "effective, healed"
+        } else if self.was_effective() {
+            "effective, not healed"
+        } else if self.time_of(FaultStep::Ineffective).is_some() {
+            "no effect"
+        } else {
+            "armed only"
         }
     }
 }

@@ -11,15 +11,15 @@ mod operations;
 use std::collections::{BTreeMap, BTreeSet};
 
 use elle_rs::history::{Event, Kind, Phase};
-use keyquake_judge::ObjectHistory;
+use keyquake_judge::{Finding, ObjectHistory};
 
 use super::describe::action;
 pub use bins::{Bin, Timeline};
 pub use errors::{ErrorGroup, Errors};
 pub use faults::{FaultLife, Faults};
 pub use kinds::{KindStats, OpKind, Workload};
-use operations::{Entry, OneHistory};
-pub use operations::{Involved, OperationId};
+pub use operations::{Completion, Involved};
+use operations::{Entry, OneHistory, OperationId};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
@@ -29,7 +29,7 @@ pub struct Counts {
 }
 
 impl Counts {
-    fn add(&mut self, kind: Kind) {
+    pub fn add(&mut self, kind: Kind) {
         match kind {
             Kind::Invoke => {}
             Kind::Ok => self.ok += 1,
@@ -57,23 +57,34 @@ pub struct Collected {
     /// Texts of errors, with counts.
     pub errors: Errors,
     pub faults: Faults,
-    pub phases: Vec<(Phase, u64)>,
+    phases: Vec<(Phase, u64)>,
+    /// The workloads with histories of their own.
+    pub objects: Vec<ObjectHistory>,
     /// The operations that findings name.
-    pub involved: BTreeMap<OperationId, Involved>,
+    involved: BTreeMap<OperationId, Involved>,
     /// Histories that could not be read, and why.
     pub unread: Vec<String>,
 }
 
 impl Collected {
-    /// Reads each history once: that of registers and lists, then those of objects. `shown` are the operations
-    /// to keep whole.
-    pub fn read(
+    /// Reads each history once: that of registers and lists, then those of objects.
+    ///
+    /// Keeps the `wanted` operations of findings for [`Self::operation`]. Calls `on_completion` with the workload and
+    /// the error message of each client operation that completed.
+    pub fn read<'a>(
         events: impl Iterator<Item = Event>,
         objects: &[ObjectHistory],
-        shown: &BTreeSet<OperationId>,
+        wanted: impl Iterator<Item = (&'a Finding, u64)>,
+        mut on_completion: impl FnMut(Workload, Completion, Option<&str>),
     ) -> Self {
-        let mut all = Collected::default();
-        let mut operations = OneHistory::new(None, shown);
+        let mut all = Collected {
+            objects: objects.to_vec(),
+            ..Collected::default()
+        };
+        let shown: BTreeSet<OperationId> = wanted
+            .filter_map(|(finding, index)| all.operation_id(finding, index))
+            .collect();
+        let mut operations = OneHistory::new(None, &shown, &mut on_completion);
         for event in events {
             all.end_ns = all.end_ns.max(event.time_ns());
             match event {
@@ -86,7 +97,7 @@ impl Collected {
             }
         }
         for (position, history) in objects.iter().enumerate() {
-            let operations = OneHistory::new(Some(position), shown);
+            let operations = OneHistory::new(Some(position), &shown, &mut on_completion);
             if let Err(error) = objects::read(&mut all, history, operations) {
                 all.unread.push(format!("{}: {error}", history.name));
             }
@@ -94,9 +105,21 @@ impl Collected {
         all
     }
 
-    /// Whether the history says that it is complete.
-    pub fn has_end(&self) -> bool {
-        self.phases.iter().any(|(phase, _)| *phase == Phase::End)
+    /// Returns the operation of a finding with this index, if it was wanted and is in its history.
+    pub fn operation(&self, finding: &Finding, index: u64) -> Option<&Involved> {
+        self.involved.get(&self.operation_id(finding, index)?)
+    }
+
+    fn operation_id(&self, finding: &Finding, index: u64) -> Option<OperationId> {
+        let history = finding.object_history(&self.objects);
+        // If the finding's history was not read, the index would select an unrelated operation of `history.kqh`.
+        (history.is_some() || finding.history.is_none()).then_some(OperationId { history, index })
+    }
+
+    /// Returns the time at which a phase started. Only a complete history has [`Phase::End`].
+    pub fn start_of(&self, phase: Phase) -> Option<u64> {
+        let start = self.phases.iter().find(|(started, _)| *started == phase);
+        start.map(|(_, time_ns)| *time_ns)
     }
 
     /// Invocations that never completed.

@@ -4,15 +4,23 @@ use std::collections::{BTreeSet, HashMap};
 
 use elle_rs::history::{Kind, Op};
 
-use super::{Collected, OpKind};
+use super::{Collected, OpKind, Workload};
 
 /// What a finding names an operation by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct OperationId {
+pub(super) struct OperationId {
     /// Which of the histories of objects it stands in; `None`: in `history.kqh`.
     pub history: Option<usize>,
     /// The index of its invocation there.
     pub index: u64,
+}
+
+/// The times and the outcome of a client operation that completed.
+#[derive(Clone, Copy, Debug)]
+pub struct Completion {
+    pub began_ns: u64,
+    pub ended_ns: u64,
+    pub outcome: Kind,
 }
 
 /// An operation that a finding names.
@@ -87,14 +95,20 @@ pub(super) struct OneHistory<'a> {
     /// Which of the histories of objects it is; `None`: `history.kqh`.
     history: Option<usize>,
     shown: &'a BTreeSet<OperationId>,
+    on_completion: &'a mut dyn FnMut(Workload, Completion, Option<&str>),
     open: HashMap<u32, Open>,
 }
 
 impl<'a> OneHistory<'a> {
-    pub fn new(history: Option<usize>, shown: &'a BTreeSet<OperationId>) -> OneHistory<'a> {
+    pub fn new(
+        history: Option<usize>,
+        shown: &'a BTreeSet<OperationId>,
+        on_completion: &'a mut dyn FnMut(Workload, Completion, Option<&str>),
+    ) -> OneHistory<'a> {
         OneHistory {
             history,
             shown,
+            on_completion,
             open: HashMap::new(),
         }
     }
@@ -158,6 +172,14 @@ impl<'a> OneHistory<'a> {
             count(all, &entry, open.as_ref());
         }
         let Some(open) = open else { return };
+        if entry.is_client {
+            let completion = Completion {
+                began_ns: open.time_ns,
+                ended_ns: entry.time_ns,
+                outcome: entry.kind,
+            };
+            (self.on_completion)(open.operation.workload(), completion, entry.error);
+        }
         let begun = self.id(open.index);
         // Findings on corrupt values that were stored by earlier versions name the completion.
         let Some(id) = begun.or_else(|| self.id(entry.index)) else {

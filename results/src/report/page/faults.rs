@@ -167,7 +167,7 @@ pub fn section(view: &View) -> Markup {
     html! {
         section aria-labelledby="faults" {
             h2 id="faults" { "Faults" }
-            @if faults.len() == 0 {
+            @if faults.is_empty() {
                 p { "No fault was injected." }
             } @else {
                 div.scroll {
@@ -190,7 +190,7 @@ pub fn section(view: &View) -> Markup {
 }
 
 fn row(view: &View, life: &FaultLife) -> Markup {
-    let proven = life.outcome() == "effective, healed";
+    let proven = life.is_proven();
     html! {
         tr {
             th.nowrap scope="row" { (title(view.run, life)) }

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 
 use super::{View, causes, lifelines};
 use crate::meaning;
-use crate::report::collect::{Involved, OperationId};
+use crate::report::collect::Involved;
 use crate::report::describe::shortened;
 use crate::report::{FINDINGS_IN_FULL, OPERATIONS_PER_FINDING, counted};
 
@@ -70,14 +70,15 @@ fn of_invariant(view: &View, invariant: &InvariantVerdict) -> Markup {
 
 fn in_full(view: &View, invariant: &InvariantVerdict, finding: &Finding) -> Markup {
     let named = &finding.ops[..finding.ops.len().min(OPERATIONS_PER_FINDING)];
-    let history = finding.object_history(view.objects);
-    let involved = |&index| view.collected.involved.get(&OperationId { history, index });
+    let involved = |&index| view.collected.operation(finding, index);
     let mut involved: Vec<&Involved> = named.iter().filter_map(involved).collect();
     let lost = named.len() - involved.len();
     // As the picture and the history have them: by when they began.
     involved.sort_by_key(|one| one.index);
-    let file = history.and_then(|history| view.objects.get(history));
-    let file = file.map(|history| history.name.as_str());
+    let objects = &view.collected.objects;
+    let file = finding
+        .object_history(objects)
+        .map(|position| objects[position].name.as_str());
     html! {
         article.finding.inconclusive[invariant.verdict == Verdict::Inconclusive] {
             h3 {

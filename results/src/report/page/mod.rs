@@ -14,7 +14,7 @@ mod run;
 mod verdict;
 
 use keyquake_audit::EvidenceIndex;
-use keyquake_judge::{Judgement, ObjectHistory};
+use keyquake_judge::Judgement;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::collect::Collected;
@@ -27,8 +27,6 @@ pub const STYLE: &str = include_str!("style.css");
 pub struct View<'a> {
     pub run: &'a RunInfo,
     pub plan: &'a str,
-    /// The workloads with histories of their own.
-    pub objects: &'a [ObjectHistory],
     /// All that is shown of the histories.
     pub collected: &'a Collected,
     pub judgement: &'a Judgement,

@@ -94,14 +94,9 @@ fn picture(view: &View, workload: Workload, timeline: &Timeline) -> Markup {
 
 /// The phases that begin in the middle of the picture, as dashed lines.
 fn phases(view: &View, time: &Scale, top: f64, bottom: f64) -> Markup {
-    let start = view
-        .collected
-        .phases
-        .iter()
-        .find(|(phase, _)| *phase == Phase::Final);
     html! {
-        @if let Some((_, ns)) = start {
-            @let x = time.at(*ns as f64 / 1e9);
+        @if let Some(ns) = view.collected.start_of(Phase::Final) {
+            @let x = time.at(ns as f64 / 1e9);
             path.phase d=(format!("M{x:.1} {top}V{bottom}")) {}
             text.tick x=(format!("{:.1}", x - 4.0)) y=(top + 10.0) text-anchor="end" { "final reads →" }
         }
