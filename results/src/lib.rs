@@ -18,8 +18,8 @@ mod store;
 pub use exact_run::{ExactRun, ExactSeed};
 pub use invariants::{invariants, meaning};
 pub use report::{
-    Collected, Completion, Counts, FaultLife, InvariantLine, Report, STYLE, Summary, chart,
-    counted, document, junit_of_checks, symbol,
+    Collected, Completion, Counts, FaultLife, InvariantLine, Report, STYLE, Summary, TimeChart,
+    chart, counted, counterexample, document, junit_of_checks, node_name, seconds, symbol,
 };
 pub use run_info::{
     BinaryInfo, EncryptionInfo, HostInfo, ImageInfo, KeyStep, NetworkInfo, NodeInfo, PhaseTiming,

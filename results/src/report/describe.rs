@@ -3,6 +3,8 @@
 use elle_rs::history::{Action, Kind, Op, Step, words};
 use keyquake_judge::RootCause;
 
+use crate::run_info::RunInfo;
+
 /// What an operation asked, or what came back.
 pub fn action(op: &Op) -> String {
     let done = op.kind == Kind::Ok;
@@ -44,6 +46,19 @@ fn step(step: &Step, done: bool) -> String {
         } if done => format!("read key {key} → {}", words::list(list)),
         Step::Read { key, .. } => format!("read key {key}"),
     }
+}
+
+/// Returns the name of a node by its position, also for a run whose `run.json` is unreadable.
+pub fn node_name(run: Option<&RunInfo>, node: u16) -> String {
+    run.map_or_else(
+        || format!("n{}", u32::from(node) + 1),
+        |run| run.node_name(node),
+    )
+}
+
+/// Converts nanoseconds to seconds.
+pub fn seconds(ns: u64) -> f64 {
+    ns as f64 / 1e9
 }
 
 /// A moment of the run in seconds, to the millisecond.

@@ -16,8 +16,9 @@ use keyquake_judge::{Finding, Judgement, ObjectHistory};
 
 use crate::run_info::RunInfo;
 pub use collect::{Collected, Completion, Counts, FaultLife};
+pub use describe::{node_name, seconds};
 pub use junit::{checks as junit_of_checks, render as junit_of_run};
-pub use page::{STYLE, chart, document};
+pub use page::{STYLE, TimeChart, chart, counterexample, document};
 pub use summary::{InvariantLine, Summary, symbol};
 
 #[derive(Clone, Debug)]
@@ -72,15 +73,12 @@ impl Report {
 /// broken a thousand times, and the first few say it all.
 const FINDINGS_IN_FULL: usize = 8;
 
-/// Operations shown per finding.
-const OPERATIONS_PER_FINDING: usize = 12;
-
 /// The operations that the page will show.
 fn shown_operations(judgement: &Judgement) -> impl Iterator<Item = (&Finding, u64)> {
     let invariants = judgement.invariants.iter();
     let findings = invariants.flat_map(|one| one.findings.iter().take(FINDINGS_IN_FULL));
     findings.flat_map(|finding| {
-        let ops = finding.ops.iter().take(OPERATIONS_PER_FINDING);
+        let ops = finding.ops.iter().take(collect::OPERATIONS_PER_FINDING);
         ops.map(move |&index| (finding, index))
     })
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use keyquake::with_causes;
 use keyquake_audit::EvidenceIndex;
 use keyquake_judge::{Finding, InvariantVerdict, Verdict};
-use keyquake_results::{meaning, shell_word};
+use keyquake_results::{FaultLife, chart, meaning, node_name, seconds, shell_word};
 use maud::{Markup, html};
 
 use super::super::index::IndexedRun;
@@ -124,7 +124,7 @@ fn timeline(
         @for trouble in &recording.trouble { p.soft { (trouble) } }
         @if recording.collected.end_ns == 0 { p { "There is no history to draw." } } @else {
             @if is_linked { (picture::links(window, recording.collected.end_ns)) }
-            (picture::picture(recording, window, &moments, is_linked))
+            (picture::picture(open.run.info.as_ref(), recording, window, &moments, is_linked))
             ul.legend {
                 li.ok { "■ ok" } li.fail { "■ fail" } li.info { "■ unknown effect" }
                 @if !moments.is_empty() { li { "red line: an operation of a counterexample" } }
@@ -158,12 +158,12 @@ fn counterexamples(open: &OpenRun, invariants: &[&InvariantVerdict]) -> Markup {
 }
 
 fn counterexample(open: &OpenRun, finding: &Finding) -> Markup {
-    let operation = |op: &u64| open.recording.collected.operation(finding, *op);
+    let (info, collected) = (open.run.info.as_ref(), &open.recording.collected);
     let operations = finding.ops.iter().take(FINDINGS);
     let operations: Vec<_> = operations
-        .filter_map(|op| Some((op, operation(op)?)))
+        .filter_map(|op| Some((op, collected.operation(finding, *op)?)))
         .collect();
-    let seconds = |ns: u64| format!("{:.3} s", ns as f64 / 1e9);
+    let time = |ns: u64| format!("{:.3} s", seconds(ns));
     html! {
         article.finding {
             h3 {
@@ -173,19 +173,20 @@ fn counterexample(open: &OpenRun, finding: &Finding) -> Markup {
             }
             p.explanation { (finding.explanation) }
             @if let Some(said) = &finding.said { pre { (said) } }
+            (keyquake_results::counterexample(info, &collected.counterexample(finding)))
             @if !operations.is_empty() {
                 ol {
                     @for (op, one) in operations {
                         li {
-                            "operation " (op) ": " (seconds(one.began_ns)) " to "
-                            (one.ending.as_ref().map_or("no answer".to_owned(), |ending| seconds(ending.time_ns)))
-                            @if let Some(node) = one.node { " on n" (u32::from(node) + 1) }
+                            "operation " (op) ": " (time(one.began_ns)) " to "
+                            (one.ending.as_ref().map_or("no answer".to_owned(), |ending| time(ending.time_ns)))
+                            @if let Some(node) = one.node { " on " (node_name(info, node)) }
                         }
                     }
                 }
             }
             @if let Some(moment) = moment(open, finding) {
-                a href=(Window::around(moment, open.recording.collected.end_ns).link()) { "Around " (seconds(moment)) }
+                a href=(Window::around(moment, collected.end_ns).link()) { "Around " (time(moment)) }
             }
         }
     }
@@ -216,7 +217,6 @@ fn verdicts(invariants: &[&InvariantVerdict]) -> Markup {
 
 fn faults(open: &OpenRun) -> Markup {
     let recording = &open.recording;
-    let clock = |ns: u64| keyquake_results::chart::clock(ns as f64 / 1e9);
     html! {
         @if !recording.collected.faults.is_empty() {
             h2 { "Faults and steps" }
@@ -225,7 +225,7 @@ fn faults(open: &OpenRun) -> Markup {
                 tbody {
                     @for fault in recording.collected.faults.iter().take(ROWS) {
                         tr {
-                            th scope="row" { (picture::title(fault)) }
+                            th scope="row" { (fault_name(open, fault)) }
                             td { (fault.outcome()) }
                             td.nowrap data-name="From" { a href=(Window::around(fault.began_ns(), recording.collected.end_ns).link()) { (clock(fault.began_ns())) } }
                             td.nowrap data-name="Until" { (fault.ended_ns().map(clock).unwrap_or_default()) }
@@ -236,6 +236,19 @@ fn faults(open: &OpenRun) -> Markup {
             @if let Some(more @ 1..) = recording.collected.faults.len().checked_sub(ROWS) { p.soft { "And " (more) " more." } }
         }
     }
+}
+
+/// Returns the name of a fault with its nodes: "kill n1, n2".
+fn fault_name(open: &OpenRun, fault: &FaultLife) -> String {
+    let name = |node: &u16| node_name(open.run.info.as_ref(), *node);
+    let nodes: Vec<String> = fault.nodes.iter().map(name).collect();
+    format!("{} {}", fault.name, nodes.join(", "))
+        .trim_end()
+        .to_owned()
+}
+
+fn clock(ns: u64) -> String {
+    chart::clock(seconds(ns))
 }
 
 /// A file of the run, or a folder with more of them. Pages in files don't have these beside them.
@@ -259,7 +272,6 @@ fn evidence(open: &OpenRun, medium: Medium) -> Markup {
         lost,
         ..
     } = evidence.unwrap_or_default();
-    let clock = |ns: u64| keyquake_results::chart::clock(ns as f64 / 1e9);
     html! {
         @if !collections.is_empty() || !sidecars.is_empty() || !lost.is_empty() {
             h2 { "Evidence" }

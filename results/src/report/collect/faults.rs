@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 use elle_rs::history::{FaultEvent, FaultStep, OutcomeEvent};
 
+use crate::report::describe::node_name;
+use crate::run_info::RunInfo;
+
 /// The faults of a run, by their position in the plan.
 #[derive(Debug, Default)]
 pub struct Faults {
@@ -67,6 +70,18 @@ impl Faults {
 }
 
 impl FaultLife {
+    /// Returns its number, name and nodes: "0 kill n1 n2".
+    pub fn title(&self, run: Option<&RunInfo>) -> String {
+        let nodes: Vec<String> = self
+            .nodes
+            .iter()
+            .map(|node| node_name(run, *node))
+            .collect();
+        format!("{} {} {}", self.fault, self.name, nodes.join(" "))
+            .trim_end()
+            .to_owned()
+    }
+
     /// When it first reached a step.
     pub fn time_of(&self, step: FaultStep) -> Option<u64> {
         self.steps

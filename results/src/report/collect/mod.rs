@@ -21,6 +21,9 @@ pub use kinds::{KindStats, OpKind, Workload};
 pub use operations::{Completion, Involved};
 use operations::{Entry, OneHistory, OperationId};
 
+/// Operations shown per finding.
+pub const OPERATIONS_PER_FINDING: usize = 12;
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     pub ok: u64,
@@ -108,6 +111,15 @@ impl Collected {
     /// Returns the operation of a finding with this index, if it was wanted and is in its history.
     pub fn operation(&self, finding: &Finding, index: u64) -> Option<&Involved> {
         self.involved.get(&self.operation_id(finding, index)?)
+    }
+
+    /// Returns the operations that pages show of a finding, in the order of their invocations.
+    pub fn counterexample(&self, finding: &Finding) -> Vec<&Involved> {
+        let mut operations: Vec<&Involved> = (finding.ops.iter().take(OPERATIONS_PER_FINDING))
+            .filter_map(|index| self.operation(finding, *index))
+            .collect();
+        operations.sort_by_key(|operation| operation.index);
+        operations
     }
 
     fn operation_id(&self, finding: &Finding, index: u64) -> Option<OperationId> {

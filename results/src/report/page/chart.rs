@@ -2,6 +2,8 @@
 
 use std::fmt::Write;
 
+use maud::{Markup, html};
+
 /// Width of every picture in its own units; the browser scales it.
 pub const WIDTH: f64 = 1000.0;
 
@@ -106,6 +108,24 @@ pub fn boxes(boxes: impl Iterator<Item = (f64, f64, f64, f64)>) -> String {
         }
     }
     path
+}
+
+/// Formats a coordinate with one decimal, which keeps pages small.
+pub fn round(coordinate: f64) -> String {
+    format!("{coordinate:.1}")
+}
+
+/// Renders a labeled tick below a horizontal axis.
+pub fn tick(x: f64, y: f64, label: &str) -> Markup {
+    html! {
+        path.axis d=(format!("M{x:.1} {y}v5")) {}
+        text.tick x=(round(x)) y=(y + 18.0) text-anchor="middle" { (label) }
+    }
+}
+
+/// Renders a sample of a fill style for a legend.
+pub fn swatch(class: &str) -> Markup {
+    html! { svg viewBox="0 0 22 12" width="22" height="12" aria-hidden="true" { rect.(class) x="4" y="0" width="14" height="12" {} } }
 }
 
 /// About how wide a text of the given size will be. Only to keep labels apart.

@@ -6,9 +6,9 @@ use maud::{Markup, html};
 
 use super::{View, causes, lifelines};
 use crate::meaning;
-use crate::report::collect::Involved;
+use crate::report::collect::{Involved, OPERATIONS_PER_FINDING};
 use crate::report::describe::shortened;
-use crate::report::{FINDINGS_IN_FULL, OPERATIONS_PER_FINDING, counted};
+use crate::report::{FINDINGS_IN_FULL, counted};
 
 /// Findings named in a line each, after those shown in full.
 const FINDINGS_IN_SHORT: usize = 40;
@@ -69,12 +69,8 @@ fn of_invariant(view: &View, invariant: &InvariantVerdict) -> Markup {
 }
 
 fn in_full(view: &View, invariant: &InvariantVerdict, finding: &Finding) -> Markup {
-    let named = &finding.ops[..finding.ops.len().min(OPERATIONS_PER_FINDING)];
-    let involved = |&index| view.collected.operation(finding, index);
-    let mut involved: Vec<&Involved> = named.iter().filter_map(involved).collect();
-    let lost = named.len() - involved.len();
-    // As the picture and the history have them: by when they began.
-    involved.sort_by_key(|one| one.index);
+    let involved = view.collected.counterexample(finding);
+    let lost = finding.ops.len().min(OPERATIONS_PER_FINDING) - involved.len();
     let objects = &view.collected.objects;
     let file = finding
         .object_history(objects)
@@ -94,7 +90,7 @@ fn in_full(view: &View, invariant: &InvariantVerdict, finding: &Finding) -> Mark
                 (causes::last_words(said))
             }
             @if !involved.is_empty() {
-                (lifelines::picture(view, &involved))
+                (lifelines::counterexample(Some(view.run), &involved))
                 (table(view, &involved, file))
             }
             @if let Some(hidden @ 1..) = finding.ops.len().checked_sub(OPERATIONS_PER_FINDING) {

@@ -5,19 +5,14 @@ use keyquake_audit::{EvidenceIndex, NodeCopy, ProcessLoad, SidecarCopy};
 use maud::{Markup, html};
 
 use super::View;
-use super::chart::{self, Scale, WIDTH, text_width};
-use super::faults::Lane;
+use super::chart::{self, round, swatch};
+use super::timeline::TimeChart;
 use crate::report::describe::{moment, shortened};
 
-const LEFT: f64 = 58.0;
-const RIGHT: f64 = 22.0;
 const LANE: f64 = 56.0;
-const BAR: f64 = 16.0;
 /// Where the two bars of a lane begin.
 const PROCESS: f64 = 6.0;
 const SIDECAR: f64 = 28.0;
-const AXIS: f64 = 24.0;
-const TEXT: f64 = 11.0;
 /// Lines of the table; a run of hours has thousands of starts.
 const EVENTS_SHOWN: usize = 400;
 const TEXT_LENGTH: usize = 300;
@@ -56,7 +51,7 @@ pub fn section(view: &View) -> Markup {
                         ("key-storage", "values encrypted"), ("key-raft", "log encrypted too"),
                     ] { li { (swatch(class)) (name) } }
                 }
-                div.scroll { (picture(view, evidence, &events)) }
+                (picture(view, evidence, &events))
                 details {
                     summary { "What happened, in words" }
                     div.scroll { (table(&events)) }
@@ -69,36 +64,22 @@ pub fn section(view: &View) -> Markup {
     }
 }
 
-fn swatch(class: &str) -> Markup {
-    html! { svg viewBox="0 0 22 12" width="22" height="12" aria-hidden="true" { rect.(class) x="4" y="0" width="14" height="12" {} } }
-}
-
 fn picture(view: &View, evidence: &EvidenceIndex, events: &[NodeEvent]) -> Markup {
-    let seconds = (view.collected.end_ns as f64 / 1e9).max(1.0);
-    let time = Scale::new(0.0, seconds, LEFT, WIDTH - RIGHT);
-    let faults = Lane::new(view, &time, LEFT, WIDTH - RIGHT);
-    let top = faults.height() + 6.0;
+    let time = TimeChart::compact(view.run, view.collected);
+    let top = time.top() + 6.0;
     let nodes = nodes(evidence);
     let bottom = top + nodes.len() as f64 * LANE;
     let name = format!(
         "Releases, sidecars and refusals of {} nodes over {}; the table below has them in words.",
         nodes.len(),
-        chart::clock(seconds)
+        chart::clock(time.duration_s())
     );
-    html! {
-        svg viewBox=(format!("0 0 {WIDTH} {:.0}", bottom + AXIS)) role="img" aria-label=(name) {
-            (faults.draw(top, bottom))
-            @for (position, node) in nodes.iter().enumerate() {
-                (lane(evidence, node, &time, top + position as f64 * LANE, view.collected.end_ns, events))
-            }
-            path.axis d=(format!("M{LEFT} {bottom}H{}", WIDTH - RIGHT)) {}
-            @for tick in chart::time_ticks(seconds) {
-                @let x = format!("{:.1}", time.at(tick));
-                path.axis d=(format!("M{x} {bottom}v5")) {}
-                text.tick x=(x) y=(bottom + 18.0) text-anchor="middle" { (chart::clock(tick)) }
-            }
+    let lanes = html! {
+        @for (position, node) in nodes.iter().enumerate() {
+            (lane(evidence, node, &time, top + position as f64 * LANE, view.collected.end_ns, events))
         }
-    }
+    };
+    time.draw("img", &name, top..bottom, &lanes)
 }
 
 /// The nodes that ran, in order.
@@ -112,12 +93,11 @@ fn nodes(evidence: &EvidenceIndex) -> Vec<&str> {
 fn lane(
     evidence: &EvidenceIndex,
     node: &str,
-    time: &Scale,
+    time: &TimeChart,
     top: f64,
     end_ns: u64,
     events: &[NodeEvent],
 ) -> Markup {
-    let at = |ns: u64| time.at(ns as f64 / 1e9);
     let loads = evidence.loads.iter().filter(|load| load.node == node);
     let states: Vec<_> = evidence
         .sidecars
@@ -137,45 +117,27 @@ fn lane(
         .iter()
         .filter(|event| event.is_stop && event.node == node);
     html! {
-        text.tick x=(LEFT - 10.0) y=(top + 30.0) text-anchor="end" { (node) }
-        path.lane d=(format!("M{LEFT} {}H{}", top + LANE, WIDTH - RIGHT)) {}
+        (time.label(node, top + 26.0))
+        (time.rule("lane", top + LANE))
         @for load in loads {
-            (bar("load", &words(load), &words(load), at(load.begun_ns), at(load.ended_ns.unwrap_or(end_ns)), top + PROCESS))
+            (time.bar("load", &words(load), &words(load), load.begun_ns..load.ended_ns.unwrap_or(end_ns), top + PROCESS))
         }
         @for (state, until) in states.iter().zip(ends) {
             @let (class, name) = phase(state);
-            (bar(class, name, &said(state), at(state.time_ns), at(until), top + SIDECAR))
+            (time.bar(class, name, &said(state), state.time_ns..until, top + SIDECAR))
         }
         @for state in states.iter().skip(1) {
-            path.key-change d=(format!("M{:.1} {}v{}", at(state.time_ns), top + SIDECAR - 3.0, BAR + 6.0)) {}
+            path.key-change d=(format!("M{:.1} {}v{}", time.x(state.time_ns), top + SIDECAR - 3.0, TimeChart::BAR_HEIGHT + 6.0)) {}
         }
         @for (copy, why) in copies {
-            @let (from, to) = (at(copy.time_ns), at(copy.time_ns + copy.stopped_ns));
+            @let (from, to) = (time.x(copy.time_ns), time.x(copy.time_ns + copy.stopped_ns));
             path.copied d=(format!("M{from:.1} {}v4h{:.1}v-4", top + LANE - 5.0, to - from)) {
                 title { (copied(copy, why)) }
             }
         }
         @for stop in stops {
-            text.stop x=(format!("{:.1}", at(stop.time_ns))) y=(top + PROCESS + 13.0) text-anchor="middle" {
+            text.stop x=(round(time.x(stop.time_ns))) y=(top + PROCESS + 13.0) text-anchor="middle" {
                 title { (stop.what) } "✗"
-            }
-        }
-    }
-}
-
-/// A bar with its name in it, where that fits.
-fn bar(class: &str, name: &str, full: &str, from: f64, to: f64, y: f64) -> Markup {
-    let width = (to - from).max(1.5);
-    let shorter = name.split(',').next().unwrap_or_default();
-    let shown = [name, shorter]
-        .into_iter()
-        .find(|text| text_width(text, TEXT) + 8.0 <= width);
-    html! {
-        g {
-            title { (full) }
-            rect.(class) x=(format!("{from:.1}")) y=(y) width=(format!("{width:.1}")) height=(BAR) {}
-            @if let Some(text) = shown {
-                text.bar-name x=(format!("{:.1}", from + 4.0)) y=(y + 12.0) { (text) }
             }
         }
     }

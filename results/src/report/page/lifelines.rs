@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use elle_rs::history::{Kind, words};
 use maud::{Markup, html};
 
-use super::View;
-use super::chart::{WIDTH, text_width};
+use super::chart::{self, WIDTH, round, text_width};
 use crate::report::collect::Involved;
-use crate::report::describe::{moment, shortened};
+use crate::report::describe::{moment, node_name, shortened};
+use crate::run_info::RunInfo;
 
 const LEFT: f64 = 100.0;
 const RIGHT: f64 = 20.0;
@@ -37,12 +37,16 @@ struct Row {
     taken: f64,
 }
 
-pub fn picture(view: &View, involved: &[&Involved]) -> Markup {
+/// Renders the operations of a finding, which must be in the order of their invocations.
+pub fn counterexample(run: Option<&RunInfo>, involved: &[&Involved]) -> Markup {
+    if involved.is_empty() {
+        return html! {};
+    }
     let axis = Axis::of(involved);
-    let rows = rows(view, involved, &axis);
+    let rows = rows(run, involved, &axis);
     let bottom = rows.len() as f64 * ROW_HEIGHT + 6.0;
     let label = format!(
-        "Timeline of {} operations by process; the table below lists them.",
+        "Timeline of {} operations by process; the text below lists them.",
         involved.len()
     );
     html! {
@@ -57,11 +61,11 @@ pub fn picture(view: &View, involved: &[&Involved]) -> Markup {
     }
 }
 
-fn rows(view: &View, involved: &[&Involved], axis: &Axis) -> Vec<Row> {
+fn rows(run: Option<&RunInfo>, involved: &[&Involved], axis: &Axis) -> Vec<Row> {
     let mut rows: Vec<Row> = Vec::new();
     for op in involved {
         let process = op.process;
-        let (bar, width) = bar(view, op, axis);
+        let (bar, width) = bar(run, op, axis);
         let (start, end) = (
             bar.from.min(bar.name_at),
             bar.to.max(bar.name_at + width) + 10.0,
@@ -88,7 +92,7 @@ fn rows(view: &View, involved: &[&Involved], axis: &Axis) -> Vec<Row> {
 }
 
 /// An operation's bar, and how wide its name is.
-fn bar(view: &View, op: &Involved, axis: &Axis) -> (Bar, f64) {
+fn bar(run: Option<&RunInfo>, op: &Involved, axis: &Axis) -> (Bar, f64) {
     let from = axis.at(op.began_ns);
     let (class, to, outcome) = match &op.ending {
         Some(done) if done.kind == Kind::Ok => ("op-ok", axis.at(done.time_ns), ""),
@@ -97,9 +101,7 @@ fn bar(view: &View, op: &Involved, axis: &Axis) -> (Bar, f64) {
         Some(_) => ("op-info", WIDTH - RIGHT, " (info)"),
         None => ("op-info", WIDTH - RIGHT, " (no answer)"),
     };
-    let node = op
-        .node
-        .map(|node| format!("{}: ", view.run.node_name(node)));
+    let node = op.node.map(|node| format!("{}: ", node_name(run, node)));
     let node = node.unwrap_or_default();
     let name = format!("{node}{}{outcome}", shortened(&op.action, NAME_LENGTH));
     let width = text_width(&name, TEXT_SIZE);
@@ -126,9 +128,9 @@ fn lane(row: &Row, top: f64) -> Markup {
         path.lane d=(format!("M{LEFT} {middle}H{}", WIDTH - RIGHT)) {}
         text.tick x="0" y=(middle + 4.0) { "process " (row.process) }
         @for bar in &row.bars {
-            rect.(bar.class) x=(format!("{:.1}", bar.from)) y=(middle - BAR_HEIGHT / 2.0) rx="2"
-                width=(format!("{:.1}", bar.to - bar.from)) height=(BAR_HEIGHT) {}
-            text.op-name x=(format!("{:.1}", bar.name_at)) y=(middle - 11.5) { (bar.name) }
+            rect.(bar.class) x=(round(bar.from)) y=(middle - BAR_HEIGHT / 2.0) rx="2"
+                width=(round(bar.to - bar.from)) height=(BAR_HEIGHT) {}
+            text.op-name x=(round(bar.name_at)) y=(middle - 11.5) { (bar.name) }
         }
     }
 }
@@ -198,10 +200,7 @@ impl Axis {
         }
         html! {
             text.tick x="0" y=(y + 18.0) { "not to scale" }
-            @for (x, text) in shown {
-                path.axis d=(format!("M{x:.1} {y}v5")) {}
-                text.tick x=(format!("{x:.1}")) y=(y + 18.0) text-anchor="middle" { (text) }
-            }
+            @for (x, text) in shown { (chart::tick(x, y, &text)) }
         }
     }
 }

@@ -11,6 +11,7 @@ mod operations;
 mod overtime;
 mod paint;
 mod run;
+mod timeline;
 mod verdict;
 
 use keyquake_audit::EvidenceIndex;
@@ -19,6 +20,8 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::collect::Collected;
 use crate::run_info::RunInfo;
+pub use lifelines::counterexample;
+pub use timeline::TimeChart;
 
 /// The style sheet of all pages.
 pub const STYLE: &str = include_str!("style.css");

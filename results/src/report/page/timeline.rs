@@ -1,0 +1,287 @@
+//! The time chart that the report and the served run page share: faults on top, tracks below them, and one time axis.
+
+use std::ops::Range;
+
+use elle_rs::history::FaultStep;
+use maud::{Markup, html};
+
+use super::chart::{self, Scale, WIDTH, round, text_width};
+use crate::report::collect::{Collected, Counts, FaultLife};
+use crate::report::describe::seconds;
+use crate::run_info::RunInfo;
+
+/// The left and right edges of the tracks.
+const LEFT: f64 = 58.0;
+const RIGHT: f64 = WIDTH - 22.0;
+const AXIS_HEIGHT: f64 = 24.0;
+const ROW_HEIGHT: f64 = 22.0;
+const TEXT_SIZE: f64 = 11.0;
+/// The smallest distance between grid lines.
+const GRID_SPACING: f64 = 32.0;
+
+/// The number of faults that get a bar in the report; more would be indistinguishable. Every fault is shaded.
+pub(super) const FAULTS_SHOWN: usize = 200;
+/// The number of rows of fault names in the report.
+const REPORT_ROWS: usize = 3;
+
+/// A chart of a time range of a run. Callers draw their tracks below [`Self::top`] and pass them to [`Self::draw`].
+pub struct TimeChart {
+    range: Range<u64>,
+    scale: Scale,
+    bars: Vec<FaultBar>,
+    /// The horizontal spans in which some fault was in effect.
+    shaded: Vec<(f64, f64)>,
+}
+
+struct FaultBar {
+    name: String,
+    tooltip: String,
+    row: usize,
+    /// The x coordinates at which the fault was armed, took effect, and ended.
+    armed: f64,
+    effective: Option<f64>,
+    ended: f64,
+}
+
+impl TimeChart {
+    /// The height of a [`Self::bar`].
+    pub const BAR_HEIGHT: f64 = 16.0;
+
+    /// Returns a chart of a whole run whose size is bounded. If faults crowd it, their names shrink to numbers.
+    pub(super) fn compact(run: &RunInfo, collected: &Collected) -> Self {
+        let range = 0..collected.end_ns.max(1_000_000_000);
+        Self::new(Some(run), collected, range, FAULTS_SHOWN, REPORT_ROWS)
+    }
+
+    /// Returns a chart of a range in nanoseconds, with as many rows as the full names of its faults need.
+    pub fn detailed(run: Option<&RunInfo>, collected: &Collected, range: Range<u64>) -> Self {
+        Self::new(run, collected, range, usize::MAX, usize::MAX)
+    }
+
+    fn new(
+        run: Option<&RunInfo>,
+        collected: &Collected,
+        range: Range<u64>,
+        max_bars: usize,
+        max_rows: usize,
+    ) -> Self {
+        let mut chart = TimeChart {
+            scale: Scale::new(seconds(range.start), seconds(range.end), LEFT, RIGHT),
+            range,
+            bars: Vec::new(),
+            shaded: Vec::new(),
+        };
+        let end_ns = |fault: &FaultLife| fault.ended_ns().unwrap_or(collected.end_ns);
+        let faults: Vec<&FaultLife> = (collected.faults.iter())
+            .filter(|fault| chart.overlaps(fault.began_ns(), end_ns(fault)))
+            .collect();
+        // The x coordinate from which each row is free.
+        let mut free = vec![f64::MIN; max_rows.min(faults.len())];
+        for (position, fault) in faults.into_iter().enumerate() {
+            let (armed, ended) = (chart.x(fault.began_ns()), chart.x(end_ns(fault)));
+            let effective = (fault.time_of(FaultStep::Effective))
+                .filter(|_| fault.was_effective())
+                .map(|ns| chart.x(ns));
+            chart.shaded.extend(effective.map(|from| (from, ended)));
+            if position >= max_bars {
+                continue;
+            }
+            let title = fault.title(run);
+            let tooltip = format!("{title}: {}", fault.outcome());
+            let start = |name: &str| armed.min(RIGHT - text_width(name, TEXT_SIZE));
+            // The full name where it fits, else the number, else only the bar.
+            let (row, name) = [title, fault.fault.to_string()]
+                .into_iter()
+                .find_map(|name| Some((free.iter().position(|x| *x <= start(&name))?, name)))
+                .unwrap_or((free.len() - 1, String::new()));
+            free[row] = ended.max(start(&name) + text_width(&name, TEXT_SIZE)) + 8.0;
+            chart.bars.push(FaultBar {
+                name,
+                tooltip,
+                row,
+                armed,
+                effective,
+                ended,
+            });
+        }
+        chart.shaded = merged(chart.shaded);
+        chart
+    }
+
+    /// Returns the x coordinate of a time. Times outside the range map to the nearest edge.
+    pub fn x(&self, ns: u64) -> f64 {
+        self.scale.at(seconds(ns))
+    }
+
+    /// Whether any part of this interval is in the chart.
+    pub fn overlaps(&self, from_ns: u64, until_ns: u64) -> bool {
+        from_ns <= self.range.end && until_ns >= self.range.start
+    }
+
+    /// Returns the length of the range in seconds.
+    pub(super) fn duration_s(&self) -> f64 {
+        seconds(self.range.end - self.range.start)
+    }
+
+    /// Returns the y coordinate below the names of the faults.
+    pub fn top(&self) -> f64 {
+        let rows = self.bars.iter().map(|bar| bar.row + 1).max();
+        rows.unwrap_or(0) as f64 * ROW_HEIGHT + 8.0
+    }
+
+    /// Renders the faults, the `tracks` that fill the vertical range `y`, and the time axis.
+    ///
+    /// The ARIA `role` must be `group` if the tracks contain links, because `img` hides them from screen readers.
+    pub fn draw(&self, role: &str, label: &str, y: Range<f64>, tracks: &Markup) -> Markup {
+        let duration = self.duration_s();
+        let step = chart::time_ticks(duration)
+            .get(1)
+            .copied()
+            .unwrap_or(duration);
+        let first = (seconds(self.range.start) / step).ceil() as u64;
+        let last = (seconds(self.range.end) / step).floor() as u64;
+        html! {
+            div.scroll {
+                svg viewBox=(format!("0 0 {WIDTH} {:.0}", y.end + AXIS_HEIGHT)) role=(role) aria-label=(label) {
+                    @for (from, to) in &self.shaded {
+                        rect.band x=(round(*from)) y=(y.start) width=(round((to - from).max(1.0))) height=(round(y.end - y.start)) {}
+                    }
+                    @for bar in &self.bars { (bar.draw()) }
+                    (tracks)
+                    (self.rule("axis", y.end))
+                    @for tick in (first..=last).map(|tick| tick as f64 * step) {
+                        (chart::tick(self.scale.at(tick), y.end, &chart::clock(tick)))
+                    }
+                }
+            }
+        }
+    }
+
+    /// Renders a horizontal line across the tracks.
+    pub(super) fn rule(&self, class: &str, y: f64) -> Markup {
+        html! { path.(class) d=(format!("M{LEFT} {y:.1}H{RIGHT}")) {} }
+    }
+
+    /// Renders a label to the left of the tracks, centered on `y`.
+    pub fn label(&self, text: &str, y: f64) -> Markup {
+        html! { text.tick x=(LEFT - 7.0) y=(round(y + 4.0)) text-anchor="end" { (text) } }
+    }
+
+    /// Renders the caption above a track that starts at `top`, and a labeled grid line for each mark.
+    pub(super) fn grid(
+        &self,
+        caption: &str,
+        top: f64,
+        marks: impl Iterator<Item = (f64, String)>,
+    ) -> Markup {
+        html! {
+            text.tick x=(LEFT) y=(top - 5.0) { (caption) }
+            @for (y, text) in marks { (self.rule("grid", y)) (self.label(&text, y)) }
+        }
+    }
+
+    /// Renders an interval as a bar, with its name inside if that fits, or else the part before the first comma.
+    pub fn bar(
+        &self,
+        class: &str,
+        name: &str,
+        tooltip: &str,
+        time: Range<u64>,
+        top: f64,
+    ) -> Markup {
+        let from = self.x(time.start);
+        let width = (self.x(time.end) - from).max(1.5);
+        let shown = [name, name.split(',').next().unwrap_or_default()]
+            .into_iter()
+            .find(|text| text_width(text, TEXT_SIZE) + 8.0 <= width);
+        html! {
+            g {
+                title { (tooltip) }
+                rect.(class) x=(round(from)) y=(top) width=(round(width)) height=(Self::BAR_HEIGHT) {}
+                @if let Some(text) = shown { text.bar-name x=(round(from + 4.0)) y=(top + 12.0) { (text) } }
+            }
+        }
+    }
+
+    /// Renders completions per second, stacked by outcome, in the vertical range `y`.
+    ///
+    /// The `bins` are `width_ns` wide and begin at the start of the chart. `caption` receives the highest rate.
+    pub fn rates(
+        &self,
+        bins: &[Counts],
+        width_ns: u64,
+        y: Range<f64>,
+        caption: impl FnOnce(f64) -> String,
+    ) -> Markup {
+        let width = seconds(width_ns);
+        // The last bin ends with the run. Half a bin is the minimum, or a single operation would show as a high rate.
+        let covered =
+            |bin: usize| (self.duration_s() - bin as f64 * width).clamp(width / 2.0, width);
+        let rate = |bin: usize, count: u64| count as f64 / covered(bin);
+        let highest = (bins.iter().enumerate())
+            .map(|(bin, counts)| rate(bin, counts.total()))
+            .fold(0.0, f64::max);
+        let marks = chart::ticks(highest, ((y.end - y.start) / GRID_SPACING).floor());
+        let scale = Scale::new(0.0, marks.last().copied().unwrap_or(1.0), y.end, y.start);
+        let edge = |bin: usize| {
+            self.scale
+                .at(seconds(self.range.start) + bin as f64 * width)
+        };
+        let area = |layer: usize| {
+            chart::boxes(bins.iter().enumerate().map(|(bin, counts)| {
+                let sums = [0, counts.ok, counts.ok + counts.fail, counts.total()];
+                let height = |layer: usize| scale.at(rate(bin, sums[layer]));
+                (edge(bin), edge(bin + 1), height(layer), height(layer + 1))
+            }))
+        };
+        html! {
+            (self.grid(&caption(highest), y.start, marks.iter().map(|mark| (scale.at(*mark), short(*mark)))))
+            path.area-ok d=(area(0)) {}
+            path.area-fail d=(area(1)) {}
+            path.area-info d=(area(2)) {}
+            (self.rule("axis", y.end))
+        }
+    }
+}
+
+impl FaultBar {
+    fn draw(&self) -> Markup {
+        let y = self.row as f64 * ROW_HEIGHT + 15.0;
+        let (x, anchor) = if self.armed + text_width(&self.name, TEXT_SIZE) > RIGHT {
+            (RIGHT, "end")
+        } else {
+            (self.armed, "start")
+        };
+        html! {
+            g {
+                title { (self.tooltip) }
+                rect.band-armed x=(round(self.armed)) y=(y) height="5"
+                    width=(round((self.effective.unwrap_or(self.ended) - self.armed).max(1.0))) {}
+                @if let Some(effective) = self.effective {
+                    rect.band-bar x=(round(effective)) y=(y) height="5" width=(round((self.ended - effective).max(2.0))) {}
+                }
+                text.band-name x=(round(x)) y=(y - 3.0) text-anchor=(anchor) { (self.name) }
+            }
+        }
+    }
+}
+
+/// Merges spans that overlap or are less than a pixel apart, which bounds the size of the page.
+fn merged(mut spans: Vec<(f64, f64)>) -> Vec<(f64, f64)> {
+    spans.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let mut merged: Vec<(f64, f64)> = Vec::new();
+    for (from, to) in spans {
+        match merged.last_mut() {
+            Some((_, end)) if from < *end + 1.0 => *end = end.max(to),
+            _ => merged.push((from, to)),
+        }
+    }
+    merged
+}
+
+fn short(number: f64) -> String {
+    match number {
+        _ if number >= 10_000.0 => format!("{}k", number / 1000.0),
+        _ => format!("{}", (number * 100.0).round() / 100.0),
+    }
+}
