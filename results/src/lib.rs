@@ -19,7 +19,8 @@ pub use exact_run::{ExactRun, ExactSeed};
 pub use invariants::{invariants, meaning};
 pub use report::{
     Collected, Completion, Counts, FaultLife, InvariantLine, Report, STYLE, Summary, TimeChart,
-    chart, counted, counterexample, document, junit_of_checks, node_name, seconds, symbol,
+    chart, counted, counterexample, document, invariant_cells, junit_of_checks, node_name, seconds,
+    symbol, verdict_badge,
 };
 pub use run_info::{
     BinaryInfo, EncryptionInfo, HostInfo, ImageInfo, KeyStep, NetworkInfo, NodeInfo, PhaseTiming,

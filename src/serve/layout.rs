@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use keyquake_judge::Verdict;
-use keyquake_results::STYLE;
+use keyquake_results::{STYLE, verdict_badge};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sha2::{Digest, Sha256};
@@ -114,13 +114,9 @@ fn digest(text: &str) -> String {
 
 /// A verdict with its symbol, so that it does not depend on colour.
 pub fn verdict(verdict: Option<Verdict>) -> Markup {
-    let (class, symbol, word) = match verdict {
-        Some(Verdict::Valid) => ("valid", "✓", "valid"),
-        Some(Verdict::Violated) => ("violated", "✗", "violated"),
-        Some(Verdict::Inconclusive) => ("inconclusive", "?", "inconclusive"),
-        None => ("inconclusive", "–", "no verdict"),
-    };
-    html! { span.verdict.(class) { span aria-hidden="true" { (symbol) } " " (word) } }
+    let missing =
+        || html! { span.verdict.inconclusive { span aria-hidden="true" { "–" } " no verdict" } };
+    verdict.map_or_else(missing, verdict_badge)
 }
 
 /// A command that one click selects.

@@ -18,7 +18,7 @@ use crate::run_info::RunInfo;
 pub use collect::{Collected, Completion, Counts, FaultLife};
 pub use describe::{node_name, seconds};
 pub use junit::{checks as junit_of_checks, render as junit_of_run};
-pub use page::{STYLE, TimeChart, chart, counterexample, document};
+pub use page::{STYLE, TimeChart, chart, counterexample, document, invariant_cells, verdict_badge};
 pub use summary::{InvariantLine, Summary, symbol};
 
 #[derive(Clone, Debug)]

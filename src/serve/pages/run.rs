@@ -6,11 +6,11 @@ use std::sync::Arc;
 use keyquake::with_causes;
 use keyquake_audit::EvidenceIndex;
 use keyquake_judge::{Finding, InvariantVerdict, Verdict};
-use keyquake_results::{FaultLife, chart, meaning, node_name, seconds, shell_word};
+use keyquake_results::{FaultLife, chart, invariant_cells, node_name, seconds, shell_word};
 use maud::{Markup, html};
 
 use super::super::index::IndexedRun;
-use super::super::layout::{Medium, Page, command, minute, segment, verdict};
+use super::super::layout::{Medium, Page, command, minute, segment};
 use super::super::overview::Overview;
 use super::super::picture::{self, Window};
 use super::super::site::{OpenRun, Site};
@@ -198,18 +198,7 @@ fn verdicts(invariants: &[&InvariantVerdict]) -> Markup {
             h2 { "Verdicts" }
             table.rows {
                 thead { tr { th scope="col" { "Invariant" } th scope="col" { "Verdict" } th scope="col" { "What it rests on" } } }
-                tbody {
-                    @for one in invariants {
-                        tr {
-                            th.id scope="row" { (one.id) }
-                            td { (verdict(Some(one.verdict))) }
-                            td {
-                                (one.reason)
-                                @if let Some(meaning) = meaning(&one.id) { span.meaning { "Holds when " (meaning) "." } }
-                            }
-                        }
-                    }
-                }
+                tbody { @for one in invariants { tr { (invariant_cells(one)) } } }
             }
         }
     }

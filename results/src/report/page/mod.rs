@@ -22,6 +22,7 @@ use super::collect::Collected;
 use crate::run_info::RunInfo;
 pub use lifelines::counterexample;
 pub use timeline::TimeChart;
+pub use verdict::{invariant_cells, verdict_badge};
 
 /// The style sheet of all pages.
 pub const STYLE: &str = include_str!("style.css");

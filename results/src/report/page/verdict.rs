@@ -134,12 +134,24 @@ fn capital(word: &str) -> String {
 
 /// A symbol for each verdict, so that it does not depend on colour.
 fn symbol(verdict: Verdict) -> Markup {
-    let sign = match verdict {
-        Verdict::Valid => "✓",
-        Verdict::Violated => "✗",
-        Verdict::Inconclusive => "?",
-    };
-    html! { span aria-hidden="true" { (sign) } }
+    html! { span aria-hidden="true" { (crate::report::summary::symbol(verdict)) } }
+}
+
+/// Renders a verdict with its symbol and color.
+pub fn verdict_badge(verdict: Verdict) -> Markup {
+    html! { span.verdict.(verdict.as_str()) { (symbol(verdict)) " " (verdict.as_str()) } }
+}
+
+/// Renders the table cells with an invariant's ID, its verdict, and the reason.
+pub fn invariant_cells(invariant: &InvariantVerdict) -> Markup {
+    html! {
+        th.id scope="row" { (invariant.id) }
+        td { (verdict_badge(invariant.verdict)) }
+        td.wrap {
+            (invariant.reason)
+            @if let Some(meaning) = meaning(&invariant.id) { span.meaning { "Holds when " (meaning) "." } }
+        }
+    }
 }
 
 /// One row per invariant: what it means, its verdict, and what that rests on.
@@ -156,27 +168,13 @@ pub fn invariants(view: &View) -> Markup {
                         th.num scope="col" { "Findings" }
                     } }
                     tbody {
-                        @for one in &view.judgement.invariants { (row(one)) }
+                        @for one in &view.judgement.invariants { tr { (invariant_cells(one)) td.num { (one.findings.len()) } } }
                         @if view.judgement.invariants.is_empty() {
                             tr { td colspan="4" { "No invariant was judged." } }
                         }
                     }
                 }
             }
-        }
-    }
-}
-
-fn row(one: &InvariantVerdict) -> Markup {
-    html! {
-        tr {
-            th.id scope="row" { (one.id) }
-            td { span.verdict.(one.verdict.as_str()) { (symbol(one.verdict)) " " (one.verdict.as_str()) } }
-            td.wrap {
-                (one.reason)
-                @if let Some(meaning) = meaning(&one.id) { span.meaning { "Holds when " (meaning) "." } }
-            }
-            td.num { (one.findings.len()) }
         }
     }
 }
