@@ -9,18 +9,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use futures_util::stream;
-use http_body_util::combinators::BoxBody;
-use http_body_util::{BodyExt, Full, StreamBody};
-use hyper::body::{Bytes, Frame, Incoming};
-use hyper::header::{
+use axum::Router;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::header::{
     ALLOW, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderName,
     ORIGIN, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use futures_util::stream;
 use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
 use keyquake::with_causes;
 use maud::html;
 use percent_encoding::percent_decode_str;
@@ -43,8 +44,6 @@ const PIECE: usize = 64 * 1024;
 /// Without a free file descriptor no connection can be accepted.
 const PAUSE: Duration = Duration::from_millis(100);
 
-type Body = BoxBody<Bytes, io::Error>;
-
 /// Answers requests until the process ends. `ready` is told the address.
 pub fn serve(site: &Arc<Site>, port: u16, ready: impl FnOnce(&str)) -> anyhow::Result<Infallible> {
     let runtime = tokio::runtime::Runtime::new().context("failed to start the server")?;
@@ -58,46 +57,47 @@ pub fn serve(site: &Arc<Site>, port: u16, ready: impl FnOnce(&str)) -> anyhow::R
             .context("the port is not known")?
             .port();
         ready(&format!("http://127.0.0.1:{port}/"));
+        // There are no routes, because `pages` resolves addresses for both the server and the export.
+        let app = Router::new()
+            .fallback(handle)
+            .with_state((site.clone(), port));
+        // `axum::serve` sets no timer, so it would never close a connection that sends no complete request.
         loop {
             let Ok((connection, _)) = listener.accept().await else {
                 tokio::time::sleep(PAUSE).await;
                 continue;
             };
-            let site = site.clone();
-            let answer = service_fn(move |request| answer(site.clone(), port, request));
-            let mut http = http1::Builder::new();
-            let connection = http
+            let connection = http1::Builder::new()
                 .timer(TokioTimer::new())
-                .serve_connection(TokioIo::new(connection), answer);
+                .serve_connection(
+                    TokioIo::new(connection),
+                    TowerToHyperService::new(app.clone()),
+                );
             // A browser that closes its connection is no error.
             tokio::spawn(connection);
         }
     })
 }
 
-async fn answer(
-    site: Arc<Site>,
-    port: u16,
-    request: Request<Incoming>,
-) -> Result<Response<Body>, Infallible> {
-    let (parts, _) = request.into_parts();
-    if let Err(why) = check_origin(&parts.uri, &parts.headers, port) {
-        return Ok(refused(StatusCode::FORBIDDEN, why));
+async fn handle(
+    State((site, port)): State<(Arc<Site>, u16)>,
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
+    if let Err(why) = check_origin(&uri, &headers, port) {
+        return refused(StatusCode::FORBIDDEN, why);
     }
-    if ![Method::GET, Method::HEAD].contains(&parts.method) {
-        let mut response = refused(StatusCode::METHOD_NOT_ALLOWED, "Pages can only be read.");
-        response
-            .headers_mut()
-            .insert(ALLOW, "GET, HEAD".parse().expect("a header"));
-        return Ok(response);
+    if ![Method::GET, Method::HEAD].contains(&method) {
+        let page = refused(StatusCode::METHOD_NOT_ALLOWED, "Pages can only be read.");
+        return ([(ALLOW, "GET, HEAD")], page).into_response();
     }
-    let made = tokio::task::spawn_blocking(move || respond(&site, &parts.uri)).await;
     let failed = |why: &str| refused(StatusCode::INTERNAL_SERVER_ERROR, why);
-    Ok(match made {
+    match tokio::task::spawn_blocking(move || respond(&site, &uri)).await {
         Ok(Ok(response)) => response,
         Ok(Err(error)) => failed(&with_causes(&error)),
         Err(_) => failed("This page can't be made; the terminal says why."),
-    })
+    }
 }
 
 /// Refuses requests that came by a foreign name, or from a page of another site.
@@ -114,7 +114,7 @@ fn check_origin(uri: &Uri, headers: &HeaderMap, port: u16) -> Result<(), &'stati
     if !host.is_some_and(is_own) || hosts.next().is_some() || !authority {
         return Err("This server is only reached as 127.0.0.1 or localhost, with its port.");
     }
-    let is_foreign = |origin: &hyper::header::HeaderValue| {
+    let is_foreign = |origin: &HeaderValue| {
         let origin = origin.to_str().ok();
         let host = origin.and_then(|origin| origin.strip_prefix("http://"));
         !host.is_some_and(is_own)
@@ -125,7 +125,7 @@ fn check_origin(uri: &Uri, headers: &HeaderMap, port: u16) -> Result<(), &'stati
     }
 }
 
-fn respond(site: &Arc<Site>, uri: &Uri) -> anyhow::Result<Response<Body>> {
+fn respond(site: &Arc<Site>, uri: &Uri) -> anyhow::Result<Response> {
     let path = uri.path().trim_start_matches('/').split('/');
     let address: Result<Vec<_>, _> = path
         .map(|part| percent_decode_str(part).decode_utf8())
@@ -202,18 +202,22 @@ fn listing(folder: &Path, address: &[&str]) -> anyhow::Result<Page> {
     Ok(Page::new(title, depth, body))
 }
 
-fn refused(status: StatusCode, why: &str) -> Response<Body> {
+fn refused(status: StatusCode, why: &str) -> Response {
     let title = status.canonical_reason().unwrap_or("Refused");
     page_response(status, &pages::refusal(title, why, 0))
 }
 
-fn page_response(status: StatusCode, page: &Page) -> Response<Body> {
-    let body = Full::new(Bytes::from(page.html())).map_err(|never| match never {});
+fn page_response(status: StatusCode, page: &Page) -> Response {
     let policy = format!("{}; {NOT_EMBEDDED}", *POLICY);
-    response(status, "text/html; charset=utf-8", &policy, body.boxed())
+    response(
+        status,
+        "text/html; charset=utf-8",
+        &policy,
+        page.html().into(),
+    )
 }
 
-fn file_response(path: &Path, file: File, length: u64) -> Response<Body> {
+fn file_response(path: &Path, file: File, length: u64) -> Response {
     let ending = path.extension().and_then(|ending| ending.to_str());
     let kind = match ending.unwrap_or_default() {
         "html" => "text/html; charset=utf-8",
@@ -224,9 +228,9 @@ fn file_response(path: &Path, file: File, length: u64) -> Response<Body> {
         let mut piece = vec![0; PIECE];
         let read = file.read(&mut piece).await?;
         piece.truncate(read);
-        Ok((read > 0).then(|| (Frame::data(Bytes::from(piece)), file)))
+        io::Result::Ok((read > 0).then_some((piece, file)))
     });
-    let body = BodyExt::boxed(StreamBody::new(pieces));
+    let body = Body::from_stream(pieces);
     let mut response = response(StatusCode::OK, kind, FILE_POLICY, body);
     // A log may grow while it is sent.
     if ending != Some("log") {
@@ -235,9 +239,7 @@ fn file_response(path: &Path, file: File, length: u64) -> Response<Body> {
     response
 }
 
-fn response(status: StatusCode, kind: &str, policy: &str, body: Body) -> Response<Body> {
-    let mut response = Response::new(body);
-    *response.status_mut() = status;
+fn response(status: StatusCode, kind: &str, policy: &str, body: Body) -> Response {
     let headers = [
         (CONTENT_TYPE, kind),
         (CONTENT_SECURITY_POLICY, policy),
@@ -249,12 +251,7 @@ fn response(status: StatusCode, kind: &str, policy: &str, body: Body) -> Respons
             "same-origin",
         ),
     ];
-    for (name, value) in headers {
-        response
-            .headers_mut()
-            .insert(name, value.parse().expect("a header of plain letters"));
-    }
-    response
+    (status, headers, body).into_response()
 }
 
 #[cfg(test)]
