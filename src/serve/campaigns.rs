@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
+use keyquake_judge::Verdict;
 
 use crate::campaign::page::{SUMMARIES, circumstances};
 use crate::campaign::section::Section;
@@ -22,6 +23,7 @@ pub struct StoredCampaign {
     of_job: Option<String>,
     /// When its summary was written last.
     pub ended: Timestamp,
+    pub verdict: Verdict,
     /// The verdict with its reason, and the numbers of trials.
     pub headline: Vec<String>,
     /// All tables but those of findings.
@@ -82,11 +84,13 @@ fn of_data(stored: StoredSummary<CampaignSummary>) -> StoredCampaign {
         job: stored.summary.job,
         of_job: stored.summary.part.map(|part| part.job),
         ended: stored.summary.ended,
+        verdict: stored.summary.verdict,
         headline: stored.headline,
         tables: tables.filter(|table| !table.rows.is_empty()).collect(),
     }
 }
 
+/// Reads the summary of a version that stored only Markdown. No other code in `serve` takes facts from prose.
 fn of_markdown(path: &Path) -> Option<StoredCampaign> {
     let name = path.file_name()?.to_str()?.strip_suffix(".md")?;
     let began = DateTime::strptime("%Y%m%dT%H%M%SZ", name).ok()?;
@@ -97,13 +101,22 @@ fn of_markdown(path: &Path) -> Option<StoredCampaign> {
     let lines = head
         .lines()
         .filter(|line| !line.starts_with('#') && !line.is_empty());
+    let headline: Vec<String> = lines.map(|line| line.replace("**", "")).collect();
+    let verdict = [Verdict::Valid, Verdict::Violated]
+        .into_iter()
+        .find(|verdict| {
+            headline
+                .first()
+                .is_some_and(|line| line.starts_with(verdict.as_str()))
+        });
     let tables = sections.split("\n## ").filter_map(table);
     Some(StoredCampaign {
         began,
         job: None,
         of_job: None,
         ended: Timestamp::try_from(written).ok()?,
-        headline: lines.map(|line| line.replace("**", "")).collect(),
+        verdict: verdict.unwrap_or(Verdict::Inconclusive),
+        headline,
         tables: tables
             .filter(|table| table.heads.first().is_none_or(|head| head != "finding"))
             .collect(),
@@ -159,6 +172,24 @@ mod tests {
         assert_eq!(read[1].headline[1], "3 trials");
         assert_eq!(read[1].tables.len(), 1);
         assert_eq!(read[1].tables[0].rows, [["1 | 2"]]);
+    }
+
+    #[test]
+    fn the_verdict_is_parsed_only_from_markdown() {
+        let folder = tempfile::tempdir().unwrap();
+        let began = "2026-12-01T22:04:00Z".parse().unwrap();
+        let (notes, known) = (CampaignNotes::default(), KnownFindings::default());
+        let coverage = Coverage::default().summary();
+        let mut summary = CampaignSummary::of(&[], &[], began, &notes, &known, coverage);
+        summary.verdict = Verdict::Violated;
+        let json = page::write(folder.path(), &summary)
+            .unwrap()
+            .with_extension("json");
+        let reworded = StoredSummary::new(["valid".to_owned(), String::new()], &summary);
+        fs::write(&json, serde_json::to_string(&reworded).unwrap()).unwrap();
+        assert_eq!(read(folder.path())[0].verdict, Verdict::Violated);
+        fs::remove_file(&json).unwrap();
+        assert_eq!(read(folder.path())[0].verdict, Verdict::Violated);
     }
 
     #[test]

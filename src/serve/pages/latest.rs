@@ -1,6 +1,5 @@
 //! The findings of the latest campaign against those of the one before, why trials prove nothing, and what goes on.
 
-use keyquake_judge::Verdict;
 use maud::{Markup, html};
 
 use super::super::campaigns::StoredTable;
@@ -27,12 +26,7 @@ pub fn page(site: &Site, overview: &Overview) -> Page {
         return Page::new("Findings", 0, body);
     };
     let campaign = &latest.campaign;
-    let headline = campaign.headline.first().map_or("", String::as_str);
-    let verdicts = [Verdict::Valid, Verdict::Violated, Verdict::Inconclusive];
-    let verdict = verdicts
-        .into_iter()
-        .find(|one| headline.starts_with(one.as_str()));
-    let verdict = verdict.unwrap_or(Verdict::Inconclusive);
+    let verdict = campaign.verdict;
     let is_seen = |one: &FindingHistory| one.in_campaign(0) > 0;
     let is_gone = |one: &FindingHistory| !is_seen(one) && one.in_campaign(1) > 0;
     let before = overview.campaigns.get(1);
@@ -41,6 +35,7 @@ pub fn page(site: &Site, overview: &Overview) -> Page {
             h1 { "Campaign of " (minute(campaign.began)) }
             div class={ "banner " (verdict.as_str()) } {
                 p.word { (verdict.as_str()) }
+                // The prefix would repeat the word above. A line without it is shown as it is.
                 @for line in &campaign.headline {
                     p { (line.strip_prefix(&format!("{verdict}: ")).unwrap_or(line)) }
                 }

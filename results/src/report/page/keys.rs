@@ -2,6 +2,7 @@
 //! refused or halted at, below the faults, on one time axis.
 
 use keyquake_audit::{EvidenceIndex, NodeCopy, ProcessLoad, SidecarCopy};
+use keyquake_rollout::Outcome;
 use maud::{Markup, html};
 
 use super::View;
@@ -233,9 +234,10 @@ fn happened(view: &View, evidence: &EvidenceIndex) -> Vec<NodeEvent> {
         }
     }
     for outcome in view.collected.faults.iter().flat_map(|life| &life.outcomes) {
-        let stops = ["refused", "halts"]
-            .iter()
-            .any(|word| outcome.observed.starts_with(word));
+        let stops = matches!(
+            outcome.observed.parse(),
+            Ok(Outcome::Refused(_) | Outcome::Halts(_))
+        );
         let Some(node) = outcome.node.filter(|_| stops) else {
             continue;
         };
