@@ -68,7 +68,7 @@ impl Recording {
             events,
             &objects.unwrap_or_default(),
             wanted,
-            |workload, completion, error| {
+            Some(&mut |workload, completion, error| {
                 self.workloads
                     .entry(workload.name())
                     .or_default()
@@ -79,7 +79,7 @@ impl Recording {
                         *self.errors.entry(text).or_default() += 1;
                     }
                 }
-            },
+            }),
         );
         if plan.is_none() {
             let text = "the plan can't be read, so only registers and lists are shown";

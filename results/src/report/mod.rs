@@ -52,7 +52,7 @@ impl Report {
         judgement: &Judgement,
         evidence: Option<&EvidenceIndex>,
     ) -> Report {
-        let collected = Collected::read(events, objects, shown_operations(judgement), |_, _, _| {});
+        let collected = Collected::read(events, objects, shown_operations(judgement), None);
         let faults = (collected.faults.proven(), collected.faults.len());
         let view = page::View {
             run,

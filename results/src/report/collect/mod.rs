@@ -18,7 +18,7 @@ pub use bins::{Bin, Timeline};
 pub use errors::{ErrorGroup, Errors};
 pub use faults::{FaultLife, Faults};
 pub use kinds::{KindStats, OpKind, Workload};
-pub use operations::{Completion, Involved};
+pub use operations::{Completion, Involved, OnCompletion};
 use operations::{Entry, OneHistory, OperationId};
 
 /// Operations shown per finding.
@@ -72,13 +72,13 @@ pub struct Collected {
 impl Collected {
     /// Reads each history once: that of registers and lists, then those of objects.
     ///
-    /// Keeps the `wanted` operations of findings for [`Self::operation`]. Calls `on_completion` with the workload and
-    /// the error message of each client operation that completed.
+    /// Keeps the `wanted` operations of findings for [`Self::operation`]. If `on_completion` is given, it replaces the
+    /// statistics of operations, whose histograms are expensive: totals, timelines, kinds and errors stay empty.
     pub fn read<'a>(
         events: impl Iterator<Item = Event>,
         objects: &[ObjectHistory],
         wanted: impl Iterator<Item = (&'a Finding, u64)>,
-        mut on_completion: impl FnMut(Workload, Completion, Option<&str>),
+        on_completion: Option<&mut OnCompletion<'_>>,
     ) -> Self {
         let mut all = Collected {
             objects: objects.to_vec(),
@@ -87,7 +87,7 @@ impl Collected {
         let shown: BTreeSet<OperationId> = wanted
             .filter_map(|(finding, index)| all.operation_id(finding, index))
             .collect();
-        let mut operations = OneHistory::new(None, &shown, &mut on_completion);
+        let mut operations = OneHistory::new(&shown, on_completion.map(|callback| callback as _));
         for event in events {
             all.end_ns = all.end_ns.max(event.time_ns());
             match event {
@@ -100,8 +100,8 @@ impl Collected {
             }
         }
         for (position, history) in objects.iter().enumerate() {
-            let operations = OneHistory::new(Some(position), &shown, &mut on_completion);
-            if let Err(error) = objects::read(&mut all, history, operations) {
+            operations.start_history(position);
+            if let Err(error) = objects::read(&mut all, history, &mut operations) {
                 all.unread.push(format!("{}: {error}", history.name));
             }
         }

@@ -13,7 +13,7 @@ use super::{Collected, OpKind};
 pub(super) fn read(
     all: &mut Collected,
     history: &ObjectHistory,
-    mut operations: OneHistory<'_>,
+    operations: &mut OneHistory<'_>,
 ) -> io::Result<()> {
     for entry in object_entries(&history.path)? {
         let entry = entry?;

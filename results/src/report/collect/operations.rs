@@ -23,6 +23,9 @@ pub struct Completion {
     pub outcome: Kind,
 }
 
+/// Receives each completed client operation, with its workload and its error message.
+pub type OnCompletion<'a> = dyn FnMut(Workload, Completion, Option<&str>) + 'a;
+
 /// An operation that a finding names.
 #[derive(Clone, Debug)]
 pub struct Involved {
@@ -90,23 +93,22 @@ struct Open {
     operation: OpKind,
 }
 
-/// Reads the operations of one history.
+/// Reads the operations of one history at a time, starting with `history.kqh`.
 pub(super) struct OneHistory<'a> {
     /// Which of the histories of objects it is; `None`: `history.kqh`.
     history: Option<usize>,
     shown: &'a BTreeSet<OperationId>,
-    on_completion: &'a mut dyn FnMut(Workload, Completion, Option<&str>),
+    on_completion: Option<&'a mut OnCompletion<'a>>,
     open: HashMap<u32, Open>,
 }
 
 impl<'a> OneHistory<'a> {
     pub fn new(
-        history: Option<usize>,
         shown: &'a BTreeSet<OperationId>,
-        on_completion: &'a mut dyn FnMut(Workload, Completion, Option<&str>),
+        on_completion: Option<&'a mut OnCompletion<'a>>,
     ) -> OneHistory<'a> {
         OneHistory {
-            history,
+            history: None,
             shown,
             on_completion,
             open: HashMap::new(),
@@ -127,6 +129,12 @@ impl<'a> OneHistory<'a> {
         }
     }
 
+    /// Switches to the history of objects at this position.
+    pub fn start_history(&mut self, position: usize) {
+        self.history = Some(position);
+        self.open.clear();
+    }
+
     fn id(&self, index: u64) -> Option<OperationId> {
         let id = OperationId {
             history: self.history,
@@ -141,7 +149,7 @@ impl<'a> OneHistory<'a> {
         entry: Entry<'_>,
         action: impl FnOnce(Option<&str>) -> String,
     ) {
-        if entry.is_client {
+        if entry.is_client && self.on_completion.is_none() {
             all.invoked += 1;
             let stats = all.kinds.entry(entry.operation.clone()).or_default();
             stats.invoked += 1;
@@ -168,17 +176,19 @@ impl<'a> OneHistory<'a> {
         action: impl FnOnce(Option<&str>) -> String,
     ) {
         let open = self.open.remove(&entry.process);
-        if entry.is_client {
+        if entry.is_client && self.on_completion.is_none() {
             count(all, &entry, open.as_ref());
         }
         let Some(open) = open else { return };
-        if entry.is_client {
+        if entry.is_client
+            && let Some(on_completion) = &mut self.on_completion
+        {
             let completion = Completion {
                 began_ns: open.time_ns,
                 ended_ns: entry.time_ns,
                 outcome: entry.kind,
             };
-            (self.on_completion)(open.operation.workload(), completion, entry.error);
+            on_completion(open.operation.workload(), completion, entry.error);
         }
         let begun = self.id(open.index);
         // Findings on corrupt values that were stored by earlier versions name the completion.
