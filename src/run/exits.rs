@@ -6,7 +6,6 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use keyquake_cluster::{LogTail, NodeStatus};
 use keyquake_operator::{ExitReason, last_words};
-use keyquake_systems::SystemError;
 use tokio::time::{Instant, sleep};
 
 use super::running_cluster::RunningCluster;
@@ -111,7 +110,7 @@ impl RunningCluster {
             match self.system.ready(&spec, Instant::now()).await {
                 Ok(()) => (served, closed) = (true, None),
                 // A closed port refuses at once; a slow node does not answer.
-                Err(SystemError::NotReady { last, .. }) if served && last.contains("refused") => {
+                Err(error) if served && error.is_port_closed() => {
                     let since: &mut Instant = closed.get_or_insert_with(Instant::now);
                     if since.elapsed() >= CLOSED_FOR {
                         return Standstill {

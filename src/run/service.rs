@@ -100,7 +100,7 @@ async fn unanswered(
         let mut client = connect.connect(protocol, node);
         let why = match timeout(ANSWERS_WITHIN, client.invoke(&READ)).await {
             Ok(Completion::Ok(_) | Completion::Corrupt { .. }) => return None,
-            Ok(Completion::Fail(why) | Completion::Info(why)) => why,
+            Ok(Completion::Fail(why) | Completion::Info(why)) => why.to_string(),
             Err(_) => format!("no answer within {} s", ANSWERS_WITHIN.as_secs()),
         };
         if Instant::now() >= until {

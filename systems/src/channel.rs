@@ -2,17 +2,18 @@
 
 use std::net::SocketAddr;
 
+use keyquake_workloads::ClientError;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::errors::{self, CONNECT_TIMEOUT};
 
 /// An open connection. The error: why there is none, so that nothing can have been sent.
-pub(super) async fn open(address: SocketAddr) -> Result<Channel, String> {
+pub(super) async fn open(address: SocketAddr) -> Result<Channel, ClientError> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
-        .map_err(|error| error.to_string())?
+        .map_err(|error| errors::connect_failed(&error))?
         .connect_timeout(CONNECT_TIMEOUT);
     endpoint
         .connect()
         .await
-        .map_err(|error| errors::chain(&error))
+        .map_err(|error| errors::connect_failed(&error))
 }

@@ -9,10 +9,16 @@
 
 use std::error::Error;
 use std::fmt::Write;
+use std::io;
+use std::iter::successors;
 use std::time::Duration;
 
 use elle_rs::history::{Action, Step};
-use keyquake_workloads::{Completion, ObjectAction};
+use keyquake_workloads::ClientErrorKind::{
+    ConnectFailed, ConnectionLost, ConnectionRefused, MalformedResponse, Rejected, Timeout,
+    Transport,
+};
+use keyquake_workloads::{ClientError, ClientErrorKind, Completion, ObjectAction};
 use redis_protocol::resp2::types::BytesFrame;
 use tonic::{Code, Status};
 
@@ -166,8 +172,57 @@ pub fn classify(text: &str) -> Option<&'static ErrorRow> {
 /// that is a definite failure, and cheaper to know than by the operation's own timeout.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(super) fn not_connected(text: &str) -> String {
-    format!("connect: {text}; nothing was sent")
+/// Returns the error for a failed attempt to connect.
+pub(super) fn connect_failed(error: &(dyn Error + 'static)) -> ClientError {
+    let mut io_errors = causes(error).filter_map(|cause| cause.downcast_ref::<io::Error>());
+    let is_refused = io_errors.any(|error| error.kind() == io::ErrorKind::ConnectionRefused);
+    let kind = if is_refused {
+        ConnectionRefused
+    } else {
+        ConnectFailed
+    };
+    kind.with(chain(error))
+}
+
+pub(super) fn connect_timed_out() -> ClientError {
+    ConnectFailed.with(format!("no connection within {CONNECT_TIMEOUT:?}"))
+}
+
+pub(super) fn connection_lost(error: &(dyn Error + 'static)) -> ClientError {
+    ConnectionLost.with(chain(error))
+}
+
+/// Converts an error that occurred while connecting into the error of the operation that was never sent.
+pub(super) fn not_connected(error: ClientError) -> ClientError {
+    let kind = match error.kind {
+        ConnectionRefused => ConnectionRefused,
+        _ => ConnectFailed,
+    };
+    kind.with(format!("{}; nothing was sent", error.text))
+}
+
+/// Runs a request with a timeout.
+pub(super) async fn within<T>(
+    timeout: Duration,
+    request: impl Future<Output = Result<T, ClientError>>,
+) -> Result<T, ClientError> {
+    let response = tokio::time::timeout(timeout, request).await;
+    response.unwrap_or_else(|_| Err(Timeout.with(format!("no answer within {timeout:?}"))))
+}
+
+/// Returns the kind of a gRPC error. Its class is the given one, or else follows from the status code.
+pub(super) fn status_kind(status: &Status, class: Option<&'static str>) -> ClientErrorKind {
+    let class = class.unwrap_or(match status.code() {
+        Code::DeadlineExceeded => "deadline",
+        Code::Cancelled => "canceled",
+        Code::Unavailable => "unavailable",
+        _ => "unknown",
+    });
+    // A status that was received from the server has no source.
+    match status.source() {
+        Some(_) => Transport(class),
+        None => Rejected(class),
+    }
 }
 
 pub(super) fn of_status<A>(status: &Status, effect: Effect) -> Completion<A> {
@@ -175,67 +230,63 @@ pub(super) fn of_status<A>(status: &Status, effect: Effect) -> Completion<A> {
     if let Some(source) = status.source() {
         let _ = write!(text, ": {}", chain(source));
     }
-    // The transport makes these codes as well, on either side of the proposal, so only a gate's own
-    // text counts.
-    let by_code = match status.code() {
-        Code::DeadlineExceeded => Some("deadline"),
-        Code::Cancelled => Some("canceled"),
-        Code::Unavailable => Some("unavailable"),
-        _ => None,
-    };
-    match classify(status.message()) {
-        Some(row) => outcome(row.class, row.certainty, &text, effect),
-        None => open_end(by_code.unwrap_or("unknown"), &text, effect),
-    }
+    // The transport produces status codes too, before or after the proposal, so only the store's message can make
+    // an error definite.
+    let row = classify(status.message());
+    let kind = status_kind(status, row.map(|row| row.class));
+    by_row(row, kind.with(text), effect)
 }
 
 /// An error that the server sent in place of a reply.
 pub(super) fn of_reply<A>(text: &str, effect: Effect) -> Completion<A> {
-    match classify(text) {
-        Some(row) => outcome(row.class, row.certainty, text, effect),
-        None => open_end("unknown", text, effect),
-    }
-}
-
-pub(super) fn of_connection<A>(text: &str, effect: Effect) -> Completion<A> {
-    open_end("connection", text, effect)
+    let row = classify(text);
+    let kind = Rejected(row.map_or("unknown", |row| row.class));
+    by_row(row, kind.with(text), effect)
 }
 
 /// MULTI was refused, so that the steps behind it ran outside of any transaction.
 pub(super) fn outside_transaction<A>(text: &str, effect: Effect) -> Completion<A> {
-    open_end("no-transaction", text, effect)
+    indeterminate(Rejected("no-transaction").with(text), effect)
 }
 
 /// A step was refused while it was queued, so EXEC discarded the transaction.
 pub(super) fn aborted<A>(cause: &str) -> Completion<A> {
-    Completion::Fail(format!("exec-abort: {cause}"))
+    Completion::Fail(Rejected("exec-abort").with(cause))
 }
 
 /// A reply that the command can't have.
 pub(super) fn unexpected<A>(reply: &BytesFrame, effect: Effect) -> Completion<A> {
-    open_end("unexpected", &format!("the reply was {reply:?}"), effect)
+    indeterminate(
+        MalformedResponse.with(format!("the reply was {reply:?}")),
+        effect,
+    )
+}
+
+/// Returns an error followed by its sources.
+pub(super) fn causes<'a>(
+    error: &'a (dyn Error + 'static),
+) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    successors(Some(error), |&error| error.source())
 }
 
 /// An error and what caused it, in one line.
-pub(super) fn chain(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        let _ = write!(text, ": {cause}");
-        source = cause.source();
+pub(super) fn chain(error: &(dyn Error + 'static)) -> String {
+    let texts: Vec<String> = causes(error).map(ToString::to_string).collect();
+    texts.join(": ")
+}
+
+/// Returns the completion for an error that does not rule out that a write took effect.
+pub(super) fn indeterminate<A>(error: ClientError, effect: Effect) -> Completion<A> {
+    match effect {
+        Effect::None => Completion::Fail(error),
+        Effect::Possible => Completion::Info(error),
     }
-    text
 }
 
-pub(super) fn open_end<A>(class: &str, text: &str, effect: Effect) -> Completion<A> {
-    outcome(class, Certainty::Indeterminate, text, effect)
-}
-
-fn outcome<A>(class: &str, certainty: Certainty, text: &str, effect: Effect) -> Completion<A> {
-    let text = format!("{class}: {text}");
-    match (certainty, effect) {
-        (Certainty::Definite, _) | (_, Effect::None) => Completion::Fail(text),
-        (Certainty::Indeterminate, Effect::Possible) => Completion::Info(text),
+fn by_row<A>(row: Option<&ErrorRow>, error: ClientError, effect: Effect) -> Completion<A> {
+    match row.map(|row| row.certainty) {
+        Some(Certainty::Definite) => Completion::Fail(error),
+        Some(Certainty::Indeterminate) | None => indeterminate(error, effect),
     }
 }
 
@@ -525,9 +576,9 @@ mod tests {
             Completion::Fail(_)
         ));
         let outcome: Completion = of_status(&Status::unknown("x"), Effect::Possible);
-        let Completion::Info(text) = outcome else {
+        let Completion::Info(error) = outcome else {
             panic!("a write with an unknown error is info");
         };
-        assert_eq!(text, "unknown: grpc Unknown: x");
+        assert_eq!(error.to_string(), "unknown: grpc Unknown: x");
     }
 }

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
+use keyquake_workloads::ClientError;
 use reqwest::{Client, redirect, retry};
+
+use crate::errors;
 
 /// A client of one node, with a connection that it keeps.
 pub(super) fn client(connect_timeout: Duration) -> Client {
@@ -16,4 +19,14 @@ pub(super) fn client(connect_timeout: Duration) -> Client {
         .retry(retry::never())
         .build()
         .expect("only TLS, which this build leaves out, can fail to start")
+}
+
+/// Converts the error of a request that got no complete response.
+pub(super) fn error(error: reqwest::Error) -> ClientError {
+    let error = error.without_url();
+    if error.is_connect() || error.is_builder() {
+        errors::connect_failed(&error)
+    } else {
+        errors::connection_lost(&error)
+    }
 }

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use keyquake_cluster::{NetworkKind, NodeSpec, node_name};
 use keyquake_formats::canary::Canary;
 use keyquake_operator::{Maintenance, Operator};
-use keyquake_workloads::{Capabilities, Connect, Protocol};
+use keyquake_workloads::{Capabilities, ClientError, ClientErrorKind, Connect, Protocol};
 use tokio::time::Instant;
 
 use crate::{Sharding, SystemName};
@@ -143,13 +143,13 @@ pub enum SystemError {
     },
     #[error("found no {count} free ports in a row on 127.0.0.1 between {first} and {last}")]
     NoFreePorts { count: u16, first: u16, last: u16 },
-    #[error("{node} is not ready: {waiting_for} (last seen: {last}); see its log {log}", log = .log.display())]
+    #[error("{node} is not ready: {waiting_for} (last seen: {last}); see its log {log}", last = .last.text, log = .log.display())]
     NotReady {
         node: String,
         /// The condition that the node did not meet.
         waiting_for: &'static str,
         /// The last observation of the node.
-        last: String,
+        last: ClientError,
         /// The node's log.
         log: PathBuf,
     },
@@ -161,6 +161,13 @@ pub enum SystemError {
         what: String,
         source: std::io::Error,
     },
+}
+
+impl SystemError {
+    /// Returns whether a node is not ready because one of its ports is closed.
+    pub fn is_port_closed(&self) -> bool {
+        matches!(self, Self::NotReady { last, .. } if last.kind == ClientErrorKind::ConnectionRefused)
+    }
 }
 
 #[async_trait]

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use elle_rs::history::{Action, Step};
 use keyquake_cluster::{Launch, NodeAddresses, NodeSpec};
 use keyquake_systems::{Canary, SystemName, system};
+use keyquake_workloads::ClientErrorKind::ConnectionLost;
 use keyquake_workloads::{CORRUPT_VALUE, Client, Completion, Protocol};
 use serde_json::{Value as Json, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -247,8 +248,8 @@ async fn an_error_leaves_a_write_open_and_fails_a_read() {
         {
             let outcome = client.invoke(action).await;
             match (&outcome, done) {
-                (Completion::Fail(text), 3) | (Completion::Info(text), 0..3) => {
-                    assert!(text.starts_with(class), "{text}");
+                (Completion::Fail(error), 3) | (Completion::Info(error), 0..3) => {
+                    assert!(error.to_string().starts_with(class), "{error}");
                 }
                 _ => panic!("{action:?}: {outcome:?}"),
             }
@@ -324,7 +325,7 @@ async fn a_write_that_meets_a_closing_connection_is_sent_once() {
     for value in values.clone() {
         match client.invoke(&Action::Write { key: 1, value }).await {
             Completion::Ok(_) => answered.push(true),
-            Completion::Info(text) if text.starts_with("connection: ") => answered.push(false),
+            Completion::Info(error) if error.kind == ConnectionLost => answered.push(false),
             other => panic!("{other:?}"),
         }
     }

@@ -12,6 +12,7 @@ use std::time::Duration;
 use elle_rs::history::{Action, Step};
 use keyquake_cluster::{Launch, NodeAddresses, NodeSpec};
 use keyquake_systems::{Canary, SystemName, system};
+use keyquake_workloads::ClientErrorKind::ConnectionRefused;
 use keyquake_workloads::{Completion, Protocol};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -273,7 +274,7 @@ async fn without_a_connection_nothing_was_sent() {
     let connect = system(SystemName::Elastickv).connect(&[node(address)], canary());
     for protocol in [Protocol::Grpc, Protocol::Resp, Protocol::Dynamo] {
         match connect.connect(protocol, 0).invoke(&WRITE).await {
-            Completion::Fail(text) => assert!(text.starts_with("connect: "), "{text}"),
+            Completion::Fail(error) => assert_eq!(error.kind, ConnectionRefused, "{error}"),
             other => panic!("{protocol}: {other:?}"),
         }
     }

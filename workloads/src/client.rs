@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use elle_rs::history::{Action, Kind, Value};
 use serde::{Deserialize, Serialize};
 
+use crate::client_error::ClientError;
 use crate::object::ObjectAction;
 
 /// In a history, the value for bytes that this suite never writes.
@@ -13,8 +14,6 @@ use crate::object::ObjectAction;
 pub const CORRUPT_VALUE: Value = Value::MAX;
 
 /// How one operation ended, in the words of a history.
-///
-/// The texts are `"<class>: <what the store or the network said>"`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Completion<A = Action> {
     /// The operation took effect; the action holds the results.
@@ -24,9 +23,9 @@ pub enum Completion<A = Action> {
     /// Recorded as `ok`, with the note as its error.
     Corrupt { action: A, note: String },
     /// The operation certainly took no effect.
-    Fail(String),
+    Fail(ClientError),
     /// It is unknown whether the operation took effect.
-    Info(String),
+    Info(ClientError),
 }
 
 impl<A> Completion<A> {
@@ -47,8 +46,8 @@ impl<A> Completion<A> {
                 let action = to(action);
                 Completion::Corrupt { action, note }
             }
-            Completion::Fail(text) => Completion::Fail(text),
-            Completion::Info(text) => Completion::Info(text),
+            Completion::Fail(error) => Completion::Fail(error),
+            Completion::Info(error) => Completion::Info(error),
         }
     }
 }
@@ -75,7 +74,7 @@ pub trait Client: Send {
 
     /// Does one operation on an object that is neither a register nor a list.
     async fn invoke_object(&mut self, _action: &ObjectAction) -> Completion<ObjectAction> {
-        Completion::Fail("unsupported: nothing was sent".to_owned())
+        Completion::Fail(ClientError::unsupported())
     }
 
     /// The store's command for the action, if it has several for one purpose.

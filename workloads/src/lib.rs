@@ -6,6 +6,7 @@
 //! through [`Connect`] and [`Client`].
 
 mod client;
+mod client_error;
 mod drain;
 mod final_reads;
 pub mod generator;
@@ -26,6 +27,7 @@ mod validated;
 mod workload;
 
 pub use client::{CORRUPT_VALUE, Capabilities, Client, Completion, Connect, LeaderHint, Protocol};
+pub use client_error::{ClientError, ClientErrorKind};
 pub use final_reads::{FinalSummary, final_reads};
 pub use generator::{
     APPEND, BANK, COLLECTION, COUNTER, DELETION, EXPIRY, INSERTS, LISTING, LONG_FORK, QUEUE,

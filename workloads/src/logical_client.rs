@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::client::{Client, Completion, Connect, Protocol};
+use crate::client_error::ClientErrorKind::{ClientBug, Timeout};
 use crate::object::ObjectAction;
 use crate::operation::Operation;
 use crate::recorder::{ObjectRecord, RecordError, Recorder};
@@ -182,12 +183,12 @@ impl LogicalClient {
         let outcome = match tokio::time::timeout(self.op_timeout, attempt).await {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(panic)) => {
-                Completion::Info(format!("client-bug: panicked: {}", panic_message(&*panic)))
+                Completion::Info(ClientBug.with(format!("panicked: {}", panic_message(&*panic))))
             }
-            Err(_) => Completion::Info(format!(
-                "timeout: no answer within {}",
+            Err(_) => Completion::Info(Timeout.with(format!(
+                "no answer within {}",
                 humantime::format_duration(self.op_timeout)
-            )),
+            ))),
         };
         if let Some(expiry) = expiry {
             // The receiver is gone once the history is closed.
@@ -240,10 +241,10 @@ impl LogicalClient {
             }
             Completion::Corrupt { .. } => true,
             Completion::Fail(_) => false,
-            Completion::Info(text) => {
+            Completion::Info(error) => {
                 self.connections[usize::from(node)] = None;
-                if text.starts_with("client-bug: ") {
-                    self.bug.get_or_insert_with(|| text.clone());
+                if error.kind == ClientBug {
+                    self.bug.get_or_insert_with(|| error.to_string());
                 }
                 false
             }

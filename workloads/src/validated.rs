@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use elle_rs::history::{Action, Step};
 
 use crate::client::{Client, Completion};
+use crate::client_error::ClientErrorKind::ClientBug;
 use crate::object::{ObjectAction, RegisterStep};
 
 /// A client with checked answers: same kind, same keys, same written values, results there. Any
@@ -33,9 +34,9 @@ fn checked<A: Request>(asked: &A, outcome: Completion<A>) -> Completion<A> {
         Completion::Ok(answer) | Completion::Corrupt { action: answer, .. }
             if !fits(asked, answer) =>
         {
-            Completion::Info(format!(
-                "client-bug: asked {asked:?}, and the client answered {answer:?}"
-            ))
+            Completion::Info(ClientBug.with(format!(
+                "asked {asked:?}, and the client answered {answer:?}"
+            )))
         }
         _ => outcome,
     }
@@ -136,6 +137,7 @@ impl Client for Box<dyn Client> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client_error::ClientErrorKind::ClientBug;
     use crate::object::{Collection, CollectionKind};
 
     struct FixedAnswer(Completion);
@@ -226,7 +228,7 @@ mod tests {
                 },
             ] {
                 match Validated(FixedAnswer(said)).invoke(&asked).await {
-                    Completion::Info(text) => assert!(text.starts_with("client-bug: "), "{text}"),
+                    Completion::Info(error) => assert_eq!(error.kind, ClientBug, "{error}"),
                     other => panic!("{asked:?} answered {answer:?} became {other:?}"),
                 }
             }

@@ -57,10 +57,9 @@ async fn message(client: &mut dyn Client) -> anyhow::Result<()> {
                 );
             }
             Completion::Ok(_) => {}
-            Completion::Corrupt { note: text, .. }
-            | Completion::Fail(text)
-            | Completion::Info(text) => {
-                bail!("{}: {text}", action.name())
+            Completion::Corrupt { note, .. } => bail!("{}: {note}", action.name()),
+            Completion::Fail(error) | Completion::Info(error) => {
+                bail!("{}: {error}", action.name())
             }
         }
     }
@@ -72,8 +71,8 @@ async fn one(client: &mut dyn Client, asked: &Action, right: &Action) -> anyhow:
         Ok(Completion::Ok(answer)) if answer == *right => return Ok(()),
         Ok(Completion::Ok(answer)) => result(&answer),
         Ok(Completion::Corrupt { note, .. }) => note,
-        Ok(Completion::Fail(text)) => format!("it failed ({text})"),
-        Ok(Completion::Info(text)) => format!("its outcome is unknown ({text})"),
+        Ok(Completion::Fail(error)) => format!("it failed ({error})"),
+        Ok(Completion::Info(error)) => format!("its outcome is unknown ({error})"),
         Err(_) => format!("there was no answer within {ANSWERS_WITHIN:?}"),
     };
     bail!("expected {}, but {answer}", result(right))

@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::time::SystemTime;
 
 use bytes::Bytes;
-use keyquake_workloads::Completion;
+use keyquake_workloads::ClientErrorKind::{Aborted, ConnectionLost, MalformedResponse, Rejected};
+use keyquake_workloads::{ClientError, Completion};
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::Value as Json;
@@ -49,8 +50,8 @@ pub(super) struct HttpAnswer {
 
 /// Why a request has no successful answer.
 pub(super) enum RequestError {
-    /// The operation was not sent, for this reason, which is a text for the history.
-    NotSent(String),
+    /// The operation was not sent.
+    NotSent(ClientError),
     /// The connection broke.
     Broken(String),
     /// The status says success, and the body does not fit the request.
@@ -106,34 +107,37 @@ impl RequestError {
     }
 
     /// The error of a request that only prepares an operation, as that operation's error.
-    pub(super) fn before_operation(self, class: &str) -> Self {
+    pub(super) fn before_operation(self, class: &'static str) -> Self {
         match self {
             Self::NotSent(_) => self,
-            _ => Self::NotSent(format!("{class}: {}; nothing was sent", self.text())),
+            _ => Self::NotSent(Aborted(class).with(format!("{}; nothing was sent", self.text()))),
         }
     }
 
     pub(super) fn completion<A>(self, effect: Effect) -> Completion<A> {
         let text = self.text();
-        let class = match &self {
-            Self::NotSent(_) => return Completion::Fail(text),
-            Self::Broken(_) => "connection",
-            Self::Unexpected(_) => "unexpected",
-            Self::Refused { status, code, .. } => match (errors::classify(&text), code.as_str()) {
-                (Some(row), _) => row.class,
-                _ if self.is_of_missing_resource() => "no-resource",
-                (None, "TransactionCanceledException") => "txn-canceled",
-                (None, "OperationAborted" | "ConditionalRequestConflict") => "write-conflict",
-                (None, _) if *status == 503 => "unavailable",
-                (None, _) => "unknown",
-            },
+        let kind = match &self {
+            Self::NotSent(error) => return Completion::Fail(error.clone()),
+            Self::Broken(_) => ConnectionLost,
+            Self::Unexpected(_) => MalformedResponse,
+            Self::Refused { status, code, .. } => {
+                Rejected(match (errors::classify(&text), code.as_str()) {
+                    (Some(row), _) => row.class,
+                    _ if self.is_of_missing_resource() => "no-resource",
+                    (None, "TransactionCanceledException") => "txn-canceled",
+                    (None, "OperationAborted" | "ConditionalRequestConflict") => "write-conflict",
+                    (None, _) if *status == 503 => "unavailable",
+                    (None, _) => "unknown",
+                })
+            }
         };
-        errors::open_end(class, &text, effect)
+        errors::indeterminate(kind.with(text), effect)
     }
 
     fn text(&self) -> String {
         match self {
-            Self::NotSent(text) | Self::Broken(text) | Self::Unexpected(text) => text.clone(),
+            Self::NotSent(error) => error.to_string(),
+            Self::Broken(text) | Self::Unexpected(text) => text.clone(),
             Self::Refused {
                 status,
                 code,
@@ -145,11 +149,10 @@ impl RequestError {
 
 impl From<reqwest::Error> for RequestError {
     fn from(error: reqwest::Error) -> Self {
-        let is_unsent = error.is_connect() || error.is_builder();
-        let text = errors::chain(&error.without_url());
-        match is_unsent {
-            true => Self::NotSent(errors::not_connected(&text)),
-            false => Self::Broken(text),
+        let error = http::error(error);
+        match error.kind {
+            ConnectionLost => Self::Broken(error.text),
+            _ => Self::NotSent(errors::not_connected(error)),
         }
     }
 }

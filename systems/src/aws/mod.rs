@@ -15,6 +15,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use keyquake_formats::canary::Canary;
+use keyquake_workloads::ClientErrorKind::Unsupported;
 use keyquake_workloads::{Capabilities, Client, Completion, Connect, Protocol};
 
 pub(crate) use self::dynamo::TABLES;
@@ -143,7 +144,7 @@ impl Connect for Connector {
 }
 
 fn unsupported<A: std::fmt::Debug>(action: &A) -> Completion<A> {
-    Completion::Fail(format!(
-        "unsupported: the protocol has no call for {action:?}; nothing was sent"
-    ))
+    Completion::Fail(Unsupported.with(format!(
+        "the protocol has no call for {action:?}; nothing was sent"
+    )))
 }

@@ -14,7 +14,9 @@ use async_trait::async_trait;
 use elle_rs::history::{Action, Key, Step};
 use keyquake_cluster::NodeSpec;
 use keyquake_formats::canary::Canary;
-use keyquake_workloads::{Capabilities, Client, Completion, Connect, ObjectAction, Protocol};
+use keyquake_workloads::{
+    Capabilities, Client, ClientError, ClientErrorKind, Completion, Connect, ObjectAction, Protocol,
+};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -280,8 +282,8 @@ impl AdapterClient {
             Ok(process) => process,
             Err(error) => {
                 let program = self.adapter.words.join(" ");
-                let text = format!("adapter: `{program}` can't be started: {error}");
-                return Err(Completion::Fail(text));
+                let text = format!("`{program}` can't be started: {error}");
+                return Err(Completion::Fail(ClientErrorKind::Adapter.with(text)));
             }
         };
         self.used = Some(process.clone());
@@ -301,20 +303,27 @@ impl AdapterClient {
                 fail: Some(text),
                 info: None,
                 ..
-            }) => Err(Completion::Fail(format!("refused: {text}"))),
+            }) => Err(Completion::Fail(
+                ClientErrorKind::Rejected("refused").with(text),
+            )),
             Some(Answer {
                 ok: None,
                 fail: None,
                 info: Some(text),
                 ..
-            }) => Err(errors::open_end("unknown", &text, effect)),
+            }) => Err(errors::indeterminate(
+                ClientErrorKind::Rejected("unknown").with(text),
+                effect,
+            )),
             Some(other) => {
                 let text = format!("an answer needs one of `ok`, `fail` and `info`: {other:?}");
-                Err(errors::open_end("adapter", &text, effect))
+                Err(errors::indeterminate(
+                    ClientErrorKind::Adapter.with(text),
+                    effect,
+                ))
             }
-            None => Err(errors::open_end(
-                "adapter",
-                "it ended before it answered",
+            None => Err(errors::indeterminate(
+                ClientErrorKind::Adapter.with("it ended before it answered"),
                 effect,
             )),
         }
@@ -335,7 +344,7 @@ impl Drop for AdapterClient {
 impl Client for AdapterClient {
     async fn invoke(&mut self, action: &Action) -> Completion {
         let Some(operation) = operation(&self.canary, action) else {
-            return Completion::Fail("unsupported: nothing was sent".to_owned());
+            return Completion::Fail(ClientError::unsupported());
         };
         let effect = Effect::of(action);
         let answer = match self.ask(operation, effect).await {
@@ -347,7 +356,7 @@ impl Client for AdapterClient {
             Some(action) => reader.completion(action),
             None => {
                 let text = format!("this is no answer to the operation: {answer}");
-                errors::open_end("adapter", &text, effect)
+                errors::indeterminate(ClientErrorKind::Adapter.with(text), effect)
             }
         }
     }
@@ -357,7 +366,7 @@ impl Client for AdapterClient {
         let plain = match *action {
             ObjectAction::Write { key, value } => Action::Write { key, value },
             ObjectAction::LateRead { key, value } => Action::Read { key, value },
-            _ => return Completion::Fail("unsupported: nothing was sent".to_owned()),
+            _ => return Completion::Fail(ClientError::unsupported()),
         };
         self.invoke(&plain).await.map(|done| match done {
             Action::Read { key, value } => ObjectAction::LateRead { key, value },

@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use keyquake_cluster::NodeSpec;
+use keyquake_workloads::ClientError;
+use keyquake_workloads::ClientErrorKind::{Rejected, Unsupported};
 use redis_protocol::resp2::types::BytesFrame;
 use serde_json::Value as Json;
 
@@ -19,7 +21,7 @@ pub(super) async fn ask(
     node: &NodeSpec,
     names: &Names,
     within: Duration,
-) -> Result<Json, String> {
+) -> Result<Json, ClientError> {
     let asking = async {
         match (&question.url, &question.redis) {
             (Some(url), _) => over_http(&filled(url, names)?, question, names, within).await,
@@ -27,16 +29,15 @@ pub(super) async fn ask(
                 let port = question.port.as_deref().unwrap_or(first_port);
                 over_redis(addresses::of(node, port), words).await
             }
-            (None, None) => Err("the question has neither `url` nor `redis`".to_owned()),
+            (None, None) => Err(Unsupported.with("the question has neither `url` nor `redis`")),
         }
     };
-    let answer = tokio::time::timeout(within, asking).await;
-    answer.unwrap_or_else(|_| Err(format!("no answer within {within:?}")))
+    errors::within(within, asking).await
 }
 
 /// The names were checked when the file was read.
-fn filled(text: &str, names: &Names) -> Result<String, String> {
-    fill(text, names).map_err(|name| format!("there is no name {{{name}}}"))
+fn filled(text: &str, names: &Names) -> Result<String, ClientError> {
+    fill(text, names).map_err(|name| Unsupported.with(format!("there is no name {{{name}}}")))
 }
 
 async fn over_http(
@@ -44,33 +45,32 @@ async fn over_http(
     question: &Question,
     names: &Names,
     within: Duration,
-) -> Result<Json, String> {
+) -> Result<Json, ClientError> {
     let client = http::client(within);
     let request = match &question.send {
         Some(body) => client.post(url).body(filled(body, names)?),
         None => client.get(url),
     };
-    let told = |error: reqwest::Error| errors::chain(&error.without_url());
-    let answer = request.send().await.map_err(told)?;
+    let answer = request.send().await.map_err(http::error)?;
     let status = answer.status();
-    let text = answer.text().await.map_err(told)?;
+    let text = answer.text().await.map_err(http::error)?;
     if !status.is_success() {
-        return Err(format!("it answered {status}: {}", text.trim()));
+        return Err(Rejected("unknown").with(format!("it answered {status}: {}", text.trim())));
     }
     Ok(serde_json::from_str(&text).unwrap_or(Json::String(text)))
 }
 
-async fn over_redis(address: SocketAddr, words: &[String]) -> Result<Json, String> {
+async fn over_redis(address: SocketAddr, words: &[String]) -> Result<Json, ClientError> {
     let command = words.iter().fold(Command::default(), Command::arg);
     let mut connection = Connection::open(address).await?;
     json(&connection.command(command).await?)
 }
 
-fn json(reply: &BytesFrame) -> Result<Json, String> {
+fn json(reply: &BytesFrame) -> Result<Json, ClientError> {
     let text = |bytes: &[u8]| Json::String(String::from_utf8_lossy(bytes).into_owned());
     Ok(match reply {
         BytesFrame::SimpleString(bytes) | BytesFrame::BulkString(bytes) => text(bytes),
-        BytesFrame::Error(error) => return Err(error.to_string()),
+        BytesFrame::Error(error) => return Err(Rejected("unknown").with(error.to_string())),
         BytesFrame::Integer(number) => Json::from(*number),
         BytesFrame::Array(parts) => Json::Array(parts.iter().map(json).collect::<Result<_, _>>()?),
         BytesFrame::Null => Json::Null,

@@ -80,7 +80,9 @@ impl ByFile {
         node: &NodeSpec,
         names: &Names,
     ) -> Result<Result<Names, String>, String> {
-        let answer = ask(&lookup.ask, &self.file.ports[0], node, names, DONE_WITHIN).await?;
+        let answer = ask(&lookup.ask, &self.file.ports[0], node, names, DONE_WITHIN)
+            .await
+            .map_err(|error| error.text)?;
         let found = lookup.names.iter().map(|(name, place)| {
             let place = fill(place, names).map_err(unknown)?;
             let found = part(&answer, &place);
@@ -101,7 +103,9 @@ impl ByFile {
             names.extend(self.look_up(first, node, &names).await??);
         }
         if let Some(question) = &task.ask {
-            let answer = ask(question, &self.file.ports[0], node, &names, DONE_WITHIN).await?;
+            let answer = ask(question, &self.file.ports[0], node, &names, DONE_WITHIN)
+                .await
+                .map_err(|error| error.text)?;
             return Ok(shortened(answer.to_string()));
         }
         let words = task.command.iter().flatten();

@@ -25,8 +25,10 @@ use futures_util::future::join_all;
 use keyquake_cluster::{NetworkKind, NodeSpec};
 use keyquake_formats::canary::Canary;
 use keyquake_operator::{Maintenance, Operator};
-use keyquake_workloads::{Capabilities, Completion, Connect, ObjectAction, Protocol};
-use tokio::time::{Instant, sleep_until, timeout};
+use keyquake_workloads::ClientErrorKind::{ConnectionRefused, Rejected};
+use keyquake_workloads::{Capabilities, ClientError, Completion, Connect, ObjectAction, Protocol};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep_until};
 
 use self::adapter::{Adapter, AdapterConnect};
 use self::file::{Can, Changes, Clients, Reads, Speaks, StoreFile};
@@ -34,7 +36,7 @@ use self::names::NodeText;
 use self::text::{Names, fill};
 use crate::programs::Programs;
 use crate::system::{NODES, System, SystemError, SystemOptions, absolute, own_protocol};
-use crate::{SystemName, addresses, aws, etcd, nats, resp};
+use crate::{SystemName, addresses, aws, errors, etcd, nats, resp};
 
 pub(crate) use store::named;
 pub use store::{Store, in_folder};
@@ -127,7 +129,7 @@ impl DescribedSystem {
     }
 
     /// Reads a register through a node, as its clients do.
-    async fn read(&self, node: &NodeSpec) -> Result<(), String> {
+    async fn read(&self, node: &NodeSpec) -> Result<(), ClientError> {
         let read = Action::Read {
             key: PROBED,
             value: None,
@@ -135,28 +137,46 @@ impl DescribedSystem {
         self.probe(std::slice::from_ref(node), 0, read).await
     }
 
-    async fn probe(&self, nodes: &[NodeSpec], place: u16, action: Action) -> Result<(), String> {
+    async fn probe(
+        &self,
+        nodes: &[NodeSpec],
+        place: u16,
+        action: Action,
+    ) -> Result<(), ClientError> {
         let connect = self.connect(nodes, Canary::of_seed(0));
         let mut client = connect.connect(Protocol::Resp, place);
-        let asking = async {
-            match self.capabilities(Protocol::Resp).queues {
+        errors::within(WRITES_WITHIN, async {
+            let completion = match self.capabilities(Protocol::Resp).queues {
                 // A store of queues has no registers. Each new client makes its queue, which is a write.
                 true => client
                     .invoke_object(&ObjectAction::peek(PROBED))
                     .await
                     .map(drop),
                 false => client.invoke(&action).await.map(drop),
+            };
+            match completion {
+                Completion::Ok(()) | Completion::Corrupt { .. } => Ok(()),
+                // Readiness errors display only the text, and should name the class too.
+                Completion::Fail(error) | Completion::Info(error) => {
+                    Err(error.kind.with(error.to_string()))
+                }
             }
+        })
+        .await
+    }
+
+    /// Returns whether the node's client port refuses connections.
+    async fn is_port_closed(&self, node: &NodeSpec) -> bool {
+        let connect = async {
+            let stream = TcpStream::connect(addresses::of(node, self.client_port())).await;
+            stream.map_err(|error| errors::connect_failed(&error))
         };
-        match timeout(WRITES_WITHIN, asking).await {
-            Ok(Completion::Ok(()) | Completion::Corrupt { .. }) => Ok(()),
-            Ok(Completion::Fail(text) | Completion::Info(text)) => Err(text),
-            Err(_) => Err(format!("no answer within {WRITES_WITHIN:?}")),
-        }
+        let connected = errors::within(ASK_WITHIN, connect).await;
+        connected.is_err_and(|error| error.kind == ConnectionRefused)
     }
 
     /// Whether a node says that it is ready, if the file has a question for that.
-    async fn says_ready(&self, node: &NodeSpec) -> Result<(), String> {
+    async fn says_ready(&self, node: &NodeSpec) -> Result<(), ClientError> {
         let Some(ready) = &self.file().ready else {
             return Ok(());
         };
@@ -166,7 +186,7 @@ impl DescribedSystem {
             let leader = self
                 .leader(&nodes)
                 .await
-                .ok_or("no node is known to lead")?;
+                .ok_or_else(|| Rejected("no-leader").with("no node is known to lead"))?;
             let leader = nodes.iter().find(|node| node.index == leader);
             names.extend(
                 leader
@@ -181,7 +201,7 @@ impl DescribedSystem {
             .any(|pairs| ask::all_same(pairs, &answer, &names))
         {
             true => Ok(()),
-            false => Err(format!("[ready] was answered {answer}")),
+            false => Err(Rejected("not-ready").with(format!("[ready] was answered {answer}"))),
         }
     }
 }
@@ -254,8 +274,12 @@ impl System for DescribedSystem {
                 Ok(()) => self.read(node).await,
                 not_ready => not_ready,
             };
-            let Err(last) = seen else { return Ok(()) };
+            let Err(mut last) = seen else { return Ok(()) };
             if Instant::now() >= deadline {
+                // An adapter reports its errors as free text, which cannot identify a closed port.
+                if self.file().clients.command.is_some() && self.is_port_closed(node).await {
+                    last.kind = ConnectionRefused;
+                }
                 return Err(SystemError::NotReady {
                     node: node.id.clone(),
                     waiting_for: "it does not answer a read",
@@ -279,7 +303,8 @@ impl System for DescribedSystem {
                     };
                     let place = nodes.iter().position(|node| node.index == leader);
                     let place = place.unwrap_or_default() as u16;
-                    self.probe(nodes, place, write).await.map(|()| leader)
+                    let written = self.probe(nodes, place, write).await;
+                    written.map(|()| leader).map_err(|error| error.text)
                 }
                 None => Err("no node says that it leads".to_owned()),
             };

@@ -13,6 +13,7 @@ use elastickv_wire::raw_kv_client::RawKvClient;
 use elastickv_wire::{RawGetRequest, RawPutRequest};
 use elle_rs::history::{Action, Key, Value};
 use keyquake_formats::canary::Canary;
+use keyquake_workloads::ClientErrorKind::{MalformedResponse, Unsupported};
 use keyquake_workloads::{Client, Completion};
 use tonic::Status;
 use tonic::transport::Channel;
@@ -57,7 +58,7 @@ impl Client for GrpcClient {
             Some(connection) => connection,
             None => match channel::open(self.address).await {
                 Ok(channel) => RawKvClient::new(channel).max_decoding_message_size(MESSAGE_MAX),
-                Err(text) => return Completion::Fail(errors::not_connected(&text)),
+                Err(error) => return Completion::Fail(errors::not_connected(error)),
             },
         };
         let (result, effect) = match action {
@@ -67,9 +68,9 @@ impl Client for GrpcClient {
                 (written, Effect::Possible)
             }
             _ => {
-                return Completion::Fail(format!(
-                    "unsupported: gRPC has no call for {action:?}; nothing was sent"
-                ));
+                return Completion::Fail(
+                    Unsupported.with(format!("gRPC has no call for {action:?}; nothing was sent")),
+                );
             }
         };
         match result {
@@ -115,6 +116,6 @@ async fn write(
     Ok(match response.success {
         true => Completion::Ok(Action::Write { key, value }),
         // The protocol gives this answer no meaning, so the outcome is unknown.
-        false => Completion::Info("unexpected: RawPut answered success=false".to_owned()),
+        false => Completion::Info(MalformedResponse.with("RawPut answered success=false")),
     })
 }

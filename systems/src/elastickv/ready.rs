@@ -6,6 +6,8 @@ use elastickv_wire::raft_admin_client::RaftAdminClient;
 use elastickv_wire::{RaftAdminStatusRequest, RaftAdminStatusResponse};
 use futures_util::future::join_all;
 use keyquake_cluster::NodeSpec;
+use keyquake_workloads::ClientError;
+use keyquake_workloads::ClientErrorKind::MalformedResponse;
 use redis_protocol::resp2::types::BytesFrame;
 use tokio::time::Instant;
 
@@ -26,10 +28,10 @@ const LOOK_EVERY: Duration = Duration::from_millis(10);
 pub(super) async fn ready(node: &NodeSpec, deadline: Instant) -> Result<(), SystemError> {
     let (waiting_for, last) = loop {
         let seen = match status(node, GRPC).await {
-            Err(text) => ("its gRPC port does not answer RaftAdmin.Status", text),
+            Err(error) => ("its gRPC port does not answer RaftAdmin.Status", error),
             Ok(_) => match ping(node).await {
                 Ok(()) => return Ok(()),
-                Err(text) => ("its Redis port does not answer PING", text),
+                Err(error) => ("its Redis port does not answer PING", error),
             },
         };
         if Instant::now() >= deadline {
@@ -93,32 +95,29 @@ async fn leaders(nodes: &[NodeSpec]) -> Vec<(u16, u64)> {
 
 /// One node's own view of the Raft group at this port, over a new connection: one that a fault has
 /// cut would stay silent for a while after the fault.
-pub(super) async fn status(node: &NodeSpec, port: &str) -> Result<RaftAdminStatusResponse, String> {
-    in_time(async {
+pub(super) async fn status(
+    node: &NodeSpec,
+    port: &str,
+) -> Result<RaftAdminStatusResponse, ClientError> {
+    errors::within(ASK_TIMEOUT, async {
         let channel = channel::open(addresses::of(node, port)).await?;
         let answer = RaftAdminClient::new(channel)
             .status(RaftAdminStatusRequest {})
             .await;
         answer
             .map(tonic::Response::into_inner)
-            .map_err(|status| errors::chain(&status))
+            .map_err(|status| errors::status_kind(&status, None).with(errors::chain(&status)))
     })
     .await
 }
 
-async fn ping(node: &NodeSpec) -> Result<(), String> {
-    in_time(async {
+async fn ping(node: &NodeSpec) -> Result<(), ClientError> {
+    errors::within(ASK_TIMEOUT, async {
         let mut connection = Connection::open(addresses::of(node, RESP)).await?;
         match connection.command(Command::new("PING")).await? {
             BytesFrame::SimpleString(text) if text == "PONG" => Ok(()),
-            other => Err(format!("PING was answered {other:?}")),
+            other => Err(MalformedResponse.with(format!("PING was answered {other:?}"))),
         }
     })
     .await
-}
-
-async fn in_time<T>(question: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    tokio::time::timeout(ASK_TIMEOUT, question)
-        .await
-        .unwrap_or_else(|_| Err(format!("no answer within {ASK_TIMEOUT:?}")))
 }

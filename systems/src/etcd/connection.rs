@@ -11,7 +11,7 @@ use etcd_wire::{
     Compare, DeleteRangeResponse, KeyValue, LeaseGrantRequest, PutRequest, PutResponse,
     RangeRequest, RangeResponse, RequestOp, TxnRequest,
 };
-use keyquake_workloads::Completion;
+use keyquake_workloads::{ClientError, Completion};
 use tonic::Status;
 use tonic::transport::Channel;
 
@@ -32,9 +32,10 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub async fn open(address: SocketAddr) -> Result<Self, String> {
-        let channel = channel::open(address).await;
-        let channel = channel.map_err(|text| errors::not_connected(&text))?;
+    pub async fn open(address: SocketAddr) -> Result<Self, ClientError> {
+        let channel = channel::open(address)
+            .await
+            .map_err(errors::not_connected)?;
         Ok(Self {
             keys: KvClient::new(channel.clone()).max_decoding_message_size(MESSAGE_MAX),
             leases: LeaseClient::new(channel),

@@ -5,8 +5,8 @@
 //! written, and `Unavailable`, which covers proposals without an answer.
 
 use std::convert::Infallible;
-use std::error::Error;
 
+use keyquake_workloads::ClientErrorKind::{Aborted, MalformedResponse, Rejected};
 use keyquake_workloads::Completion;
 use tonic::{Code, ConnectError, Status};
 
@@ -47,47 +47,30 @@ const REFUSED: [(Code, &str, &str); 6] = [
 ];
 
 pub(super) fn of_status(status: &Status, effect: Effect) -> Completion<Infallible> {
-    if let Some(refused) = connection_refused(status) {
-        return Completion::Fail(errors::not_connected(&errors::chain(refused)));
+    // The connection broke while it was idle, and reconnecting for this request failed.
+    if let Some(cause) = errors::causes(status).find(|cause| cause.is::<ConnectError>()) {
+        return Completion::Fail(errors::not_connected(errors::connect_failed(cause)));
     }
     let text = format!("grpc {:?}: {}", status.code(), status.message());
     let is_refusal = |(code, beginning, _): &&(Code, &str, &str)| {
         *code == status.code() && status.message().starts_with(beginning)
     };
     if let Some((_, _, class)) = REFUSED.iter().find(is_refusal) {
-        return Completion::Fail(format!("{class}: {text}"));
+        return Completion::Fail(Rejected(class).with(text));
     }
-    let class = match status.code() {
-        Code::Unavailable => "unavailable",
-        Code::DeadlineExceeded => "deadline",
-        Code::Cancelled => "canceled",
-        _ => "unknown",
-    };
-    errors::open_end(class, &text, effect)
-}
-
-/// The error of a connection that broke while it was idle, and could not be made anew for this request.
-fn connection_refused(status: &Status) -> Option<&ConnectError> {
-    let mut source = status.source();
-    while let Some(error) = source {
-        if let Some(refused) = error.downcast_ref() {
-            return Some(refused);
-        }
-        source = error.source();
-    }
-    None
+    errors::indeterminate(errors::status_kind(status, None).with(text), effect)
 }
 
 /// An answer that the request can't have.
 pub(super) fn unexpected(answer: &str, effect: Effect) -> Completion<Infallible> {
-    errors::open_end("unexpected", answer, effect)
+    errors::indeterminate(MalformedResponse.with(answer), effect)
 }
 
 /// Another client has written since this one read.
 pub(super) fn conflict<A>(what: &str) -> Completion<A> {
-    Completion::Fail(format!(
-        "conflict: another client changed {what} after it was read; nothing was written"
-    ))
+    Completion::Fail(Aborted("conflict").with(format!(
+        "another client changed {what} after it was read; nothing was written"
+    )))
 }
 
 #[cfg(test)]
@@ -98,8 +81,8 @@ mod tests {
         let read = of_status(status, Effect::None);
         assert!(matches!(read, Completion::Fail(_)), "a read: {read:?}");
         match of_status(status, Effect::Possible) {
-            Completion::Info(text) => {
-                assert!(text.ends_with(status.message()), "{text}");
+            Completion::Info(error) => {
+                assert!(error.text.ends_with(status.message()), "{error}");
                 true
             }
             Completion::Fail(_) => false,
@@ -163,10 +146,10 @@ mod tests {
             Status::from_error(wrapped.into()),
         ] {
             assert_eq!(status.code(), Code::Unavailable);
-            let Completion::Fail(text) = of_status(&status, Effect::Possible) else {
+            let Completion::Fail(error) = of_status(&status, Effect::Possible) else {
                 panic!("{status}");
             };
-            assert!(text.contains("refused") && text.ends_with("nothing was sent"));
+            assert!(error.text.contains("refused") && error.text.ends_with("nothing was sent"));
         }
     }
 }

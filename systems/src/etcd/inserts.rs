@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use elle_rs::history::Value as Element;
 use etcd_wire::request_op::Request;
 use keyquake_formats::canary::Canary;
+use keyquake_workloads::ClientErrorKind::Aborted;
 use keyquake_workloads::{Collection, Completion};
 
 use super::collections::put_element;
@@ -41,9 +42,9 @@ pub(super) async fn insert(
     let steps = vec![Request::RequestPut(put_element(canary, to, element))];
     Ok(match connection.transaction(compare, steps).await? {
         Some(_) => Completion::Ok(()),
-        None => Completion::Fail(format!(
-            "missing-keys: {OTHERS} keys that were written are not there; nothing was written"
-        )),
+        None => Completion::Fail(Aborted("missing-keys").with(format!(
+            "{OTHERS} keys that were written are not there; nothing was written"
+        ))),
     })
 }
 
@@ -56,7 +57,7 @@ async fn write_others(connection: &mut Connection, canary: &Canary) -> Result<()
     let written = connection.transaction(vec![exist(others(), false)], puts.collect());
     match written.await {
         Ok(_) => Ok(()),
-        Err(Completion::Info(text)) => Err(Completion::Fail(text)),
+        Err(Completion::Info(error)) => Err(Completion::Fail(error)),
         Err(other) => Err(other),
     }
 }

@@ -22,7 +22,9 @@ use std::sync::atomic::AtomicBool;
 use async_trait::async_trait;
 use elle_rs::history::Action;
 use keyquake_formats::canary::Canary;
-use keyquake_workloads::{Capabilities, Client, Completion, Connect, ObjectAction, Protocol};
+use keyquake_workloads::{
+    Capabilities, Client, ClientError, Completion, Connect, ObjectAction, Protocol,
+};
 
 use self::connection::{Connection, Unanswered};
 use self::watchers::Watcher;
@@ -95,7 +97,7 @@ struct EtcdClient {
 
 impl EtcdClient {
     /// The open connection, or a new one. The error: why nothing was sent.
-    async fn take_connection(&mut self) -> Result<Connection, String> {
+    async fn take_connection(&mut self) -> Result<Connection, ClientError> {
         match self.connection.take() {
             Some(connection) => Ok(connection),
             None => Connection::open(self.watcher.address).await,
@@ -123,7 +125,7 @@ impl Client for EtcdClient {
     async fn invoke(&mut self, action: &Action) -> Completion {
         let mut connection = match self.take_connection().await {
             Ok(connection) => connection,
-            Err(text) => return Completion::Fail(text),
+            Err(error) => return Completion::Fail(error),
         };
         let outcome = match action {
             Action::Txn { steps } => lists::transaction(&mut connection, &self.canary, steps).await,
@@ -135,7 +137,7 @@ impl Client for EtcdClient {
     async fn invoke_object(&mut self, action: &ObjectAction) -> Completion<ObjectAction> {
         let mut connection = match self.take_connection().await {
             Ok(connection) => connection,
-            Err(text) => return Completion::Fail(text),
+            Err(error) => return Completion::Fail(error),
         };
         let canary = &self.canary;
         let outcome = match action {

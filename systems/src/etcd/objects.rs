@@ -5,7 +5,9 @@ use etcd_wire::request_op::Request;
 use etcd_wire::response_op::Response;
 use etcd_wire::{KeyValue, PutRequest, RangeRequest};
 use keyquake_formats::canary::Canary;
-use keyquake_workloads::{Completion, OPENING_BALANCE, ObjectAction, PutIf, RegisterStep};
+use keyquake_workloads::{
+    ClientError, Completion, OPENING_BALANCE, ObjectAction, PutIf, RegisterStep,
+};
 
 use super::connection::{Connection, Unanswered, found};
 use super::messages::{get, is_unchanged, put};
@@ -118,7 +120,7 @@ pub(super) async fn perform(
             let pair = answer.kvs.first();
             *value = pair.map(|pair| reader.value(*key, &pair.value));
         }
-        _ => return Ok(Completion::Fail("unsupported: nothing was sent".to_owned())),
+        _ => return Ok(Completion::Fail(ClientError::unsupported())),
     }
     Ok(reader.completion(action))
 }

@@ -4,7 +4,7 @@ use elle_rs::history::Action;
 use etcd_wire::request_op::Request;
 use etcd_wire::{KeyValue, PutRequest};
 use keyquake_formats::canary::Canary;
-use keyquake_workloads::Completion;
+use keyquake_workloads::{ClientError, Completion};
 
 use super::connection::{Connection, Unanswered};
 use super::messages::{get, has_value, put};
@@ -54,7 +54,7 @@ pub(super) async fn perform(
             }
         }
         Action::Txn { .. } => {
-            return Ok(Completion::Fail("unsupported: nothing was sent".to_owned()));
+            return Ok(Completion::Fail(ClientError::unsupported()));
         }
     };
     Ok(reader.completion(done))

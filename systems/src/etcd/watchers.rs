@@ -13,6 +13,7 @@ use etcd_wire::watch_request::RequestUnion;
 use etcd_wire::{KeyValue, WatchCreateRequest, WatchRequest, WatchResponse};
 use futures_util::{StreamExt, stream};
 use keyquake_formats::canary::Canary;
+use keyquake_workloads::ClientErrorKind::{Aborted, Unsupported};
 use keyquake_workloads::{Completion, ObjectAction};
 use tokio::sync::watch;
 
@@ -85,8 +86,8 @@ pub(super) async fn perform(
     let puts: Vec<_> = puts.collect();
     if !puts.is_empty() {
         if puts.len() < steps.len() {
-            let text = "unsupported: a watcher can't read in a transaction; nothing was sent";
-            return Ok(Completion::Fail(text.to_owned()));
+            let text = "a watcher can't read in a transaction; nothing was sent";
+            return Ok(Completion::Fail(Unsupported.with(text)));
         }
         connection.transaction(Vec::new(), puts).await?;
         let steps = steps.to_vec();
@@ -101,7 +102,9 @@ pub(super) async fn perform(
     let revisions = found.iter().flatten().map(|pair| pair.mod_revision);
     let last = revisions.max().unwrap_or_default();
     let Ok(told) = told.wait_for(|told| told.revision >= last).await else {
-        return Ok(Completion::Fail("watch: the watcher has ended".to_owned()));
+        return Ok(Completion::Fail(
+            Aborted("watch").with("the watcher has ended"),
+        ));
     };
     let mut reader = ValueReader::new(canary);
     let mut done = Vec::with_capacity(steps.len());
@@ -109,7 +112,7 @@ pub(super) async fn perform(
         let (Step::Append { key, .. } | Step::Read { key, .. }) = step;
         if told.compacted.contains(name.as_bytes()) {
             return Ok(Completion::Fail(
-                "compacted: changes were removed before the watcher was told".to_owned(),
+                Aborted("compacted").with("changes were removed before the watcher was told"),
             ));
         }
         let values = told.values.get(name.as_bytes()).into_iter().flatten();
@@ -147,7 +150,7 @@ async fn watch_once(address: SocketAddr, told: &watch::Sender<KnownChanges>) -> 
     };
     // etcd ends the watch with the stream of requests.
     let requests = stream::iter([request]).chain(stream::pending());
-    let mut client = WatchClient::new(channel::open(address).await?);
+    let mut client = WatchClient::new(channel::open(address).await.map_err(|error| error.text)?);
     let broken = |status: tonic::Status| errors::chain(&status);
     let mut responses = client.watch(requests).await.map_err(broken)?.into_inner();
     while let Some(response) = responses.message().await.map_err(broken)? {
@@ -185,7 +188,9 @@ async fn skip_compacted(
     told: &watch::Sender<KnownChanges>,
 ) -> Result<(), String> {
     let text = |unanswered: Unanswered| format!("{unanswered:?}");
-    let mut connection = Connection::open(address).await?;
+    let mut connection = Connection::open(address)
+        .await
+        .map_err(|error| error.text)?;
     let found = connection.range(get_all(watched())).await.map_err(text)?;
     told.send_modify(|told| {
         for pair in found.kvs {

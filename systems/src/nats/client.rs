@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use elle_rs::history::Action;
 use keyquake_formats::canary::Canary;
-use keyquake_workloads::{Client, Completion, ObjectAction};
+use keyquake_workloads::{Client, ClientError, Completion, ObjectAction};
 
 use super::connection::Connection;
 use super::jetstream::{Failure, Streams};
@@ -31,14 +31,14 @@ impl NatsClient {
     }
 
     /// The open connection, or a new one.
-    async fn take_connection(&mut self) -> Result<Connection, String> {
+    async fn take_connection(&mut self) -> Result<Connection, ClientError> {
         if let Some(mut connection) = self.connection.take()
             && connection.is_open().await
         {
             return Ok(connection);
         }
         let opened = Connection::open(self.address).await;
-        opened.map_err(|text| errors::not_connected(&text))
+        opened.map_err(errors::not_connected)
     }
 
     /// A connection over which the operation can be sent. The error is the completion of one that was never sent.

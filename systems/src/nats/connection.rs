@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use futures_util::{FutureExt, SinkExt, StreamExt};
+use keyquake_workloads::ClientError;
+use keyquake_workloads::ClientErrorKind::{ConnectFailed, ConnectionLost};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_util::codec::Framed;
@@ -34,17 +36,17 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) async fn open(address: SocketAddr) -> Result<Self, String> {
+    pub(super) async fn open(address: SocketAddr) -> Result<Self, ClientError> {
         let opened = timeout(CONNECT_TIMEOUT, Self::greet(address)).await;
-        opened.unwrap_or_else(|_| Err(format!("no connection within {CONNECT_TIMEOUT:?}")))
+        opened.unwrap_or_else(|_| Err(errors::connect_timed_out()))
     }
 
-    async fn greet(address: SocketAddr) -> Result<Self, String> {
+    async fn greet(address: SocketAddr) -> Result<Self, ClientError> {
         let stream = TcpStream::connect(address).await;
-        let stream = stream.map_err(|error| error.to_string())?;
+        let stream = stream.map_err(|error| errors::connect_failed(&error))?;
         let no_delay = stream.set_nodelay(true);
-        no_delay.map_err(|error| error.to_string())?;
-        let random = getrandom::u64().map_err(|error| error.to_string())?;
+        no_delay.map_err(|error| errors::connect_failed(&error))?;
+        let random = getrandom::u64().map_err(|error| ConnectFailed.with(error.to_string()))?;
         let mut connection = Self {
             frames: Framed::new(stream, Codec),
             inbox: format!("_INBOX.{random:016x}"),
@@ -53,7 +55,7 @@ impl Connection {
         };
         match connection.next().await? {
             Frame::Info { max_payload } => connection.max_payload = max_payload,
-            other => return Err(format!("it greets with {other:?}")),
+            other => return Err(ConnectFailed.with(format!("it greets with {other:?}"))),
         }
         let greeting = format!("{CONNECT}\r\nSUB {}.* 1\r\nPING\r\n", connection.inbox);
         connection.send(greeting.into_bytes()).await?;
@@ -61,7 +63,7 @@ impl Connection {
         loop {
             match connection.next().await? {
                 Frame::Pong => return Ok(connection),
-                Frame::Error(text) => return Err(text),
+                Frame::Error(text) => return Err(ConnectFailed.with(text)),
                 _ => {}
             }
         }
@@ -90,7 +92,7 @@ impl Connection {
         subject: &str,
         field: Option<(&str, u64)>,
         payload: &[u8],
-    ) -> Result<Reply, String> {
+    ) -> Result<Reply, ClientError> {
         self.requests += 1;
         let inbox = format!("{}.{}", self.inbox, self.requests);
         self.send(publication(subject, &inbox, field, payload))
@@ -104,21 +106,21 @@ impl Connection {
                     });
                 }
                 Frame::Ping => self.send(PONG.to_vec()).await?,
-                Frame::Error(text) => return Err(text),
+                Frame::Error(text) => return Err(ConnectionLost.with(text)),
                 _ => {}
             }
         }
     }
 
-    async fn send(&mut self, frames: Vec<u8>) -> Result<(), String> {
+    async fn send(&mut self, frames: Vec<u8>) -> Result<(), ClientError> {
         let sent = self.frames.send(frames).await;
-        sent.map_err(|error| errors::chain(&error))
+        sent.map_err(|error| errors::connection_lost(&error))
     }
 
-    async fn next(&mut self) -> Result<Frame, String> {
+    async fn next(&mut self) -> Result<Frame, ClientError> {
         match self.frames.next().await {
-            Some(frame) => frame.map_err(|error| errors::chain(&error)),
-            None => Err("closed by the server".to_owned()),
+            Some(frame) => frame.map_err(|error| errors::connection_lost(&error)),
+            None => Err(ConnectionLost.with("closed by the server")),
         }
     }
 }

@@ -6,7 +6,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use keyquake_workloads::Completion;
+use keyquake_workloads::ClientErrorKind::{Aborted, MalformedResponse, Rejected};
+use keyquake_workloads::{ClientError, Completion};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use tokio::sync::OnceCell;
@@ -33,8 +34,7 @@ const WRONG_LAST_SEQUENCE: u32 = 10_071;
 /// Why a request was not carried out.
 #[derive(Debug)]
 pub(super) struct Failure {
-    class: &'static str,
-    text: String,
+    error: ClientError,
     /// Whether certainly nothing was stored.
     is_definite: bool,
     /// The server's error code; 0 if the failure is not its answer.
@@ -42,31 +42,30 @@ pub(super) struct Failure {
 }
 
 impl Failure {
-    fn open(class: &'static str, text: impl Into<String>) -> Self {
+    fn open(error: ClientError) -> Self {
         Failure {
-            class,
-            text: text.into(),
+            error,
             is_definite: false,
             code: 0,
         }
     }
 
-    fn definite(class: &'static str, text: impl Into<String>) -> Self {
+    fn definite(error: ClientError) -> Self {
         Failure {
             is_definite: true,
-            ..Failure::open(class, text)
+            ..Failure::open(error)
         }
     }
 
     fn refused(error: ApiError) -> Self {
         Failure {
             code: error.err_code,
-            ..Failure::open("refused", error.description)
+            ..Failure::open(Rejected("refused").with(error.description))
         }
     }
 
     pub(super) fn unsupported() -> Self {
-        Failure::definite("unsupported", "nothing was sent")
+        Failure::definite(ClientError::unsupported())
     }
 
     /// The same, of a request that changes nothing.
@@ -79,8 +78,8 @@ impl Failure {
 
     pub(super) fn completion<A>(self, effect: Effect) -> Completion<A> {
         match self.is_definite {
-            true => Completion::Fail(format!("{}: {}", self.class, self.text)),
-            false => errors::open_end(self.class, &self.text, effect),
+            true => Completion::Fail(self.error),
+            false => errors::indeterminate(self.error, effect),
         }
     }
 }
@@ -179,11 +178,10 @@ impl Streams {
         });
         match ask(connection, &format!("STREAM.CREATE.{name}"), &config).await {
             Err(failure) if failure.code != STREAM_EXISTS => {
-                let text = format!("the stream {name} could not be made: {}", failure.text);
-                Err(Failure::definite(
-                    "no-stream",
-                    format!("{text}; nothing was sent"),
-                ))
+                let cause = failure.error.text;
+                let text =
+                    format!("the stream {name} could not be made: {cause}; nothing was sent");
+                Err(Failure::definite(Aborted("no-stream").with(text)))
             }
             _ => Ok(()),
         }
@@ -213,8 +211,7 @@ pub(super) async fn publish(
         let text =
             format!("the value has {bytes} bytes, and the server takes {longest} (`max_payload`)");
         return Err(Failure::definite(
-            "too-large",
-            format!("{text}; nothing was sent"),
+            Aborted("too-large").with(format!("{text}; nothing was sent")),
         ));
     }
     let field = expected.map(|sequence| (EXPECTED_LAST, sequence));
@@ -228,8 +225,7 @@ pub(super) async fn publish(
             ..
         } if sequence > 0 => Ok(()),
         other => Err(Failure::open(
-            "unexpected",
-            format!("the answer was {other:?}"),
+            MalformedResponse.with(format!("the answer was {other:?}")),
         )),
     }
 }
@@ -240,7 +236,7 @@ fn refusal(error: ApiError, expected: Option<u64>) -> Failure {
     let last = last.and_then(|last| last.parse::<u64>().ok());
     let is_passed = error.err_code == WRONG_LAST_SEQUENCE && last > expected && expected.is_some();
     match is_passed {
-        true => Failure::definite("changed-meanwhile", error.description),
+        true => Failure::definite(Rejected("changed-meanwhile").with(error.description)),
         false => Failure::refused(error),
     }
 }
@@ -315,10 +311,9 @@ async fn request(
     payload: &[u8],
 ) -> Result<Answer, Failure> {
     let reply = connection.request(subject, field, payload).await;
-    match reply.map_err(|text| Failure::open("connection", text))? {
+    match reply.map_err(Failure::open)? {
         Reply::NoResponders => Err(Failure::definite(
-            "no-responders",
-            "no server takes this subject; nothing was stored",
+            Rejected("no-responders").with("no server takes this subject; nothing was stored"),
         )),
         Reply::Payload(bytes) => {
             serde_json::from_slice(&bytes).map_err(|error| unexpected(&error.to_string()))
@@ -327,10 +322,7 @@ async fn request(
 }
 
 fn unexpected(what: &str) -> Failure {
-    Failure::open(
-        "unexpected",
-        format!("the answer can't be understood: {what}"),
-    )
+    Failure::open(MalformedResponse.with(format!("the answer can't be understood: {what}")))
 }
 
 #[cfg(test)]

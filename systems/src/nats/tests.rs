@@ -148,7 +148,7 @@ async fn what_was_never_sent_has_certainly_failed() {
         (unconnected.invoke(&WRITE).await, "connect: "),
     ] {
         match outcome {
-            Completion::Fail(text) => assert!(text.starts_with(class), "{text}"),
+            Completion::Fail(error) => assert!(error.to_string().starts_with(class), "{error}"),
             other => panic!("{class}{other:?}"),
         }
     }

@@ -1,10 +1,13 @@
 //! A connection that sends each command once: it has no reconnect and no retry (see
 //! `tests/no_hidden_retry.rs`).
 
+use std::io;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
 use futures_util::{FutureExt, SinkExt, StreamExt, stream};
+use keyquake_workloads::ClientError;
+use keyquake_workloads::ClientErrorKind::ConnectionLost;
 use redis_protocol::codec::Resp2;
 use redis_protocol::resp2::types::BytesFrame;
 use tokio::net::TcpStream;
@@ -44,16 +47,13 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    pub async fn open(address: SocketAddr) -> Result<Self, String> {
+    pub async fn open(address: SocketAddr) -> Result<Self, ClientError> {
         let connected = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
-        let stream = match connected {
-            Ok(Ok(stream)) => stream,
-            Ok(Err(error)) => return Err(error.to_string()),
-            Err(_) => return Err(format!("no connection within {CONNECT_TIMEOUT:?}")),
-        };
-        stream
-            .set_nodelay(true)
-            .map_err(|error| error.to_string())?;
+        let failed = |error: io::Error| errors::connect_failed(&error);
+        let stream = connected
+            .map_err(|_| errors::connect_timed_out())?
+            .map_err(failed)?;
+        stream.set_nodelay(true).map_err(failed)?;
         Ok(Self {
             frames: Framed::new(stream, Resp2::default()),
             in_slots: false,
@@ -71,13 +71,16 @@ impl Connection {
     }
 
     /// Sends a command and reads its reply. An error of the server is a reply.
-    pub async fn command(&mut self, command: Command) -> Result<BytesFrame, String> {
+    pub async fn command(&mut self, command: Command) -> Result<BytesFrame, ClientError> {
         self.send([command]).await?;
         self.reply().await
     }
 
     /// Sends several commands in one go, and reads the reply to each.
-    pub async fn commands(&mut self, commands: Vec<Command>) -> Result<Vec<BytesFrame>, String> {
+    pub async fn commands(
+        &mut self,
+        commands: Vec<Command>,
+    ) -> Result<Vec<BytesFrame>, ClientError> {
         let count = commands.len();
         let mut replies = Vec::with_capacity(count);
         self.send(commands).await?;
@@ -87,7 +90,10 @@ impl Connection {
         Ok(replies)
     }
 
-    async fn send(&mut self, commands: impl IntoIterator<Item = Command>) -> Result<(), String> {
+    async fn send(
+        &mut self,
+        commands: impl IntoIterator<Item = Command>,
+    ) -> Result<(), ClientError> {
         let in_slots = self.in_slots;
         let spell = move |word| match &word {
             BytesFrame::BulkString(name) if in_slots => {
@@ -102,13 +108,13 @@ impl Connection {
             .frames
             .send_all(&mut stream::iter(frames.map(Ok)))
             .await;
-        sent.map_err(|error| errors::chain(&error))
+        sent.map_err(|error| errors::connection_lost(&error))
     }
 
-    async fn reply(&mut self) -> Result<BytesFrame, String> {
+    async fn reply(&mut self) -> Result<BytesFrame, ClientError> {
         match self.frames.next().await {
-            Some(reply) => reply.map_err(|error| errors::chain(&error)),
-            None => Err("closed by the server".to_owned()),
+            Some(reply) => reply.map_err(|error| errors::connection_lost(&error)),
+            None => Err(ConnectionLost.with("closed by the server")),
         }
     }
 }

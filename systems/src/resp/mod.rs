@@ -12,7 +12,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use elle_rs::history::{Action, Step};
 use keyquake_formats::canary::Canary;
-use keyquake_workloads::{Capabilities, Client, Completion, Connect, ObjectAction, Protocol};
+use keyquake_workloads::{
+    Capabilities, Client, ClientError, Completion, Connect, ObjectAction, Protocol,
+};
 use redis_protocol::resp2::types::BytesFrame;
 
 pub(super) use connection::{Command, Connection};
@@ -93,14 +95,14 @@ impl Connect for RespConnect {
 
 impl RespClient {
     /// The open connection, or a new one.
-    async fn take_connection(&mut self) -> Result<Connection, String> {
+    async fn take_connection(&mut self) -> Result<Connection, ClientError> {
         let is_fine = self.connection.as_mut().is_some_and(Connection::is_silent);
         match self.connection.take() {
             Some(connection) if is_fine => Ok(connection),
             _ => Connection::open(self.address)
                 .await
                 .map(|connection| connection.in_slots(self.in_slots))
-                .map_err(|text| errors::not_connected(&text)),
+                .map_err(errors::not_connected),
         }
     }
 
@@ -117,7 +119,7 @@ impl Client for RespClient {
     async fn invoke(&mut self, action: &Action) -> Completion {
         let mut connection = match self.take_connection().await {
             Ok(connection) => connection,
-            Err(text) => return Completion::Fail(text),
+            Err(error) => return Completion::Fail(error),
         };
         let outcome = match action {
             Action::Txn { steps } => list_transaction(&mut connection, &self.canary, steps).await,
@@ -130,7 +132,7 @@ impl Client for RespClient {
     async fn invoke_object(&mut self, action: &ObjectAction) -> Completion<ObjectAction> {
         let mut connection = match self.take_connection().await {
             Ok(connection) => connection,
-            Err(text) => return Completion::Fail(text),
+            Err(error) => return Completion::Fail(error),
         };
         let outcome = objects::invoke(&mut connection, &self.canary, action).await;
         self.keep_if_fine(connection, &outcome);
@@ -171,12 +173,12 @@ async fn single(connection: &mut Connection, canary: &Canary, action: &Action) -
                 .arg(encoding::value(canary, *key, *value));
             (eval, Effect::Possible)
         }
-        Action::Txn { .. } => return Completion::Fail("unsupported: nothing was sent".to_owned()),
+        Action::Txn { .. } => return Completion::Fail(ClientError::unsupported()),
     };
     match connection.command(command).await {
         Ok(BytesFrame::Error(error)) => errors::of_reply(&error, effect),
         Ok(reply) => single_answer(canary, action, &reply, effect),
-        Err(error) => errors::of_connection(&error, effect),
+        Err(error) => errors::indeterminate(error, effect),
     }
 }
 
@@ -295,6 +297,8 @@ fn finish(action: Action, reader: ValueReader) -> Completion {
 
 #[cfg(test)]
 mod tests {
+    use keyquake_workloads::ClientErrorKind::Rejected;
+
     use super::*;
 
     fn bulk(text: &str) -> BytesFrame {
@@ -337,7 +341,7 @@ mod tests {
 
     fn info(outcome: Completion, class: &str) {
         match outcome {
-            Completion::Info(text) => assert!(text.starts_with(class), "{text}"),
+            Completion::Info(error) => assert!(error.to_string().starts_with(class), "{error}"),
             other => panic!("{class}: {other:?}"),
         }
     }
@@ -419,7 +423,7 @@ mod tests {
         ]);
         assert_eq!(
             outcome,
-            Completion::Fail("exec-abort: ERR unsupported command 'X'".to_owned())
+            Completion::Fail(Rejected("exec-abort").with("ERR unsupported command 'X'"))
         );
         // The steps behind a refused MULTI ran one by one.
         let busy = error("ERR busy");

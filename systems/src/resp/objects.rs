@@ -6,7 +6,8 @@
 use elle_rs::history::{Key, Value as Element};
 use keyquake_formats::canary::Canary;
 use keyquake_workloads::{
-    Collection, CollectionKind, Completion, OPENING_BALANCE, ObjectAction, PutIf, RegisterStep,
+    ClientError, Collection, CollectionKind, Completion, OPENING_BALANCE, ObjectAction, PutIf,
+    RegisterStep,
 };
 use redis_protocol::resp2::types::BytesFrame;
 
@@ -40,7 +41,7 @@ pub(super) async fn invoke(
             | ObjectAction::Receive { .. }
             | ObjectAction::Acknowledge { .. }
     ) {
-        return Completion::Fail("unsupported: nothing was sent".to_owned());
+        return Completion::Fail(ClientError::unsupported());
     }
     let commands = Commands { canary };
     if let ObjectAction::Increment { key, .. } = action
@@ -65,7 +66,7 @@ pub(super) async fn invoke(
         _ => match connection.command(commands.single(action)).await {
             Ok(BytesFrame::Error(error)) => Err(errors::of_reply(&error, effect)),
             Ok(reply) => Ok(vec![reply]),
-            Err(error) => Err(errors::of_connection(&error, effect)),
+            Err(error) => Err(errors::indeterminate(error, effect)),
         },
     };
     match result {
@@ -87,7 +88,7 @@ async fn begin_counter(
     match connection.command(set).await {
         Ok(BytesFrame::Error(error)) => Err(errors::of_reply(&error, Effect::None)),
         Ok(_) => Ok(()),
-        Err(error) => Err(errors::of_connection(&error, Effect::None)),
+        Err(error) => Err(errors::indeterminate(error, Effect::None)),
     }
 }
 

@@ -17,7 +17,7 @@ pub(super) async fn run<A>(
     all.push(Command::new("EXEC"));
     match connection.commands(all).await {
         Ok(replies) => results(replies, effect),
-        Err(error) => Err(errors::of_connection(&error, effect)),
+        Err(error) => Err(errors::indeterminate(error, effect)),
     }
 }
 

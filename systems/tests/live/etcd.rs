@@ -117,10 +117,10 @@ async fn registers_and_lists() {
     }
     // Beyond what etcd takes: refused, and nothing is written.
     let refused = client.invoke(&write(4_000_000_001)).await;
-    let Completion::Fail(text) = &refused else {
+    let Completion::Fail(error) = &refused else {
         panic!("{refused:?}");
     };
-    assert!(text.starts_with("too-large: "), "{text}");
+    assert_eq!(error.kind.class(), "too-large", "{error}");
     assert_eq!(ok(client.invoke(&read(None)).await), read(Some(megabyte)));
 
     let append = |key, value| Step::Append { key, value };
@@ -168,7 +168,9 @@ async fn a_failed_comparison_writes_nothing() {
                 let steps = vec![Step::Append { key: 1, value }];
                 match connection.invoke(&Action::Txn { steps }).await {
                     Completion::Ok(_) => appended.push(value),
-                    Completion::Fail(text) => assert!(text.starts_with("conflict: "), "{text}"),
+                    Completion::Fail(error) => {
+                        assert_eq!(error.kind.class(), "conflict", "{error}")
+                    }
                     other => panic!("{other:?}"),
                 }
             }
@@ -453,12 +455,12 @@ async fn a_node_that_is_down_refuses_definitely() {
     let began = Instant::now();
     loop {
         match client.invoke(&write).await {
-            Completion::Fail(text) => {
-                assert!(text.ends_with("nothing was sent"), "{text}");
+            Completion::Fail(error) => {
+                assert!(error.text.ends_with("nothing was sent"), "{error}");
                 return;
             }
             // The connection had not noticed its end yet.
-            Completion::Info(text) => println!("{text}"),
+            Completion::Info(error) => println!("{error}"),
             other => panic!("{other:?}"),
         }
         assert!(began.elapsed() < PATIENCE);

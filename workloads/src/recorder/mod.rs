@@ -272,7 +272,7 @@ impl Recorder {
         let (answer, error) = match outcome {
             Completion::Ok(action) => (Some(action), None),
             Completion::Corrupt { action, note } => (Some(action), Some(note)),
-            Completion::Fail(text) | Completion::Info(text) => (None, Some(text)),
+            Completion::Fail(error) | Completion::Info(error) => (None, Some(error.to_string())),
         };
         let (process, node) = (invocation.process, invocation.node);
         let name = OpName::of(&invocation.operation);

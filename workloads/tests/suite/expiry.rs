@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use elle_rs::history::Action;
+use keyquake_workloads::ClientErrorKind::Rejected;
 use keyquake_workloads::{
     Capabilities, Client, Completion, Connect, EXPIRY, HISTORIES, ObjectAction, Protocol, Recorder,
     Setup, WorkloadOptions, object_history, run,
@@ -37,7 +38,7 @@ impl Connect for LateStore {
 #[async_trait]
 impl Client for LateStore {
     async fn invoke(&mut self, _: &Action) -> Completion {
-        Completion::Fail("refused: no registers".to_owned())
+        Completion::Fail(Rejected("refused").with("no registers"))
     }
 
     async fn invoke_object(&mut self, action: &ObjectAction) -> Completion<ObjectAction> {
@@ -46,7 +47,7 @@ impl Client for LateStore {
                 tokio::time::sleep(LATE).await;
                 Completion::Ok(action.clone())
             }
-            _ => Completion::Fail("refused: does not expire".to_owned()),
+            _ => Completion::Fail(Rejected("refused").with("does not expire")),
         }
     }
 }

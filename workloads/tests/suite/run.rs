@@ -12,9 +12,10 @@ use elle_rs::history::file::load;
 use elle_rs::history::{Action, Event, Kind, Op, Phase, Step};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, pending, ready};
+use keyquake_workloads::ClientErrorKind::{ConnectionRefused, Rejected};
 use keyquake_workloads::{
-    APPEND, Completion, LeaderHint, Protocol, REGISTER, Recorder, RunError, RunSummary, Setup,
-    Summary, Target, Workload, WorkloadOptions, final_reads, run,
+    APPEND, ClientError, Completion, LeaderHint, Protocol, REGISTER, Recorder, RunError,
+    RunSummary, Setup, Summary, Target, Workload, WorkloadOptions, final_reads, run,
 };
 use tokio::sync::watch;
 
@@ -49,9 +50,9 @@ fn setup(misbehave: Misbehave, hint: Option<u16>, recorder: &Recorder) -> Setup 
 fn in_all_ways(number: u64, _: u16) -> Option<BoxFuture<'static, Completion>> {
     Some(match number {
         _ if number.is_multiple_of(97) => pending().boxed(),
-        _ if number.is_multiple_of(11) => fail("refused: no"),
+        _ if number.is_multiple_of(11) => fail(Rejected("refused").with("no")),
         _ if number.is_multiple_of(13) => {
-            ready(Completion::Info("lost: no answer".to_owned())).boxed()
+            ready(Completion::Info(Rejected("lost").with("no answer"))).boxed()
         }
         _ if number.is_multiple_of(101) => async { panic!("told to panic") }.boxed(),
         _ if number.is_multiple_of(103) => {
@@ -63,19 +64,19 @@ fn in_all_ways(number: u64, _: u16) -> Option<BoxFuture<'static, Completion>> {
 }
 
 fn node_0_is_dead(_: u64, node: u16) -> Option<BoxFuture<'static, Completion>> {
-    (node == 0).then(|| fail("connect: refused; nothing was sent"))
+    (node == 0).then(|| fail(ConnectionRefused.with("refused; nothing was sent")))
 }
 
 fn all_fail(_: u64, _: u16) -> Option<BoxFuture<'static, Completion>> {
-    Some(fail("refused: no"))
+    Some(fail(Rejected("refused").with("no")))
 }
 
 fn all_hang(_: u64, _: u16) -> Option<BoxFuture<'static, Completion>> {
     Some(pending().boxed())
 }
 
-fn fail(text: &str) -> BoxFuture<'static, Completion> {
-    ready(Completion::Fail(text.to_owned())).boxed()
+fn fail(error: ClientError) -> BoxFuture<'static, Completion> {
+    ready(Completion::Fail(error)).boxed()
 }
 
 struct RecordedRun {
@@ -388,7 +389,7 @@ fn node_0_is_late(_: u64, node: u16) -> Option<BoxFuture<'static, Completion>> {
     (node == 0).then(|| {
         async {
             tokio::time::sleep(Duration::from_millis(150)).await;
-            Completion::Fail("refused: late".to_owned())
+            Completion::Fail(Rejected("refused").with("late"))
         }
         .boxed()
     })

@@ -43,7 +43,8 @@ async fn try_split(
 ) -> Result<Option<String>, String> {
     let leader = ready::leader(nodes).await.ok_or("there is no leader")?;
     let leader = &nodes[usize::from(leader)];
-    let mut client = DistributionClient::new(channel::open(addresses::of(leader, GRPC)).await?);
+    let channel = channel::open(addresses::of(leader, GRPC)).await;
+    let mut client = DistributionClient::new(channel.map_err(|error| error.text)?);
     let listed = client.list_routes(ListRoutesRequest {}).await;
     let catalog = listed.map_err(|error| errors::chain(&error))?.into_inner();
     let split_key = Bytes::copy_from_slice(key.as_bytes());
