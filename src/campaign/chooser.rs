@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
+use keyquake::plan::ClusterPlan;
 use keyquake::plan::untried::OPERATOR;
 use keyquake::{Plan, Programs};
 use keyquake_nemesis::Dice;
@@ -12,8 +13,7 @@ use toml::{Table, Value};
 
 use super::file::CampaignFile;
 use super::named::{Named, NamedKind};
-use crate::cli::{NetworkArg, ShapeArgs};
-use crate::draw::{self, Machine};
+use crate::draw::{self, Machine, PlanOptions};
 use crate::trials::features::features;
 
 /// Random plans from which each trial is chosen.
@@ -23,7 +23,7 @@ const SAMPLES: usize = 400;
 
 /// One random choice from the file.
 struct Choice {
-    shape: ShapeArgs,
+    shape: PlanOptions,
     /// The trigger of a fault in place of its time.
     when: Option<Table>,
     /// The chosen words of the file.
@@ -162,30 +162,33 @@ impl<'a> Chooser<'a> {
         let groups = groups.flatten();
         let leaders = groups.filter(|groups| *groups > 1);
         let leaders = leaders.and_then(|_| pick(&mut self.dice, &combine.leaders));
-        let shape = ShapeArgs {
-            seed: Some(self.dice.below(1 << 32)),
+        // The order of these choices determines which plans a campaign's seed generates.
+        let seed = self.dice.below(1 << 32);
+        let nodes = pick(&mut self.dice, &combine.nodes);
+        let rate = pick(&mut self.dice, &combine.rate);
+        let runtime = pick(&mut self.dice, &combine.runtime);
+        let shape = PlanOptions {
+            seed: Some(seed),
             time: Some(self.file.time),
-            nodes: pick(&mut self.dice, &combine.nodes).unwrap_or(3),
-            groups: groups.unwrap_or(1),
-            leaders_apart: leaders == Some(Leaders::Apart),
+            cluster: ClusterPlan {
+                groups: groups.unwrap_or(1),
+                leaders: leaders.unwrap_or(Leaders::Together),
+                encryption: encryption.unwrap_or_default(),
+                bugs: split(bug.filter(|bug| *bug != "none")),
+                runtime: runtime.unwrap_or_default(),
+                snapshot_every: pick(&mut self.dice, &combine.snapshot_every),
+                ..ClusterPlan::new(self.file.system, nodes.unwrap_or(3))
+            },
             workload,
             faults,
             without: (combine.without.iter().filter(|_| operates).cloned()).collect(),
-            rate: pick(&mut self.dice, &combine.rate),
+            rate,
             clients: None,
             protocol,
             target,
             cas: false,
-            system: self.file.system,
             release: split(release.as_ref()),
-            encryption: encryption.unwrap_or_default(),
-            bug: split(bug.filter(|bug| *bug != "none")),
-            runtime: pick(&mut self.dice, &combine.runtime),
-            snapshot_every: pick(&mut self.dice, &combine.snapshot_every),
-            network: NetworkArg::Auto,
-            first_port: None,
         };
-        let nodes = combine.nodes.iter().find(|nodes| **nodes == shape.nodes);
         let named = Named::all(NamedKind::Release, &release)
             .chain(Named::all(NamedKind::Protocol, &shape.protocol))
             .chain(Named::all(NamedKind::Target, &shape.target))
@@ -197,7 +200,7 @@ impl<'a> Chooser<'a> {
             .chain(Named::all(NamedKind::Nodes, nodes))
             .chain(Named::all(NamedKind::Groups, groups))
             .chain(Named::all(NamedKind::Leaders, leaders))
-            .chain(Named::all(NamedKind::Runtime, shape.runtime))
+            .chain(Named::all(NamedKind::Runtime, runtime))
             .collect();
         Choice { shape, when, named }
     }

@@ -7,7 +7,8 @@ use clap::{Args, ValueEnum};
 use keyquake_systems::SystemName;
 use serde::{Deserialize, Serialize};
 
-use super::{ProgramArgs, ResultsArgs, StoreNameParser};
+use super::store_name::StoreNameParser;
+use super::{ProgramArgs, ResultsArgs};
 
 #[derive(Args)]
 pub struct CrashPointsArgs {

@@ -7,10 +7,11 @@ use crate::exit::{Done, Failure, input};
 /// Prints the plan as the TOML that `run --plan` takes.
 pub fn print(mut args: Box<PlanArgs>) -> Result<Done, Failure> {
     args.shape.set_runtime();
-    let (system, runtime) = (args.shape.system, args.shape.runtime.unwrap_or_default());
+    let options = args.shape.options();
+    let (system, runtime) = (options.cluster.system, options.cluster.runtime);
     let programs = args.programs.for_store(system, runtime).map_err(input)?;
     if let Some(scenario) = args.built_in.scenario {
-        let plan = draw::scenario_plan(scenario, &args.shape).map_err(input)?;
+        let plan = draw::scenario_plan(scenario, &options).map_err(input)?;
         print!("{}", plan.to_toml()?);
         return Ok(Done::Fine);
     }
@@ -18,10 +19,147 @@ pub fn print(mut args: Box<PlanArgs>) -> Result<Done, Failure> {
         network: None,
         power: keyquake::can_lose_power(),
     };
-    let drawn = draw::plan(&args.shape, &programs, machine).map_err(input)?;
+    let drawn = draw::plan(&options, &programs, machine).map_err(input)?;
     if let Some(note) = &drawn.note {
         eprintln!("{note}");
     }
     print!("{}", drawn.plan.to_toml()?);
     Ok(Done::Fine)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use clap::Parser;
+    use keyquake::Plan;
+    use keyquake_operator::ROTATE_KEY;
+
+    use super::*;
+    use crate::cli::{Cli, Command};
+    use crate::draw::UNNAMED_RELEASE;
+
+    /// The length of a run without `--time`.
+    const DEFAULT_TIME: Duration = Duration::from_secs(30);
+
+    fn drawn_with_note(words: &str) -> (Plan, Option<String>) {
+        let words = ["keyquake", "plan"].into_iter().chain(words.split(' '));
+        let Ok(Command::Plan(args)) = Cli::try_parse_from(words).map(|cli| cli.command) else {
+            panic!("words of `plan`");
+        };
+        let machine = Machine {
+            network: None,
+            power: true,
+        };
+        let drawn = draw::plan(
+            &args.shape.options(),
+            &args.programs.read().expect("programs"),
+            machine,
+        );
+        let drawn = drawn.expect("a plan");
+        (drawn.plan, drawn.note)
+    }
+
+    fn drawn(words: &str) -> Plan {
+        drawn_with_note(words).0
+    }
+
+    #[test]
+    fn a_run_without_a_time_has_room_for_all_that_was_named() {
+        for faults in [
+            "kill,pause,partition,operator",
+            "kill,operator",
+            "kill,pause,partition,restart,crash-loop",
+            "operator",
+        ] {
+            for seed in 0..25 {
+                let words = format!("--seed {seed} --encryption raft --faults {faults}");
+                let (plan, note) = drawn_with_note(&words);
+                assert_eq!(plan.untried, [] as [&str; 0], "{words}");
+                assert_eq!(note.is_some(), plan.time > DEFAULT_TIME, "{note:?}");
+                assert!(plan.time <= 2 * DEFAULT_TIME, "{words}: {:?}", plan.time);
+            }
+        }
+    }
+
+    #[test]
+    fn a_key_is_turned_once_and_last() {
+        let turns = |words: &str| {
+            let plan = drawn(format!("--system nats --seed 5 {words}").trim());
+            plan.check().expect("a plan that can be run");
+            let turns = plan.faults.iter().map(|fault| fault.kind == &ROTATE_KEY);
+            turns.collect::<Vec<_>>()
+        };
+        let with_key = turns("--encryption storage");
+        let (last, others) = with_key.split_last().expect("faults");
+        assert!(*last && !others.is_empty() && !others.contains(&true));
+        assert!(!turns("").contains(&true));
+        assert!(!turns("--encryption storage --faults kill").contains(&true));
+    }
+
+    #[test]
+    fn a_time_that_was_given_stays_and_the_one_that_is_enough_is_said() {
+        let words = "--seed 3 --faults kill,pause,partition,operator --time";
+        let (plan, note) = drawn_with_note(&format!("{words} 9s"));
+        assert_eq!(plan.time, Duration::from_secs(9));
+        let note = note.expect("it is too short");
+        let (_, enough) = note.split_once("--time ").expect("another time");
+        let enough = enough.split([' ', ',']).next().unwrap_or_default();
+        let longer = drawn(&format!("{words} {enough}"));
+        assert_eq!(longer.untried, [] as [&str; 0], "{note}");
+    }
+
+    #[test]
+    fn a_spare_gets_the_newest_release_that_is_named() {
+        let words = "--system elastickv --binary 6a=A --binary 6b=B --seed 1 --faults";
+        let plan = drawn(&format!(
+            "{words} kill,operator --release n1=6b,n2=6a,n3=6a"
+        ));
+        assert_eq!((plan.cluster.spares, &*plan.cluster.release), (1, "6b"));
+        // Nodes that are not named run the release for all nodes.
+        let some = drawn(&format!("{words} kill --release n1=6b"));
+        assert_eq!(some.cluster.release, UNNAMED_RELEASE);
+        let unordered = drawn(&format!("{words} kill --release n1=main,n2=main,n3=fix"));
+        assert_eq!(unordered.cluster.release, "fix");
+    }
+
+    #[test]
+    fn what_was_asked_for_by_name_is_missed_and_stays_so_in_the_file() {
+        for seed in 0..20 {
+            let plan = drawn(&format!("--seed {seed} --time 4s --faults pause"));
+            assert_eq!(plan.untried, ["pause"]);
+            let again = Plan::parse(&plan.to_toml().expect("TOML")).expect("a plan");
+            let message = again.untried_message().expect("something is missing");
+            assert!(message.contains("`pause`; 4s is too short"), "{message}");
+            assert!(message.ends_with("--time 6s is enough"), "{message}");
+            let plan = drawn(&format!("--seed {seed} --time 6s --faults pause"));
+            assert_eq!(plan.untried_message(), None);
+        }
+    }
+
+    #[test]
+    fn each_name_counts_and_one_of_a_family_is_enough() {
+        for seed in 0..50 {
+            let plan = drawn(&format!("--seed {seed} --time 6s --faults kill,restart"));
+            assert_eq!(plan.untried.len(), 1);
+            let plan = drawn(&format!("--seed {seed} --time 12s --faults kill,restart"));
+            assert_eq!(plan.untried.len(), 0);
+            let plan = drawn(&format!("--seed {seed} --time 6s --faults partition"));
+            assert_eq!(plan.untried.len(), 0);
+        }
+        assert_eq!(
+            drawn("--seed 1 --time 2s --faults operator").untried,
+            ["operator"]
+        );
+        for nothing in ["--seed 1 --time 4s", "--seed 1 --time 9s --faults none"] {
+            assert_eq!(drawn(nothing).untried_message(), None, "{nothing}");
+        }
+    }
+
+    #[test]
+    fn a_fault_that_is_written_into_the_schedule_is_tried() {
+        let mut plan = drawn("--seed 1 --time 4s --faults kill");
+        plan.faults = drawn("--seed 1 --time 9s --faults kill").faults;
+        assert_eq!(plan.untried_message(), None);
+    }
 }

@@ -68,7 +68,8 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
                 network: runtime.is_process().then_some(&options.network),
                 power: args.exact.is_some() || can_lose_power(),
             };
-            let drawn = draw::plan(&args.shape, &options.programs, machine).map_err(input)?;
+            let drawn =
+                draw::plan(&args.shape.options(), &options.programs, machine).map_err(input)?;
             if let Some(note) = &drawn.note {
                 eprintln!("{note}");
             } else if args.shape.wants_faults() && drawn.plan.faults.is_empty() {
@@ -117,7 +118,7 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
 /// Returns the plan that `--scenario` or `--plan` names, or `None` if a random plan is to be generated.
 fn given_plan(args: &RunArgs) -> anyhow::Result<Option<StoredPlan>> {
     if let Some(scenario) = args.built_in.scenario {
-        let plan = draw::scenario_plan(scenario, &args.shape)?;
+        let plan = draw::scenario_plan(scenario, &args.shape.options())?;
         return Ok(Some(StoredPlan { plan, run: None }));
     }
     let Some(name) = &args.plan else {

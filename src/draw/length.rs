@@ -6,8 +6,7 @@ use std::time::Duration;
 use keyquake::Programs;
 use keyquake::plan::{Plan, untried};
 
-use super::{CANDIDATES, Machine, plan_that_takes, random_seed};
-use crate::cli::ShapeArgs;
+use super::{CANDIDATES, Machine, PlanOptions, plan_that_takes, random_seed};
 
 /// The default length of a run.
 pub(super) const USUAL: Duration = Duration::from_secs(30);
@@ -27,7 +26,7 @@ pub struct PlanWithNote {
 /// # Errors
 /// The options contradict each other, or the store or machine can't do what they ask.
 pub fn plan(
-    shape: &ShapeArgs,
+    shape: &PlanOptions,
     programs: &Programs,
     machine: Machine<'_>,
 ) -> anyhow::Result<PlanWithNote> {

@@ -1,4 +1,4 @@
-//! Draws the plan of a seed, within the options of the command line.
+//! Draws the plan of a seed within the given options.
 
 mod clocks;
 mod events;
@@ -7,6 +7,7 @@ mod length;
 mod long_fault;
 mod next_key;
 mod operator;
+mod options;
 mod scenario;
 mod upkeep;
 mod variety;
@@ -22,14 +23,14 @@ use keyquake::plan::version::newest;
 use keyquake::plan::{ClusterPlan, DiskSize, FORMAT, Plan, default_release};
 use keyquake_cluster::{Groups, NetworkKind, node_name};
 use keyquake_nemesis::{FAULTS, FaultKind, hits_clients};
-use keyquake_operator::{CATALOGUE, Leaders, Scenario};
+use keyquake_operator::{CATALOGUE, Scenario};
 use keyquake_systems::SystemName;
 use keyquake_workloads::{Load, REGISTER, Target, Workload, WorkloadOptions};
 
 pub use self::events::expected_events;
 pub use self::length::plan;
+pub use self::options::PlanOptions;
 use self::upkeep::Upkeep;
-use crate::cli::ShapeArgs;
 
 /// The schedules from which that of a run is chosen.
 const CANDIDATES: u64 = 8;
@@ -49,7 +50,7 @@ pub struct Machine<'a> {
 /// plans; this plan prefers rare ones. If no faults are named, the machine's are drawn. `programs` has the releases
 /// of a store that is not built in.
 pub fn plan_beside(
-    shape: &ShapeArgs,
+    shape: &PlanOptions,
     programs: &Programs,
     machine: Machine<'_>,
     tried: &BTreeMap<String, u32>,
@@ -60,9 +61,9 @@ pub fn plan_beside(
 }
 
 /// Returns the plan of a built-in scenario.
-pub fn scenario_plan(scenario: &Scenario, shape: &ShapeArgs) -> anyhow::Result<Plan> {
+pub fn scenario_plan(scenario: &Scenario, shape: &PlanOptions) -> anyhow::Result<Plan> {
     let seed = shape.seed.unwrap_or_else(random_seed);
-    scenario::plan(scenario, seed, list("--bug", &shape.bug)?, shape)
+    scenario::plan(scenario, seed, list("--bug", &shape.cluster.bugs)?, shape)
 }
 
 fn random_seed() -> u64 {
@@ -73,23 +74,24 @@ fn random_seed() -> u64 {
 fn plan_that_takes(
     time: Duration,
     (seed, candidates): (u64, u64),
-    shape: &ShapeArgs,
+    shape: &PlanOptions,
     programs: &Programs,
     Machine { network, power }: Machine<'_>,
     tried: &BTreeMap<String, u32>,
 ) -> anyhow::Result<Plan> {
+    let cluster = &shape.cluster;
     let links = network.is_none_or(|network| network.capabilities().links);
     let groups = match network {
         Some(NetworkKind::Namespace | NetworkKind::Loopback { .. }) => Groups::possible().is_ok(),
         Some(NetworkKind::Container { .. }) | None => true,
     };
-    let power = power && shape.runtime.unwrap_or_default().is_process();
+    let power = power && cluster.runtime.is_process();
     let words = list("--faults", &shape.faults)?;
     let (operator, named) = operator::split(&words)?;
     let without = operator::without(&list("--without", &shape.without)?, operator)?;
     let by_name = match named.as_slice() {
         [] => Vec::new(),
-        named => kinds(named, shape.nodes)?,
+        named => kinds(named, cluster.nodes)?,
     };
     let enabled = match named.as_slice() {
         [] if !operator => FAULTS
@@ -102,10 +104,10 @@ fn plan_that_takes(
         _ => by_name.concat(),
     };
     let (release, releases) = releases(&list("--release", &shape.release)?)?;
-    let system = shape.system;
+    let system = cluster.system;
     let release = release.unwrap_or_else(|| match system {
         SystemName::Reference => default_release(),
-        _ => newest_of_all(&releases, shape.nodes).unwrap_or_else(|| UNNAMED_RELEASE.to_owned()),
+        _ => newest_of_all(&releases, cluster.nodes).unwrap_or_else(|| UNNAMED_RELEASE.to_owned()),
     });
     let mut plan = Plan {
         format: FORMAT,
@@ -113,28 +115,15 @@ fn plan_that_takes(
         time,
         untried: Vec::new(),
         cluster: ClusterPlan {
-            system,
-            nodes: shape.nodes,
-            spares: 0,
-            collide: false,
-            groups: shape.groups,
-            slots: None,
-            leaders: match shape.leaders_apart {
-                true => Leaders::Apart,
-                false => Leaders::Together,
-            },
-            runtime: shape.runtime.unwrap_or_default(),
-            network: shape.network.into(),
             release,
-            encryption: shape.encryption,
-            first_port: shape.first_port,
-            snapshot_every: (shape.snapshot_every).or(variety::snapshot_every(seed, system)),
+            snapshot_every: (cluster.snapshot_every).or(variety::snapshot_every(seed, system)),
             disk: enabled
                 .iter()
                 .any(|kind| kind.needs_disks)
                 .then_some(DiskSize::DEFAULT),
-            bugs: list("--bug", &shape.bug)?,
+            bugs: list("--bug", &cluster.bugs)?,
             releases,
+            ..cluster.clone()
         },
         workloads: workloads(shape, seed, time)?,
         faults: Vec::new(),
@@ -145,12 +134,12 @@ fn plan_that_takes(
     let upkeep = maintenance.as_deref().filter(|_| operator);
     let upkeep = upkeep.map(|store| Upkeep::of(&plan.cluster, store));
     let upkeep = upkeep.transpose()?;
-    let has_groups = shape.groups > 1;
+    let has_groups = cluster.groups > 1;
     let walks_rollout = operator && upkeep.is_none() && !has_groups;
     if let Some(upkeep) = &upkeep {
         plan.cluster.spares = upkeep.spares();
     } else if walks_rollout {
-        plan.cluster.spares = operator::spares(shape.nodes);
+        plan.cluster.spares = operator::spares(cluster.nodes);
         plan.cluster.collide = variety::collides(seed, plan.cluster.spares);
     }
     let may_lose_power = enabled.iter().any(|kind| kind.needs_power);
@@ -177,13 +166,13 @@ fn plan_that_takes(
         let seed = seed.wrapping_add(candidate << 32);
         let mut faults = match &initial_cluster {
             Some(beginning) => keyquake_operator::draw(seed, time, &by_name, beginning),
-            None => keyquake_nemesis::draw::draw(seed, time, shape.nodes, &enabled),
+            None => keyquake_nemesis::draw::draw(seed, time, cluster.nodes, &enabled),
         };
         if let Some(upkeep) = &upkeep {
             faults = upkeep.between(faults, time, seed);
         }
         if has_groups {
-            groups::aim_at_groups(&mut faults, shape.groups, seed);
+            groups::aim_at_groups(&mut faults, cluster.groups, seed);
         }
         if has_groups && operator {
             faults = groups::with_steps(faults, &plan.cluster, &without, (seed, time));
@@ -291,8 +280,12 @@ fn newest_of_all(releases: &BTreeMap<String, String>, nodes: u16) -> Option<Stri
     newest.filter(|_| are_named).map(str::to_owned)
 }
 
-fn workloads(shape: &ShapeArgs, seed: u64, time: Duration) -> anyhow::Result<Vec<WorkloadOptions>> {
-    let store = keyquake_systems::system(shape.system);
+fn workloads(
+    shape: &PlanOptions,
+    seed: u64,
+    time: Duration,
+) -> anyhow::Result<Vec<WorkloadOptions>> {
+    let store = keyquake_systems::system(shape.cluster.system);
     let protocol = shape.protocol.as_deref().map(str::parse).transpose()?;
     let named = list("--workload", &shape.workload)?;
     let chosen = match named.is_empty() {
@@ -311,7 +304,7 @@ fn workloads(shape: &ShapeArgs, seed: u64, time: Duration) -> anyhow::Result<Vec
     ensure!(
         !chosen.is_empty(),
         "{} does not speak `{}`: leave --protocol out, or name another one",
-        shape.system,
+        shape.cluster.system,
         shape.protocol.as_deref().unwrap_or_default()
     );
     // With a ramp of megabyte values, any store would become slower.
@@ -359,133 +352,6 @@ fn list(option: &str, words: &[String]) -> anyhow::Result<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
-    use keyquake_operator::ROTATE_KEY;
-
-    use super::length::PlanWithNote;
-    use super::*;
-    use crate::cli::{Cli, Command};
-
-    fn drawn_with_note(words: &str) -> PlanWithNote {
-        let words = ["keyquake", "plan"].into_iter().chain(words.split(' '));
-        let Ok(Command::Plan(args)) = Cli::try_parse_from(words).map(|cli| cli.command) else {
-            panic!("words of `plan`");
-        };
-        let machine = Machine {
-            network: None,
-            power: true,
-        };
-        let drawn = plan(
-            &args.shape,
-            &args.programs.read().expect("programs"),
-            machine,
-        );
-        drawn.expect("a plan")
-    }
-
-    fn drawn(words: &str) -> Plan {
-        drawn_with_note(words).plan
-    }
-
-    #[test]
-    fn a_run_without_a_time_has_room_for_all_that_was_named() {
-        for faults in [
-            "kill,pause,partition,operator",
-            "kill,operator",
-            "kill,pause,partition,restart,crash-loop",
-            "operator",
-        ] {
-            for seed in 0..25 {
-                let words = format!("--seed {seed} --encryption raft --faults {faults}");
-                let PlanWithNote { plan, note } = drawn_with_note(&words);
-                assert_eq!(plan.untried, [] as [&str; 0], "{words}");
-                assert_eq!(note.is_some(), plan.time > length::USUAL, "{note:?}");
-                assert!(plan.time <= 2 * length::USUAL, "{words}: {:?}", plan.time);
-            }
-        }
-    }
-
-    #[test]
-    fn a_key_is_turned_once_and_last() {
-        let turns = |words: &str| {
-            let plan = drawn(format!("--system nats --seed 5 {words}").trim());
-            plan.check().expect("a plan that can be run");
-            let turns = plan.faults.iter().map(|fault| fault.kind == &ROTATE_KEY);
-            turns.collect::<Vec<_>>()
-        };
-        let with_key = turns("--encryption storage");
-        let (last, others) = with_key.split_last().expect("faults");
-        assert!(*last && !others.is_empty() && !others.contains(&true));
-        assert!(!turns("").contains(&true));
-        assert!(!turns("--encryption storage --faults kill").contains(&true));
-    }
-
-    #[test]
-    fn a_time_that_was_given_stays_and_the_one_that_is_enough_is_said() {
-        let words = "--seed 3 --faults kill,pause,partition,operator --time";
-        let PlanWithNote { plan, note } = drawn_with_note(&format!("{words} 9s"));
-        assert_eq!(plan.time, Duration::from_secs(9));
-        let note = note.expect("it is too short");
-        let (_, enough) = note.split_once("--time ").expect("another time");
-        let enough = enough.split([' ', ',']).next().unwrap_or_default();
-        let longer = drawn(&format!("{words} {enough}"));
-        assert_eq!(longer.untried, [] as [&str; 0], "{note}");
-    }
-
-    #[test]
-    fn a_spare_gets_the_newest_release_that_is_named() {
-        let words = "--system elastickv --binary 6a=A --binary 6b=B --seed 1 --faults";
-        let plan = drawn(&format!(
-            "{words} kill,operator --release n1=6b,n2=6a,n3=6a"
-        ));
-        assert_eq!((plan.cluster.spares, &*plan.cluster.release), (1, "6b"));
-        // Nodes that are not named run the release for all nodes.
-        let some = drawn(&format!("{words} kill --release n1=6b"));
-        assert_eq!(some.cluster.release, UNNAMED_RELEASE);
-        let unordered = drawn(&format!("{words} kill --release n1=main,n2=main,n3=fix"));
-        assert_eq!(unordered.cluster.release, "fix");
-    }
-
-    #[test]
-    fn what_was_asked_for_by_name_is_missed_and_stays_so_in_the_file() {
-        for seed in 0..20 {
-            let plan = drawn(&format!("--seed {seed} --time 4s --faults pause"));
-            assert_eq!(plan.untried, ["pause"]);
-            let again = Plan::parse(&plan.to_toml().expect("TOML")).expect("a plan");
-            let message = again.untried_message().expect("something is missing");
-            assert!(message.contains("`pause`; 4s is too short"), "{message}");
-            assert!(message.ends_with("--time 6s is enough"), "{message}");
-            let plan = drawn(&format!("--seed {seed} --time 6s --faults pause"));
-            assert_eq!(plan.untried_message(), None);
-        }
-    }
-
-    #[test]
-    fn each_name_counts_and_one_of_a_family_is_enough() {
-        for seed in 0..50 {
-            let plan = drawn(&format!("--seed {seed} --time 6s --faults kill,restart"));
-            assert_eq!(plan.untried.len(), 1);
-            let plan = drawn(&format!("--seed {seed} --time 12s --faults kill,restart"));
-            assert_eq!(plan.untried.len(), 0);
-            let plan = drawn(&format!("--seed {seed} --time 6s --faults partition"));
-            assert_eq!(plan.untried.len(), 0);
-        }
-        assert_eq!(
-            drawn("--seed 1 --time 2s --faults operator").untried,
-            ["operator"]
-        );
-        for nothing in ["--seed 1 --time 4s", "--seed 1 --time 9s --faults none"] {
-            assert_eq!(drawn(nothing).untried_message(), None, "{nothing}");
-        }
-    }
-
-    #[test]
-    fn a_fault_that_is_written_into_the_schedule_is_tried() {
-        let mut plan = drawn("--seed 1 --time 4s --faults kill");
-        plan.faults = drawn("--seed 1 --time 9s --faults kill").faults;
-        assert_eq!(plan.untried_message(), None);
-    }
-
     #[test]
     fn blanks_and_a_last_comma_are_fine_and_nothing_is_not() {
         let list = |text: &str| {

@@ -1,15 +1,13 @@
 //! Builds the plan of a built-in scenario.
 
-use std::collections::BTreeMap;
-
 use anyhow::ensure;
 use humantime::format_duration;
-use keyquake::plan::{ClusterPlan, Encryption, FORMAT, Plan};
-use keyquake_operator::{Leaders, Scenario};
+use keyquake::plan::{ClusterPlan, FORMAT, Plan};
+use keyquake_operator::Scenario;
 use keyquake_systems::SystemName;
 use keyquake_workloads::{APPEND, REGISTER, Workload, WorkloadOptions};
 
-use crate::cli::ShapeArgs;
+use super::PlanOptions;
 
 /// The workloads and their operations per second. The rates are below the defaults, so that a small host keeps up.
 static WORKLOADS: [(&Workload, f64); 2] = [(&REGISTER, 120.0), (&APPEND, 40.0)];
@@ -19,14 +17,15 @@ pub fn plan(
     scenario: &Scenario,
     seed: u64,
     bugs: Vec<String>,
-    shape: &ShapeArgs,
+    shape: &PlanOptions,
 ) -> anyhow::Result<Plan> {
+    let cluster = &shape.cluster;
     ensure!(
-        !matches!(shape.system, SystemName::Described(_)),
+        !matches!(cluster.system, SystemName::Described(_)),
         "scenario {} needs a store with the staged encryption rollout, which {} does not have; \
          choose another --system, such as {}",
         scenario.name,
-        shape.system,
+        cluster.system,
         SystemName::Reference,
     );
     let time = shape.time.unwrap_or(scenario.time);
@@ -46,22 +45,12 @@ pub fn plan(
         time,
         untried: Vec::new(),
         cluster: ClusterPlan {
-            system: shape.system,
-            nodes: Scenario::NODES,
-            spares: 0,
-            collide: false,
-            groups: 1,
-            slots: None,
-            leaders: Leaders::Together,
-            runtime: shape.runtime.unwrap_or_default(),
-            network: shape.network.into(),
+            runtime: cluster.runtime,
+            network: cluster.network,
             release: Scenario::FIRST_RELEASE.to_string(),
-            encryption: Encryption::Off,
-            first_port: shape.first_port,
-            snapshot_every: None,
-            disk: None,
+            first_port: cluster.first_port,
             bugs,
-            releases: BTreeMap::new(),
+            ..ClusterPlan::new(cluster.system, Scenario::NODES)
         },
         workloads: workloads.collect(),
         faults: scenario.schedule(seed, time),

@@ -119,6 +119,30 @@ pub struct ClusterPlan {
     pub releases: BTreeMap<String, String>,
 }
 
+impl ClusterPlan {
+    /// Returns a cluster with the defaults of a plan file.
+    pub(crate) fn new(system: SystemName, nodes: u16) -> Self {
+        Self {
+            system,
+            nodes,
+            spares: 0,
+            collide: false,
+            groups: 1,
+            slots: None,
+            leaders: Leaders::Together,
+            runtime: RuntimeName::default(),
+            network: NetworkMode::default(),
+            release: default_release(),
+            encryption: Encryption::default(),
+            first_port: None,
+            snapshot_every: None,
+            disk: None,
+            bugs: Vec::new(),
+            releases: BTreeMap::new(),
+        }
+    }
+}
+
 fn faults<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<PlannedFault>, D::Error> {
     CATALOGUE.deserialize(deserializer)
 }
