@@ -27,10 +27,8 @@ pub fn example(word: &str) -> Result<String, SystemError> {
 /// The first text for a store with releases and keys, which an operator changes, and the second for all other stores.
 /// The file will name the store by this word.
 pub fn for_store(word: &str, text: &str, other: &str) -> Result<String, SystemError> {
-    let text = match word.parse()? {
-        SystemName::Described(_) => other,
-        _ => text,
-    };
+    let has_rollout = keyquake_systems::system(word.parse()?).has_rollout();
+    let text = if has_rollout { text } else { other };
     let quoted = toml::Value::from(word).to_string();
     Ok(text.replacen("\"{system}\"", &quoted, 1))
 }

@@ -8,7 +8,6 @@ use keyquake::{
     allow_own_networks, can_lose_power, enter_own_mounts,
 };
 use keyquake_cluster::EnterError;
-use keyquake_systems::SystemName;
 
 use super::verdict;
 use crate::cli::RunArgs;
@@ -83,7 +82,8 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
     };
     let is_program = |source: &ImageSource| matches!(source, ImageSource::Program(_));
     let mut given = options.programs.all();
-    if plan.cluster.system == SystemName::Reference && given.any(|(_, one)| is_program(one)) {
+    let is_built_in = keyquake_systems::system(plan.cluster.system).is_built_in();
+    if is_built_in && given.any(|(_, one)| is_program(one)) {
         return Err(input(anyhow!(
             "--binary needs --system: the reference store is built in"
         )));

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 use keyquake::Plan;
-use keyquake_systems::SystemName;
 
 use super::repeat_session::{open_session, use_programs};
 use crate::cli::ShrinkArgs;
@@ -140,10 +139,8 @@ fn comment(subject: &Subject, how_often: &str, path: &Path) -> String {
     let mut lines = vec![format!("Shows {}{how_often}.", subject.id), what];
     lines.extend(subject.builds.iter().map(|one| format!("Seen on {one}.")));
     lines.push(String::new());
-    let program = match subject.plan.cluster.system {
-        SystemName::Reference => "",
-        _ => " --binary PATH",
-    };
+    let is_built_in = keyquake_systems::system(subject.plan.cluster.system).is_built_in();
+    let program = if is_built_in { "" } else { " --binary PATH" };
     lines.push(format!("  keyquake replay {}{program}", path.display()));
     as_comment(&lines.join("\n"))
 }

@@ -3,7 +3,6 @@
 use anyhow::Context;
 use keyquake::Plan;
 use keyquake_cluster::StepPattern;
-use keyquake_systems::SystemName;
 use toml::Value;
 
 use crate::cli::{ClusterOperation, CrashKind, CrashPointsArgs};
@@ -37,7 +36,7 @@ impl CrashedOperation {
         let mut plan = Plan::parse(&text)?;
         match &args.plan {
             Some(path) => plan.cluster = Plan::read(path)?.cluster,
-            None if args.system == SystemName::Reference => {}
+            None if keyquake_systems::system(args.system).is_built_in() => {}
             None => {
                 plan.cluster.system = args.system;
                 UNNAMED_RELEASE.clone_into(&mut plan.cluster.release);

@@ -1,7 +1,6 @@
 //! How a plan prepares the cluster for an operation, and the entries that do it.
 
 use keyquake::plan::{ClusterPlan, Encryption};
-use keyquake_systems::SystemName;
 
 use crate::cli::ClusterOperation;
 
@@ -22,7 +21,7 @@ impl ClusterOperation {
 
     /// Changes the cluster so that the operation is possible.
     pub(super) fn prepare(self, cluster: &mut ClusterPlan) {
-        let has_levels = !matches!(cluster.system, SystemName::Described(_));
+        let has_levels = keyquake_systems::system(cluster.system).has_rollout();
         cluster.encryption = match (self, cluster.encryption) {
             (ClusterOperation::RotateKey, _) => Encryption::Storage,
             (_, of_the_plan) if !has_levels => of_the_plan,

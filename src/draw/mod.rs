@@ -24,7 +24,6 @@ use keyquake::plan::{ClusterPlan, DiskSize, FORMAT, Plan, default_release};
 use keyquake_cluster::{Groups, NetworkKind, node_name};
 use keyquake_nemesis::{FAULTS, FaultKind, hits_clients};
 use keyquake_operator::{CATALOGUE, Scenario};
-use keyquake_systems::SystemName;
 use keyquake_workloads::{Load, REGISTER, Target, Workload, WorkloadOptions};
 
 pub use self::events::expected_events;
@@ -105,10 +104,11 @@ fn plan_that_takes(
     };
     let (release, releases) = releases(&list("--release", &shape.release)?)?;
     let system = cluster.system;
-    let release = release.unwrap_or_else(|| match system {
-        SystemName::Reference => default_release(),
-        _ => newest_of_all(&releases, cluster.nodes).unwrap_or_else(|| UNNAMED_RELEASE.to_owned()),
-    });
+    let store = keyquake_systems::system(system);
+    let release = release
+        .or_else(|| store.is_built_in().then(default_release))
+        .or_else(|| newest_of_all(&releases, cluster.nodes))
+        .unwrap_or_else(|| UNNAMED_RELEASE.to_owned());
     let mut plan = Plan {
         format: FORMAT,
         seed,
@@ -130,7 +130,7 @@ fn plan_that_takes(
         must: None,
     };
     // The rules of the rollout are about other stores than those that a file describes.
-    let maintenance = keyquake_systems::system(system).maintenance(&[]);
+    let maintenance = store.maintenance(&[]);
     let upkeep = maintenance.as_deref().filter(|_| operator);
     let upkeep = upkeep.map(|store| Upkeep::of(&plan.cluster, store));
     let upkeep = upkeep.transpose()?;

@@ -8,7 +8,6 @@ use keyquake::names::unknown;
 use keyquake::plan::untried::{NONE, OPERATOR};
 use keyquake::plan::{ClusterPlan, Encryption};
 use keyquake_operator::{Call, InitialCluster, Release, Setup};
-use keyquake_systems::SystemName;
 
 /// The words of `--faults` that name no single fault.
 pub(super) const OTHER_WORDS: [&str; 4] = [OPERATOR, "partition", "network", NONE];
@@ -35,17 +34,17 @@ pub(super) fn initial_cluster(
     };
     let setups: anyhow::Result<Vec<_>> = (0..cluster.nodes).map(setup).collect();
     let setups = setups?;
-    let releases = match cluster.system {
-        SystemName::Reference => Release::ALL.to_vec(),
-        _ => {
-            let given = programs.all().filter_map(|(release, _)| release);
-            let given = given.filter_map(|word| stage(&word.to_ascii_lowercase()).ok());
-            let mut releases: Vec<_> = given.collect();
-            releases.extend(setups.iter().map(|setup| setup.release));
-            releases.sort_unstable();
-            releases.dedup();
-            releases
-        }
+    let store = keyquake_systems::system(cluster.system);
+    let releases = if store.is_built_in() {
+        Release::ALL.to_vec()
+    } else {
+        let given = programs.all().filter_map(|(release, _)| release);
+        let given = given.filter_map(|word| stage(&word.to_ascii_lowercase()).ok());
+        let mut releases: Vec<_> = given.collect();
+        releases.extend(setups.iter().map(|setup| setup.release));
+        releases.sort_unstable();
+        releases.dedup();
+        releases
     };
     Ok(InitialCluster {
         setups,
@@ -53,11 +52,8 @@ pub(super) fn initial_cluster(
         collides: cluster.collide,
         calls: cluster.encryption.changes().to_vec(),
         releases,
-        replaces_since: match cluster.system {
-            SystemName::Reference => Release::R5D,
-            _ => Release::NEWEST,
-        },
-        refuses_downgrades: cluster.system == SystemName::Reference,
+        replaces_since: store.replaces_members_since(),
+        refuses_downgrades: store.refuses_downgrades(),
         snapshot_every: cluster.snapshot_every,
         without,
         tried: tried.clone(),

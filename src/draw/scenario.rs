@@ -21,7 +21,7 @@ pub fn plan(
 ) -> anyhow::Result<Plan> {
     let cluster = &shape.cluster;
     ensure!(
-        !matches!(cluster.system, SystemName::Described(_)),
+        keyquake_systems::system(cluster.system).has_rollout(),
         "scenario {} needs a store with the staged encryption rollout, which {} does not have; \
          choose another --system, such as {}",
         scenario.name,

@@ -4,7 +4,6 @@ use anyhow::{Context, anyhow, ensure};
 use keyquake_cluster::node_name;
 use keyquake_nemesis::PlannedFault;
 use keyquake_operator::{Call, FlagChange, ROLL, ROTATE_KEY, Release, Roll, Setup, check_step};
-use keyquake_systems::SystemName;
 
 use crate::names;
 use crate::plan::{Encryption, Plan};
@@ -22,8 +21,7 @@ impl Plan {
         }
         let level = self.cluster.encryption;
         ensure!(
-            !matches!(self.cluster.system, SystemName::Described(_))
-                || [Encryption::Off, Encryption::Storage].contains(&level),
+            system.has_rollout() || [Encryption::Off, Encryption::Storage].contains(&level),
             "{} encrypts its disk or not, and has no encryption `{level}`: use `storage`",
             self.cluster.system
         );
@@ -41,7 +39,7 @@ impl Plan {
             );
         }
         // Only the releases of the reference store are known here.
-        if self.cluster.system == SystemName::Reference {
+        if system.is_built_in() {
             for bug in &self.cluster.bugs {
                 let known = keyquake_node::bugs::catalogue().iter();
                 let known: Vec<_> = known.map(|info| info.name).collect();

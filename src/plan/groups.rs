@@ -3,7 +3,7 @@
 use anyhow::{Context, bail, ensure};
 use keyquake_nemesis::{PlannedFault, Target};
 use keyquake_operator::{Call, CallRequest, Leaders, MEMBER, ROLL, SAVE, transferred_group};
-use keyquake_systems::{GROUPS_MAX, Sharding, SystemName};
+use keyquake_systems::{GROUPS_MAX, Sharding};
 
 use super::checks::place;
 use super::{ClusterPlan, Encryption, Plan};
@@ -36,7 +36,7 @@ pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
     );
     if groups > 1 {
         ensure!(
-            !matches!(cluster.system, SystemName::Described(_)),
+            keyquake_systems::system(cluster.system).has_raft_groups(),
             "{} has one Raft group: leave `groups` out",
             cluster.system
         );

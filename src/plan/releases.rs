@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use anyhow::bail;
 use keyquake_cluster::node_name;
 use keyquake_operator::Roll;
-use keyquake_systems::SystemName;
 
 use crate::plan::{ClusterPlan, Plan};
 use crate::programs::Programs;
@@ -34,11 +33,7 @@ impl Plan {
 
     /// Returns the releases that need a binary or image and are not named in `programs`.
     pub fn unnamed_releases(&self, programs: &Programs) -> Vec<String> {
-        // The reference store is built in, and a store with a store file is found in `PATH`.
-        if matches!(
-            self.cluster.system,
-            SystemName::Reference | SystemName::Described(_)
-        ) {
+        if !keyquake_systems::system(self.cluster.system).needs_binaries() {
             return Vec::new();
         }
         let releases = self.releases().into_iter();

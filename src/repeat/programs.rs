@@ -6,14 +6,13 @@ use anyhow::ensure;
 use keyquake::plan::{ClusterPlan, RuntimeName};
 use keyquake::{ImageSource, Programs};
 use keyquake_results::{RunInfo, digest_file};
-use keyquake_systems::SystemName;
 
 use crate::trials::progress::warn;
 
 /// The programs and images of a run; an error if a program has changed.
 pub fn programs_of(run: &RunInfo, cluster: &ClusterPlan) -> anyhow::Result<Programs> {
     let mut programs = Programs::default();
-    let is_built_in = cluster.system == SystemName::Reference;
+    let is_built_in = keyquake_systems::system(cluster.system).is_built_in();
     for binary in &run.binaries {
         let path = Path::new(&binary.path);
         let is_same = digest_file(path).is_ok_and(|digest| digest == binary.digest);

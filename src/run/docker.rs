@@ -11,7 +11,6 @@ use keyquake_cluster::{ClockError, Network, NetworkKind, NodeSpec, Runtime, Wiri
 use keyquake_docker::{Containers, DockerError, Engine, ImageSources, Images, RunSpec};
 use keyquake_operator::Release;
 use keyquake_results::ImageInfo;
-use keyquake_systems::SystemName;
 
 use super::error::RunError;
 use crate::plan::Plan;
@@ -118,9 +117,10 @@ impl Docker {
 
 fn wanted(plan: &Plan, programs: &Programs) -> ImageSources {
     let (by_release, other) = programs.by_release(|source| Some(source.clone()));
-    let built_in = match plan.cluster.system {
-        SystemName::Reference => Release::ALL.map(|release| release.to_string()).into(),
-        _ => Vec::new(),
+    let built_in = if keyquake_systems::system(plan.cluster.system).is_built_in() {
+        Release::ALL.map(|release| release.to_string()).into()
+    } else {
+        Vec::new()
     };
     ImageSources {
         by_release,

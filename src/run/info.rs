@@ -11,7 +11,6 @@ use keyquake_results::{
     BinaryInfo, HostInfo, NetworkInfo, NodeInfo, RUN_FORMAT, RunFolder, RunInfo, digest_file,
     shell_word,
 };
-use keyquake_systems::SystemName;
 
 use crate::plan::{Plan, RuntimeName};
 use crate::programs::Programs;
@@ -79,7 +78,8 @@ pub fn binaries(
     given: &Programs,
 ) -> anyhow::Result<Vec<BinaryInfo>> {
     let (runtime, system) = (plan.cluster.runtime, plan.cluster.system);
-    let in_image = runtime == RuntimeName::Docker && system != SystemName::Reference;
+    let in_image =
+        runtime == RuntimeName::Docker && !keyquake_systems::system(system).is_built_in();
     let mut programs: BTreeMap<PathBuf, BTreeSet<String>> = BTreeMap::new();
     for spec in all {
         let path = match given.of(&spec.release) {

@@ -60,7 +60,7 @@ pub fn read_trial(folder: &RunFolder) -> anyhow::Result<Option<TrialRecord>> {
 /// Bugs of two stores are never the same one, so their names begin with that of the store. Only stores that an operator
 /// changes are built alike, and share them.
 fn of_store(system: SystemName, sightings: Vec<Sighting>) -> Vec<Sighting> {
-    if !matches!(system, SystemName::Described(_)) {
+    if keyquake_systems::system(system).has_rollout() {
         return sightings;
     }
     let named = |one: Sighting| Sighting {

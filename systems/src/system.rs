@@ -9,7 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use keyquake_cluster::{NetworkKind, NodeSpec, node_name};
 use keyquake_formats::canary::Canary;
-use keyquake_operator::{Maintenance, Operator};
+use keyquake_operator::{Maintenance, Operator, Release};
 use keyquake_workloads::{Capabilities, ClientError, ClientErrorKind, Connect, Protocol};
 use tokio::time::Instant;
 
@@ -207,6 +207,37 @@ pub trait System: Send + Sync {
     /// The longest wait of a node before it tries again to connect to an unreachable peer.
     fn max_backoff(&self) -> Duration {
         Duration::ZERO
+    }
+
+    /// Whether the store, in all its releases, is part of keyquake's own binary.
+    fn is_built_in(&self) -> bool {
+        false
+    }
+
+    /// Whether the user must provide a binary or image for each release, because the store is neither built in nor
+    /// looked up in `PATH`.
+    fn needs_binaries(&self) -> bool {
+        false
+    }
+
+    /// Whether the store has the staged encryption rollout, with its releases, encryption levels and operator calls.
+    fn has_rollout(&self) -> bool {
+        false
+    }
+
+    /// Whether the store can run several Raft groups.
+    fn has_raft_groups(&self) -> bool {
+        false
+    }
+
+    /// The first release of the rollout in which a member can be replaced.
+    fn replaces_members_since(&self) -> Release {
+        Release::NEWEST
+    }
+
+    /// Whether an older release refuses to start on data that it cannot read.
+    fn refuses_downgrades(&self) -> bool {
+        false
     }
 
     /// Whether the number of log entries between snapshots can be chosen.

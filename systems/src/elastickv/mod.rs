@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use keyquake_cluster::{NetworkKind, NodeSpec};
 use keyquake_formats::canary::Canary;
-use keyquake_operator::Operator;
+use keyquake_operator::{Operator, Release};
 use keyquake_workloads::{Capabilities, Connect, Protocol};
 use tokio::time::Instant;
 
@@ -98,6 +98,33 @@ impl System for Elastickv {
             // gRPC's own: 1 s, then 1.6 times as long from try to try up to 120 s, and a fifth more or less.
             _ => 144,
         })
+    }
+
+    fn is_built_in(&self) -> bool {
+        self.name == SystemName::Reference
+    }
+
+    fn needs_binaries(&self) -> bool {
+        !self.is_built_in()
+    }
+
+    fn has_rollout(&self) -> bool {
+        true
+    }
+
+    fn has_raft_groups(&self) -> bool {
+        true
+    }
+
+    fn replaces_members_since(&self) -> Release {
+        match self.name {
+            SystemName::Reference => Release::R5D,
+            _ => Release::NEWEST,
+        }
+    }
+
+    fn refuses_downgrades(&self) -> bool {
+        self.name == SystemName::Reference
     }
 
     fn operator(&self, nodes: &[NodeSpec]) -> Option<Arc<dyn Operator>> {
