@@ -17,7 +17,8 @@ use crate::disk::{
 use crate::journal::{Journal, JournalError, UndoId};
 use crate::matrix::Matrix;
 use crate::network::{Capabilities, LinkRule, Network, NetworkError};
-use crate::runtime::{Running, Runtime, RuntimeError, ThreadCensus};
+use crate::proc::ThreadCensus;
+use crate::runtime::{Running, Runtime, RuntimeError};
 use crate::spec::NodeSpec;
 use crate::status::{Ending, NodeStatus};
 

@@ -1,4 +1,4 @@
-//! Draws the plan of a seed within the given options.
+//! Generates the plan of a seed within the given options.
 
 mod clocks;
 mod events;

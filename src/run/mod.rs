@@ -30,7 +30,7 @@ use std::thread;
 use std::time::Instant;
 
 use anyhow::{Context, anyhow, ensure};
-use keyquake_cluster::journal::{self, HealReport};
+use keyquake_cluster::HealReport;
 use keyquake_cluster::{NetworkKind, NetworkMode, enter_own_hub};
 use keyquake_docker::{ContainerUndoer, ImageSource};
 
@@ -133,7 +133,7 @@ fn judge(plan: &Plan, ended: EndedRun) -> anyhow::Result<JudgedRun> {
 /// When the journals can't be read.
 pub fn heal(results: &Path) -> anyhow::Result<HealReport> {
     let journals = journal_dir(results);
-    journal::heal(&journals, &[&ContainerUndoer])
+    keyquake_cluster::heal(&journals, &[&ContainerUndoer])
         .with_context(|| format!("failed to read the heal journals in {}", journals.display()))
 }
 

@@ -3,16 +3,13 @@
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
-use std::sync::Arc;
 
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::described::{DescribedSystem, Store, named};
-use crate::elastickv;
-use crate::programs::{Programs, on_path};
-use crate::system::{System, SystemError};
+use crate::described::{Store, named};
+use crate::system::SystemError;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SystemName {
@@ -56,36 +53,16 @@ impl SystemName {
 
     /// The program on the `PATH` that starts the store if none is given; `None` for a store without such a program.
     pub fn on_path(self) -> Result<Option<PathBuf>, SystemError> {
-        let SystemName::Described(store) = self else {
-            return Ok(None);
-        };
-        let program = &store.file().start.program;
-        let found = on_path(program).ok_or_else(|| SystemError::NotOnPath {
-            system: self,
-            program: program.clone(),
-        });
-        found.map(Some)
+        match self {
+            SystemName::Described(store) => store.on_path().map(Some),
+            _ => Ok(None),
+        }
     }
 
     /// Whether a program of the user's is its client.
     pub fn has_adapter(self) -> bool {
         matches!(self, SystemName::Described(store) if store.file().clients.command.is_some())
     }
-}
-
-/// The store of this name, started from these programs. The reference store needs none: it is part of
-/// the suite's own executable.
-pub fn system_of(name: SystemName, programs: Programs) -> Arc<dyn System> {
-    match name {
-        SystemName::Reference => elastickv::reference(programs),
-        SystemName::Elastickv => elastickv::elastickv(programs),
-        SystemName::Described(store) => Arc::new(DescribedSystem::new(store, programs)),
-    }
-}
-
-/// The store of this name; without programs it can be reached, but not started.
-pub fn system(name: SystemName) -> Arc<dyn System> {
-    system_of(name, Programs::NONE)
 }
 
 impl fmt::Display for SystemName {
@@ -101,9 +78,14 @@ impl FromStr for SystemName {
         match text {
             "reference" => Ok(SystemName::Reference),
             "elastickv" => Ok(SystemName::Elastickv),
-            other => named(other)?
-                .map(SystemName::Described)
-                .ok_or_else(|| SystemError::UnknownSystem(text.to_owned())),
+            other => {
+                named(other)?
+                    .map(SystemName::Described)
+                    .ok_or_else(|| SystemError::UnknownSystem {
+                        name: text.to_owned(),
+                        known: SystemName::names(),
+                    })
+            }
         }
     }
 }

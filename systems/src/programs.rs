@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use crate::SystemName;
 use crate::system::SystemError;
 
 /// The program's path in elastickv's own images. An image that names another runs that.
@@ -28,13 +27,7 @@ impl Programs {
     };
 
     /// The absolute path of the program for this release.
-    pub(crate) fn of(&self, name: SystemName, release: &str) -> Result<PathBuf, SystemError> {
-        if name == SystemName::Reference && self.other.is_none() {
-            return std::env::current_exe().map_err(|source| SystemError::Io {
-                what: "find the suite's own executable, which holds the reference store".to_owned(),
-                source,
-            });
-        }
+    pub(crate) fn of(&self, name: &'static str, release: &str) -> Result<PathBuf, SystemError> {
         if self.images {
             return Ok(PathBuf::from(IN_IMAGE));
         }
@@ -88,7 +81,7 @@ mod tests {
             by_release: [("6a".to_owned(), copy.clone())].into(),
             ..Programs::default()
         };
-        let of = |programs: &Programs, release| programs.of(SystemName::Elastickv, release);
+        let of = |programs: &Programs, release| programs.of("elastickv", release);
         assert_eq!(of(&programs, "6A").unwrap(), copy);
         let error = of(&programs, "6b").unwrap_err().to_string();
         assert!(

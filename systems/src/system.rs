@@ -13,7 +13,7 @@ use keyquake_operator::{Maintenance, Operator, Release};
 use keyquake_workloads::{Capabilities, ClientError, ClientErrorKind, Connect, Protocol};
 use tokio::time::Instant;
 
-use crate::{Sharding, SystemName};
+use crate::Sharding;
 
 /// The folder of all nodes' data, in a run's folder.
 pub(crate) const NODES: &str = "nodes";
@@ -85,8 +85,11 @@ pub(crate) fn own_protocol(protocol: Protocol, all: Capabilities) -> Capabilitie
 
 #[derive(Debug, thiserror::Error)]
 pub enum SystemError {
-    #[error("there is no store `{0}`; there are {known}, or the path of a file that describes one", known = SystemName::names().join(", "))]
-    UnknownSystem(String),
+    #[error("there is no store `{name}`; there are {known}, or the path of a file that describes one", known = .known.join(", "))]
+    UnknownSystem {
+        name: String,
+        known: Vec<&'static str>,
+    },
     #[error(
         "a store that is not built in needs its program: pass --binary PATH, or test the built-in one with --system reference"
     )]
@@ -94,17 +97,20 @@ pub enum SystemError {
     #[error("the program {path} can't be started: {reason}; pass the path of an executable file", path = .path.display())]
     BadBinary { path: PathBuf, reason: String },
     #[error("system {0} has no seeded bugs: leave out --bug, or use --system reference")]
-    NoBugs(SystemName),
+    NoBugs(&'static str),
     #[error("system {0} has no `snapshot-every`: leave it out of the plan")]
-    NoSnapshots(SystemName),
+    NoSnapshots(&'static str),
     #[error("system {0} can't encrypt its disk: leave out --encryption")]
-    NoEncryption(SystemName),
+    NoEncryption(&'static str),
     #[error("the store's file {file} can't be used: {reason}")]
     StoreFile { file: String, reason: String },
     #[error(
         "found no program `{program}` on the PATH to start {system} with: install it, or give it with --binary PATH"
     )]
-    NotOnPath { system: SystemName, program: String },
+    NotOnPath {
+        system: &'static str,
+        program: String,
+    },
     /// The store's releases are separate programs, and the user gave none for this one.
     #[error(
         "there is no program of {system} for release {release} (there is one for {}): give it with \
@@ -112,7 +118,7 @@ pub enum SystemError {
         .known.join(", ")
     )]
     NoProgram {
-        system: SystemName,
+        system: &'static str,
         release: String,
         /// The releases with a program.
         known: Vec<String>,
@@ -235,7 +241,7 @@ pub trait System: Send + Sync {
         Release::NEWEST
     }
 
-    /// Whether an older release refuses to start on data that it cannot read.
+    /// Whether an older release refuses to start on a disk that is past a cutover that it does not know.
     fn refuses_downgrades(&self) -> bool {
         false
     }

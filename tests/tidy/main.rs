@@ -2,9 +2,9 @@
 //! Run with `cargo test --test tidy`.
 
 mod comments;
+mod cycles;
 mod features;
 mod generated;
-mod rings;
 mod vocabulary;
 
 use std::fs;
@@ -272,14 +272,44 @@ fn every_fault_has_its_chapter() {
     );
 }
 
+/// Import cycles that have yet to be removed, as a directory and modules in it. No cycle may include another module.
+const KNOWN_CYCLES: &[(&str, &str)] = &[
+    ("checker/audit/src", "judge keyring look nonces"),
+    ("checker/audit/src/look", "reader rows state"),
+    ("checker/elle-rs/src", "graph levels txn"),
+    ("checker/elle-rs/src/history", "file stream"),
+    (
+        "checker/elle-rs/src/txn",
+        "judge schedule schedule/complete",
+    ),
+    ("nemesis/src", "catalogue faults schedule"),
+    ("node/src", "api groups"),
+    ("node/src", "encryption fsm"),
+    ("node/src/consensus", "generations log"),
+    (
+        "node/src/consensus",
+        "driver driver/membership driver/transfer handle pending seeded",
+    ),
+    ("results/src", "report run_info"),
+    ("rollout/operator/src", "draw expected"),
+    (
+        "src",
+        "campaign cli commands crash_points exit gate matrix repeat serve share",
+    ),
+];
+
 #[test]
-fn no_two_files_import_each_other() {
-    let rings = rings::rings(&files(&[".rs"]));
-    let told = |ring: &Vec<PathBuf>| {
-        let names: Vec<_> = ring.iter().map(|path| path.display().to_string()).collect();
-        format!("these import each other: {}", names.join(", "))
-    };
-    assert_none(rings.iter().map(told).collect());
+fn modules_have_no_new_import_cycles() {
+    let mut cycles = cycles::cycles(&files(&[".rs"]));
+    for (dir, names) in KNOWN_CYCLES {
+        let known: Vec<_> = names
+            .split(' ')
+            .map(|name| format!("{dir}/{name}"))
+            .collect();
+        cycles.retain(|cycle| !cycle.iter().all(|module| known.contains(module)));
+    }
+    let complaint = |cycle: &Vec<String>| format!("import cycle: {}", cycle.join(", "));
+    assert_none(cycles.iter().map(complaint).collect());
 }
 
 #[test]

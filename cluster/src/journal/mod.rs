@@ -2,11 +2,11 @@
 //!
 //! One file of JSON lines per run, `<dir>/<run>.jsonl`. Its first line names the owner (the suite's
 //! process); then come `undo` lines, each on disk before the thing exists, and `done` lines once it
-//! is gone. A run that ends clean removes its file, so [`heal`] finds only the journals of dead
+//! is gone. A run that ends clean removes its file, so [`crate::heal()`] finds only the journals of dead
 //! runs.
 
-mod heal;
 mod owner;
+mod processes;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -16,17 +16,18 @@ use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
-pub use heal::{HealReport, HealedRun, Undoer, heal};
 pub use owner::Owner;
+pub(crate) use owner::OwnerState;
+pub(crate) use processes::{Leaders, kill_marked};
 
-use crate::runtime::proc;
+use crate::proc;
 
 /// The environment variable that marks every process of a run.
 pub const RUN_VARIABLE: &str = "KEYQUAKE_RUN";
 /// The environment variable that names the node a process belongs to.
 pub const NODE_VARIABLE: &str = "KEYQUAKE_NODE";
 /// The version of the file format, in its first line.
-const FORMAT: u32 = 1;
+pub(crate) const FORMAT: u32 = 1;
 
 /// How to undo one thing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,13 +53,20 @@ pub enum Undo {
     Disks { folder: PathBuf },
 }
 
+/// Undoes things that another crate has made.
+pub trait Undoer {
+    /// Undoes a thing of the run with this marker. Returns a line for each undone thing; `None` for
+    /// an undo that belongs to another crate.
+    fn undo(&self, marker: &str, what: &Undo) -> Option<Result<Vec<String>, String>>;
+}
+
 /// Names one line of a journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct UndoId(u64);
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum Line {
+pub(crate) enum Line {
     Owner {
         format: u32,
         marker: String,
@@ -81,10 +89,10 @@ enum Line {
 
 /// A process that leads its group. The start time tells it from a later process of the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct GroupLeader {
-    pid: u32,
+pub(crate) struct GroupLeader {
+    pub(crate) pid: u32,
     /// In clock ticks since the machine started.
-    started: u64,
+    pub(crate) started: u64,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -202,7 +210,7 @@ impl Journal {
 
     /// Kills the processes of a node, wherever they have gone. Gives those that are still there, and why.
     pub fn kill(&self, node: &str) -> io::Result<Vec<String>> {
-        heal::kill_node(&self.marker, node)
+        Ok(kill_marked(&self.marker, &Leaders::new(), |known| known == node)?.failed)
     }
 
     /// Notes that a thing is undone. After an error it would be undone once more, which does no

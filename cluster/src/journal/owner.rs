@@ -9,7 +9,7 @@ use nix::sys::signal::kill;
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 
-use crate::runtime::proc;
+use crate::proc;
 
 /// A process. The start time tells it from a later process of the same id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,7 +24,7 @@ pub struct Owner {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum OwnerState {
+pub(crate) enum OwnerState {
     Alive,
     Dead,
     /// The owner runs in another process id namespace (a container), which can't be seen from here.
@@ -44,7 +44,7 @@ impl Owner {
         })
     }
 
-    pub(super) fn state(&self, here: &Owner) -> OwnerState {
+    pub(crate) fn state(&self, here: &Owner) -> OwnerState {
         if self.boot != here.boot {
             return OwnerState::Dead;
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use process_clock::{ClockChange, ClockError, ClockReading, ClockReadings};
 use serde::{Deserialize, Serialize};
 
-use super::proc;
+use crate::proc;
 
 /// What to do with the clocks of a node's processes.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]

@@ -5,7 +5,6 @@ mod checks;
 mod clocks;
 mod guard;
 mod log;
-pub(crate) mod proc;
 mod process;
 mod spawner;
 mod tail;
@@ -18,12 +17,12 @@ use nix::sys::signal::Signal;
 
 use crate::cgroup::Allowance;
 use crate::journal::Undo;
+use crate::proc::ThreadCensus;
 use crate::spec::NodeSpec;
 use crate::status::{Ending, NodeStatus};
 pub use checks::check_directory;
 pub use clocks::{ClockOrder, ClockState, order_clocks_of_others};
 pub use log::{LINE_BYTES_MAX, NodeLog};
-pub use proc::{ThreadCensus, census_of_others};
 pub use process::ProcessRuntime;
 pub use tail::LogTail;
 

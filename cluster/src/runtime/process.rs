@@ -24,13 +24,13 @@ use super::checks::{check_directory, check_program, not_started};
 use super::clocks::{self, ClockOrder, ClockState};
 use super::guard::Guard;
 use super::log::NodeLog;
-use super::proc::{self, ThreadCensus};
 use super::spawner::Spawner;
 use super::{EFFECT_SECONDS, Running, Runtime, RuntimeError, done_by};
 use crate::cgroup::{Allowance, CgroupError, Group, Groups};
 use crate::disk::Disks;
 use crate::journal::{NODE_VARIABLE, RUN_VARIABLE, Undo};
 use crate::network::Network;
+use crate::proc::{self, ThreadCensus};
 use crate::spec::NodeSpec;
 use crate::status::{Ending, NodeStatus};
 

@@ -6,8 +6,7 @@ use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 
-use keyquake_cluster::journal::heal;
-use keyquake_cluster::{Launch, NetworkMode, Running, enter_own_network};
+use keyquake_cluster::{Launch, NetworkMode, Running, enter_own_network, heal};
 
 use crate::healing::{Ended, lives};
 use crate::stage::{CAPABLE, Fixture, block_on, launch_part, part, until};

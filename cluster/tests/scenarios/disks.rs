@@ -5,10 +5,10 @@ use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use keyquake_cluster::journal::{Journal, heal};
+use keyquake_cluster::journal::Journal;
 use keyquake_cluster::{
     DiskKind, Disks, FileSystem, Loss, NetworkMode, NodeFolders, enter_own_mounts,
-    enter_own_network,
+    enter_own_network, heal,
 };
 
 use crate::stage::{Fixture, block_on, launch_shell, open_tempdir, part, until};

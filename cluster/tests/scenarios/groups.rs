@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use keyquake_cluster::journal::{Journal, Undo, heal};
-use keyquake_cluster::{Ending, Groups, NodeStatus};
+use keyquake_cluster::journal::{Journal, Undo};
+use keyquake_cluster::{Ending, Groups, NodeStatus, heal};
 
 use crate::stage::{Fixture, block_on, enter_namespace, launch_part, part, until};
 

@@ -7,8 +7,8 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use keyquake_cluster::journal::{Journal, NODE_VARIABLE, RUN_VARIABLE, Undo, heal};
-use keyquake_cluster::{NodeStatus, Wiring, check_devices};
+use keyquake_cluster::journal::{Journal, NODE_VARIABLE, RUN_VARIABLE, Undo};
+use keyquake_cluster::{NodeStatus, Wiring, check_devices, heal};
 
 use crate::stage::{Fixture, block_on, enter_namespace, launch_shell, part, until};
 

@@ -5,7 +5,8 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use keyquake_cluster::journal::{HealReport, Undo, heal};
+use keyquake_cluster::journal::Undo;
+use keyquake_cluster::{HealReport, heal};
 use keyquake_docker::{ContainerUndoer, Containers, Engine, Images};
 
 use crate::parts::PART;

@@ -36,7 +36,7 @@ use self::names::NodeText;
 use self::text::{Names, fill};
 use crate::programs::Programs;
 use crate::system::{NODES, System, SystemError, SystemOptions, absolute, own_protocol};
-use crate::{SystemName, addresses, aws, errors, etcd, nats, resp};
+use crate::{addresses, aws, errors, etcd, nats, resp};
 
 pub(crate) use store::named;
 pub use store::{Store, in_folder};
@@ -79,10 +79,9 @@ impl DescribedSystem {
 
     /// The program for this release: by default the one on the `PATH`.
     fn program(&self, release: &str) -> Result<PathBuf, SystemError> {
-        let system = SystemName::Described(self.store);
         match self.programs == Programs::NONE {
-            true => Ok(system.on_path()?.unwrap_or_default()),
-            false => self.programs.of(system, release),
+            true => self.store.on_path(),
+            false => self.programs.of(self.store.name(), release),
         }
     }
 
@@ -215,7 +214,7 @@ impl System for DescribedSystem {
         network: &NetworkKind,
         options: &SystemOptions,
     ) -> Result<Vec<NodeSpec>, SystemError> {
-        let (file, name) = (self.file(), SystemName::Described(self.store));
+        let (file, name) = (self.file(), self.store.name());
         let ids = options.node_names(nodes)?;
         if !options.bugs.is_empty() {
             return Err(SystemError::NoBugs(name));

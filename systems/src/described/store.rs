@@ -9,6 +9,7 @@ use keyquake_formats::text_file;
 
 use super::check::check;
 use super::file::StoreFile;
+use crate::programs::on_path;
 use crate::system::SystemError;
 
 /// The files of the stores that come with the suite.
@@ -84,6 +85,15 @@ impl Store {
 
     pub fn about(self) -> &'static str {
         &self.0.about
+    }
+
+    /// Looks up the store's binary in `PATH`.
+    pub(crate) fn on_path(self) -> Result<PathBuf, SystemError> {
+        let program = &self.0.start.program;
+        on_path(program).ok_or_else(|| SystemError::NotOnPath {
+            system: self.name(),
+            program: program.clone(),
+        })
     }
 
     pub fn is_built_in(self) -> bool {

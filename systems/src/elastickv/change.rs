@@ -1,12 +1,13 @@
 //! The flags that a node can change during its life: its release, and those of encryption.
 //! Everything else about a node stays what [`super::launch`] made it.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use keyquake_cluster::NodeSpec;
 use keyquake_operator::{FlagChange, KekFile, Release, Roll, Setup, SidecarPath, Switch};
 
-use super::encryption::files::run_folder;
+use super::encryption::files::key_files;
 use super::encryption::{
     AdminClient, AdminError, AdminResult, KeyFiles, Refusal, SidecarStateReport,
 };
@@ -51,6 +52,21 @@ fn is_changeable(flag: &str) -> bool {
     flag.starts_with(RELEASE) || setup::is_flag(flag)
 }
 
+/// Returns the binary of a release.
+pub(super) fn program(
+    name: SystemName,
+    programs: &Programs,
+    release: &str,
+) -> Result<PathBuf, SystemError> {
+    if name == SystemName::Reference && programs.other.is_none() {
+        return std::env::current_exe().map_err(|source| SystemError::Io {
+            what: "find the suite's own executable, which holds the reference store".to_owned(),
+            source,
+        });
+    }
+    programs.of(name.as_str(), release)
+}
+
 pub(super) fn changed(
     name: SystemName,
     programs: &Programs,
@@ -67,7 +83,7 @@ pub(super) fn changed(
     }
     let mut node = node.clone();
     if let Some(release) = &change.release {
-        node.launch.program = programs.of(name, release)?;
+        node.launch.program = program(name, programs, release)?;
         node.release.clone_from(release);
     }
     check_taken(name, &node, &change.flags)?;
@@ -99,11 +115,6 @@ fn check_taken(name: SystemName, node: &NodeSpec, change: &FlagChange) -> Result
             release: node.release.clone(),
         }),
     }
-}
-
-/// The key files of the node's run, whether or not its flags name them.
-pub fn key_files(node: &NodeSpec) -> KeyFiles {
-    KeyFiles::of_run(run_folder(&node.data_dir))
 }
 
 /// Asks the node whether the change is in force.

@@ -3,21 +3,14 @@
 use keyquake_cluster::NodeSpec;
 use keyquake_operator::{MemberChange, Release};
 
+use super::encryption::raft_id;
 use super::setup::stage_of;
 use crate::SystemName;
 use crate::addresses::{self, GRPC};
 
-const RAFT_ID: &str = "--raftId=";
 const BOOTSTRAP: &str = "--raftBootstrapMembers=";
 const JOIN: &str = "--raftJoinMembers=";
 const AS_LEARNER: &str = "--raftJoinAsLearner";
-
-/// The node's name in its Raft group; differs from its own name if its ids are to collide.
-pub fn raft_id(node: &NodeSpec) -> &str {
-    let mut args = node.launch.args.iter();
-    let id = args.find_map(|word| word.strip_prefix(RAFT_ID));
-    id.unwrap_or(&node.id)
-}
 
 /// Whether a node is a member from the beginning.
 pub(super) fn begins(node: &NodeSpec) -> bool {

@@ -33,7 +33,7 @@ pub(super) fn prepare(
 ) -> Result<Vec<NodeSpec>, SystemError> {
     let names = options.node_names(nodes)?;
     if name != SystemName::Reference && !options.bugs.is_empty() {
-        return Err(SystemError::NoBugs(name));
+        return Err(SystemError::NoBugs(name.as_str()));
     }
     let dir = absolute(dir)?;
     let all = names.len() as u16;
@@ -72,7 +72,7 @@ pub(super) fn prepare(
                 log_dir: dir.join("logs"),
                 addresses: addresses[place].clone(),
                 launch: Launch {
-                    program: programs.of(name, &release)?,
+                    program: change::program(name, programs, &release)?,
                     args,
                     env: environment(name, options),
                     ..Launch::default()

@@ -30,8 +30,8 @@ mod process_log;
 mod ready;
 mod setup;
 
-pub use change::key_files;
-pub use joining::raft_id;
+pub use encryption::files::key_files;
+pub use encryption::raft_id;
 
 use operator::StoreOperator;
 

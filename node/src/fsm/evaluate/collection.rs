@@ -2,9 +2,9 @@
 //! their members, and a row for each member.
 
 use super::replies::{count, integer};
-use super::{StepError, StepResult, head};
+use super::{StepError, StepResult, head, seeded};
 use crate::fsm::view::{Member, Value};
-use crate::fsm::{FsmError, View, rows, seeded};
+use crate::fsm::{FsmError, View, rows};
 use crate::wire::{self, Kind};
 
 /// A collection being read or changed. One without members is not there.

@@ -1,9 +1,9 @@
 //! Lists: a row with the length, and a row for each item by its position.
 
 use super::replies::{array, bulk, bulk_or_nil, count, nil};
-use super::{StepError, StepResult, head};
+use super::{StepError, StepResult, head, seeded};
 use crate::fsm::view::Value;
-use crate::fsm::{FsmError, View, rows, seeded};
+use crate::fsm::{FsmError, View, rows};
 use crate::wire::{self, Kind};
 
 /// A list's length, and when it runs out.

@@ -8,6 +8,7 @@ mod hashes;
 mod head;
 mod lists;
 mod replies;
+mod seeded;
 mod sets;
 mod sorted_sets;
 mod strings;

@@ -8,7 +8,7 @@ use fjall::{Readable, Snapshot};
 use crate::bugs::{self, Bug};
 use crate::fsm::snapshot::RowWriter;
 use crate::fsm::view::{DeletedFields, Value};
-use crate::fsm::{Fsm, FsmError, Row, SnapshotError, View, evaluate, rows};
+use crate::fsm::{Fsm, FsmError, Row, SnapshotError, View, rows};
 use crate::wire::Kind;
 
 /// Deletions by the last so many entries come back.
@@ -130,39 +130,6 @@ pub(in crate::fsm) fn write_revived(
         bugs::took_effect(Bug::SnapshotRevivesStrings);
     }
     Ok(())
-}
-
-/// `last-member-returns`: whether the row of a member stays when it is taken out of its collection.
-pub(in crate::fsm) fn keeps_last_member(kind: Kind, members: u64) -> bool {
-    kind == Kind::Set && members == 1 && bugs::on(Bug::LastMemberReturns)
-}
-
-/// `last-member-returns`: a member is added to an empty set, in which an earlier one may have stayed.
-pub(in crate::fsm) fn notice_last_member(view: &View<'_>, key: &[u8]) -> Result<(), FsmError> {
-    if bugs::on(Bug::LastMemberReturns) && !view.below(&rows::members(key))?.is_empty() {
-        bugs::took_effect(Bug::LastMemberReturns);
-    }
-    Ok(())
-}
-
-/// `list-returns-in-exec`: puts back a list that an earlier step of the same command has deleted; its length.
-pub(in crate::fsm) fn restore_list(view: &mut View<'_>, key: &[u8]) -> Result<u64, FsmError> {
-    let head = rows::list_length(key);
-    if !bugs::on(Bug::ListReturnsInExec) || view.writes().get(&head) != Some(&None) {
-        return Ok(0);
-    }
-    let Some(length) = view.before(&head)? else {
-        return Ok(0);
-    };
-    let length = evaluate::size(&length.body)?;
-    for position in 0..length {
-        let item = rows::list_item(key, position);
-        if let Some(value) = view.before(&item)? {
-            view.put_value(item, value);
-        }
-    }
-    bugs::took_effect(Bug::ListReturnsInExec);
-    Ok(length)
 }
 
 impl View<'_> {

@@ -4,7 +4,7 @@ mod conditions;
 mod deleted;
 mod versions;
 
-pub(super) use deleted::{keeps_last_member, notice_last_member, restore_list, write_revived};
+pub(super) use deleted::write_revived;
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -6,6 +6,7 @@ use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use keyquake_cluster::NodeSpec;
 use keyquake_operator::KekFile;
 
 use super::keys::{Kek, KeyError};
@@ -28,6 +29,11 @@ const GROUP_READABLE: u32 = 0o640;
 pub(in crate::elastickv) fn run_folder(data_dir: &Path) -> &Path {
     let run = data_dir.parent().and_then(Path::parent);
     run.unwrap_or(data_dir)
+}
+
+/// The key files of the node's run, whether or not its flags name them.
+pub fn key_files(node: &NodeSpec) -> KeyFiles {
+    KeyFiles::of_run(run_folder(&node.data_dir))
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -30,6 +30,7 @@ pub use keyquake_formats::Purpose;
 pub use keys::{Dek, Kek, KeyError, WrappedDek};
 pub use leader::Leader;
 pub use membership::Membership;
+pub use node::raft_id;
 pub use query::{QueryClient, QueryResult};
 pub use refusal::{AdminError, AdminResult, Class, ROWS, Refusal, RefusalRow};
 pub use reply::outcome_of;

@@ -9,8 +9,8 @@ use keyquake_cluster::NodeSpec;
 use tokio::time::{Instant, timeout_at};
 
 use super::AdminClient;
+use super::files::key_files;
 use crate::addresses::{self, GRPC};
-use crate::elastickv::{change, raft_id};
 
 /// Nodes answer a question in a millisecond or two; one that is paused or cut off must not hold up
 /// the caller.
@@ -19,6 +19,13 @@ pub(super) const ASK_WITHIN: Duration = Duration::from_secs(1);
 pub(super) const LONGEST: Duration = Duration::from_secs(8);
 /// How long one call may take: a cutover drains writes first.
 const CALL_WITHIN: Duration = Duration::from_secs(10);
+
+/// The node's name in its Raft group; differs from its own name if its ids are to collide.
+pub fn raft_id(node: &NodeSpec) -> &str {
+    let mut args = node.launch.args.iter();
+    let id = args.find_map(|word| word.strip_prefix("--raftId="));
+    id.unwrap_or(&node.id)
+}
 
 #[derive(Clone, Debug)]
 pub(super) struct Node {
@@ -37,7 +44,7 @@ impl Node {
     /// The node as a member of the Raft group at this port.
     pub(super) fn at(spec: &NodeSpec, port: &str) -> Self {
         let address = addresses::of(spec, port);
-        let sidecar = change::key_files(spec).sidecar(&spec.id);
+        let sidecar = key_files(spec).sidecar(&spec.id);
         Self {
             id: raft_id(spec).to_owned(),
             address,

@@ -20,7 +20,7 @@ use super::disk::NodeFiles;
 use super::encryption::{Caller, Membership, QueryClient, Sidecar, full_node_id, node_id};
 use super::exit_reason::{exit_reason, halt_of};
 use super::groups::StoreGroups;
-use super::{change, joining, process_log, raft_id, setup};
+use super::{change, joining, key_files, process_log, raft_id, setup};
 use crate::SystemName;
 use crate::programs::Programs;
 use members::MembershipChanges;
@@ -114,7 +114,7 @@ impl Operator for StoreOperator {
     }
 
     fn setup(&self, node: &NodeSpec) -> Result<Setup, String> {
-        setup::of(node, &change::key_files(node))
+        setup::of(node, &key_files(node))
     }
 
     fn rolled(&self, node: &NodeSpec, roll: &Roll) -> Result<NodeSpec, String> {
@@ -126,7 +126,7 @@ impl Operator for StoreOperator {
         let Some(kek) = roll.flags.kek else {
             return Ok(());
         };
-        let made = change::key_files(node).provide(kek);
+        let made = key_files(node).provide(kek);
         made.map_err(|error| error.to_string())
     }
 
@@ -215,7 +215,7 @@ impl Operator for StoreOperator {
 
     fn make_keys(&self) -> Result<KeyPaths, String> {
         let first = self.nodes.first().ok_or("there are no nodes")?;
-        let files = change::key_files(first);
+        let files = key_files(first);
         let names = self.nodes.iter().map(|node| node.id.as_str());
         let kek = files.make(names).map_err(|error| error.to_string())?;
         let caller = self.caller.set(Caller::new(&self.nodes, kek));

@@ -1,40 +1,19 @@
 //! Undoes what dead runs left.
 //!
-//! Only journals of dead owners are touched. Processes are held by a descriptor before they are
-//! looked at, so that another process that gets the id meanwhile is never hit. A node is known by
-//! the marker in its environment; where that can't be read (its program has capabilities), by the
-//! process that it was started as.
+//! Only journals of dead owners are touched.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
 use std::io;
-use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
 use std::path::Path;
-use std::thread;
-use std::time::{Duration, Instant};
 
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use serde::Serialize;
 
-use super::owner::OwnerState;
-use super::{FORMAT, GroupLeader, Line, NODE_VARIABLE, Owner, RUN_VARIABLE, Undo, UndoId};
-use crate::runtime::proc;
-use crate::{cgroup, disk};
-
-/// How long a killed process may take to vanish.
-const GONE_WITHIN_MS: u16 = 5_000;
-/// How long processes without any environment are taken to be in the middle of an `exec`.
-const EXEC_WITHIN: Duration = Duration::from_millis(500);
-/// Processes may fork while they are being killed, so the search for them is repeated.
-const SWEEPS_MAX: usize = 10;
-
-/// Undoes things that another crate has made.
-pub trait Undoer {
-    /// Undoes a thing of the run with this marker. Returns a line for each undone thing; `None` for
-    /// an undo that belongs to another crate.
-    fn undo(&self, marker: &str, what: &Undo) -> Option<Result<Vec<String>, String>>;
-}
+use crate::journal::{
+    FORMAT, GroupLeader, Leaders, Line, Owner, OwnerState, Undo, UndoId, Undoer, kill_marked,
+};
+use crate::{cgroup, disk, proc};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct HealReport {
@@ -221,7 +200,9 @@ fn undo_all(
     }
     let wanted =
         |node: &str| !contents.unreadable.is_empty() || nodes.iter().any(|known| known == node);
-    kill_marked(&contents.marker, leaders, wanted, &mut healed)?;
+    let kills = kill_marked(&contents.marker, leaders, wanted)?;
+    healed.undone.extend(kills.killed);
+    healed.failed.extend(kills.failed);
     for path in groups {
         remove_group(&path, &contents.marker, &mut healed);
     }
@@ -351,146 +332,5 @@ impl Contents {
             _ => None,
         };
         self.started.iter().filter_map(node).collect()
-    }
-}
-
-/// Nodes by the process group that each leads.
-type Leaders = BTreeMap<i32, String>;
-
-/// Kills the processes of a node of a run that is alive. Gives those that are still there, and why.
-pub(super) fn kill_node(marker: &str, node: &str) -> io::Result<Vec<String>> {
-    let mut healed = HealedRun::default();
-    kill_marked(marker, &Leaders::new(), |known| known == node, &mut healed)?;
-    Ok(healed.failed)
-}
-
-/// Kills every process that carries the marker and belongs to a wanted node, until a search finds
-/// none.
-fn kill_marked(
-    marker: &str,
-    leaders: &Leaders,
-    wanted: impl Fn(&str) -> bool,
-    healed: &mut HealedRun,
-) -> io::Result<()> {
-    let patience = Instant::now() + EXEC_WITHIN;
-    for _ in 0..SWEEPS_MAX {
-        let mut found = false;
-        for pid in proc::pids()?
-            .into_iter()
-            .filter(|&pid| pid != std::process::id())
-        {
-            let Some((process, node)) =
-                marked(pid, marker, leaders, patience).filter(|(_, node)| wanted(node))
-            else {
-                continue;
-            };
-            let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-            let line = format!("process {pid} ({}) of {node}", name.trim());
-            match kill(&process) {
-                Ok(()) => {
-                    found = true;
-                    healed.undone.push(line);
-                }
-                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                    healed.failed.push(format!("{line}: {error}; heal as root"));
-                }
-                Err(error) => {
-                    healed.failed.push(format!("{line}: {error}"));
-                }
-            }
-        }
-        if !found || !healed.failed.is_empty() {
-            return Ok(());
-        }
-    }
-    healed.failed.push(format!(
-        "processes marked {marker} keep coming; look for {RUN_VARIABLE} in /proc/*/environ"
-    ));
-    Ok(())
-}
-
-/// A descriptor of the process and its node, if it carries the marker.
-fn marked(
-    pid: u32,
-    marker: &str,
-    leaders: &Leaders,
-    patience: Instant,
-) -> Option<(OwnedFd, String)> {
-    let process = pidfd_open(pid).ok()?;
-    let environment = match environment(pid, patience) {
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            let stat = proc::stat(&format!("/proc/{pid}/stat")).ok()?;
-            // The environment of a zombie can't be read either.
-            let lives = !matches!(stat.state, 'Z' | 'X');
-            let node = leaders.get(&stat.group).filter(|_| lives)?;
-            return Some((process, node.clone()));
-        }
-        environment => environment.ok()?,
-    };
-    let value = |name: &str| {
-        environment
-            .split(|&byte| byte == 0)
-            .find_map(|entry| entry.strip_prefix(name.as_bytes())?.strip_prefix(b"="))
-    };
-    (value(RUN_VARIABLE)? == marker.as_bytes()).then(|| {
-        (
-            process,
-            String::from_utf8_lossy(value(NODE_VARIABLE).unwrap_or_default()).into_owned(),
-        )
-    })
-}
-
-/// A process's environment. In the middle of an `exec` there is none for a moment.
-fn environment(pid: u32, patience: Instant) -> io::Result<Vec<u8>> {
-    loop {
-        let environment = fs::read(format!("/proc/{pid}/environ"))?;
-        // Kernel threads and zombies have neither environment nor program.
-        let is_program = || fs::read_link(format!("/proc/{pid}/exe")).is_ok();
-        if !environment.is_empty() || Instant::now() > patience || !is_program() {
-            return Ok(environment);
-        }
-        thread::sleep(Duration::from_millis(1));
-    }
-}
-
-fn pidfd_open(pid: u32) -> io::Result<OwnedFd> {
-    // SAFETY: a system call without pointers; the descriptor it gives has no other owner.
-    unsafe {
-        let descriptor = libc::syscall(libc::SYS_pidfd_open, pid as libc::pid_t, 0);
-        if descriptor < 0 {
-            Err(io::Error::last_os_error())
-        } else {
-            Ok(OwnedFd::from_raw_fd(descriptor as i32))
-        }
-    }
-}
-
-/// SIGKILL, and waits until it is gone.
-fn kill(process: &OwnedFd) -> io::Result<()> {
-    let no_info = std::ptr::null::<libc::siginfo_t>();
-    // SAFETY: a system call on an open descriptor; the pointer may be null.
-    let sent = unsafe {
-        libc::syscall(
-            libc::SYS_pidfd_send_signal,
-            process.as_raw_fd(),
-            libc::SIGKILL,
-            no_info,
-            0,
-        )
-    };
-    if sent < 0 {
-        let error = io::Error::last_os_error();
-        return if error.raw_os_error() == Some(libc::ESRCH) {
-            Ok(())
-        } else {
-            Err(error)
-        };
-    }
-    let mut gone = [PollFd::new(process.as_fd(), PollFlags::POLLIN)];
-    match poll(&mut gone, PollTimeout::from(GONE_WITHIN_MS))? {
-        0 => Err(io::Error::other(format!(
-            "still there {GONE_WITHIN_MS} ms after SIGKILL"
-        ))),
-        _ => Ok(()),
     }
 }

@@ -1,0 +1,163 @@
+//! Finds and kills the processes of a run.
+//!
+//! Processes are held by a descriptor before they are looked at, so that another process that gets
+//! the id meanwhile is never hit. A node is known by the marker in its environment; where that can't
+//! be read (its program has capabilities), by the process that it was started as.
+
+use std::collections::BTreeMap;
+use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
+use std::time::{Duration, Instant};
+use std::{fs, io, thread};
+
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+
+use super::{NODE_VARIABLE, RUN_VARIABLE};
+use crate::proc;
+
+/// How long a killed process may take to vanish.
+const GONE_WITHIN_MS: u16 = 5_000;
+/// How long processes without any environment are taken to be in the middle of an `exec`.
+const EXEC_WITHIN: Duration = Duration::from_millis(500);
+/// Processes may fork while they are being killed, so the search for them is repeated.
+const SWEEPS_MAX: usize = 10;
+
+/// Nodes by the process group that each leads.
+pub(crate) type Leaders = BTreeMap<i32, String>;
+
+/// The result of [`kill_marked`], with one line for each process.
+#[derive(Default)]
+pub(crate) struct Kills {
+    pub(crate) killed: Vec<String>,
+    pub(crate) failed: Vec<String>,
+}
+
+/// Kills every process that carries the marker and belongs to a wanted node, until a search finds
+/// none.
+pub(crate) fn kill_marked(
+    marker: &str,
+    leaders: &Leaders,
+    wanted: impl Fn(&str) -> bool,
+) -> io::Result<Kills> {
+    let mut kills = Kills::default();
+    let patience = Instant::now() + EXEC_WITHIN;
+    for _ in 0..SWEEPS_MAX {
+        let mut found = false;
+        for pid in proc::pids()?
+            .into_iter()
+            .filter(|&pid| pid != std::process::id())
+        {
+            let Some((process, node)) =
+                marked(pid, marker, leaders, patience).filter(|(_, node)| wanted(node))
+            else {
+                continue;
+            };
+            let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
+            let line = format!("process {pid} ({}) of {node}", name.trim());
+            match kill(&process) {
+                Ok(()) => {
+                    found = true;
+                    kills.killed.push(line);
+                }
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                    kills.failed.push(format!("{line}: {error}; heal as root"));
+                }
+                Err(error) => {
+                    kills.failed.push(format!("{line}: {error}"));
+                }
+            }
+        }
+        if !found || !kills.failed.is_empty() {
+            return Ok(kills);
+        }
+    }
+    kills.failed.push(format!(
+        "processes marked {marker} keep coming; look for {RUN_VARIABLE} in /proc/*/environ"
+    ));
+    Ok(kills)
+}
+
+/// A descriptor of the process and its node, if it carries the marker.
+fn marked(
+    pid: u32,
+    marker: &str,
+    leaders: &Leaders,
+    patience: Instant,
+) -> Option<(OwnedFd, String)> {
+    let process = pidfd_open(pid).ok()?;
+    let environment = match environment(pid, patience) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            let stat = proc::stat(&format!("/proc/{pid}/stat")).ok()?;
+            // The environment of a zombie can't be read either.
+            let lives = !matches!(stat.state, 'Z' | 'X');
+            let node = leaders.get(&stat.group).filter(|_| lives)?;
+            return Some((process, node.clone()));
+        }
+        environment => environment.ok()?,
+    };
+    let value = |name: &str| {
+        environment
+            .split(|&byte| byte == 0)
+            .find_map(|entry| entry.strip_prefix(name.as_bytes())?.strip_prefix(b"="))
+    };
+    (value(RUN_VARIABLE)? == marker.as_bytes()).then(|| {
+        (
+            process,
+            String::from_utf8_lossy(value(NODE_VARIABLE).unwrap_or_default()).into_owned(),
+        )
+    })
+}
+
+/// A process's environment. In the middle of an `exec` there is none for a moment.
+fn environment(pid: u32, patience: Instant) -> io::Result<Vec<u8>> {
+    loop {
+        let environment = fs::read(format!("/proc/{pid}/environ"))?;
+        // Kernel threads and zombies have neither environment nor program.
+        let is_program = || fs::read_link(format!("/proc/{pid}/exe")).is_ok();
+        if !environment.is_empty() || Instant::now() > patience || !is_program() {
+            return Ok(environment);
+        }
+        thread::sleep(Duration::from_millis(1));
+    }
+}
+
+fn pidfd_open(pid: u32) -> io::Result<OwnedFd> {
+    // SAFETY: a system call without pointers; the descriptor it gives has no other owner.
+    unsafe {
+        let descriptor = libc::syscall(libc::SYS_pidfd_open, pid as libc::pid_t, 0);
+        if descriptor < 0 {
+            Err(io::Error::last_os_error())
+        } else {
+            Ok(OwnedFd::from_raw_fd(descriptor as i32))
+        }
+    }
+}
+
+/// SIGKILL, and waits until it is gone.
+fn kill(process: &OwnedFd) -> io::Result<()> {
+    let no_info = std::ptr::null::<libc::siginfo_t>();
+    // SAFETY: a system call on an open descriptor; the pointer may be null.
+    let sent = unsafe {
+        libc::syscall(
+            libc::SYS_pidfd_send_signal,
+            process.as_raw_fd(),
+            libc::SIGKILL,
+            no_info,
+            0,
+        )
+    };
+    if sent < 0 {
+        let error = io::Error::last_os_error();
+        return if error.raw_os_error() == Some(libc::ESRCH) {
+            Ok(())
+        } else {
+            Err(error)
+        };
+    }
+    let mut gone = [PollFd::new(process.as_fd(), PollFlags::POLLIN)];
+    match poll(&mut gone, PollTimeout::from(GONE_WITHIN_MS))? {
+        0 => Err(io::Error::other(format!(
+            "still there {GONE_WITHIN_MS} ms after SIGKILL"
+        ))),
+        _ => Ok(()),
+    }
+}

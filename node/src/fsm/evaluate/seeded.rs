@@ -1,0 +1,39 @@
+//! The seeded bugs that change what a command does to a list or set.
+
+use super::head::size;
+use crate::bugs::{self, Bug};
+use crate::fsm::{FsmError, View, rows};
+use crate::wire::Kind;
+
+/// `last-member-returns`: whether the row of a member stays when it is taken out of its collection.
+pub(super) fn keeps_last_member(kind: Kind, members: u64) -> bool {
+    kind == Kind::Set && members == 1 && bugs::on(Bug::LastMemberReturns)
+}
+
+/// `last-member-returns`: a member is added to an empty set, in which an earlier one may have stayed.
+pub(super) fn notice_last_member(view: &View<'_>, key: &[u8]) -> Result<(), FsmError> {
+    if bugs::on(Bug::LastMemberReturns) && !view.below(&rows::members(key))?.is_empty() {
+        bugs::took_effect(Bug::LastMemberReturns);
+    }
+    Ok(())
+}
+
+/// `list-returns-in-exec`: puts back a list that an earlier step of the same command has deleted; its length.
+pub(super) fn restore_list(view: &mut View<'_>, key: &[u8]) -> Result<u64, FsmError> {
+    let head = rows::list_length(key);
+    if !bugs::on(Bug::ListReturnsInExec) || view.writes().get(&head) != Some(&None) {
+        return Ok(0);
+    }
+    let Some(length) = view.before(&head)? else {
+        return Ok(0);
+    };
+    let length = size(&length.body)?;
+    for position in 0..length {
+        let item = rows::list_item(key, position);
+        if let Some(value) = view.before(&item)? {
+            view.put_value(item, value);
+        }
+    }
+    bugs::took_effect(Bug::ListReturnsInExec);
+    Ok(length)
+}
