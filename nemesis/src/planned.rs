@@ -75,6 +75,11 @@ impl PlannedFault {
         }
     }
 
+    /// Whether the entry sets options that are specific to its kind.
+    pub(crate) fn has_options(&self) -> bool {
+        (self.kind.describe)(&self.details).is_ok_and(|options| !options.is_empty())
+    }
+
     /// The call that a step makes.
     pub fn call(&self) -> Option<&str> {
         self.details

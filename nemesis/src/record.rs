@@ -2,24 +2,10 @@
 
 use std::time::Duration;
 
-use crate::kind::FaultKind;
+use keyquake_invariants::Invariant;
+use keyquake_record::{FaultFacts, FaultStep, OutcomeFacts};
 
-/// A state that a fault comes to.
-///
-/// `Armed` comes first. Then `Effective`, or `Ineffective`; an effective fault that loses its
-/// effect while it is held becomes `Ineffective` too. `Healed` or `HealFailed` comes last, always.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum FaultState {
-    /// About to be applied; the undo is in the heal journal.
-    Armed,
-    /// Seen to be in force.
-    Effective,
-    /// No evidence that the fault was in force all the time.
-    Ineffective,
-    /// Undone, and seen to be undone.
-    Healed,
-    HealFailed,
-}
+use crate::kind::FaultKind;
 
 /// A state that a fault has come to, with its evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +16,10 @@ pub struct FaultRecord {
     pub name: String,
     /// Positions of the nodes that the fault is aimed at.
     pub nodes: Vec<u16>,
-    pub state: FaultState,
+    /// `Armed` comes first, then `Effective` or `Ineffective`. A fault that loses its effect while it is held becomes
+    /// `Ineffective` too. `Healed` or `HealFailed` always comes last.
+    pub state: FaultStep,
+    pub facts: FaultFacts,
     /// The time from the trigger to the start of the injection. Set only in the record that follows the injection.
     pub after_trigger: Option<Duration>,
     pub evidence: String,
@@ -43,9 +32,8 @@ pub struct OutcomeRecord {
     /// Position of the step in the schedule, from 0.
     pub fault: u32,
     /// The invariant that another outcome breaks.
-    pub invariant: String,
-    /// The step or node with this outcome, in words.
-    pub subject: String,
+    pub invariant: Invariant,
+    pub facts: OutcomeFacts,
     /// The node, for the outcome of a single process.
     pub node: Option<u16>,
     /// The allowed outcomes.

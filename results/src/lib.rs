@@ -10,17 +10,16 @@
 )]
 
 mod exact_run;
-mod invariants;
 mod report;
 mod run_info;
 mod store;
 
 pub use exact_run::{ExactRun, ExactSeed};
-pub use invariants::{invariants, meaning};
+pub use keyquake_invariants::meaning;
 pub use report::{
-    Collected, Completion, Counts, FaultLife, InvariantLine, Report, STYLE, Summary, TimeChart,
-    chart, counted, counterexample, document, invariant_cells, junit_of_checks, node_name, seconds,
-    symbol, verdict_badge,
+    Collected, Completion, Counts, InvariantLine, Report, STYLE, Summary, TimeChart, chart,
+    counted, counterexample, document, fault_status, invariant_cells, junit_of_checks, node_name,
+    seconds, symbol, verdict_badge,
 };
 pub use run_info::{
     BinaryInfo, EncryptionInfo, HostInfo, ImageInfo, KeyStep, NetworkInfo, NodeInfo, PhaseTiming,

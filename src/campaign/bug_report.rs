@@ -4,11 +4,11 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
+use keyquake_findings::lasting_words;
 use keyquake_results::{RunFolder, counted, meaning};
 
 use super::page::minute;
 use crate::findings::tracked::TrackedFinding;
-use crate::trials::lasting_words::lasting_words;
 
 /// Lines of a log before the quoted one. Of lines with the same words only the last one counts.
 const BEFORE: usize = 12;

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use anyhow::ensure;
 use keyquake::Plan;
-use keyquake_trials::{Shard, stable_hash};
+use keyquake_findings::stable_hash;
+use keyquake_trials::Shard;
 
 use super::file::CampaignFile;
 

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use keyquake::Plan;
+use keyquake_findings::Sighting;
 use keyquake_judge::Verdict;
 use keyquake_results::Runs;
-use keyquake_trials::{Sighting, TrialRecord};
+use keyquake_trials::TrialRecord;
 
 use super::nightly::{Nightly, TrialReason};
 use crate::findings::tracked::Certain;

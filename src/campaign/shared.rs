@@ -4,8 +4,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use keyquake::with_causes;
+use keyquake_findings::stable_hash;
 use keyquake_systems::SystemName;
-use keyquake_trials::{Coverage, TrialRecord, stable_hash};
+use keyquake_trials::{Coverage, TrialRecord};
 
 use super::file::CampaignFile;
 use super::lacks::{CampaignNotes, once};

@@ -1,5 +1,6 @@
 //! `keyquake faults`, `bugs` and `invariants`: what there is.
 
+use keyquake_invariants::Invariant;
 use serde_json::json;
 
 use crate::cli::CatalogueArgs;
@@ -43,13 +44,14 @@ pub fn bugs(args: CatalogueArgs) -> Result<Done, Failure> {
 
 /// Every invariant that a run is judged by.
 pub fn invariants(args: CatalogueArgs) -> Result<Done, Failure> {
-    let invariants = keyquake_results::invariants();
     if args.json {
-        println!("{}", serde_json::to_string_pretty(&invariants)?);
+        let entry = |one: &Invariant| json!({"id": one.as_str(), "meaning": one.meaning()});
+        let list = Vec::from_iter(Invariant::ALL.iter().map(entry));
+        println!("{}", serde_json::to_string_pretty(&list)?);
         return Ok(Done::Fine);
     }
-    for invariant in invariants {
-        println!("{:<14} {}", invariant.id, invariant.meaning);
+    for invariant in Invariant::ALL {
+        println!("{invariant:<14} {}", invariant.meaning());
     }
     Ok(Done::Fine)
 }

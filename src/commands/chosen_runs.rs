@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::anyhow;
 use keyquake::names::unknown;
+use keyquake_invariants::Invariant;
 use keyquake_results::{ListedRun, Runs};
 
 use crate::cli::{ResultsArgs, RunFilterArgs};
@@ -21,8 +22,7 @@ pub fn chosen(results: &ResultsArgs, filter: &RunFilterArgs) -> Result<Vec<Liste
         )));
     }
     if let Some(id) = &filter.invariant {
-        let known = keyquake_results::invariants();
-        let known: Vec<&str> = known.iter().map(|one| one.id).collect();
+        let known = Vec::from_iter(Invariant::ALL.iter().map(|one| one.as_str()));
         if !known.iter().any(|one| one.eq_ignore_ascii_case(id)) {
             let error = anyhow!("there is no invariant {id}");
             return Err(input(unknown(error, id, &known)));

@@ -10,6 +10,7 @@ use clap_complete::engine::{
 };
 use clap_complete::env::{CompleteEnv, Shells};
 use keyquake::plan::untried::{NONE, OPERATOR};
+use keyquake_invariants::Invariant;
 use keyquake_nemesis::FAULTS;
 use keyquake_results::Runs;
 use keyquake_workloads::WORKLOADS;
@@ -126,8 +127,9 @@ fn workloads() -> Vec<CompletionCandidate> {
 }
 
 fn invariants() -> Vec<CompletionCandidate> {
-    let all = keyquake_results::invariants().into_iter();
-    all.map(|one| candidate(one.id, one.meaning)).collect()
+    let all = Invariant::ALL.iter();
+    all.map(|one| candidate(one.as_str(), one.meaning()))
+        .collect()
 }
 
 /// The newest first, as `keyquake list` has them.

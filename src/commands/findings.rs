@@ -2,9 +2,9 @@
 
 use keyquake::Plan;
 use keyquake::plan::Must;
+use keyquake_findings::Signature;
 use keyquake_judge::Verdict;
 use keyquake_results::{Runs, counted};
-use keyquake_trials::Signature;
 
 use crate::campaign::bug_report;
 use crate::campaign::page::minute;

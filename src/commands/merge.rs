@@ -12,7 +12,6 @@ use crate::campaign::page;
 use crate::campaign::session::CampaignResults;
 use crate::campaign::summary::CampaignSummary;
 use crate::cli::MergeArgs;
-use crate::clock;
 use crate::exit::{Done, Failure, input};
 use crate::findings::known::KnownFindings;
 use crate::findings::store::{FOLDER, TrialStore};
@@ -20,7 +19,7 @@ use crate::screen::print_markdown;
 use crate::share::kind::JobKind;
 use crate::share::place::SharedPlace;
 use crate::trials::work_dir::WorkDir;
-use crate::{gate, repeat};
+use crate::{clock, gate, repeat};
 
 /// The file below the results that receives the performance baseline of a passing gate.
 const BASELINE: &str = "gate/baseline.json";

@@ -1,9 +1,8 @@
 //! `keyquake replay`: how often a finding comes back, and whether that is what a kept plan says.
 
 use anyhow::{anyhow, ensure};
-use keyquake::Plan;
 use keyquake::plan::Frequency;
-use keyquake::with_causes;
+use keyquake::{Plan, with_causes};
 
 use super::repeat_session::{open_session, use_programs};
 use super::replay_exact::replay_exact;

@@ -1,6 +1,7 @@
 //! The verdict on a run as `run` and `report` print it: a few lines on a terminal, all of it elsewhere.
 
 use keyquake::{JudgedRun, with_causes};
+use keyquake_invariants::Invariant;
 use keyquake_judge::Verdict;
 use keyquake_results::{InvariantLine, RunFolder, Summary, shell_word, symbol};
 
@@ -15,24 +16,30 @@ const SHOWN: usize = 3;
 const TEXT: usize = 230;
 
 /// The main invariants that the summary of a scenario spells out, and what it means that each one holds.
-const MAIN_CHECKS: [(&str, &str); 10] = [
-    ("LIN", "registers are linearizable"),
-    ("SSER", "transactions are strictly serializable"),
-    ("DUR", "no acknowledged write was lost"),
-    ("AVAIL", "the cluster recovered from each fault in time"),
+const MAIN_CHECKS: [(Invariant, &str); 10] = [
+    (Invariant::Lin, "registers are linearizable"),
+    (Invariant::Sser, "transactions are strictly serializable"),
+    (Invariant::Dur, "no acknowledged write was lost"),
     (
-        "ROL-HALT",
+        Invariant::Avail,
+        "the cluster recovered from each fault in time",
+    ),
+    (
+        Invariant::RolHalt,
         "a node that could not apply a key change halted",
     ),
-    ("ROL-RECOVER", "the halted node caught up after its upgrade"),
-    ("CONV", "all replicas match"),
     (
-        "ENC-PLAIN",
+        Invariant::RolRecover,
+        "the halted node caught up after its upgrade",
+    ),
+    (Invariant::Conv, "all replicas match"),
+    (
+        Invariant::EncPlain,
         "no value written after a cutover is on disk in plaintext",
     ),
-    ("ENC-NONCE", "no nonce was reused"),
+    (Invariant::EncNonce, "no nonce was reused"),
     (
-        "ENC-OPEN",
+        Invariant::EncOpen,
         "every envelope decrypts with the key that it names",
     ),
 ];
@@ -130,7 +137,7 @@ fn headline(screen: &mut Screen, summary: &Summary, with_details: bool) {
 }
 
 /// The causes, and the invariants by verdict. Each valid invariant in `described` gets its own line.
-fn few_lines(screen: &mut Screen, summary: &Summary, described: &[(&str, &str)]) {
+fn few_lines(screen: &mut Screen, summary: &Summary, described: &[(Invariant, &str)]) {
     causes(screen, summary, SHOWN, TEXT);
     screen.blank();
     for verdict in [Verdict::Violated, Verdict::Inconclusive, Verdict::Valid] {
@@ -147,7 +154,7 @@ fn few_lines(screen: &mut Screen, summary: &Summary, described: &[(&str, &str)])
         }
         let mut ids: Vec<&str> = named.iter().map(|line| line.id.as_str()).collect();
         for (id, meaning) in described {
-            if verdict == Verdict::Valid && ids.contains(id) {
+            if verdict == Verdict::Valid && ids.contains(&id.as_str()) {
                 ids.retain(|other| other != id);
                 screen.hanging(2, &[mark(verdict)], format!("{id}: {meaning}"));
             }

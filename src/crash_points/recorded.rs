@@ -1,14 +1,14 @@
 //! What a run recorded of the operation, the crash, and the node's disk.
 
 use anyhow::Context;
-use elle_rs::history::{Event, FaultEvent, FaultStep};
-use keyquake::judge::History;
+use elle_rs::history::FaultStep;
 use keyquake::{JudgedRun, RunErrorKind, RunOptions};
 use keyquake_cluster::DiskStep;
+use keyquake_nemesis::KILL;
+use keyquake_record::{FaultInterval, RecordedRun};
 
 use super::operation::CrashedOperation;
 use super::steps::{ListedStep, TimedStep, is_hit, listed, was_written};
-use crate::cli::CrashKind;
 use crate::trials::progress::say;
 use crate::trials::setup::TrialSetup;
 use crate::trials::work_dir::remove;
@@ -20,8 +20,8 @@ const FOLLOWERS_NS: u64 = 500_000_000;
 
 /// A run, as far as it concerns the node that crashes.
 #[derive(Default)]
-pub struct RecordedRun {
-    events: Vec<Event>,
+pub struct CrashRecording {
+    run: RecordedRun,
     steps: Vec<TimedStep>,
 }
 
@@ -47,17 +47,17 @@ fn steps_of_runs(
             Err(error) if error.kind == RunErrorKind::Stopped => return Ok(Vec::new()),
             run => run?,
         };
-        let recorded = RecordedRun::read(&run, &operation.node)?;
+        let recorded = CrashRecording::read(&run, &operation.node)?;
         remove(run.folder.path())?;
         let number = operation.number();
         let begun = recorded.begun_ns(number);
         let begun = begun.context("the operation did not begin")?;
-        let ended = recorded.events_of(number).map(|fault| fault.time_ns).max();
-        let ended = ended.context("the operation did not end")? + FOLLOWERS_NS;
+        let ended = recorded.entry(number).and_then(|entry| entry.events.last());
+        let ended = ended.context("the operation did not end")?.time_ns + FOLLOWERS_NS;
         steps = listed(&recorded.steps, ended);
         let mut taken = recorded.steps.iter().map(|(time_ns, _)| *time_ns);
         let first = taken.find(|time_ns| *time_ns >= begun);
-        if !first.is_some_and(|first| was_written(&recorded.events, first, ended)) {
+        if !first.is_some_and(|first| was_written(&recorded.run.events, first, ended)) {
             return Ok(steps);
         }
         let name = operation.name;
@@ -68,62 +68,50 @@ fn steps_of_runs(
     Ok(steps)
 }
 
-impl RecordedRun {
-    pub fn read(run: &JudgedRun, node: &str) -> anyhow::Result<RecordedRun> {
+impl CrashRecording {
+    pub fn read(run: &JudgedRun, node: &str) -> anyhow::Result<CrashRecording> {
         let steps = run.folder.read_disk_steps()?.unwrap_or_default().steps;
         let of_node = steps.into_iter().filter(|step| step.node == node);
         let steps = of_node.filter_map(|step| {
             let (event, file) = (step.event.parse().ok()?, step.file);
             Some((step.time_ns, DiskStep { event, file }))
         });
-        Ok(RecordedRun {
-            events: History::read(&run.folder.history())?.events,
+        Ok(CrashRecording {
+            run: RecordedRun::read(&run.folder.history())?,
             steps: steps.collect(),
         })
     }
 
-    /// The states of a fault or step, by its place in the plan.
-    fn events_of(&self, entry: usize) -> impl Iterator<Item = &FaultEvent> {
-        self.events.iter().filter_map(move |event| match event {
-            Event::Fault(fault) if fault.fault as usize == entry => Some(fault),
-            _ => None,
-        })
+    fn entry(&self, position: usize) -> Option<&FaultInterval> {
+        self.run.timeline.faults.get(&(position as u32))
     }
 
     /// When the operation began to change the node. If it starts the node again, that is when the node is down.
     fn begun_ns(&self, operation: usize) -> Option<u64> {
-        let begun = self.events_of(operation).find(|fault| {
-            let is_kill = CrashKind::Kill.to_string() == fault.name;
-            !is_kill || fault.step == FaultStep::Effective
-        });
-        begun.map(|fault| fault.time_ns)
+        let entry = self.entry(operation)?;
+        if entry.facts.kind == KILL.name {
+            return entry.time_of(FaultStep::Effective);
+        }
+        Some(entry.start_ns())
     }
 
     /// Whether the node crashed at the wanted step; `crash` is the plan's entry behind the operation.
     pub fn is_hit(&self, wanted: &ListedStep, crash: usize) -> bool {
-        let mut crashed = self.events_of(crash);
-        let crashed = crashed.find(|fault| fault.step == FaultStep::Effective);
-        let times = (self.begun_ns(crash - 1)).zip(crashed.map(|fault| fault.time_ns));
-        times.is_some_and(|times| is_hit(wanted, &self.steps, &self.events, times))
+        let crashed = self
+            .entry(crash)
+            .and_then(|fault| fault.time_of(FaultStep::Effective));
+        let times = (self.begun_ns(crash - 1)).zip(crashed);
+        times.is_some_and(|times| is_hit(wanted, &self.steps, &self.run.events, times))
     }
 
+    /// Returns where the node crashed, and how its restart went.
     pub fn crash_and_start(&self, crash: usize) -> (String, String) {
-        let (mut at, mut then) = (String::new(), String::new());
-        for FaultEvent { step, evidence, .. } in self.events_of(crash) {
-            match step {
-                FaultStep::Effective => {
-                    let held = evidence.split_once("was held at ");
-                    let step = held.and_then(|(_, behind)| behind.split_once(": "));
-                    at = step.map_or_else(String::new, |(step, _)| step.to_owned());
-                }
-                FaultStep::Ineffective => at.clone_from(evidence),
-                FaultStep::Healed | FaultStep::HealFailed => {
-                    let healed = evidence.rsplit_once("healed: ");
-                    then = healed.map_or(&**evidence, |(_, healed)| healed).to_owned();
-                }
-                FaultStep::Armed => {}
-            }
-        }
-        (at, then)
+        let Some(fault) = self.entry(crash) else {
+            return Default::default();
+        };
+        let evidence = |step| fault.at(step).map(|event| event.evidence.clone());
+        let at = evidence(FaultStep::Ineffective).or_else(|| fault.facts.held_at.clone());
+        let restart = (fault.facts.recovery.clone()).or_else(|| evidence(FaultStep::Healed));
+        (at.unwrap_or_default(), restart.unwrap_or_default())
     }
 }

@@ -2,12 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
+use keyquake_invariants::Invariant;
 use keyquake_judge::Verdict;
 use keyquake_trials::may_be_spoilt;
 
 use super::operation::CrashedOperation;
 use super::point::CrashPoint;
-use super::recorded::RecordedRun;
+use super::recorded::CrashRecording;
 use super::steps::ListedStep;
 use crate::cli::CrashKind;
 use crate::trials::engine::{EndedTrial, NextTrial, Trial, TrialQueue, run_all};
@@ -117,7 +118,7 @@ impl TrialQueue for Sweep<'_> {
             }
             Ok(run) => run,
         };
-        let recorded = RecordedRun::read(&run, node).unwrap_or_default();
+        let recorded = CrashRecording::read(&run, node).unwrap_or_default();
         let crash = trial.plan.faults.len() - 1;
         (point.at, point.then) = recorded.crash_and_start(crash);
         point.hit = recorded.is_hit(step, crash);
@@ -128,7 +129,8 @@ impl TrialQueue for Sweep<'_> {
         point.broken = broken.map(|one| one.id.clone()).collect();
         let anomalies = judgement.causes.iter().map(|cause| &*cause.anomaly);
         // A node that has too little of the processor does not serve in time.
-        let is_late = !point.broken.is_empty() && point.broken.iter().all(|id| id == "AVAIL");
+        let is_late =
+            !point.broken.is_empty() && point.broken.iter().all(|id| *id == Invariant::Avail);
         let is_spoilt = is_late || may_be_spoilt(point.verdict, anomalies);
         // A violation is a bug wherever the node crashed.
         let is_bug = point.verdict == Some(Verdict::Violated) && !is_spoilt;

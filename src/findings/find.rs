@@ -4,7 +4,8 @@ use std::path::Path;
 
 use anyhow::anyhow;
 use keyquake::names::unknown;
-use keyquake_trials::{Sighting, TrialRecord};
+use keyquake_findings::Sighting;
+use keyquake_trials::TrialRecord;
 
 use super::store;
 use super::tracked::{TrackedFinding, findings};

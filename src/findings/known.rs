@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 use jiff::civil::Date;
 use keyquake::with_causes;
-use keyquake_trials::{Sighting, Signature, TrialRecord, has};
+use keyquake_findings::{Sighting, Signature, has};
+use keyquake_trials::TrialRecord;
 use serde::{Deserialize, Serialize};
 
 use super::tracked::{TrackedFinding, by_store, findings_among};

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
+use keyquake_findings::{Sighting, Signature};
+use keyquake_trials::TrialRecord;
 use serde::Serialize;
-
-use keyquake_trials::Signature;
-use keyquake_trials::{Sighting, TrialRecord};
 
 /// A bug, as its trials show it.
 #[derive(Clone, Debug, Serialize)]

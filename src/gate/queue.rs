@@ -7,8 +7,9 @@ use std::time::Instant;
 
 use keyquake::Plan;
 use keyquake::judge::History;
+use keyquake_findings::Sighting;
 use keyquake_judge::Verdict;
-use keyquake_trials::{JobShard, Sighting, TrialNote, TrialRecord, may_be_spoilt};
+use keyquake_trials::{JobShard, TrialNote, TrialRecord, may_be_spoilt};
 
 use super::baseline::Baseline;
 use super::result::{GateResult, RANDOM, digest};

@@ -1,7 +1,8 @@
 //! The result of one trial of a gate.
 
 use keyquake::Plan;
-use keyquake_trials::{TrialRecord, stable_hash};
+use keyquake_findings::stable_hash;
+use keyquake_trials::TrialRecord;
 use serde::{Deserialize, Serialize};
 
 use super::speed::Speed;

@@ -3,10 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use elle_rs::history::{Event, FaultStep, OutcomeEvent};
+use elle_rs::history::FaultStep;
 use keyquake_audit::{CallKind, EvidenceIndex, KeyCall, RunEvidence};
-use keyquake_nemesis::POWER_LOSS;
+use keyquake_cluster::node_name;
+use keyquake_nemesis::{POWER_LOSS, PlannedFault};
 use keyquake_operator::{Call, CallRequest, Member, MemberChange, Outcome, Roll, Send, Tamper};
+use keyquake_record::{FaultInterval, Timeline};
 use keyquake_results::{RunFolder, RunInfo};
 
 use crate::plan::Plan;
@@ -16,13 +18,13 @@ pub fn of_run(
     run: &RunFolder,
     mut index: EvidenceIndex,
     plan: &Plan,
-    events: &[Event],
+    timeline: &Timeline,
     raft_id: impl Fn(&str) -> String,
 ) -> RunEvidence {
     for node in index.node_names() {
         *node = raft_id(node);
     }
-    if may_not_serve(events) {
+    if may_not_serve(timeline) {
         let replicas = index.settled.iter_mut().flat_map(|one| &mut one.nodes);
         replicas.for_each(|replica| replica.service = None);
     }
@@ -35,55 +37,55 @@ pub fn of_run(
     RunEvidence {
         folder: run.path().to_owned(),
         index,
-        calls: at_start.chain(calls(plan, events)).collect(),
-        tampered: tampered(plan, events, &raft_id),
-        power_losses: power_losses(plan, events, &raft_id),
+        calls: at_start.chain(calls(plan, timeline)).collect(),
+        tampered: tampered(plan, timeline, &raft_id),
+        power_losses: power_losses(plan, timeline, &raft_id),
     }
 }
 
-/// Whether something still keeps members from serving at the end: a fault that could not be healed, or an
-/// outage by design.
-fn may_not_serve(events: &[Event]) -> bool {
-    let mut is_out = false;
-    for event in events {
-        match event {
-            Event::Fault(fault) if fault.step == FaultStep::HealFailed => return true,
-            Event::Outage(outage) => is_out = outage.begins,
-            _ => {}
-        }
-    }
-    is_out
+/// Whether members may still be unable to serve at the end: a fault could not be healed, or an outage is by design.
+fn may_not_serve(timeline: &Timeline) -> bool {
+    let mut faults = timeline.faults.values();
+    timeline.ends_in_outage || faults.any(|fault| fault.at(FaultStep::HealFailed).is_some())
+}
+
+/// Returns the entries of the plan that started, in the order in which they did.
+pub fn started<'a>(
+    plan: &'a Plan,
+    timeline: &'a Timeline,
+) -> Vec<(u32, &'a PlannedFault, &'a FaultInterval)> {
+    let entries = (0..).zip(&plan.faults);
+    let entries = entries
+        .filter_map(|(number, planned)| Some((number, planned, timeline.faults.get(&number)?)));
+    let mut entries = Vec::from_iter(entries);
+    entries.sort_by_key(|(_, _, fault)| fault.start_ns());
+    entries
 }
 
 /// The nodes that a plan tampers with, and since when.
 fn tampered(
     plan: &Plan,
-    events: &[Event],
+    timeline: &Timeline,
     name: &impl Fn(&str) -> String,
 ) -> BTreeMap<String, u64> {
     let mut since = BTreeMap::new();
     let mut removed = BTreeSet::<u16>::new();
-    for event in events {
-        let Event::Fault(fault) = event else { continue };
-        let planned = plan.faults.get(fault.fault as usize);
-        let change = planned.and_then(Member::of).map(|member| member.change);
+    for (_, planned, fault) in started(plan, timeline) {
+        let change = Member::of(planned).map(|member| member.change);
         if change == Some(MemberChange::Remove) {
             removed.extend(&fault.nodes);
         }
-        let tampers = planned.is_some_and(|planned| {
-            // A member that is replaced, or was removed and comes back, gets an empty disk.
-            let was_removed = fault.nodes.iter().any(|node| removed.contains(node));
-            let wipes = |member: Member| {
-                let change = member.change;
-                change == MemberChange::Replace || (change.adds() && was_removed)
-            };
-            let changes = |roll: Roll| roll.tampers.iter().any(|one| *one != Tamper::Undone);
-            Member::of(planned).is_some_and(wipes) || Roll::of(planned).is_some_and(changes)
-        });
-        if tampers && fault.step == FaultStep::Armed {
+        // A member that is replaced, or was removed and is added again, gets an empty disk.
+        let was_removed = fault.nodes.iter().any(|node| removed.contains(node));
+        let wipes = |change: MemberChange| {
+            change == MemberChange::Replace || (change.adds() && was_removed)
+        };
+        let changes = |roll: Roll| roll.tampers.iter().any(|one| *one != Tamper::Undone);
+        if change.is_some_and(wipes) || Roll::of(planned).is_some_and(changes) {
             for node in &fault.nodes {
-                let node = name(&keyquake_cluster::node_name(*node));
-                since.entry(node).or_insert(fault.time_ns);
+                since
+                    .entry(name(&node_name(*node)))
+                    .or_insert(fault.start_ns());
             }
         }
     }
@@ -93,25 +95,19 @@ fn tampered(
 /// When each node lost its power.
 fn power_losses(
     plan: &Plan,
-    events: &[Event],
+    timeline: &Timeline,
     name: &impl Fn(&str) -> String,
 ) -> BTreeMap<String, Vec<(u64, u64)>> {
     let mut losses = BTreeMap::<String, Vec<(u64, u64)>>::new();
-    for event in events {
-        let Event::Fault(fault) = event else { continue };
-        let planned = plan.faults.get(fault.fault as usize);
-        if !planned.is_some_and(|planned| *planned.kind == POWER_LOSS) {
-            continue;
-        }
+    let entries = started(plan, timeline).into_iter();
+    for (_, _, fault) in entries.filter(|(_, planned, _)| *planned.kind == POWER_LOSS) {
+        // The second event follows the injection. Without it, the loss may have happened at any later time.
+        let until_ns = fault.events.get(1).map_or(u64::MAX, |event| event.time_ns);
         for node in &fault.nodes {
-            let node = name(&keyquake_cluster::node_name(*node));
-            let losses = losses.entry(node).or_default();
-            match (fault.step, losses.last_mut()) {
-                // Until it is known to be over, it may go on.
-                (FaultStep::Armed, _) => losses.push((fault.time_ns, u64::MAX)),
-                (_, Some((_, over))) if *over == u64::MAX => *over = fault.time_ns,
-                _ => {}
-            }
+            losses
+                .entry(name(&node_name(*node)))
+                .or_default()
+                .push((fault.start_ns(), until_ns));
         }
     }
     losses
@@ -133,32 +129,28 @@ fn before_the_workloads(info: &RunInfo) -> Vec<KeyCall> {
     made.collect()
 }
 
-fn calls(plan: &Plan, events: &[Event]) -> Vec<KeyCall> {
+fn calls(plan: &Plan, timeline: &Timeline) -> Vec<KeyCall> {
     let mut calls = Vec::new();
-    for (number, planned) in plan.faults.iter().enumerate() {
+    for (number, planned) in (0..).zip(&plan.faults) {
         let Some(request) = CallRequest::of(planned) else {
             continue;
         };
         let Some(kind) = kind(request.call) else {
             continue;
         };
-        let sends = match request.send.to_string().as_str() {
-            "twice" | "concurrent" => 2,
+        let sends = match request.send {
+            Send::Twice | Send::Concurrent => 2,
             _ => 1,
         };
-        let number = number as u32;
-        let is_armed = events.iter().any(|event| {
-            matches!(event, Event::Fault(fault) if fault.fault == number && fault.step == FaultStep::Armed)
-        });
-        if !is_armed {
+        if !timeline.faults.contains_key(&number) {
             continue;
         }
-        let answer = answer(events, number);
-        let observed = answer.and_then(|answer| answer.observed.parse::<Outcome>().ok());
+        let answer = timeline.response(number);
+        let observed = answer.and_then(|answer| answer.observed.clone());
         let accepted = observed == Some(Outcome::Accepted);
         calls.push(KeyCall {
             kind,
-            time_ns: answer.map_or(0, |answer| answer.time_ns),
+            time_ns: answer.map_or(0, |answer| answer.event.time_ns),
             accepted,
             must_change: matches!(kind, CallKind::RotateStorage | CallKind::RotateRaft)
                 && request.send != Send::Late,
@@ -168,37 +160,10 @@ fn calls(plan: &Plan, events: &[Event]) -> Vec<KeyCall> {
             },
             index: answer
                 .filter(|_| accepted)
-                .and_then(|answer| index_in(&answer.evidence)),
+                .and_then(|answer| answer.facts.log_index),
         });
     }
     calls
-}
-
-/// The outcome of a step's call, if it was recorded.
-fn answer(events: &[Event], number: u32) -> Option<&OutcomeEvent> {
-    events.iter().find_map(|event| match event {
-        Event::Outcome(outcome) if is_answer(outcome, number) => Some(outcome),
-        _ => None,
-    })
-}
-
-/// Whether a call was accepted. A refusal may be the expected outcome, and then the step took
-/// effect too.
-pub fn was_accepted(events: &[Event], number: u32) -> bool {
-    let observed = answer(events, number).map(|answer| answer.observed.parse::<Outcome>());
-    observed.is_none_or(|observed| observed == Ok(Outcome::Accepted))
-}
-
-/// Whether this is the outcome of the call itself, rather than that of a node after it.
-fn is_answer(outcome: &OutcomeEvent, number: u32) -> bool {
-    outcome.fault == number && outcome.node.is_none() && !outcome.subject.starts_with("keys, ")
-}
-
-/// The log index in the text of an answer.
-fn index_in(answer: &str) -> Option<u64> {
-    let (_, behind) = answer.split_once(" index ")?;
-    let digits = behind.split(|letter: char| !letter.is_ascii_digit()).next();
-    digits?.parse().ok()
 }
 
 fn kind(call: Call) -> Option<CallKind> {
@@ -210,18 +175,4 @@ fn kind(call: Call) -> Option<CallKind> {
         Call::RotateRaft => CallKind::RotateRaft,
         Call::RegisterWriter | Call::Resync => return None,
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_index_of_an_answer_is_read() {
-        assert_eq!(
-            index_in("rotate-storage accepted at index 812 on n2"),
-            Some(812)
-        );
-        assert_eq!(index_in("accepted without one"), None);
-    }
 }

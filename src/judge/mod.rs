@@ -6,16 +6,12 @@
 )]
 
 mod audit;
-mod clocks;
-mod duplicate_writes;
 mod evidence;
+mod expectations;
 mod history;
-mod leaders_apart;
-mod objects;
 mod report;
 mod subject;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Instant;
 
@@ -23,17 +19,13 @@ use anyhow::Context;
 use elle_rs::certificate::Certificate;
 use elle_rs::history::stream;
 use elle_rs::verify::verify;
-use keyquake_audit::{Audit, LeaderChange};
-use keyquake_judge::{
-    EndingFaults, Expectations, FaultEffect, Judged, Judgement, KeyGroups, Leadership,
-    MemberChange, Verdict, node_position, root_causes,
-};
-use keyquake_nemesis::{FAULTS, FaultKind};
-use keyquake_operator::{Member, MemberChange as Change};
+use keyquake_audit::Audit;
+use keyquake_findings::root_causes;
+use keyquake_judge::{Judged, Judgement, Verdict};
 use keyquake_results::{PhaseTiming, RunFolder, RunInfo, Summary};
 
+pub use self::expectations::{general_expectations, object_histories};
 pub use self::history::History;
-pub use self::objects::object_histories;
 pub use self::subject::canaries;
 use crate::plan::Plan;
 
@@ -84,25 +76,10 @@ impl StoredRun {
 
     /// Judges history and disks. Writes nothing.
     pub fn judge(&self) -> anyhow::Result<(Judged, Option<Audit>)> {
-        let evidence = self
-            .folder
-            .read_evidence()
-            .ok()
-            .flatten()
-            .unwrap_or_default();
-        let machine = evidence.machine.unwrap_or_default();
-        let expectations = Expectations {
-            leaders: leaders(evidence.leaders),
-            starved: machine.starved,
-            busy: machine.busy,
-            wrong_clocks: clocks::wrong_clocks(&self.plan, &self.history.events),
-            ..expectations(&self.plan)
-        };
-        let mut judged = self.history.judge(&expectations)?;
-        objects::judge_into(&mut judged.judgement, self, &expectations);
-        let (apart, bound_ns) = (&evidence.leaders_apart, expectations.recovery_bound_ns);
-        leaders_apart::unite_outages(&mut judged.judgement, self, apart, bound_ns);
-        let audit = audit::audit_into(&mut judged.judgement, self);
+        let (disks, audit) = audit::audit(self);
+        let objects = object_histories(&self.folder, &self.plan);
+        let expectations = expectations::of_run(&self.plan, &self.history);
+        let mut judged = keyquake_judge::check(&self.history, &objects, disks, &expectations)?;
         judged.judgement.causes = root_causes(&judged.judgement.invariants);
         Ok((judged, audit))
     }
@@ -157,78 +134,12 @@ impl StoredRun {
     }
 }
 
-/// Which node led, as far as it was recorded.
-fn leaders(changes: Vec<LeaderChange>) -> Vec<Leadership> {
-    let leadership = |change: LeaderChange| {
-        let node = node_position(&change.node)?;
-        let since_ns = change.time_ns;
-        Some(Leadership { since_ns, node })
-    };
-    changes.into_iter().filter_map(leadership).collect()
-}
-
 /// The value, or `None` after its error was added to the others.
 fn written<T>(
     result: Result<T, impl Into<anyhow::Error>>,
     unwritten: &mut Vec<anyhow::Error>,
 ) -> Option<T> {
     result.map_err(|error| unwritten.push(error.into())).ok()
-}
-
-/// What any history has to amount to.
-pub fn general_expectations() -> Expectations {
-    let mut ending = EndingFaults::default();
-    for kind in FAULTS.iter().filter(|kind| kind.may_end_nodes()) {
-        let names = if kind.ends_nodes {
-            &mut ending.always
-        } else {
-            &mut ending.sometimes
-        };
-        names.push(kind.name);
-    }
-    let effects = FAULTS.iter().map(|kind| (kind.name, effect(kind)));
-    Expectations {
-        fault_effects: effects.collect(),
-        ..Expectations::new(ending)
-    }
-}
-
-fn effect(kind: &FaultKind) -> FaultEffect {
-    match kind.isolates {
-        _ if kind.needs_links => FaultEffect::CutsLinks,
-        Some(_) => FaultEffect::TakesAway,
-        None => FaultEffect::Hampers,
-    }
-}
-
-/// What the plan's steps do to the membership, by their position.
-fn member_changes(plan: &Plan) -> BTreeMap<u32, MemberChange> {
-    let steps = (0..).zip(&plan.faults);
-    let changes = steps.filter_map(|(step, planned)| {
-        let change = Member::of(planned)?.change;
-        let node = *planned.target.named().first()?;
-        let votes = !matches!(change, Change::AddLearner | Change::Remove);
-        Some((step, MemberChange { node, votes }))
-    });
-    changes.collect()
-}
-
-/// What the plan's runs have to amount to.
-fn expectations(plan: &Plan) -> Expectations {
-    let system = keyquake_systems::system(plan.cluster.system);
-    Expectations {
-        recovery_bound_ns: system.recovery_bound().as_nanos() as u64,
-        max_backoff_ns: system.max_backoff().as_nanos() as u64,
-        members: Some(plan.cluster.nodes),
-        member_changes: member_changes(plan),
-        planned_faults: Some(plan.faults.len() as u32),
-        untried: plan.untried_message(),
-        changes_at_leader_only: system.changes_at_leader_only(),
-        former_leaders_answer: system.reads_late_at_former_leaders(),
-        key_groups: KeyGroups(plan.cluster.sharding().slots.to_vec()),
-        has_objects: plan.workloads.iter().any(|one| one.name.model.is_some()),
-        ..general_expectations()
-    }
 }
 
 /// Writes what shows the verdicts of the checkers into the run's folder. Gives those that were decided

@@ -6,13 +6,14 @@ use std::path::Path;
 use anyhow::Context;
 use elle_rs::history::Event;
 use elle_rs::history::file::Reader;
+use keyquake_invariants::Invariant;
 use keyquake_judge::{Judgement, ObjectHistory};
 use keyquake_results::{Report, RunFolder, RunInfo, Summary};
 
 use super::{History, JudgedRun, StoredRun, object_histories, written};
 
 /// The invariants with certificates of their verdicts.
-const CERTIFIED: [&str; 2] = ["LIN", "SSER"];
+const CERTIFIED: [Invariant; 2] = [Invariant::Lin, Invariant::Sser];
 
 impl JudgedRun {
     /// Reads a run with its verdict, and writes its report again. It is judged only where the verdict or its
@@ -104,7 +105,7 @@ pub fn build(
         Report::build_with(info, &plan, events, objects, judgement, evidence.as_ref())
     };
     if history.is_whole {
-        return Ok(build(&mut history.events.into_iter()));
+        return Ok(build(&mut history.0.events.into_iter()));
     }
     let mut failed = None;
     let mut reader = Reader::open(&history.path)?;

@@ -1,11 +1,11 @@
 //! Prepares a run for the auditor of disks.
 
-use elle_rs::history::{Event, FaultStep, Op};
+use elle_rs::history::{FaultStep, Op};
 use keyquake_audit::{Answered, Canaries, Canary, ClearAllowed, EvidenceIndex, NodePaths, Subject};
 use keyquake_cluster::node_name;
-use keyquake_judge::node_position;
 use keyquake_nemesis::may_be_hit;
-use keyquake_operator::{Call, CallRequest};
+use keyquake_operator::{Call, CallRequest, Outcome};
+use keyquake_record::node_position;
 use keyquake_results::RunFolder;
 use keyquake_systems::{KeyFiles, colliding_id};
 
@@ -65,7 +65,7 @@ impl StoredRun {
             Some(index) => node(index).name,
             None => name.to_owned(),
         };
-        let evidence = evidence::of_run(run, evidence, plan, &history.events, raft_id);
+        let evidence = evidence::of_run(run, evidence, plan, &history.timeline, raft_id);
         Ok(Subject {
             kek: has_known_keys.then(|| files.kek()),
             nodes,
@@ -97,22 +97,20 @@ fn answered(run: &RunFolder) -> anyhow::Result<Answered> {
 
 /// The values in a run's history, and where they may lie in the clear.
 fn planted(canary: Canary, history: &History, plan: &Plan) -> anyhow::Result<Canaries> {
-    let events = &history.events;
-    // A call that a fault hit in flight may not have taken effect, so only others count.
-    let was_hit = |number: usize| may_be_hit(&plan.faults, number);
+    let timeline = &history.timeline;
     let cutover = |call| {
-        let effective = events.iter().find_map(|event| match event {
-            Event::Fault(fault) if fault.step == FaultStep::Effective => {
-                let number = fault.fault as usize;
-                let planned = plan.faults.get(number)?;
-                let made = CallRequest::of(planned).is_some_and(|request| request.call == call)
-                    && !was_hit(number)
-                    && evidence::was_accepted(events, fault.fault);
-                made.then_some(fault.index)
-            }
-            _ => None,
+        let entries = evidence::started(plan, timeline).into_iter();
+        let effective = entries.filter_map(|(number, planned, fault)| {
+            // A rejection may be the expected outcome, and then the step was effective too.
+            let response = timeline.response(number);
+            let is_accepted = response.is_none_or(|one| one.observed == Some(Outcome::Accepted));
+            // A call that a fault hit in flight may not have taken effect.
+            let is_cutover = CallRequest::of(planned).is_some_and(|request| request.call == call)
+                && !may_be_hit(&plan.faults, number as usize)
+                && is_accepted;
+            fault.at(FaultStep::Effective).filter(|_| is_cutover)
         });
-        effective.unwrap_or(u64::MAX)
+        effective.map(|event| event.index).min().unwrap_or(u64::MAX)
     };
     let storage = cutover(Call::EnableStorageEnvelope);
     let raft = cutover(Call::EnableRaftEnvelope);

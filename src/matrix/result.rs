@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use keyquake::{JudgedRun, RunErrorKind};
+use keyquake_findings::FindingContext;
 use keyquake_judge::Verdict;
 use keyquake_trials::may_be_spoilt;
 use serde::{Deserialize, Serialize};
@@ -11,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use super::cells::Cell;
 use super::time_to_detection::seconds;
 use crate::trials::engine::{EndedTrial, Trial};
-use crate::trials::timeline::Timeline;
 
 /// The result of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -80,8 +80,8 @@ impl CellResult {
         let bug = trial.about.row.bug.as_ref();
         let own = bug.and_then(|bug| broken.clone().find(|one| one.id == bug.breaks));
         let found_after_s = own.map(|own| {
-            let timeline = Timeline::read(&run.folder, &run.judgement);
-            let evidence = timeline.and_then(|timeline| seconds(&timeline, own));
+            let context = FindingContext::read(&run.folder.history(), &run.judgement);
+            let evidence = context.and_then(|context| seconds(&context, own));
             evidence.unwrap_or(took_s)
         });
         let is_expected = match bug {

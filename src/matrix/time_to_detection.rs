@@ -4,34 +4,45 @@
 //! recorded, and the end of a node when it ended. Lost writes show once all keys are read back. Findings on disks, and
 //! outages, have no such time: the whole run counts for them.
 
+use elle_rs::history::FaultStep;
+use keyquake_findings::FindingContext;
+use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Finding, InvariantVerdict};
-
-use crate::trials::timeline::Timeline;
-
-const DURABLE: &str = "DUR";
-/// An anomaly of missing answers: its operations are not its evidence.
-const ABSENCE: &str = "unavailable";
+use keyquake_record::Timeline;
 
 /// Seconds from the start of the workloads to the first evidence; `None` if the histories have none.
-pub fn seconds(timeline: &Timeline, broken: &InvariantVerdict) -> Option<f64> {
+pub fn seconds(context: &FindingContext, broken: &InvariantVerdict) -> Option<f64> {
     let is_on_disk = |finding: &Finding| {
         let file = finding.location.file.as_ref();
         file.is_some_and(|file| !file.ends_with(".jsonl"))
     };
-    let complete = |finding: &Finding| {
-        let operations = timeline.operations(finding);
-        operations.map(|one| one.answered_ns).max()
-    };
+    let complete = |finding: &Finding| context.operations(finding).map(|one| one.last_ns()).max();
+    // The operations of an outage are not its evidence.
     let present = broken.findings.iter();
-    let present = present.filter(|one| one.anomaly != ABSENCE && !is_on_disk(one));
-    let events = timeline.broken.iter().filter(|(id, _)| *id == broken.id);
-    let first_ns = match &*broken.id {
-        DURABLE => timeline.read_back_ns?,
-        _ => (present.filter_map(complete))
-            .chain(events.map(|(_, time_ns)| *time_ns))
-            .min()?,
+    let present = present.filter(|one| one.anomaly != Anomaly::Unavailable && !is_on_disk(one));
+    let timeline = &context.timeline;
+    let first_ns = if broken.id == Invariant::Dur {
+        timeline.read_back_ns?
+    } else {
+        present
+            .filter_map(complete)
+            .chain(event_times(timeline, &broken.id))
+            .min()?
     };
-    Some(first_ns.saturating_sub(timeline.began_ns?) as f64 / 1e9)
+    Some(first_ns.saturating_sub(timeline.main_ns?) as f64 / 1e9)
+}
+
+/// Returns the times of the events that violate an invariant by themselves.
+fn event_times(timeline: &Timeline, id: &str) -> Vec<u64> {
+    let outcomes = timeline.outcomes.iter();
+    let outcomes = outcomes.filter(|one| one.event.invariant == id && one.is_violation());
+    let mut times = Vec::from_iter(outcomes.map(|one| one.event.time_ns));
+    if id == Invariant::RolRestart {
+        times.extend(timeline.exits.iter().map(|(exit, _)| exit.time_ns));
+        let faults = timeline.faults.values();
+        times.extend(faults.filter_map(|fault| fault.time_of(FaultStep::HealFailed)));
+    }
+    times
 }
 
 #[cfg(test)]
@@ -40,6 +51,7 @@ mod tests {
 
     use elle_rs::history::{Action, Event, Kind, Op, OutcomeEvent, Phase, PhaseEvent};
     use keyquake_judge::Verdict;
+    use keyquake_record::{Facts, RecordedRun};
 
     use super::*;
 
@@ -103,12 +115,14 @@ mod tests {
             reason: String::new(),
             findings: vec![finding],
         };
-        let mut timeline = Timeline::default();
-        timeline.read_own(events().into_iter().map(Some), &[1].into())?;
-        if let Some(history) = file {
-            timeline.read_objects(run, history, &[1].into())?;
-        }
-        seconds(&timeline, &broken)
+        let run = RecordedRun {
+            path: run.join("history.kqh"),
+            timeline: Timeline::of(&events(), &Facts::default()),
+            events: events(),
+            is_whole: true,
+            ..RecordedRun::default()
+        };
+        seconds(&FindingContext::of(run, &broken.findings)?, &broken)
     }
 
     #[test]

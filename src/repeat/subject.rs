@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use keyquake::plan::Must;
 use keyquake::{Plan, Programs};
+use keyquake_findings::is_about_time;
 use keyquake_results::{ExactRun, RunFolder, RunInfo, Runs};
-use keyquake_trials::is_about_time;
 
 use super::programs::programs_of;
 use crate::findings::find::find;

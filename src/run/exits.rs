@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use elle_rs::history::{Event, ExitEvent};
 use futures_util::future::join_all;
-use keyquake_cluster::{LogTail, NodeStatus};
+use keyquake_cluster::{Ending, LogTail, NodeStatus};
 use keyquake_operator::{ExitReason, last_words};
+use keyquake_record::{EventFacts, ExitFacts};
 use tokio::time::{Instant, sleep};
 
 use super::running_cluster::RunningCluster;
@@ -49,7 +51,7 @@ impl RunningCluster {
                 ending = self.cluster.wait_exit(node) => ending,
                 still = self.standstill(node) => {
                     let is_explained = self.is_disturbed(node) || self.is_explained(node).await;
-                    if !is_explained && !self.report_exit(node, still.how, still.reason) {
+                    if !is_explained && !self.report_exit(node, still.how, None, still.reason) {
                         return;
                     }
                     // The end of the process, at last, belongs to the same standstill.
@@ -69,7 +71,7 @@ impl RunningCluster {
                 continue;
             }
             let reason = self.exit_reason(node).await;
-            if !self.report_exit(node, &ending.to_string(), reason) {
+            if !self.report_exit(node, &ending.to_string(), Some(ending), reason) {
                 return;
             }
         }
@@ -152,7 +154,13 @@ impl RunningCluster {
     }
 
     /// Puts an end into the history, with the line that says why; false if the history is closed.
-    fn report_exit(&self, node: u16, how: &str, reason: Option<ExitReason>) -> bool {
+    fn report_exit(
+        &self,
+        node: u16,
+        how: &str,
+        ending: Option<Ending>,
+        reason: Option<ExitReason>,
+    ) -> bool {
         if let Some(requests) = &self.requests {
             requests.finding(format!("{} {how}", self.cluster.id(node)));
         }
@@ -167,8 +175,54 @@ impl RunningCluster {
             Some(reason) => self.rollout.crashed(node, &reason.line),
             None => self.rollout.crashed(node, how),
         }
-        let why = reason.map_or_else(String::new, |reason| format!(": {}", reason.line));
-        let recorded = self.recorder.record_exit(node, format!("{how}{why}"));
-        recorded.is_ok()
+        let facts = exit_facts(how, ending, reason.map(|reason| reason.line));
+        let ending = match &facts.log_line {
+            Some(line) => format!("{}: {line}", facts.description),
+            None => facts.description.clone(),
+        };
+        let event = |index, time_ns| {
+            Event::Exit(ExitEvent {
+                index,
+                time_ns,
+                node,
+                ending,
+            })
+        };
+        self.recorder
+            .record_with_facts(EventFacts::Exit(facts), event)
+            .is_ok()
+    }
+}
+
+/// Returns the facts of an exit. `ending` is `None` if the process is still running.
+fn exit_facts(description: &str, ending: Option<Ending>, log_line: Option<String>) -> ExitFacts {
+    if ending == Some(Ending::OutOfMemory) {
+        // The kernel's reason precedes the store's in the finding ID.
+        let line = log_line.map(|line| format!(": {line}")).unwrap_or_default();
+        let killed = Ending::Signal(nix::libc::SIGKILL).to_string();
+        return exit_facts(&killed, None, Some(format!("out of memory{line}")));
+    }
+    ExitFacts {
+        description: description.to_owned(),
+        status_lost: ending == Some(Ending::Unknown),
+        log_line,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exits_have_the_facts_that_finding_ids_depend_on() {
+        let facts =
+            |ending: Ending| exit_facts(&ending.to_string(), Some(ending), Some("bye".into()));
+        assert!(facts(Ending::Unknown).status_lost);
+        assert!(!facts(Ending::Code(1)).status_lost);
+        assert_eq!(facts(Ending::Code(1)).log_line.unwrap(), "bye");
+        assert_eq!(
+            facts(Ending::OutOfMemory).log_line.unwrap(),
+            "out of memory: bye"
+        );
     }
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use keyquake_audit::TimeApart;
 use keyquake_operator::{Leaders, Placement, RaftGroups};
+use keyquake_record::TimeApart;
 use tokio::time::{Instant, sleep};
 
 use super::running_cluster::RunningCluster;

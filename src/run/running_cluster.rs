@@ -5,17 +5,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use async_trait::async_trait;
-use elle_rs::history::{FaultStep, OutcomeEvent};
-use keyquake_audit::TimeApart;
+use elle_rs::history::{Event, FaultEvent, OutcomeEvent};
 use keyquake_cluster::{Cluster, NodeSpec};
 use keyquake_judge::NodeOutages;
 use keyquake_nemesis::{
-    ActiveFaults, FaultRecord, FaultSink, FaultState, Health, LeaderFinder, NoOperator,
+    ActiveFaults, FaultRecord, FaultSink, FaultStep, Health, LeaderFinder, NoOperator,
     OutcomeRecord, Probes, Progress, Supervisor, Watcher,
 };
 use keyquake_operator::{LeaderKeeper, Maintained, Operator, Outcome, Rollout, Supervision};
+use keyquake_record::{EventFacts, TimeApart};
 use keyquake_systems::{LeaderWatch, System};
-use keyquake_workloads::{FaultRecord as RecordedFault, Recorder};
+use keyquake_workloads::Recorder;
 use tokio::sync::watch;
 
 use super::environment::Environment;
@@ -204,28 +204,29 @@ impl FaultSink for RunningCluster {
     fn record(&self, record: FaultRecord) {
         let now_ns = self.recorder.elapsed().as_nanos() as u64;
         match record.state {
-            FaultState::Armed => self.outages().begin(&record.nodes, now_ns),
+            FaultStep::Armed => self.outages().begin(&record.nodes, now_ns),
             _ => self.outages().go_on(&record.nodes, now_ns),
         }
         let name = record.name.clone();
         let change = step_change(&record);
-        let _ = self.recorder.record_fault(RecordedFault {
-            fault: record.fault,
-            name: record.name,
-            nodes: record.nodes.clone(),
-            step: match record.state {
-                FaultState::Armed => FaultStep::Armed,
-                FaultState::Effective => FaultStep::Effective,
-                FaultState::Ineffective => FaultStep::Ineffective,
-                FaultState::Healed => FaultStep::Healed,
-                FaultState::HealFailed => FaultStep::HealFailed,
-            },
-            evidence: record.evidence,
-        });
+        let event = |index, time_ns| {
+            Event::Fault(FaultEvent {
+                index,
+                time_ns,
+                fault: record.fault,
+                name: record.name,
+                nodes: record.nodes.clone(),
+                step: record.state,
+                evidence: record.evidence,
+            })
+        };
+        let _ = self
+            .recorder
+            .record_with_facts(EventFacts::Fault(record.facts), event);
         if let Some(change) = change {
             self.notify(record.fault, &record.nodes, change);
         }
-        let is_over = matches!(record.state, FaultState::Healed | FaultState::HealFailed);
+        let is_over = matches!(record.state, FaultStep::Healed | FaultStep::HealFailed);
         if let Some(requests) = self.requests.as_ref().filter(|_| is_over) {
             requests.after_fault(record.fault, name);
         }
@@ -234,7 +235,7 @@ impl FaultSink for RunningCluster {
     fn outcome(&self, record: OutcomeRecord) {
         let mut finding = None;
         if let Ok(outcome) = record.observed.parse() {
-            finding = (!is_expected(&record, &outcome)).then(|| record.subject.clone());
+            finding = (!is_expected(&record, &outcome)).then(|| record.facts.subject.key.clone());
             let change = StepChange::Outcome {
                 node: record.node,
                 outcome,
@@ -242,19 +243,24 @@ impl FaultSink for RunningCluster {
             };
             self.notify(record.fault, &[], change);
         }
-        // The recorder sets index and time.
-        let _ = self.recorder.record_outcome(OutcomeEvent {
-            index: 0,
-            time_ns: 0,
-            fault: record.fault,
-            invariant: record.invariant,
-            subject: record.subject,
-            node: record.node,
-            expected: record.expected,
-            because: record.because,
-            observed: record.observed,
-            evidence: record.evidence,
-        });
+        let subject = record.facts.subject.key.clone();
+        let event = |index, time_ns| {
+            Event::Outcome(OutcomeEvent {
+                index,
+                time_ns,
+                fault: record.fault,
+                invariant: record.invariant.into(),
+                subject,
+                node: record.node,
+                expected: record.expected,
+                because: record.because,
+                observed: record.observed,
+                evidence: record.evidence,
+            })
+        };
+        let _ = self
+            .recorder
+            .record_with_facts(EventFacts::Outcome(record.facts), event);
         if let Some((requests, what)) = self.requests.as_ref().zip(finding) {
             requests.finding(what);
         }
@@ -268,13 +274,13 @@ impl FaultSink for RunningCluster {
 fn step_change(record: &FaultRecord) -> Option<StepChange> {
     let reason = || record.evidence.clone();
     match record.state {
-        FaultState::Armed => None,
-        FaultState::Effective => Some(StepChange::Applied {
+        FaultStep::Armed => None,
+        FaultStep::Effective => Some(StepChange::Applied {
             after_trigger: record.after_trigger,
         }),
-        FaultState::Ineffective => Some(StepChange::Ineffective { reason: reason() }),
-        FaultState::Healed => Some(StepChange::Healed),
-        FaultState::HealFailed => Some(StepChange::HealFailed { reason: reason() }),
+        FaultStep::Ineffective => Some(StepChange::Ineffective { reason: reason() }),
+        FaultStep::Healed => Some(StepChange::Healed),
+        FaultStep::HealFailed => Some(StepChange::HealFailed { reason: reason() }),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Two runs side by side: verdicts, operations, speed and errors.
 
-use elle_rs::history::{Kind, Phase};
+use elle_rs::history::Kind;
 use keyquake_judge::Judgement;
 use keyquake_results::{Completion, RunInfo};
 use maud::{Markup, html};
@@ -76,8 +76,8 @@ pub fn facts_of(
 /// Successful operations until the keys were read back.
 fn speed(run: &Recording, operations: &[Completion]) -> Option<String> {
     let collected = &run.collected;
-    let until = collected.start_of(Phase::Final).unwrap_or(collected.end_ns);
-    let from = collected.start_of(Phase::Main).unwrap_or(0);
+    let until = collected.events.final_ns.unwrap_or(collected.end_ns);
+    let from = collected.events.main_ns.unwrap_or(0);
     let mut waits: Vec<u64> = (operations.iter())
         .filter(|one| one.outcome == Kind::Ok && one.began_ns >= from && one.ended_ns <= until)
         .map(|one| one.ended_ns - one.began_ns)

@@ -121,7 +121,7 @@ pub fn picture(
     let label = format!(
         "Faults, leaders and operations from {}: {} faults, {} workloads.",
         window.name(),
-        run.collected.faults.len(),
+        run.collected.faults().len(),
         run.workloads.len()
     );
     let tracks = html! {

@@ -8,8 +8,6 @@ use keyquake::judge::object_histories;
 use keyquake_judge::{Finding, Judgement};
 use keyquake_results::{Collected, Completion, RunFolder};
 
-use crate::trials::histories;
-
 /// Different texts of errors that are kept: a store may put a number into each.
 const ERRORS: usize = 100;
 /// Characters of such a text.
@@ -36,8 +34,11 @@ impl Recording {
         if run.has_data() {
             all.read_histories(run, judgement);
         }
-        match histories::leaders(run) {
-            Ok(leaders) => all.leaders = leaders,
+        match run.read_evidence() {
+            Ok(evidence) => {
+                let leaders = evidence.into_iter().flat_map(|evidence| evidence.leaders);
+                all.leaders = leaders.map(|one| (one.time_ns, one.node)).collect();
+            }
             Err(error) => all.trouble.push(error.to_string()),
         }
         all

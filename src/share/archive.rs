@@ -5,6 +5,7 @@ use std::io::{Read, Write};
 use std::path::Path;
 
 use anyhow::{Context, bail};
+use keyquake_record::facts_path;
 use keyquake_results::{DATA, RunFolder};
 use tar::{Archive, Builder, EntryType};
 
@@ -31,7 +32,9 @@ impl RunPart {
     }
 
     fn has(self, name: &str) -> bool {
-        let is_data = DATA.contains(&name) || name == HISTORY;
+        let is_data = DATA.contains(&name)
+            || name == HISTORY
+            || Path::new(name) == facts_path(Path::new(HISTORY));
         is_data == (self == RunPart::Data)
     }
 }
@@ -104,7 +107,13 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let run = folder.path().join("runs/1");
         fs::create_dir_all(run.join("nodes/n1")).unwrap();
-        for name in ["run.json", "report.html", "history.kqh", "nodes/n1/wal"] {
+        for name in [
+            "run.json",
+            "report.html",
+            "history.kqh",
+            "history.facts.jsonl",
+            "nodes/n1/wal",
+        ] {
             fs::write(run.join(name), name).unwrap();
         }
         std::os::unix::fs::symlink("/etc/passwd", run.join("nodes/link")).unwrap();
@@ -115,6 +124,7 @@ mod tests {
             pack(&found, part, &file).unwrap();
             unpack(File::open(&file).unwrap(), &copy).unwrap();
             assert_eq!(copy.join("history.kqh").exists(), has_history);
+            assert_eq!(copy.join("history.facts.jsonl").exists(), has_history);
         }
         assert_eq!(
             fs::read_to_string(copy.join("nodes/n1/wal")).unwrap(),

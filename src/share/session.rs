@@ -2,7 +2,8 @@
 
 use anyhow::{Context, ensure};
 use jiff::{SignedDuration, Timestamp};
-use keyquake_trials::{JobShard, stable_hash};
+use keyquake_findings::stable_hash;
+use keyquake_trials::JobShard;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

@@ -4,13 +4,9 @@
 //! side by side, as far as [`width`] allows, and [`progress`] shows them. [`setup`] makes what all of them need, [`ledger`] keeps results, and
 //! [`record`] reads a trial's findings from its folder.
 
-pub mod defects;
 pub mod engine;
 pub mod examine;
 pub mod features;
-pub mod former_name;
-pub mod histories;
-pub mod lasting_words;
 pub mod ledger;
 pub mod needs;
 mod own_limits;
@@ -19,10 +15,8 @@ pub mod programs;
 pub mod progress;
 pub mod record;
 pub mod results;
-mod roles;
 pub mod runner;
 pub mod setup;
-pub mod timeline;
 pub mod title;
 pub mod width;
 pub mod work_dir;

@@ -4,14 +4,13 @@ use std::path::Path;
 
 use anyhow::Context;
 use keyquake::Plan;
+use keyquake_findings::{FindingContext, Sighting, Signature, defects};
 use keyquake_judge::{Judgement, Verdict};
 use keyquake_results::{RunFolder, Runs};
 use keyquake_systems::SystemName;
-use keyquake_trials::{Sighting, Signature, TrialNote, TrialRecord};
+use keyquake_trials::{TrialNote, TrialRecord};
 
-use super::defects::defects;
 use super::features::{features, tried};
-use super::timeline::Timeline;
 
 /// Reads the record of a trial that has just ended.
 pub fn read_ended(folder: &Path) -> anyhow::Result<TrialRecord> {
@@ -34,8 +33,8 @@ pub fn read_trial(folder: &RunFolder) -> anyhow::Result<Option<TrialRecord>> {
     let images = run.images.iter();
     let images = images.map(|one| format!("{} {}", one.release, one.id));
     let judged = judgement.as_ref();
-    let timeline = judged.and_then(|judgement| Timeline::read(folder, judgement));
-    let timeline = timeline.as_ref();
+    let context = judged.and_then(|judgement| FindingContext::read(&folder.history(), judgement));
+    let context = context.as_ref();
     Ok(Some(TrialRecord {
         id: folder.id().to_owned(),
         started: run.started,
@@ -45,9 +44,9 @@ pub fn read_trial(folder: &RunFolder) -> anyhow::Result<Option<TrialRecord>> {
         verdict: judged.map(|judgement| judgement.verdict),
         lacks: judged.and_then(lacks),
         features: features(&plan),
-        tried: timeline.map(|timeline| tried(&plan, &timeline.effective)),
+        tried: context.map(|context| tried(&plan, &context.timeline.effective())),
         sightings: judged.map_or(Vec::new(), |judgement| {
-            of_store(plan.cluster.system, defects(judgement, timeline))
+            of_store(plan.cluster.system, defects(judgement, context))
         }),
         plan_s: plan.time.as_secs_f64(),
         entries: plan.faults.len(),

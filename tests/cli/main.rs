@@ -18,7 +18,6 @@ mod groups;
 mod histories;
 mod library;
 mod links;
-mod machines;
 mod many_runs;
 mod matrix;
 mod operator_schedules;

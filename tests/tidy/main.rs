@@ -189,7 +189,17 @@ fn arrows_between_rooms_go_one_way() {
     for (room, other) in forbidden {
         let manifest = fs::read_to_string(root().join(room).join("Cargo.toml"))
             .expect("every room has a manifest");
-        for line in manifest.lines().filter(|line| !line.starts_with("name")) {
+        // Any crate that records or predicts a run may use its types.
+        let is_shared = |line: &str| {
+            ["keyquake-invariants", "keyquake-record"]
+                .iter()
+                .any(|name| line.starts_with(name))
+        };
+        let is_independent = ["checker/elle-rs", "node"].contains(&room);
+        for line in manifest
+            .lines()
+            .filter(|line| is_independent || !is_shared(line))
+        {
             if line.starts_with(other) {
                 complaints.push(format!("{room} must not know `{line}`"));
             }

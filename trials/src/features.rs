@@ -4,10 +4,9 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::{LazyLock, PoisonError, RwLock};
 
+use keyquake_findings::stable_hash;
 use serde::de::Visitor;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-
-use crate::stable_hash::stable_hash;
 
 /// All words of this process.
 static WORDS: LazyLock<RwLock<HashMap<&'static str, &'static Feature>>> =

@@ -12,15 +12,9 @@ mod features;
 mod record;
 mod segment;
 mod shard;
-mod sighting;
-mod signature;
-mod stable_hash;
 
 pub use coverage::{Coverage, CoverageSummary, Gap, is_outcome};
 pub use features::Features;
 pub use record::{JobShard, TrialNote, TrialRecord, may_be_spoilt};
 pub use segment::Segment;
 pub use shard::Shard;
-pub use sighting::{Sighting, has, is_about_time};
-pub use signature::Signature;
-pub use stable_hash::stable_hash;

@@ -6,13 +6,12 @@ use std::path::Path;
 
 use anyhow::Context;
 use jiff::Timestamp;
+use keyquake_findings::{Sighting, Signature, has, is_about_time};
 use keyquake_judge::Verdict;
 use serde::{Deserialize, Serialize};
 
 use crate::features::Features;
 use crate::shard::Shard;
-use crate::sighting::{Sighting, has, is_about_time};
-use crate::signature::Signature;
 
 const NOTE: &str = "trial.json";
 const NOTE_FORMAT: u32 = 1;

@@ -4,9 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use anyhow::{Context, ensure};
+use keyquake_findings::stable_hash;
 use serde::{Deserialize, Serialize};
-
-use crate::stable_hash::stable_hash;
 
 /// `3/20`: the third of 20.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -40,8 +40,8 @@ pub use object::{
 pub use operation::Operation;
 pub use options::OptionsError;
 pub use recorder::{
-    FaultRecord, HISTORIES, Invocation, KindLive, Latency, Live, OpName, RecordError, Recorder,
-    Summary, WorkloadLive, object_history,
+    HISTORIES, Invocation, KindLive, Latency, Live, OpName, RecordError, Recorder, Summary,
+    WorkloadLive, object_history,
 };
 pub use runner::{RunError, RunSummary, Setup, WorkloadSummary, run};
 pub use sizes::{EMPTY_VALUE, LENGTH_MAX, with_letters};

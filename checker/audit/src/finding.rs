@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Finding, Location};
 
 /// Of each kind the first findings are kept, and all are counted.
@@ -13,7 +14,7 @@ const PLACES_KEPT_MAX: usize = 4;
 /// All findings. Of many of a kind the first are kept.
 #[derive(Default)]
 pub(crate) struct Findings {
-    kinds: BTreeMap<(&'static str, &'static str), Kind>,
+    kinds: BTreeMap<(Invariant, Anomaly), Kind>,
 }
 
 #[derive(Default)]
@@ -48,8 +49,8 @@ impl Findings {
     /// Adds a finding with a cause of its own.
     pub(crate) fn add(
         &mut self,
-        invariant: &'static str,
-        anomaly: &'static str,
+        invariant: Invariant,
+        anomaly: Anomaly,
         location: Location,
         explanation: impl Into<String>,
     ) {
@@ -57,7 +58,7 @@ impl Findings {
     }
 
     /// Adds a finding as it is.
-    pub(crate) fn push(&mut self, id: &'static str, anomaly: &'static str, finding: Finding) {
+    pub(crate) fn push(&mut self, id: Invariant, anomaly: Anomaly, finding: Finding) {
         self.kinds.entry((id, anomaly)).or_default().add(finding);
     }
 
@@ -65,8 +66,8 @@ impl Findings {
     /// finding. `cause` distinguishes it from other causes of this kind on the node.
     pub(crate) fn add_by_cause(
         &mut self,
-        invariant: &'static str,
-        anomaly: &'static str,
+        invariant: Invariant,
+        anomaly: Anomaly,
         cause: impl fmt::Display,
         location: Location,
         explanation: impl Into<String>,
@@ -92,12 +93,12 @@ impl Findings {
     pub(crate) fn totals(&self) -> BTreeMap<&'static str, u64> {
         let mut totals = BTreeMap::new();
         for ((invariant, _), kind) in &self.kinds {
-            *totals.entry(*invariant).or_default() += kind.count;
+            *totals.entry(invariant.as_str()).or_default() += kind.count;
         }
         totals
     }
 
-    pub(crate) fn of(&self, invariant: &str) -> InvariantFindings {
+    pub(crate) fn of(&self, invariant: Invariant) -> InvariantFindings {
         let kinds = || {
             let all = self.kinds.iter();
             all.filter(move |((of, _), _)| *of == invariant)
@@ -112,12 +113,12 @@ impl Findings {
 }
 
 pub(crate) fn finding(
-    anomaly: &str,
+    anomaly: Anomaly,
     location: Location,
     explanation: impl Into<String>,
 ) -> Finding {
     Finding {
-        anomaly: anomaly.to_owned(),
+        anomaly: anomaly.into(),
         location,
         explanation: explanation.into(),
         places: Some(1),
@@ -141,14 +142,30 @@ mod tests {
         for at in 0..9000 {
             let add = |findings: &mut Findings, node: &str, cause: u64| {
                 let (location, text) = (location(node, at), format!("row {at}"));
-                findings.add_by_cause("ENC-OPEN", "key-unknown", cause, location, text);
+                findings.add_by_cause(
+                    Invariant::EncOpen,
+                    Anomaly::KeyUnknown,
+                    cause,
+                    location,
+                    text,
+                );
             };
             add(&mut findings, "n1", 7);
             add(&mut findings, "n2", 7 + at % 2);
         }
-        findings.add("ENC-OPEN", "moved", location("n1", 1), "one of its own");
-        findings.add("ENC-OPEN", "moved", location("n1", 2), "one of its own");
-        let broken = findings.of("ENC-OPEN");
+        findings.add(
+            Invariant::EncOpen,
+            Anomaly::Moved,
+            location("n1", 1),
+            "one of its own",
+        );
+        findings.add(
+            Invariant::EncOpen,
+            Anomaly::Moved,
+            location("n1", 2),
+            "one of its own",
+        );
+        let broken = findings.of(Invariant::EncOpen);
         assert_eq!((broken.findings, broken.places), (5, 18_002));
         let places: Vec<_> = broken.kept.iter().map(|one| one.places).collect();
         assert_eq!(places, [9000, 4500, 4500, 1, 1].map(Some));
@@ -157,6 +174,6 @@ mod tests {
             first,
             "key-unknown: row 0 (n1 t, log index 0; in 9000 places in all, the next is n1 t, log index 1)"
         );
-        assert_eq!(findings.of("ENC-PLAIN").findings, 0);
+        assert_eq!(findings.of(Invariant::EncPlain).findings, 0);
     }
 }

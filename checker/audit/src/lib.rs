@@ -34,14 +34,13 @@ pub use disk::sparse::{copy as copy_sparse, dig_holes};
 pub use evidence::{
     CallKind, CatchUp, Collection, EVIDENCE_FORMAT, EvidenceIndex, KeyCall, LeaderChange,
     MachineLoad, MemberService, NodeAnswer, NodeCopy, ProcessLoad, ReplicaProgress, RunEvidence,
-    SidecarCopy, TimeApart,
+    SidecarCopy,
 };
-pub use judge::{audit, audit_remembering, invariants};
+pub use judge::{audit, audit_remembering};
 pub use keyquake_formats::canary::Canary;
 pub use keyquake_judge::{Finding, Location, Place, Verdict};
 pub use report::{
     Audit, CanaryCounts, EnvelopeCounts, EvidenceCounts, NeverStored, NodeAudit, Scanned,
-    WrittenTwice,
 };
 pub use scan::{Hit, Needles, Spelling};
 pub use secrets::{Secret, spellings};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use elle_rs::history::{Key, Value};
-use keyquake_judge::{Finding, InvariantVerdict, Location, Place, Verdict};
+use keyquake_judge::{Finding, InvariantVerdict, Location, Place, Verdict, WrittenTwice};
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 use serde_json::json;
@@ -116,20 +116,6 @@ pub struct Audit {
     pub never_stored: Option<NeverStored>,
     /// Values that came back after another one had replaced them; of stores that keep versions.
     pub written_twice: Vec<WrittenTwice>,
-}
-
-/// A value that a store carried out twice, though a client wrote it once.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WrittenTwice {
-    /// The client's key.
-    pub key: Key,
-    pub value: Value,
-    /// The operation that wrote it, by the index of its invocation.
-    pub op: Option<u64>,
-    /// When it was committed first and last, in milliseconds since 1970.
-    pub times_ms: [u64; 2],
-    /// The value that replaced it in the end, if one did.
-    pub replaced_by: Option<Value>,
 }
 
 /// Values that would have a version on the disks if they had been written. Whether they were

@@ -8,26 +8,23 @@
 //! service ([`crate::cause`]), which may have been long before.
 
 use elle_rs::history::{Event, Kind, OutcomeEvent, words};
+use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_record::StarvedTime;
 use keyquake_rollout::Outcome;
 
 use crate::calm::Calm;
 use crate::cause::{self, Cause};
 use crate::certified::Certified;
 use crate::due::DueTimes;
-use crate::expectations::{Expectations, StarvedTime};
+use crate::expectations::Expectations;
 use crate::finding::{Finding, Location};
-use crate::invariant::Invariant;
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::run::{Judge, Run, Workload, count, inconclusive, valid, violated};
 use crate::service::Service;
 use crate::service_stop::{SHOWN, Scope, ServiceKind, ServiceStop};
 use crate::unserved_majority;
 
-pub(crate) const INVARIANT: Invariant = Invariant {
-    id: "AVAIL",
-    meaning: "once a fault is healed, operations succeed again within the recovery bound, and as fast as before",
-};
-const ID: &str = INVARIANT.id;
+const ID: Invariant = Invariant::Avail;
 
 /// The service in all calms, and in those without the times in which the machine was starved.
 pub(crate) struct Availability<'a> {
@@ -501,7 +498,7 @@ fn not_served(
 
 fn unavailable(since_ns: u64, tried: &[u64], explanation: String) -> Finding {
     Finding {
-        anomaly: "unavailable".to_owned(),
+        anomaly: Anomaly::Unavailable.into(),
         ops: tried.iter().copied().take(SHOWN).collect(),
         explanation,
         time_ns: Some(since_ns),

@@ -4,6 +4,7 @@ use elle_rs::levels::Level;
 use elle_rs::linear::{self, Method, Outcome, PartReport};
 use elle_rs::transactions;
 use elle_rs::txn::Decision;
+use keyquake_invariants::Invariant;
 
 use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Verdict};
@@ -52,7 +53,7 @@ pub fn of_operations(report: &linear::Report) -> InvariantVerdict {
         (0, None, None) => (Verdict::Valid, format!("an order explains all: {rests_on}")),
     };
     InvariantVerdict {
-        id: crate::linearizability::INVARIANT.id.to_owned(),
+        id: Invariant::Lin.into(),
         verdict,
         reason,
         findings,
@@ -76,7 +77,7 @@ fn describe_search(report: &linear::Report) -> String {
 /// The id of an isolation level in verdicts.
 fn level_id(level: Level) -> &'static str {
     match level {
-        Level::StrictSerializable => crate::isolation::INVARIANT.id,
+        Level::StrictSerializable => Invariant::Sser.as_str(),
         Level::StrongSessionSerializable => "session-SER",
         Level::Serializable => "SER",
         Level::StrongSnapshotIsolation => "strong-SI",

@@ -3,8 +3,9 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use elle_rs::history::{Event, FaultStep, Kind, Phase};
+use keyquake_record::StarvedTime;
 
-use crate::expectations::{Expectations, StarvedTime};
+use crate::expectations::Expectations;
 use crate::outages::NodeOutages;
 use crate::run::Workload;
 
@@ -80,12 +81,6 @@ impl Calms {
             starved: starved.iter().copied().collect(),
             ..Calms::default()
         }
-    }
-
-    pub fn of(events: &[Event], expectations: &Expectations, starved: &[StarvedTime]) -> Vec<Calm> {
-        let mut calms = Calms::new(expectations, starved);
-        events.iter().for_each(|event| calms.event(event));
-        calms.found
     }
 
     pub fn event(&mut self, event: &Event) {

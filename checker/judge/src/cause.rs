@@ -1,6 +1,9 @@
 //! What ended the service: what happened to the cluster at the time of the last success.
 
-use elle_rs::history::{Event, ExitEvent, FaultStep, words};
+use std::ops::RangeInclusive;
+
+use elle_rs::history::{Event, FaultStep, OutcomeEvent, words};
+use keyquake_record::Timeline;
 use keyquake_rollout::Outcome;
 
 use crate::run::Run;
@@ -21,59 +24,59 @@ pub(crate) struct Cause {
 /// What ended the service between the last success and a moment at which nothing had succeeded since.
 /// What was seen to end processes outweighs what was only done to the cluster.
 pub(crate) fn between(run: &Run<'_>, last_ns: u64, until_ns: u64) -> Option<Cause> {
-    let events = |back_ns: u64| {
-        let from_ns = last_ns.saturating_sub(back_ns);
-        let from = run
-            .events
-            .partition_point(|event| event.time_ns() < from_ns);
-        let rest = run.events[from..].iter();
-        rest.take_while(move |event| event.time_ns() <= until_ns)
+    let from_ns = last_ns.saturating_sub(BEGUN_BEFORE_NS);
+    let from = run
+        .events
+        .partition_point(|event| event.time_ns() < from_ns);
+    let events = run.events[from..].iter();
+    let events = events.take_while(|event| event.time_ns() <= until_ns);
+    let recent = last_ns.saturating_sub(ENDS_BEFORE_NS)..=until_ns;
+    first_exit(run.timeline, &recent).or_else(|| fault_under_way(events, last_ns))
+}
+
+/// Returns the first process that exited or halted in this period. A call that halts every node takes precedence over
+/// exits, and these over the members that the call halted.
+fn first_exit(timeline: &Timeline, period: &RangeInclusive<u64>) -> Option<Cause> {
+    let halt = |is_call: bool| {
+        let OutcomeEvent {
+            fault,
+            subject,
+            observed,
+            evidence,
+            time_ns,
+            ..
+        } = &timeline
+            .outcomes
+            .iter()
+            .find(|outcome| {
+                matches!(outcome.observed, Some(Outcome::Halts(_)))
+                    && outcome.event.node.is_none() == is_call
+                    && period.contains(&outcome.event.time_ns)
+            })?
+            .event;
+        let (at, evidence) = (words::time(*time_ns), shorten(evidence));
+        Some(Cause {
+            fault: Some(*fault),
+            words: format!(
+                "{subject} (step {fault} of the plan) came to `{observed}`, known at {at}: {evidence}"
+            ),
+        })
     };
-    // The first of the highest rank.
-    let ends = events(ENDS_BEFORE_NS).filter_map(end_of_processes);
-    let end = ends.min_by_key(|(rank, _)| *rank);
-    end.map(|(_, cause)| cause)
-        .or_else(|| fault_under_way(events(BEGUN_BEFORE_NS), last_ns))
-}
-
-/// How a node ended, and the line of its log that says why, if that was recorded.
-pub(crate) fn ending(exit: &ExitEvent) -> (&str, Option<&str>) {
-    match exit.ending.split_once(": ") {
-        Some((how, why)) => (how, Some(why)),
-        None => (&exit.ending, None),
-    }
-}
-
-/// A process that ended or halted. A call that halts every node comes before the members that it
-/// halts.
-fn end_of_processes(event: &Event) -> Option<(u8, Cause)> {
-    let at = words::time(event.time_ns());
-    match event {
-        Event::Outcome(outcome) => {
-            let halts = matches!(outcome.observed.parse(), Ok(Outcome::Halts(_)));
-            let cause = Cause {
-                fault: Some(outcome.fault),
-                words: format!(
-                    "{} (step {} of the plan) came to `{}`, known at {at}: {}",
-                    outcome.subject,
-                    outcome.fault,
-                    outcome.observed,
-                    shorten(&outcome.evidence)
-                ),
-            };
-            halts.then_some((u8::from(outcome.node.is_some()) * 2, cause))
-        }
-        Event::Exit(exit) => {
-            let (how, why) = ending(exit);
-            let why = why.map_or_else(String::new, |why| format!(": {why}"));
-            let cause = Cause {
-                fault: None,
-                words: format!("{} {how} at {at}{why}", words::node(exit.node)),
-            };
-            Some((1, cause))
-        }
-        _ => None,
-    }
+    let exit = || {
+        let mut exits = timeline.exits.iter();
+        let (exit, facts) = exits.find(|(exit, _)| period.contains(&exit.time_ns))?;
+        let (node, at) = (words::node(exit.node), words::time(exit.time_ns));
+        let why = facts.log_line.as_ref().map(|line| format!(": {line}"));
+        Some(Cause {
+            fault: None,
+            words: format!(
+                "{node} {} at {at}{}",
+                facts.description,
+                why.unwrap_or_default()
+            ),
+        })
+    };
+    halt(true).or_else(exit).or_else(|| halt(false))
 }
 
 /// The beginning of what a store said at length; all of it stands with the outcome itself.

@@ -6,23 +6,15 @@
 //! clients before there is a barrier does it without one, and then the barrier is not named.
 //! ROL-HALT is about the answers of a member that has halted.
 
-use elle_rs::history::{Event, FaultStep, OutcomeEvent, words};
-use keyquake_rollout::Outcome;
+use elle_rs::history::words;
+use keyquake_invariants::Invariant;
+use keyquake_record::{FaultInterval, StepOutcome, SubjectKind, changes};
+use keyquake_rollout::{Call, Outcome};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Verdict};
-use crate::rollout::outcomes;
-use crate::run::{Operation, Run, changes, count, violated};
-
-const BARRIER: &str = "ROL-BARRIER";
-const HALT: &str = "ROL-HALT";
-const IDEMPOTENT: &str = "ROL-IDEMPOTENT";
-/// The call that turns phase 2 on, as outcomes name it.
-const PHASE_2: &str = "enable-raft-envelope";
-/// The invariants that clients can see broken.
-const OF_CLIENTS: [&str; 4] = ["LIN", "SSER", "DUR", "ERR"];
-const AVAIL: &str = "AVAIL";
+use crate::run::{Operation, Run, count, violated};
 
 /// Adds what the others' findings say of the rollout to its invariants.
 pub(crate) fn add(run: &Run<'_>, invariants: &mut Vec<InvariantVerdict>) {
@@ -39,7 +31,7 @@ pub(crate) fn add(run: &Run<'_>, invariants: &mut Vec<InvariantVerdict>) {
     let barriers = barriers(run);
     let halts = halts(run);
     let (mut at_barriers, mut of_halted) = (Vec::new(), Vec::new());
-    for finding in broken(invariants, &OF_CLIENTS) {
+    for finding in broken(invariants, &Invariant::OF_CLIENTS) {
         let of_finding = || finding.ops.iter().filter_map(|op| operations.get(op));
         let met = |barrier: &&Barrier| {
             of_finding().any(|op| barrier.met(run, op))
@@ -53,7 +45,7 @@ pub(crate) fn add(run: &Run<'_>, invariants: &mut Vec<InvariantVerdict>) {
             of_halted.push(explained_by(finding, &halt.describe()));
         }
     }
-    for finding in broken(invariants, &[AVAIL]) {
+    for finding in broken(invariants, &[Invariant::Avail]) {
         let first = finding.ops.first().and_then(|op| operations.get(op));
         let since = first.map(|operation| operation.asked.time_ns);
         let never_ended = |barrier: &&Barrier| since.is_some_and(|at| barrier.never_ended(run, at));
@@ -61,13 +53,14 @@ pub(crate) fn add(run: &Run<'_>, invariants: &mut Vec<InvariantVerdict>) {
             at_barriers.push(explained_by(finding, &barrier.describe()));
         }
     }
-    add_findings(invariants, BARRIER, at_barriers);
-    add_findings(invariants, HALT, of_halted);
+    add_findings(invariants, Invariant::RolBarrier, at_barriers);
+    add_findings(invariants, Invariant::RolHalt, of_halted);
 }
 
 /// The operations that [`add`] asks about, by the index of their invocations.
 pub(crate) fn operations(invariants: &[InvariantVerdict]) -> FxHashSet<u64> {
-    let findings = broken(invariants, &OF_CLIENTS).chain(broken(invariants, &[AVAIL]));
+    let findings =
+        broken(invariants, &Invariant::OF_CLIENTS).chain(broken(invariants, &[Invariant::Avail]));
     findings
         .flat_map(|finding| finding.ops.iter().copied())
         .collect()
@@ -85,16 +78,19 @@ fn before(
         let ended = operations.get(op).and_then(|op| op.pair.complete);
         ended.is_some_and(|at| run.time_at(at) < barrier.from_ns)
     };
-    let mut same = broken(invariants, &OF_CLIENTS).filter(|finding| finding.anomaly == anomaly);
+    let mut same =
+        broken(invariants, &Invariant::OF_CLIENTS).filter(|finding| finding.anomaly == anomaly);
     same.any(|finding| !finding.ops.is_empty() && finding.ops.iter().all(was_over))
 }
 
 /// The findings under these invariants.
 fn broken<'a>(
     invariants: &'a [InvariantVerdict],
-    ids: &'a [&str],
+    ids: &'a [Invariant],
 ) -> impl Iterator<Item = &'a Finding> {
-    let named = invariants.iter().filter(|one| ids.contains(&&*one.id));
+    let named = invariants
+        .iter()
+        .filter(|one| Invariant::is_among(&one.id, ids));
     named.flat_map(|one| &one.findings)
 }
 
@@ -106,7 +102,7 @@ fn explained_by(finding: &Finding, when: &str) -> Finding {
 }
 
 /// Adds findings to an invariant, which may not have been judged so far.
-fn add_findings(invariants: &mut Vec<InvariantVerdict>, id: &str, mut findings: Vec<Finding>) {
+fn add_findings(invariants: &mut Vec<InvariantVerdict>, id: Invariant, mut findings: Vec<Finding>) {
     if findings.is_empty() {
         return;
     }
@@ -133,27 +129,25 @@ struct Barrier {
 }
 
 fn barriers(run: &Run<'_>) -> Vec<Barrier> {
-    let calls = outcomes(run).filter(|event| {
-        let observed = event.observed.parse::<Outcome>();
+    let call = Call::EnableRaftEnvelope.to_string();
+    let cutover = SubjectKind::Call { call };
+    let calls = run.timeline.outcomes.iter().filter(|outcome| {
         // Where phase 2 is on already, the call changes nothing.
-        event.subject.starts_with(PHASE_2)
-            && event.invariant != IDEMPOTENT
-            && matches!(observed, Ok(Outcome::Accepted | Outcome::Indeterminate))
+        outcome.facts.subject.kind == cutover
+            && outcome.event.invariant != Invariant::RolIdempotent
+            && matches!(
+                outcome.observed,
+                Some(Outcome::Accepted | Outcome::Indeterminate)
+            )
     });
-    let barrier = |event: &OutcomeEvent| Barrier {
-        from_ns: armed(run, event.fault).unwrap_or(event.time_ns),
-        until_ns: event.time_ns,
+    let barrier = |StepOutcome { event, .. }: &StepOutcome| {
+        let step = run.timeline.faults.get(&event.fault);
+        Barrier {
+            from_ns: step.map_or(event.time_ns, FaultInterval::start_ns),
+            until_ns: event.time_ns,
+        }
     };
     calls.map(barrier).collect()
-}
-
-fn armed(run: &Run<'_>, number: u32) -> Option<u64> {
-    run.events.iter().find_map(|event| match event {
-        Event::Fault(fault) if fault.fault == number && fault.step == FaultStep::Armed => {
-            Some(fault.time_ns)
-        }
-        _ => None,
-    })
 }
 
 impl Barrier {
@@ -193,8 +187,11 @@ struct Halt {
 
 fn halts(run: &Run<'_>) -> Vec<Halt> {
     let mut halts: Vec<Halt> = Vec::new();
-    for event in outcomes(run) {
-        let (Some(node), Ok(observed)) = (event.node, event.observed.parse::<Outcome>()) else {
+    for StepOutcome {
+        event, observed, ..
+    } in &run.timeline.outcomes
+    {
+        let (Some(node), Some(observed)) = (event.node, observed) else {
             continue;
         };
         // What was found of its files or keys says nothing of its process.

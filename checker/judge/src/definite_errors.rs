@@ -3,19 +3,15 @@
 use elle_rs::Finding;
 use elle_rs::history::pairs::{Outcome, Pair};
 use elle_rs::history::{Action, Event, Key, Step, Value, words};
+use keyquake_invariants::{Anomaly, Invariant};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::certified::Certified;
 use crate::expectations::Expectations;
-use crate::invariant::Invariant;
 use crate::judgement::InvariantVerdict;
 use crate::run::{Judge, Operation, Run, anomalies, valid, violated};
 
-pub(crate) const INVARIANT: Invariant = Invariant {
-    id: "ERR",
-    meaning: "an operation answered with a definite error took no effect",
-};
-const ID: &str = INVARIANT.id;
+const ID: Invariant = Invariant::Err;
 
 /// The operations that were answered as failed, and took effect.
 #[derive(Default)]
@@ -216,7 +212,12 @@ fn finding(run: &Run<'_>, put: Put, failed: Pair, observer: &Operation<'_>) -> F
     ops.sort_unstable();
     Finding {
         // Elle's name for it in lists, and the one for registers.
-        anomaly: if is_list { "G1a" } else { "dirty-read" }.to_owned(),
+        anomaly: if is_list {
+            Anomaly::G1a
+        } else {
+            Anomaly::DirtyRead
+        }
+        .into(),
         key: Some(key),
         ops,
         explanation: format!(

@@ -9,12 +9,13 @@ use std::io;
 use std::path::Path;
 
 use elle_rs::history::Kind;
+use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_record::{ObjectEntry, object_entries};
 use serde_json::Value;
 
 use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::lifetime::{Contradiction, Lifetime, Presence, Span};
-use crate::object_entry::{ObjectEntry, object_entries};
 use crate::run::{count, inconclusive, valid, violated};
 
 /// The name of this model in workloads.
@@ -56,7 +57,7 @@ struct DeletedKey {
 }
 
 /// Judges such a history, for the invariant of this id.
-pub(crate) fn judge(id: &str, path: &Path) -> io::Result<InvariantVerdict> {
+pub(crate) fn judge(id: Invariant, path: &Path) -> io::Result<InvariantVerdict> {
     let mut keys: BTreeMap<u64, DeletedKey> = BTreeMap::new();
     let mut open: HashMap<u32, (ObjectEntry, Value)> = HashMap::new();
     let mut take = |asked: (ObjectEntry, Value), answer: Option<&ObjectEntry>| {
@@ -170,7 +171,7 @@ impl DeletedKey {
     }
 
     /// What contradicts this model: the anomaly, the operations and the explanation.
-    fn contradictions(&self) -> Vec<(&'static str, Vec<u64>, String)> {
+    fn contradictions(&self) -> Vec<(Anomaly, Vec<u64>, String)> {
         let lifetimes = self.lifetimes();
         let mut wrong = Vec::new();
         let mut presences: Vec<(u64, Lifetime, Option<Presence>)> = Vec::new();
@@ -193,7 +194,7 @@ impl DeletedKey {
                     "line {} found element {element}, which was never added",
                     at + 1
                 );
-                wrong.push(("thin-air", vec![at], text));
+                wrong.push((Anomaly::ThinAir, vec![at], text));
             }
         }
         // What follows from one wrong element would be told of all sizes.
@@ -209,7 +210,7 @@ impl DeletedKey {
     fn wrong_sizes(
         &self,
         elements: &[(u64, Lifetime, Option<Presence>)],
-    ) -> Option<(&'static str, Vec<u64>, String)> {
+    ) -> Option<(Anomaly, Vec<u64>, String)> {
         self.operations.iter().find_map(|operation| {
             let (least, most) = match operation.look {
                 Look::Size(size) => (size, size),
@@ -231,7 +232,7 @@ impl DeletedKey {
                 ),
                 _ => format!("line {line} found the key in use, but it was empty"),
             };
-            Some(("wrong-size", vec![span.start], text))
+            Some((Anomaly::WrongSize, vec![span.start], text))
         })
     }
 }
@@ -248,7 +249,7 @@ impl Operation {
 /// Two elements of a string that were both certainly there at one moment.
 fn two_at_once(
     elements: &[(u64, Lifetime, Option<Presence>)],
-) -> Option<(&'static str, Vec<u64>, String)> {
+) -> Option<(Anomaly, Vec<u64>, String)> {
     let shown = elements.iter().filter_map(|(element, lifetime, presence)| {
         let last = lifetime.found.iter().map(|read| read.start).max()?;
         let from = presence.as_ref()?.from;
@@ -265,19 +266,19 @@ fn two_at_once(
         last + 1,
         added + 1
     );
-    Some(("stale-read", vec![*last, *added], text))
+    Some((Anomaly::StaleRead, vec![*last, *added], text))
 }
 
 fn explain(
     element: u64,
     lifetime: &Lifetime,
     contradiction: Contradiction,
-) -> (&'static str, Vec<u64>, String) {
+) -> (Anomaly, Vec<u64>, String) {
     let added = lifetime.added.start;
     let added_at = added + 1;
     match contradiction {
         Contradiction::TooEarly(read) => (
-            "thin-air",
+            Anomaly::ThinAir,
             vec![read.start, added],
             format!(
                 "line {} found element {element} before it was added in line {added_at}",
@@ -285,7 +286,7 @@ fn explain(
             ),
         ),
         Contradiction::Lost(read) => (
-            "lost",
+            Anomaly::Lost,
             vec![added, read.start],
             format!(
                 "line {} missed element {element}, which line {added_at} had added and nothing had deleted",
@@ -293,7 +294,7 @@ fn explain(
             ),
         ),
         Contradiction::Returned(gone, read) => (
-            "deleted-value",
+            Anomaly::DeletedValue,
             vec![added, gone.start, read.start],
             format!(
                 "line {} found element {element} of line {added_at}, which was gone since line {}",
@@ -304,7 +305,7 @@ fn explain(
     }
 }
 
-fn conclude(id: &str, keys: &BTreeMap<u64, DeletedKey>) -> InvariantVerdict {
+fn conclude(id: Invariant, keys: &BTreeMap<u64, DeletedKey>) -> InvariantVerdict {
     let operations = || keys.values().flat_map(|key| &key.operations);
     let looks = operations().filter(|one| !matches!(one.look, Look::Nothing));
     let looks = looks.count();
@@ -320,7 +321,7 @@ fn conclude(id: &str, keys: &BTreeMap<u64, DeletedKey>) -> InvariantVerdict {
         let mut kinds = BTreeMap::new();
         for (anomaly, ops, explanation) in operations.contradictions() {
             let finding = kinds.entry(anomaly).or_insert_with(|| Finding {
-                anomaly: anomaly.to_owned(),
+                anomaly: anomaly.into(),
                 key: Some(*key),
                 ops,
                 explanation,

@@ -8,12 +8,13 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
+use keyquake_invariants::Anomaly;
 use serde_json::Value;
 
 use crate::finding::Finding;
 
 /// The first word of a client's note on such an answer.
-const ANOMALY: &str = "duplicate-elements";
+const ANOMALY: Anomaly = Anomaly::DuplicateElements;
 /// The words of the note before the element.
 const UNNAMED: &str = "corrupt-value: an element is there several times";
 
@@ -26,13 +27,13 @@ pub(crate) struct Duplicates {
 impl Duplicates {
     /// Takes a client's note on the answer to an operation; `false` if it is about something else.
     pub fn take(&mut self, key: Option<u64>, note: &str, operation: u64) -> bool {
-        let what = match note.strip_prefix(ANOMALY) {
+        let what = match note.strip_prefix(ANOMALY.as_str()) {
             Some(what) => what.trim_start_matches(": "),
             None if note == UNNAMED => "an element is there several times",
             None => return false,
         };
         let new = || Finding {
-            anomaly: ANOMALY.to_owned(),
+            anomaly: ANOMALY.into(),
             key,
             ops: vec![operation],
             explanation: what.to_owned(),

@@ -4,26 +4,23 @@
 //! of its key. Of a register only the last values can be seen: a write is lost if each final
 //! read saw a value (or nil) that was already history when the write began.
 
-use elle_rs::Finding;
-use elle_rs::history::pairs::{Outcome, Pair};
-use elle_rs::history::{Action, Key, Step, Value, words};
-use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::BTreeMap;
 use std::fmt;
 
+use elle_rs::Finding;
+use elle_rs::history::pairs::{Outcome, Pair};
+use elle_rs::history::{Action, Key, Step, Value, words};
+use keyquake_invariants::{Anomaly, Invariant};
+use rustc_hash::{FxHashMap, FxHashSet};
+
 use crate::certified::Certified;
 use crate::expectations::Expectations;
-use crate::invariant::Invariant;
 use crate::judgement::InvariantVerdict;
 use crate::run::{
     Judge, Operation, Run, anomalies, count, first_few, inconclusive, valid, violated,
 };
 
-pub(crate) const INVARIANT: Invariant = Invariant {
-    id: "DUR",
-    meaning: "every acknowledged write is still there after all faults are healed",
-};
-const ID: &str = INVARIANT.id;
+const ID: Invariant = Invariant::Dur;
 
 /// What was looked at, and found.
 #[derive(Default)]
@@ -178,7 +175,7 @@ fn lost_appends(run: &Run<'_>, key: Key, reads: usize, lost: &[&(Value, Pair)]) 
         String::new()
     };
     Finding {
-        anomaly: "lost-append".to_owned(),
+        anomaly: Anomaly::LostAppend.into(),
         key: Some(key),
         ops: indices(run, lost.iter().map(|(_, pair)| pair)),
         explanation: format!(
@@ -284,7 +281,7 @@ fn lost_write(run: &Run<'_>, key: Key, register: &Register, last: Pair) -> Findi
     let complete = last.complete.map_or(0, |at| run.time_at(at));
     let read = register.reads.first().map(|(_, pair)| pair);
     Finding {
-        anomaly: "lost-write".to_owned(),
+        anomaly: Anomaly::LostWrite.into(),
         key: Some(key),
         ops: indices(run, read.into_iter().chain([&last])),
         explanation: format!(

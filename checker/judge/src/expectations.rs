@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use elle_rs::history::Key;
-use serde::{Deserialize, Serialize};
+use keyquake_record::{Facts, Leadership, StarvedTime, TimeApart};
 
 /// The bounds a run is judged by, and what is known of its faults and leaders.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +44,10 @@ pub struct Expectations {
     pub member_changes: BTreeMap<u32, MemberChange>,
     /// Which node led, oldest first; empty if that was not recorded.
     pub leaders: Vec<Leadership>,
+    /// When the Raft groups had different leaders, oldest first.
+    pub leaders_apart: Vec<TimeApart>,
+    /// The stored facts of the history's events.
+    pub facts: Facts,
     /// Whether the other nodes refuse changes by design.
     pub changes_at_leader_only: bool,
     /// Whether a former leader may answer reads with older values, until it hears of the next one.
@@ -69,14 +73,6 @@ impl KeyGroups {
     }
 }
 
-/// A time in which processes waited for a processor so much that a store can't be blamed for being slow.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StarvedTime {
-    /// When it began, in nanoseconds since the run began.
-    pub from_ns: u64,
-    pub until_ns: u64,
-}
-
 /// A time in which a fault changed the clocks of nodes, with their greatest errors in that time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WrongClock {
@@ -87,11 +83,6 @@ pub struct WrongClock {
     pub behind_ns: u64,
 }
 
-/// The name of a fault in its title, which may have details: `power-loss like ext4, draw 8`.
-pub(crate) fn fault_name(title: &str) -> &str {
-    title.split(' ').next().unwrap_or_default()
-}
-
 /// What a fault does to the cluster while it lasts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultEffect {
@@ -99,7 +90,7 @@ pub enum FaultEffect {
     TakesAway,
     /// Its nodes are slow, fail or come and go, and may still lead.
     Hampers,
-    /// It cuts links, which its evidence names.
+    /// It cuts links, which its facts list.
     CutsLinks,
 }
 
@@ -111,14 +102,6 @@ pub struct MemberChange {
     pub votes: bool,
 }
 
-/// The time in which one node led; it lasts until the next one begins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Leadership {
-    /// When the nodes first said so, in nanoseconds since the run began.
-    pub since_ns: u64,
-    pub node: u16,
-}
-
 /// The faults that end nodes, by name. Once one of them is healed, its nodes have to serve again.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EndingFaults {
@@ -128,14 +111,9 @@ pub struct EndingFaults {
 }
 
 impl EndingFaults {
-    /// Whether a fault with this title always ends its nodes.
-    pub(crate) fn always_end(&self, title: &str) -> bool {
-        self.always.contains(&fault_name(title))
-    }
-
-    /// Whether a fault with this title may end its nodes.
-    pub(crate) fn may_end(&self, title: &str) -> bool {
-        self.always_end(title) || self.sometimes.contains(&fault_name(title))
+    /// Whether a fault of this kind may stop its nodes.
+    pub(crate) fn may_end(&self, kind: &str) -> bool {
+        self.always.contains(&kind) || self.sometimes.contains(&kind)
     }
 }
 
@@ -158,6 +136,8 @@ impl Expectations {
             members: None,
             member_changes: BTreeMap::new(),
             leaders: Vec::new(),
+            leaders_apart: Vec::new(),
+            facts: Facts::default(),
             changes_at_leader_only: false,
             former_leaders_answer: false,
             key_groups: KeyGroups::default(),

@@ -9,10 +9,10 @@ use std::io;
 use std::path::Path;
 
 use elle_rs::history::{Key, Kind};
+use keyquake_record::{ObjectEntry, object_entries};
 use serde_json::Value;
 
 use crate::expectations::WrongClock;
-use crate::object_entry::{ObjectEntry, object_entries};
 
 /// An element that expires, by its key and value.
 type Element = (Option<Key>, u64);

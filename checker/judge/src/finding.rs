@@ -4,6 +4,8 @@ use std::fmt;
 use std::path::Path;
 
 use elle_rs::history::{Key, words};
+use keyquake_invariants::Anomaly;
+use keyquake_record::{FindingFacts, legacy};
 use serde::{Deserialize, Serialize};
 
 use crate::place::Place;
@@ -35,12 +37,16 @@ pub struct Finding {
     /// What the store's own log says of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub said: Option<String>,
-    /// What tells it from others of the same anomaly, and is the same in every run: the call, the workload.
+    /// A key that distinguishes it from other findings of the same anomaly: the call, the workload. It is part of
+    /// finding IDs, and is never reworded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub about: Option<String>,
-    /// What the evidence says of its cause, in words that are the same in every run.
+    /// A key for its cause, as far as the evidence shows it. It is part of finding IDs too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mechanism: Option<String>,
+    /// Missing in verdicts of released versions; read it with [`Finding::circumstances`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub facts: Option<FindingFacts>,
 }
 
 /// Where something was seen, as far as that is known.
@@ -129,6 +135,17 @@ impl fmt::Display for Finding {
 }
 
 impl Finding {
+    /// Returns its facts, also if a released version stored it.
+    pub fn circumstances(&self) -> Option<FindingFacts> {
+        let recovered = || legacy::finding(self.about.as_deref()?);
+        self.facts.clone().or_else(recovered)
+    }
+
+    /// Whether the anomaly is one of these.
+    pub fn is_any(&self, anomalies: &[Anomaly]) -> bool {
+        Anomaly::is_among(&self.anomaly, anomalies)
+    }
+
     /// The first place on the disks, in words, and how many more there are.
     pub fn whereabouts(&self) -> String {
         let first = &self.location;
@@ -142,9 +159,9 @@ impl Finding {
     }
 
     /// A finding about a node, or about the cluster, rather than about operations.
-    pub(crate) fn of_node(anomaly: &str, node: Option<u16>, explanation: String) -> Finding {
+    pub(crate) fn of_node(anomaly: Anomaly, node: Option<u16>, explanation: String) -> Finding {
         Finding {
-            anomaly: anomaly.to_owned(),
+            anomaly: anomaly.into(),
             explanation,
             location: node.map(Location::of_node).unwrap_or_default(),
             ..Finding::default()

@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 
 use elle_rs::history::file::TornTail;
 use elle_rs::history::{Action, Event, FaultStep, Kind, Op, Phase, Step};
+use keyquake_invariants::{Anomaly, Invariant};
 
 use crate::certified::Judged;
 use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::recorded::Recorded;
-use crate::{isolation, linearizability};
 
 /// How long after a fault a former leader may not have heard of the next one.
 const HEARS_WITHIN_NS: u64 = 1_000_000_000;
@@ -84,7 +84,7 @@ fn reads(action: &Action) -> bool {
 pub(crate) fn may_explain(verdict: &InvariantVerdict) -> bool {
     let is_order = |one: &Finding| {
         let name = one.anomaly.as_str();
-        ["stale-read", "nonlinearizable"].contains(&name)
+        one.is_any(&[Anomaly::StaleRead, Anomaly::Nonlinearizable])
             || name.ends_with("-realtime")
             || name.ends_with("-process")
     };
@@ -127,8 +127,8 @@ pub(crate) fn judge_again<E>(
     judged: &mut Judged,
     again: impl FnOnce() -> Result<Judged, E>,
 ) -> Result<(), E> {
-    let ids = [linearizability::INVARIANT.id, isolation::INVARIANT.id];
-    let is_about = |one: &InvariantVerdict| ids.contains(&one.id.as_str()) && may_explain(one);
+    let ids = [Invariant::Lin, Invariant::Sser];
+    let is_about = |one: &InvariantVerdict| Invariant::is_among(&one.id, &ids) && may_explain(one);
     if !judged.judgement.invariants.iter().any(is_about) {
         return Ok(());
     }

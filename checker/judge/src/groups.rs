@@ -7,25 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use elle_rs::history::Kind;
+use keyquake_invariants::{Anomaly, Invariant};
 
-use crate::invariant::Invariant;
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::run::{inconclusive, valid};
 
-pub(crate) const ATOMIC: Invariant = Invariant {
-    id: "GROUP-ATOMIC",
-    meaning: "a transaction over several Raft groups takes effect in all or in none, and no other one sees a part of it",
-};
-pub(crate) const ORDER: Invariant = Invariant {
-    id: "GROUP-ORDER",
-    meaning: "the transactions of all Raft groups have one order, in real time",
-};
-
-/// The anomaly of AVAIL for all that a store refuses while different nodes lead its groups.
-pub const LEADERS_APART: &str = "leaders-apart";
-
 /// Anomalies that snapshot isolation forbids although every transaction is seen whole.
-const FORKS: [&str; 2] = ["G-nonadjacent", "long-fork"];
+const FORKS: [Anomaly; 2] = [Anomaly::GNonadjacent, Anomaly::LongFork];
 
 /// The transactions that write to several groups and have no answer. One of them may have taken effect in part without
 /// any read that shows both parts, and its groups can't tell.
@@ -68,9 +56,9 @@ pub(crate) fn tell_apart<E>(
     recheck: impl Fn(Recheck) -> Result<Option<InvariantVerdict>, E>,
     open_writes: impl FnOnce() -> Result<OpenWrites, E>,
 ) -> Result<Vec<InvariantVerdict>, E> {
-    let both = |verdict: fn(&str, String) -> InvariantVerdict, reason: &str| {
-        let of = |invariant: Invariant| verdict(invariant.id, format!("{workload}: {reason}"));
-        Ok(vec![of(ATOMIC), of(ORDER)])
+    let both = |verdict: fn(Invariant, String) -> InvariantVerdict, reason: &str| {
+        let of = |invariant: Invariant| verdict(invariant, format!("{workload}: {reason}"));
+        Ok(vec![of(Invariant::GroupAtomic), of(Invariant::GroupOrder)])
     };
     match whole.verdict {
         Verdict::Valid => {
@@ -93,7 +81,7 @@ pub(crate) fn tell_apart<E>(
     let reasons = reasons.map(|(group, part)| format!("within group {group}: {}", part.reason));
     whole.reason = match worst {
         Some(_) => Vec::from_iter(reasons).join("; "),
-        None => format!("judged by {}", ATOMIC.id),
+        None => format!("judged by {}", Invariant::GroupAtomic),
     };
     whole.findings = Vec::from_iter(parts.into_iter().flat_map(|(_, part)| part.findings));
     if whole.verdict == Verdict::Violated {
@@ -102,24 +90,28 @@ pub(crate) fn tell_apart<E>(
         return both(inconclusive, reason);
     }
     let as_of = |invariant: Invariant, verdict: InvariantVerdict| InvariantVerdict {
-        id: invariant.id.to_owned(),
+        id: invariant.into(),
         reason: format!("{workload}: {}", verdict.reason),
         ..verdict
     };
     let mut atomic = recheck(Recheck::Snapshots)?.unwrap_or_else(|| across.clone());
-    atomic
-        .findings
-        .retain(|one| !FORKS.contains(&&*one.anomaly));
+    atomic.findings.retain(|one| !one.is_any(&FORKS));
     if !atomic.findings.is_empty() {
-        return Ok(vec![as_of(ATOMIC, atomic)]);
+        return Ok(vec![as_of(Invariant::GroupAtomic, atomic)]);
     }
     let open = open_writes()?.all;
     let mut findings = across.findings.iter();
     if findings.any(|one| one.ops.iter().any(|op| open.contains(op))) {
-        return Ok(vec![as_of(ATOMIC, across)]);
+        return Ok(vec![as_of(Invariant::GroupAtomic, across)]);
     }
     if atomic.verdict != Verdict::Inconclusive {
-        atomic = valid(ATOMIC.id, "no transaction was seen in part".to_owned());
+        atomic = valid(
+            Invariant::GroupAtomic,
+            "no transaction was seen in part".to_owned(),
+        );
     }
-    Ok(vec![as_of(ATOMIC, atomic), as_of(ORDER, across)])
+    Ok(vec![
+        as_of(Invariant::GroupAtomic, atomic),
+        as_of(Invariant::GroupOrder, across),
+    ])
 }

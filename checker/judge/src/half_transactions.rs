@@ -2,6 +2,7 @@
 //! one has none of them.
 
 use elle_rs::history::{Action, Event, Key, Kind, Op, Phase, Step, Value, words};
+use keyquake_invariants::Anomaly;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::expectations::KeyGroups;
@@ -96,7 +97,7 @@ pub(crate) fn find<H: Recorded + ?Sized>(
         let halves = reads.halves(&Vec::from_iter(appends), groups);
         if let Some([(key, kept), (other, lost)]) = halves.filter(|_| findings.len() < FINDINGS_MAX) {
             findings.push(Finding {
-                anomaly: "half-transaction".to_owned(),
+                anomaly: Anomaly::HalfTransaction.into(),
                 ops: vec![op.index],
                 explanation: format!(
                     "the transaction that process {} began at {} has appended {kept} to key {key} in group {}, and \

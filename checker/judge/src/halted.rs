@@ -4,10 +4,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use elle_rs::history::Event;
+use keyquake_record::Timeline;
 use keyquake_rollout::Outcome;
-
-use crate::rollout::is_unmet;
 
 #[derive(Default)]
 pub(crate) struct HaltedTimes {
@@ -16,23 +14,19 @@ pub(crate) struct HaltedTimes {
 }
 
 impl HaltedTimes {
-    pub fn of(events: &[Event]) -> HaltedTimes {
+    pub fn of(timeline: &Timeline) -> HaltedTimes {
         let mut times = HaltedTimes::default();
-        for event in events {
-            let Event::Outcome(outcome) = event else {
-                continue;
-            };
-            let (Some(node), Ok(observed)) = (outcome.node, outcome.observed.parse::<Outcome>())
-            else {
+        for outcome in &timeline.outcomes {
+            let (Some(node), time_ns) = (outcome.event.node, outcome.event.time_ns) else {
                 continue;
             };
             let of_node = times.by_node.entry(node).or_default();
             let last = of_node.last_mut().filter(|last| last.end == u64::MAX);
-            match (observed, last) {
-                (Outcome::Halts(_) | Outcome::Refused(_), None) if !is_unmet(outcome) => {
-                    of_node.push(outcome.time_ns..u64::MAX);
+            match last {
+                None if outcome.is_halt_or_rejection() && !outcome.is_violation() => {
+                    of_node.push(time_ns..u64::MAX);
                 }
-                (Outcome::Serves, Some(last)) => last.end = outcome.time_ns,
+                Some(last) if outcome.observed == Some(Outcome::Serves) => last.end = time_ns,
                 _ => {}
             }
         }

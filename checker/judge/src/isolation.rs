@@ -3,23 +3,18 @@
 use elle_rs::history::{Action, Event, Step};
 use elle_rs::list_append::{Decision, Level, Malformed, Outcome, certificate, check_store};
 use elle_rs::txn::{FromEvents, Store};
+use keyquake_invariants::Invariant;
 
 use crate::certified::Certified;
 use crate::expectations::Expectations;
 use crate::groups::{self, OpenWrites, Recheck};
-use crate::half_transactions;
-use crate::invariant::Invariant;
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::last_tries::reopened;
-use crate::no_value;
 use crate::recorded::Recorded;
 use crate::run::{Judge, Run, Workload, anomalies, inconclusive, valid, violated};
+use crate::{half_transactions, no_value};
 
-pub(crate) const INVARIANT: Invariant = Invariant {
-    id: "SSER",
-    meaning: "list-append transactions behave as if they ran one at a time, in real-time order",
-};
-const ID: &str = INVARIANT.id;
+const ID: Invariant = Invariant::Sser;
 
 /// All transactions, in the compact form of their checker.
 #[derive(Default)]
@@ -143,7 +138,7 @@ pub(crate) fn tell_groups_apart<H: Recorded + ?Sized>(
         let halves = half_transactions::find(history, key_groups)?;
         if !halves.is_empty() {
             let reason = "append: transactions have stayed half done".to_owned();
-            across = vec![violated(groups::ATOMIC.id, reason, halves)];
+            across = vec![violated(Invariant::GroupAtomic, reason, halves)];
         }
     }
     if was_violated && whole.verdict != Verdict::Violated {

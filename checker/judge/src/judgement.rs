@@ -5,12 +5,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use elle_rs::history::file::TornTail;
+use keyquake_invariants::Invariant;
 use serde::{Deserialize, Serialize};
 
 use crate::finding::Finding;
-
-/// The prefix of the invariants about the suite itself, which come last.
-const OWN: &str = "SELF-";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -63,7 +61,8 @@ pub struct Judgement {
 
 impl Judgement {
     /// The verdict on one invariant, if it was judged.
-    pub fn invariant(&self, id: &str) -> Option<&InvariantVerdict> {
+    pub fn invariant(&self, id: impl AsRef<str>) -> Option<&InvariantVerdict> {
+        let id = id.as_ref();
         self.invariants.iter().find(|invariant| invariant.id == id)
     }
 
@@ -88,7 +87,9 @@ impl Judgement {
             old.verdict = old.verdict.max(new.verdict);
             old.findings.extend(new.findings);
         } else {
-            let own = all.iter().position(|one| one.id.starts_with(OWN));
+            let own = all
+                .iter()
+                .position(|one| Invariant::is_among(&one.id, &Invariant::OF_SUITE));
             all.insert(own.unwrap_or(all.len()), new);
         }
         self.total();

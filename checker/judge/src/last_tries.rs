@@ -7,8 +7,7 @@
 use std::borrow::Cow;
 
 use elle_rs::history::{Event, Kind, Op};
-
-use crate::run::changes;
+use keyquake_record::changes;
 
 /// The classes that such answers were recorded under.
 const CLASSES: [&str; 10] = [

@@ -9,6 +9,7 @@ use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
 use elle_rs::history::words;
+use keyquake_invariants::{Anomaly, Invariant};
 use serde::Deserialize;
 
 use crate::calm::Calm;
@@ -64,7 +65,7 @@ struct Register {
 
 /// Judges such a history, for the invariant of this id.
 pub(crate) fn judge(
-    id: &str,
+    id: Invariant,
     path: &Path,
     calms: &[Calm],
     bound_ns: u64,
@@ -115,12 +116,12 @@ pub(crate) fn judge(
 }
 
 fn conclude(
-    id: &str,
+    id: Invariant,
     registers: &BTreeMap<u64, Register>,
     calms: &[Calm],
     bound_ns: u64,
 ) -> InvariantVerdict {
-    let mut findings: BTreeMap<(&str, Option<String>), Finding> = BTreeMap::new();
+    let mut findings: BTreeMap<(Anomaly, Option<String>), Finding> = BTreeMap::new();
     let (mut reads, mut latest_ns) = (0, 0);
     for (key, register) in registers {
         let replaced = Replacements::of(register);
@@ -148,12 +149,12 @@ fn conclude(
                     let text = format!(
                         "a read of key {key} gave {value}, which had been replaced for {late} without a fault"
                     );
-                    ("stale-read", text)
+                    (Anomaly::StaleRead, text)
                 }
             };
             let finding = findings.entry((anomaly, read.node.clone()));
             let finding = finding.or_insert_with(|| Finding {
-                anomaly: anomaly.to_owned(),
+                anomaly: anomaly.into(),
                 key: Some(*key),
                 explanation,
                 location: Location {
@@ -183,9 +184,9 @@ fn conclude(
     }
 }
 
-fn why(anomaly: &str) -> &'static str {
+fn why(anomaly: Anomaly) -> &'static str {
     match anomaly {
-        "dirty-read" => "whose write was refused",
+        Anomaly::DirtyRead => "whose write was refused",
         _ => "which was never written until then",
     }
 }
@@ -218,15 +219,15 @@ impl Replacements {
 
     /// Since when the value that was read had certainly been replaced, if it had. The error: the anomaly of a
     /// value that can't have been there.
-    fn by_then(&self, register: &Register, read: &Read) -> Result<Option<u64>, &'static str> {
+    fn by_then(&self, register: &Register, read: &Read) -> Result<Option<u64>, Anomaly> {
         let written_ns = match read.value.map(|value| register.writes.get(&value)) {
             None => None,
             Some(Some(write)) if write.begun_ns < read.ended_ns => match write.ended {
                 Ended::At(ended_ns) => Some(ended_ns),
-                Ended::Refused => return Err("dirty-read"),
+                Ended::Refused => return Err(Anomaly::DirtyRead),
                 Ended::Unknown => return Ok(None),
             },
-            Some(_) => return Err("thin-air"),
+            Some(_) => return Err(Anomaly::ThinAir),
         };
         let next = |written_ns| {
             let later = self

@@ -6,10 +6,11 @@ use elle_rs::Finding;
 use elle_rs::certificate::{Certificate, CertifiedPart};
 use elle_rs::history::Key;
 use elle_rs::linear::{ModelName, Options, Outcome, certificate, check_run};
+use keyquake_invariants::Invariant;
+use keyquake_record::Leadership;
 
 use crate::certified::{Certified, OPERATIONS_MAX};
-use crate::expectations::{Expectations, Leadership};
-use crate::invariant::Invariant;
+use crate::expectations::Expectations;
 use crate::judgement::{InvariantVerdict, Stats};
 use crate::no_value;
 use crate::run::{
@@ -17,11 +18,7 @@ use crate::run::{
 };
 use crate::stale_read::{self, StaleRead};
 
-pub(crate) const INVARIANT: Invariant = Invariant {
-    id: "LIN",
-    meaning: "every register behaves as if its operations ran one at a time, in real-time order",
-};
-const ID: &str = INVARIANT.id;
+const ID: Invariant = Invariant::Lin;
 
 /// The results of all registers so far.
 #[derive(Default)]

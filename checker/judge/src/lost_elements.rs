@@ -8,10 +8,11 @@ use std::io;
 use std::path::Path;
 
 use elle_rs::history::{Key, Kind};
+use keyquake_invariants::Anomaly;
+use keyquake_record::{ObjectEntry, object_entries};
 use serde_json::Value;
 
 use crate::finding::Finding;
-use crate::object_entry::{ObjectEntry, object_entries};
 use crate::run::count;
 
 /// An acknowledged addition, by the positions of its invocation and its answer.
@@ -84,7 +85,7 @@ fn finding(node: &str, lost: &[(&Addition, &LastRead)]) -> Option<Finding> {
     let (added, read) = lost.first()?;
     let Addition { key, element, .. } = added;
     Some(Finding {
-        anomaly: "lost-element".to_owned(),
+        anomaly: Anomaly::LostElement.into(),
         key: Some(*key),
         ops: vec![added.begun, read.begun],
         explanation: format!(

@@ -1,18 +1,16 @@
 //! The times of a run in which a fault lasts and a majority is left alone: up, connected and not slowed.
 //!
-//! What a fault does to its nodes is known by its name, and which links it cuts by its evidence. While an
+//! What a fault does to its nodes is known by its kind, and which links it cuts by its facts. While an
 //! operator's step is under way, or the cluster can't serve by design, no majority is looked for.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use elle_rs::history::{Event, FaultEvent, FaultStep, Kind, Phase};
+use keyquake_record::{Facts, FaultFacts, Leadership, StarvedTime};
 use keyquake_rollout::Outcome;
 
-use crate::expectations::{
-    Expectations, FaultEffect, Leadership, MemberChange, StarvedTime, fault_name,
-};
+use crate::expectations::{Expectations, FaultEffect, MemberChange};
 use crate::outages::NodeOutages;
-use crate::run::node_position;
 
 /// A time in which the same members must serve though a fault lasts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,6 +59,7 @@ pub(crate) struct Majorities {
     found: Vec<MajorityTime>,
     /// `None` where the members are not known.
     members: Option<BTreeSet<u16>>,
+    facts: Facts,
     effects: BTreeMap<&'static str, FaultEffect>,
     changes: BTreeMap<u32, MemberChange>,
     leaders: VecDeque<Leadership>,
@@ -82,6 +81,7 @@ impl Majorities {
     pub fn new(expectations: &Expectations) -> Majorities {
         Majorities {
             members: expectations.members.map(|members| (0..members).collect()),
+            facts: expectations.facts.clone(),
             effects: expectations.fault_effects.iter().copied().collect(),
             changes: expectations.member_changes.clone(),
             leaders: expectations.leaders.iter().copied().collect(),
@@ -129,12 +129,6 @@ impl Majorities {
         self.look(now_ns);
     }
 
-    pub fn of(events: &[Event], expectations: &Expectations) -> Majorities {
-        let mut majorities = Majorities::new(expectations);
-        events.iter().for_each(|event| majorities.event(event));
-        majorities
-    }
-
     /// The times that were found. Times in which the machine was `starved` are none, and behind them the members have
     /// to get ready again.
     pub fn without(&self, starved: &[StarvedTime]) -> Vec<MajorityTime> {
@@ -164,11 +158,14 @@ impl Majorities {
             self.active.remove(&fault.fault);
             return;
         }
-        let disturbance = match self.effects.get(fault_name(&fault.name)) {
+        let FaultFacts { kind, cuts, .. } = self.facts.of_fault(fault);
+        let disturbance = match self.effects.get(&*kind) {
             Some(FaultEffect::TakesAway) => Disturbance::Away(fault.nodes.clone()),
             Some(FaultEffect::Hampers) => Disturbance::Hampered(fault.nodes.clone()),
-            Some(FaultEffect::CutsLinks) if fault.step == FaultStep::Effective => {
-                cuts(&fault.evidence).map_or(Disturbance::Anywhere, Disturbance::Cut)
+            Some(FaultEffect::CutsLinks)
+                if fault.step == FaultStep::Effective && !cuts.is_empty() =>
+            {
+                Disturbance::Cut(cuts)
             }
             _ => Disturbance::Anywhere,
         };
@@ -269,15 +266,4 @@ impl Majorities {
         let whole = groups.find(is_whole).filter(|_| !is_hampered);
         whole.or(by_leader).unwrap_or_default()
     }
-}
-
-/// The links that a fault has cut, by its evidence: `cut n1→n2, n2→n1; …`.
-fn cuts(evidence: &str) -> Option<Vec<(u16, u16)>> {
-    let (_, links) = evidence.split_once("cut n")?;
-    let links = links.split(';').next()?;
-    let link = |link: &str| {
-        let (from, to) = link.trim().split_once('→')?;
-        Some((node_position(from)?, node_position(to)?))
-    };
-    format!("n{links}").split(',').map(link).collect()
 }

@@ -4,17 +4,13 @@
 use std::collections::BTreeMap;
 
 use elle_rs::history::{Event, FaultStep};
+use keyquake_invariants::Invariant;
 
 use crate::expectations::Expectations;
-use crate::invariant::Invariant;
 use crate::judgement::{InvariantVerdict, WorkloadStats};
 use crate::run::{Run, first_few, inconclusive, valid};
 
-pub(crate) const INVARIANT: Invariant = Invariant {
-    id: "SELF-NONEMPTY",
-    meaning: "enough operations succeeded and the planned faults took effect, so a verdict means something",
-};
-const ID: &str = INVARIANT.id;
+const ID: Invariant = Invariant::SelfNonempty;
 
 pub(crate) fn judge(run: &Run<'_>, expectations: &Expectations) -> InvariantVerdict {
     let mut lacks = Vec::new();

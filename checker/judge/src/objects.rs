@@ -6,15 +6,17 @@ use std::collections::BTreeMap;
 use std::io::Cursor;
 use std::path::PathBuf;
 
+use elle_rs::history::Kind;
 use elle_rs::history::stream::{ReadError, Reader};
-use elle_rs::history::{Event, Kind};
 use elle_rs::levels::Level;
 use elle_rs::linear::{self, CheckError, ModelName};
 use elle_rs::transactions;
 use elle_rs::txn::TransactionsError;
+use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_record::{ObjectEntry, legacy, node_position, object_entries};
 use serde_json::Value;
 
-use crate::calm::Calms;
+use crate::context::CheckContext;
 use crate::due::DueTimes;
 use crate::duplicates::{Duplicates, unanswered};
 use crate::expectations::{Expectations, KeyGroups};
@@ -22,24 +24,16 @@ use crate::expiry::without_skewed_expiry;
 use crate::finding::{Finding, Location};
 use crate::former_leader::{FaultTimes, may_explain, without_late_reads};
 use crate::groups::{self, Recheck};
-use crate::halted::HaltedTimes;
-use crate::invariant::Invariant;
-use crate::judgement::{InvariantVerdict, Stats, Verdict, WorkloadStats};
+use crate::judgement::{InvariantVerdict, Verdict, WorkloadStats};
 use crate::lost_elements::lost_elements;
-use crate::majority::Majorities;
-use crate::object_entry::{ObjectEntry, object_entries};
-use crate::run::{Run, count, inconclusive, node_position};
+use crate::run::{Run, count, inconclusive};
 use crate::service_stop::{ServiceKind, ServiceStop};
 use crate::stats::Counting;
 use crate::unserved::{ServiceEntry, UnservedTime};
 use crate::unserved_majority::UnservedMajority;
 use crate::{availability, by_model, deletions, late_reads, nonempty, queues, register_steps};
 
-pub(crate) const INVARIANT: Invariant = Invariant {
-    id: "OBJ",
-    meaning: "counters, collections, expiring strings, queues, accounts and groups of registers behave as if their \
-              operations ran one at a time, in real-time order",
-};
+const ID: Invariant = Invariant::Obj;
 
 /// The history of a workload on its own kind of objects.
 #[derive(Clone, Debug)]
@@ -60,9 +54,8 @@ impl Finding {
             Some(name) => *name == one.name,
             // Verdicts that were stored without that field say it by the file, or in words.
             None => {
-                let workload = format!(" of the {} workload", one.workload);
                 self.location.file.as_ref() == Some(&one.name)
-                    || self.explanation.contains(&workload)
+                    || legacy::names_workload(&self.explanation, one.workload)
             }
         };
         histories.iter().position(is_named)
@@ -92,36 +85,19 @@ enum ObjectError {
     Io(#[from] std::io::Error),
 }
 
-/// Judges the histories of objects of a run; says nothing where there are none. Of the run's own history,
-/// only what is no operation is looked at.
-pub fn judge_objects(
+/// Checks the object histories of a run.
+pub(crate) fn judge(
     histories: &[ObjectHistory],
-    events: &[Event],
+    context: &CheckContext,
     expectations: &Expectations,
 ) -> JudgedObjects {
-    if histories.is_empty() {
-        return JudgedObjects::default();
-    }
-    let is_asked = |event: &&Event| !matches!(event, Event::Op(_));
-    let frame: Vec<Event> = events.iter().filter(is_asked).cloned().collect();
-    let stats = Stats::default();
-    let run = Run::new(&frame, &stats);
-    let starved = [&[][..], &expectations.starved];
-    let calms = starved.map(|starved| Calms::of(events, expectations, starved));
-    let majorities = Majorities::of(events, expectations);
-    let majorities = starved.map(|starved| majorities.without(starved));
-    let halted = HaltedTimes::of(&frame);
-    let due = [0, 1].map(|at: usize| DueTimes {
-        calms: &calms[at],
-        majorities: &majorities[at],
-        halted: &halted,
-    });
+    let (run, due) = (context.run(&context.survey.frame), context.due());
     let mut judged = JudgedObjects::default();
     let mut all = Vec::new();
     for history in histories {
         let verdict = history
             .judge(&run, due, expectations, &mut judged)
-            .unwrap_or_else(|error| inconclusive(INVARIANT.id, error.to_string()));
+            .unwrap_or_else(|error| inconclusive(ID, error.to_string()));
         all.push((history, verdict));
     }
     let Some(verdict) = all.iter().map(|(_, one)| one.verdict).max() else {
@@ -133,7 +109,7 @@ pub fn judge_objects(
     let findings = all.into_iter();
     let findings = findings.flat_map(|(history, one)| history.locate(one).findings);
     judged.invariants.push(InvariantVerdict {
-        id: INVARIANT.id.to_owned(),
+        id: ID.into(),
         verdict,
         reason,
         findings: findings.collect(),
@@ -209,14 +185,14 @@ impl ObjectHistory {
         judged.stats.extend(stats);
         let (mut verdict, is_own) = match &*self.model {
             late_reads::MODEL => {
-                let verdict = late_reads::judge(INVARIANT.id, &self.path, due.calms, bound_ns)?;
+                let verdict = late_reads::judge(ID, &self.path, due.calms, bound_ns)?;
                 (verdict, true)
             }
             queues::MODEL => {
-                let verdict = queues::judge(INVARIANT.id, &self.path, &expectations.wrong_clocks)?;
+                let verdict = queues::judge(ID, &self.path, &expectations.wrong_clocks)?;
                 (verdict, true)
             }
-            deletions::MODEL => (deletions::judge(INVARIANT.id, &self.path)?, true),
+            deletions::MODEL => (deletions::judge(ID, &self.path)?, true),
             _ => {
                 let verdict = match without_skewed_expiry(&self.path, &expectations.wrong_clocks)? {
                     Some((rest, left_out)) => {
@@ -392,7 +368,7 @@ impl Survey {
                 && !survey.duplicates.take(line.key, &error, operation)
             {
                 survey.corrupt.push(Finding {
-                    anomaly: "corrupt-value".to_owned(),
+                    anomaly: Anomaly::CorruptValue.into(),
                     key: line.key,
                     ops: vec![operation],
                     explanation: error,

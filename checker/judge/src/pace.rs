@@ -7,10 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use elle_rs::history::{Kind, Op, Phase, words};
+use keyquake_invariants::Anomaly;
+use keyquake_record::{Leadership, StarvedTime};
 use rustc_hash::FxHashMap;
 
 use crate::calm::Calm;
-use crate::expectations::{Leadership, StarvedTime};
 use crate::finding::{Finding, Location};
 
 const WINDOW_NS: u64 = 500_000_000;
@@ -282,7 +283,7 @@ impl Slowdown {
             self.before.per_second,
         );
         Finding {
-            anomaly: "slower".to_owned(),
+            anomaly: Anomaly::Slower.into(),
             location: self.node.map(Location::of_node).unwrap_or_default(),
             explanation,
             time_ns: Some(self.since_ns),

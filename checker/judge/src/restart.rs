@@ -1,87 +1,54 @@
 //! ROL-RESTART: nodes stay up unless a fault ends them, and a killed node, started again with
 //! the same flags, serves.
 
-use elle_rs::history::{Event, FaultStep, words};
-use keyquake_rollout::Outcome;
+use elle_rs::history::{ExitEvent, FaultEvent, FaultStep, words};
+use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_record::ExitFacts;
 
-use crate::cause::ending;
 use crate::expectations::EndingFaults;
 use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
-use crate::rollout::{RESTART as ID, Tally, outcomes};
+use crate::rollout::Tally;
 use crate::run::{Run, count, inconclusive, valid, violated};
 
-/// How an end without an exit status is recorded: it is unknown whether the node ended by itself.
-pub const LOST_STATUS: &str = "ended, and its exit status was lost";
+const ID: Invariant = Invariant::RolRestart;
 
 pub(crate) fn judge(run: &Run<'_>, ending_faults: &EndingFaults) -> Option<InvariantVerdict> {
     if run.events.is_empty() {
         return None;
     }
-    let started = Tally::of(run, ID);
+    let started = Tally::of(run, ID.as_str());
     let mut findings = started.findings;
     let mut restarts = started.met;
-    let mut lost = 0;
-    // What halts or is refused by right, after a fault had ended it, is healed and does not serve.
-    let stays_down: Vec<u32> = outcomes(run)
-        .filter(|event| event.node.is_some() && ends(&event.observed))
-        .map(|event| event.fault)
-        .collect();
-    for event in run.events {
-        match event {
-            Event::Exit(exit) => {
-                let (how, why) = ending(exit);
-                if how == LOST_STATUS {
-                    lost += 1;
-                    continue;
-                }
-                let told = why.map_or_else(
-                    || "; its log gives no reason".to_owned(),
-                    |line| format!(". Its log says: {line}"),
-                );
-                let explanation = format!(
-                    "{} {how} at {}, and no fault had ended it{told}",
-                    words::node(exit.node),
-                    words::time(exit.time_ns)
-                );
-                findings.push(Finding {
-                    time_ns: Some(exit.time_ns),
-                    said: why.map(str::to_owned),
-                    ..Finding::of_node("exit", Some(exit.node), explanation)
-                });
-            }
-            Event::Fault(fault) => match fault.step {
-                FaultStep::Healed if ending_faults.always_end(&fault.name) => {
-                    // A loss of power may end them all.
-                    let nodes = fault.nodes.len().max(1);
-                    restarts += nodes * usize::from(!stays_down.contains(&fault.fault));
-                }
-                FaultStep::HealFailed if ending_faults.may_end(&fault.name) => {
-                    let failed = Finding::of_node(
-                        "failed-restart",
-                        fault
-                            .nodes
-                            .first()
-                            .copied()
-                            .filter(|_| fault.nodes.len() == 1),
-                        format!(
-                            "after {} (fault {}) the node did not come back by {}: {}",
-                            fault.name,
-                            fault.fault,
-                            words::time(fault.time_ns),
-                            fault.evidence
-                        ),
-                    );
-                    findings.push(Finding {
-                        time_ns: Some(fault.time_ns),
-                        ..failed
-                    });
-                }
-                _ => {}
-            },
-            _ => {}
+    let timeline = run.timeline;
+    let (lost, exits): (Vec<_>, Vec<_>) = timeline
+        .exits
+        .iter()
+        .partition(|(_, facts)| facts.status_lost);
+    let lost = lost.len();
+    let mut failures = Vec::from_iter(exits.into_iter().map(exited));
+    for (number, fault) in &timeline.faults {
+        let kind = fault.facts.kind.as_str();
+        // A node that is expected to halt or to be rejected after the fault counts as healed, but does not serve.
+        let stays_down = timeline.outcomes.iter().any(|outcome| {
+            outcome.event.fault == *number
+                && outcome.event.node.is_some()
+                && outcome.is_halt_or_rejection()
+        });
+        if fault.at(FaultStep::Healed).is_some()
+            && ending_faults.always.contains(&kind)
+            && !stays_down
+        {
+            // A power loss may stop all nodes.
+            restarts += fault.nodes.len().max(1);
         }
+        let failed = fault
+            .at(FaultStep::HealFailed)
+            .filter(|_| ending_faults.may_end(kind));
+        failures.extend(failed.map(failed_restart));
     }
+    failures.sort_by_key(|finding| finding.time_ns);
+    findings.extend(failures);
     Some(match findings.len() {
         0 if started.unknown > 0 => inconclusive(
             ID,
@@ -117,9 +84,35 @@ pub(crate) fn judge(run: &Run<'_>, ending_faults: &EndingFaults) -> Option<Invar
     })
 }
 
-fn ends(observed: &str) -> bool {
-    matches!(
-        observed.parse(),
-        Ok(Outcome::Halts(_) | Outcome::Refused(_))
-    )
+fn exited((exit, facts): &(ExitEvent, ExitFacts)) -> Finding {
+    let reason = match &facts.log_line {
+        Some(line) => format!(". Its log says: {line}"),
+        None => "; its log gives no reason".to_owned(),
+    };
+    let explanation = format!(
+        "{} {} at {}, and no fault had ended it{reason}",
+        words::node(exit.node),
+        facts.description,
+        words::time(exit.time_ns)
+    );
+    Finding {
+        time_ns: Some(exit.time_ns),
+        said: facts.log_line.clone(),
+        ..Finding::of_node(Anomaly::Exit, Some(exit.node), explanation)
+    }
+}
+
+fn failed_restart(event: &FaultEvent) -> Finding {
+    let explanation = format!(
+        "after {} (fault {}) the node did not come back by {}: {}",
+        event.name,
+        event.fault,
+        words::time(event.time_ns),
+        event.evidence
+    );
+    let node = event.nodes.first().filter(|_| event.nodes.len() == 1);
+    Finding {
+        time_ns: Some(event.time_ns),
+        ..Finding::of_node(Anomaly::FailedRestart, node.copied(), explanation)
+    }
 }

@@ -1,77 +1,22 @@
 //! ROL-*: whether the operator's steps came to what they must (`docs/encryption.md`).
 //!
-//! The history says of each step what it may come to and what it came to. Whether the one meets
-//! the other is decided here, again, from the words.
+//! The history has the allowed and the observed outcome of each step. They are compared again here.
 
-use elle_rs::history::{Event, OutcomeEvent, words};
-use keyquake_rollout::Outcome;
+use elle_rs::history::words;
+use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_record::{FindingFacts, StepOutcome};
 
 use crate::finding::Finding;
-use crate::invariant::Invariant;
 use crate::judgement::InvariantVerdict;
 use crate::run::{Run, count, inconclusive, valid, violated};
-
-/// Judged with what else it is about, in [`crate::restart`].
-pub(crate) const RESTART: &str = "ROL-RESTART";
-
-/// The invariants that steps can break.
-pub(crate) const INVARIANTS: [Invariant; 12] = [
-    Invariant {
-        id: RESTART,
-        meaning: "nodes stay up unless a fault ends them, and a killed node serves again after its restart",
-    },
-    Invariant {
-        id: "ROL-GATE",
-        meaning: "a change of keys on a node that lacks flag, KEK or sidecar path is refused by name, and nothing is changed",
-    },
-    Invariant {
-        id: "ROL-6A-INERT",
-        meaning: "no flag makes a cluster of 6a nodes commit a change of keys",
-    },
-    Invariant {
-        id: "ROL-HALT",
-        meaning: "a node that can't apply a change of keys halts at its index, and again on every start of the same release",
-    },
-    Invariant {
-        id: "ROL-RECOVER",
-        meaning: "a halted node, started on a release and with flags that can, catches up and serves",
-    },
-    Invariant {
-        id: "ROL-CAPABLE",
-        meaning: "a cutover with a member that is not capable or can't be asked is refused by name, and nothing is changed",
-    },
-    Invariant {
-        id: "ROL-REFUSE",
-        meaning: "a startup guard trips exactly on its trigger, with its name, and changes nothing that a later start reads",
-    },
-    Invariant {
-        id: "ROL-BARRIER",
-        meaning: "during the raft cutover accepted writes are kept, refused ones leave nothing, and it always ends",
-    },
-    Invariant {
-        id: "ROL-IDEMPOTENT",
-        meaning: "a change of keys that is repeated leaves one set of keys and loses nothing",
-    },
-    Invariant {
-        id: "ROL-STARTUP-ROTATE",
-        meaning: "rotate-on-startup rotates at most once for each leadership, and never keeps a node from starting",
-    },
-    Invariant {
-        id: "ROL-MEMBER",
-        meaning: "a newcomer that is not capable or not registered is refused, and a capable one joins",
-    },
-    Invariant {
-        id: "ROL-DOWNGRADE",
-        meaning: "an unsafe downgrade is refused by the store or reported here",
-    },
-];
 
 /// One verdict per invariant that some step was about, in the order they came.
 pub(crate) fn judge(run: &Run<'_>) -> Vec<InvariantVerdict> {
     let mut ids: Vec<&str> = Vec::new();
-    for event in outcomes(run) {
-        let id = event.invariant.as_str();
-        if id != RESTART && !ids.contains(&id) {
+    for outcome in &run.timeline.outcomes {
+        let id = outcome.event.invariant.as_str();
+        // `restart` checks this invariant together with unexpected exits.
+        if id != Invariant::RolRestart && !ids.contains(&id) {
             ids.push(id);
         }
     }
@@ -97,13 +42,6 @@ fn one(run: &Run<'_>, id: &str) -> InvariantVerdict {
     }
 }
 
-pub(crate) fn outcomes<'a>(run: &Run<'a>) -> impl Iterator<Item = &'a OutcomeEvent> + use<'a> {
-    run.events.iter().filter_map(|event| match event {
-        Event::Outcome(outcome) => Some(outcome),
-        _ => None,
-    })
-}
-
 /// The outcomes that one invariant is about.
 #[derive(Default)]
 pub(crate) struct Tally {
@@ -116,13 +54,14 @@ pub(crate) struct Tally {
 impl Tally {
     pub(crate) fn of(run: &Run<'_>, id: &str) -> Tally {
         let mut tally = Tally::default();
-        for event in outcomes(run).filter(|event| event.invariant == id) {
-            match meets(event) {
+        let outcomes = run.timeline.outcomes.iter();
+        for outcome in outcomes.filter(|outcome| outcome.event.invariant == id) {
+            match outcome.is_allowed() {
                 Some(true) => {
                     tally.met += 1;
-                    tally.count(&event.observed);
+                    tally.count(&outcome.event.observed);
                 }
-                Some(false) => tally.findings.push(unexpected(event)),
+                Some(false) => tally.findings.push(unexpected(outcome)),
                 None => tally.unknown += 1,
             }
         }
@@ -143,26 +82,12 @@ impl Tally {
     }
 }
 
-/// Whether what came of a step is other than it may be.
-pub fn is_unmet(event: &OutcomeEvent) -> bool {
-    meets(event) == Some(false)
-}
-
-/// Whether it came to what it may; `None` where what came of it is not known.
-fn meets(event: &OutcomeEvent) -> Option<bool> {
-    let expected: Result<Vec<Outcome>, _> =
-        event.expected.iter().map(|word| word.parse()).collect();
-    let (expected, observed) = (expected.ok()?, event.observed.parse::<Outcome>().ok()?);
-    if observed != Outcome::Unknown && expected.iter().any(|word| word.allows(&observed)) {
-        return Some(true);
-    }
-    match observed {
-        Outcome::Unknown | Outcome::Indeterminate | Outcome::Failed | Outcome::Any => None,
-        _ => Some(false),
-    }
-}
-
-fn unexpected(event: &OutcomeEvent) -> Finding {
+fn unexpected(outcome: &StepOutcome) -> Finding {
+    let event = &outcome.event;
+    let facts = outcome.observed.clone().map(|observed| FindingFacts::Step {
+        subject: outcome.facts.subject.clone(),
+        observed,
+    });
     let explanation = format!(
         "at {}, step {} of the plan, {}: {}, and must be {} ({}); {}",
         words::time(event.time_ns),
@@ -175,9 +100,10 @@ fn unexpected(event: &OutcomeEvent) -> Finding {
     );
     Finding {
         time_ns: Some(event.time_ns),
-        said: last_words(&event.evidence).map(str::to_owned),
-        about: Some(format!("{}: {}", event.subject, event.observed)),
-        ..Finding::of_node("unexpected-outcome", event.node, explanation)
+        said: outcome.facts.log_line.clone(),
+        about: facts.as_ref().map(FindingFacts::key),
+        facts,
+        ..Finding::of_node(Anomaly::UnexpectedOutcome, event.node, explanation)
     }
 }
 
@@ -189,15 +115,4 @@ fn alternatives(expected: &[String]) -> String {
         }
         few => few.join(" or "),
     }
-}
-
-/// The line of a node's log in the evidence of a step that ended the node; the answer to a call comes
-/// before it.
-fn last_words(evidence: &str) -> Option<&str> {
-    let halted = evidence.rsplit_once(" halts: ");
-    let (_, line) = halted.or_else(|| {
-        let (_, ending) = evidence.split_once(" exited with code ")?;
-        ending.split_once(": ")
-    })?;
-    Some(line)
 }

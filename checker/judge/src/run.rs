@@ -2,7 +2,9 @@
 
 use elle_rs::Finding;
 use elle_rs::history::pairs::{Malformed, Outcome, Pair, pair};
-use elle_rs::history::{Action, Event, Key, Op, Phase, Step, words};
+use elle_rs::history::{Action, Event, Key, Op, Phase, words};
+use keyquake_invariants::Invariant;
+use keyquake_record::Timeline;
 use rustc_hash::FxHashSet;
 
 use crate::certified::Certified;
@@ -41,6 +43,7 @@ impl Workload {
 pub(crate) struct Run<'a> {
     pub events: &'a [Event],
     pub stats: &'a Stats,
+    pub timeline: &'a Timeline,
     /// The operations, if the history can be read as such.
     pub pairs: Result<Vec<Pair>, Malformed>,
     /// Position of the event that began the final phase.
@@ -83,13 +86,14 @@ impl<'a> Operation<'a> {
 }
 
 impl<'a> Run<'a> {
-    pub fn new(events: &'a [Event], stats: &'a Stats) -> Self {
+    pub fn new(events: &'a [Event], stats: &'a Stats, timeline: &'a Timeline) -> Self {
         let final_phase = events
             .iter()
             .position(|event| matches!(event, Event::Phase(phase) if phase.phase == Phase::Final));
         Run {
             events,
             stats,
+            timeline,
             pairs: pair(events),
             final_phase: final_phase.map(|position| position as u32),
             keys: None,
@@ -135,7 +139,7 @@ impl<'a> Run<'a> {
     }
 
     /// Inconclusive, where operations cannot be paired at all.
-    pub fn malformed(&self, id: &str) -> Option<InvariantVerdict> {
+    pub fn malformed(&self, id: Invariant) -> Option<InvariantVerdict> {
         let error = self.pairs.as_ref().err()?;
         Some(inconclusive(
             id,
@@ -144,31 +148,16 @@ impl<'a> Run<'a> {
     }
 }
 
-/// The position of a node by its name: 0 for n1.
-pub fn node_position(node: &str) -> Option<u16> {
-    let number: u16 = node.strip_prefix('n')?.parse().ok()?;
-    number.checked_sub(1)
-}
-
-/// Whether an action may change something.
-pub(crate) fn changes(action: &Action) -> bool {
-    match action {
-        Action::Read { .. } => false,
-        Action::Write { .. } | Action::Swap { .. } | Action::Cas { .. } => true,
-        Action::Txn { steps } => steps.iter().any(|step| matches!(step, Step::Append { .. })),
-    }
-}
-
-pub(crate) fn valid(id: &str, reason: String) -> InvariantVerdict {
+pub(crate) fn valid(id: impl Into<String>, reason: String) -> InvariantVerdict {
     verdict(id, Verdict::Valid, reason, Vec::new())
 }
 
-pub(crate) fn inconclusive(id: &str, reason: String) -> InvariantVerdict {
+pub(crate) fn inconclusive(id: impl Into<String>, reason: String) -> InvariantVerdict {
     verdict(id, Verdict::Inconclusive, reason, Vec::new())
 }
 
 pub(crate) fn violated(
-    id: &str,
+    id: impl Into<String>,
     reason: String,
     findings: Vec<impl Into<crate::Finding>>,
 ) -> InvariantVerdict {
@@ -177,13 +166,13 @@ pub(crate) fn violated(
 }
 
 fn verdict(
-    id: &str,
+    id: impl Into<String>,
     verdict: Verdict,
     reason: String,
     findings: Vec<crate::Finding>,
 ) -> InvariantVerdict {
     InvariantVerdict {
-        id: id.to_owned(),
+        id: id.into(),
         verdict,
         reason,
         findings,

@@ -8,10 +8,10 @@ use std::iter::Peekable;
 use std::slice;
 
 use elle_rs::history::{Event, Kind, Op};
+use keyquake_record::{Leadership, StarvedTime};
 
 use crate::calm::Calm;
 use crate::due::DueTimes;
-use crate::expectations::{Leadership, StarvedTime};
 use crate::finding::Finding;
 use crate::pace::{Pace, Slowdown};
 use crate::run::Workload;

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use elle_rs::history::{Action, Event, FaultStep, Key, Value, words};
+use keyquake_invariants::Anomaly;
+use keyquake_record::{FindingFacts, Leadership, ReaderRole, changes};
 
-use crate::expectations::Leadership;
 use crate::finding::{Finding, Location};
-use crate::run::{Operation, Run, changes, count};
+use crate::run::{Operation, Run, count};
 
 /// A leader is new for so long, and a fault just healed.
 const NEW_NS: u64 = 2_000_000_000;
@@ -30,7 +31,9 @@ pub(crate) struct StaleRead {
 
 /// The stale reads among findings on registers, by key.
 pub(crate) fn find(run: &Run<'_>, broken: &[(Key, elle_rs::Finding)]) -> BTreeMap<Key, StaleRead> {
-    let stale = broken.iter().filter(|(_, one)| one.anomaly == "stale-read");
+    let stale = broken
+        .iter()
+        .filter(|(_, one)| one.anomaly == Anomaly::StaleRead);
     let stale: BTreeMap<Key, &[u64]> = stale.map(|(key, one)| (*key, &one.ops[..])).collect();
     let mut of_keys: BTreeMap<Key, Vec<Operation<'_>>> = BTreeMap::new();
     if !stale.is_empty() {
@@ -144,35 +147,39 @@ impl StaleRead {
             ..1000 => writes,
             ns => format!("{} and {writes}", words::time(ns)),
         };
-        let (role, details) = self.role(leaders);
-        let (state, faults) = match self.faults.is_empty() {
-            true => ("while nothing was broken", String::new()),
-            false => (
-                "at a fault",
-                format!(
-                    ". In force then, or shortly before: {}",
-                    self.faults.join(", ")
-                ),
-            ),
+        let (role, description) = self.role(leaders);
+        let during_fault = !self.faults.is_empty();
+        let faults = if during_fault {
+            format!(
+                ". In force then, or shortly before: {}",
+                self.faults.join(", ")
+            )
+        } else {
+            String::new()
         };
+        let facts = FindingFacts::StaleRead { role, during_fault };
         Finding {
             explanation: format!(
-                "{}. {node} answered, {role}{details}, at least {behind} behind{faults}",
+                "{}. {node} answered, {description}, at least {behind} behind{faults}",
                 finding.explanation
             ),
             location: Location::of_node(self.node),
             time_ns: Some(self.answered_ns),
-            about: Some(format!("{role}, {state}")),
+            about: Some(facts.key()),
+            facts: Some(facts),
             mechanism: self.is_lag().then(|| REPLICA_LAG.to_owned()),
             ..finding
         }
     }
 
-    /// What the node was when it answered, by what the nodes said of their leader; and what differs from run to run.
-    fn role(&self, leaders: &[Leadership]) -> (&'static str, String) {
+    /// Returns the role of the node when it responded, according to the recorded leaders, and a description of it.
+    fn role(&self, leaders: &[Leadership]) -> (ReaderRole, String) {
         let known = leaders.partition_point(|one| one.since_ns <= self.answered_ns);
         let Some((leader, before)) = leaders[..known].split_last() else {
-            return ("before any leader was known", String::new());
+            return (
+                ReaderRole::Unknown,
+                "before any leader was known".to_owned(),
+            );
         };
         let led_ns = self.answered_ns - leader.since_ns;
         let elected = match led_ns < NEW_NS {
@@ -181,15 +188,19 @@ impl StaleRead {
         };
         // One that is cut off may not know that another node leads.
         let has_led = before.last().is_some_and(|one| one.node == self.node);
-        match leader.node == self.node {
-            true => ("the leader", elected),
-            false => {
-                let (role, to) = match has_led && !self.faults.is_empty() {
-                    true => ("the leader before", ""),
-                    false => ("a follower", "of "),
-                };
-                (role, format!(" {to}{}{elected}", words::node(leader.node)))
-            }
+        let name = words::node(leader.node);
+        if leader.node == self.node {
+            (ReaderRole::Leader, format!("the leader{elected}"))
+        } else if has_led && !self.faults.is_empty() {
+            (
+                ReaderRole::FormerLeader,
+                format!("the leader before {name}{elected}"),
+            )
+        } else {
+            (
+                ReaderRole::Follower,
+                format!("a follower of {name}{elected}"),
+            )
         }
     }
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use elle_rs::history::{Kind, Op, Phase, words};
+use keyquake_invariants::Anomaly;
 use rustc_hash::FxHashMap;
 
 use crate::due::{DueCursor, DueTime, DueTimes};
@@ -142,7 +143,7 @@ impl Stops {
             words::time(median(gaps)),
         );
         Some(Finding {
-            anomaly: "stalls".to_owned(),
+            anomaly: Anomaly::Stalls.into(),
             location: node.map(Location::of_node).unwrap_or_default(),
             explanation,
             time_ns: Some(first.since_ns),

@@ -3,14 +3,14 @@
 use std::borrow::Cow;
 
 use elle_rs::history::pairs::{Malformed, Pairing};
-use elle_rs::history::{Action, Event, Key, Kind, Op, Step, Value};
+use elle_rs::history::{Action, Event, Key, Kind, Op, Step};
+use keyquake_record::{changes, size_of_event};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::calm::Calms;
 use crate::expectations::Expectations;
 use crate::last_tries::reopened;
 use crate::majority::Majorities;
-use crate::run::changes;
 use crate::stats::Counter;
 use crate::wellformed::Checks;
 
@@ -103,10 +103,10 @@ impl Keys {
     }
 
     /// Keys to be judged together, with about `held` bytes of events each.
-    pub fn parts(self, held: u64) -> Vec<FxHashSet<Key>> {
+    pub fn parts(&self, held: u64) -> Vec<FxHashSet<Key>> {
         let mut parts: Vec<FxHashSet<Key>> = Vec::new();
         let mut free = 0;
-        for (key, bytes) in self.bytes {
+        for &(key, bytes) in &self.bytes {
             match parts.last_mut().filter(|_| bytes <= free) {
                 Some(part) => {
                     part.insert(key);
@@ -132,23 +132,4 @@ pub(crate) fn keys(action: &Action) -> impl Iterator<Item = Key> {
         Step::Append { key, .. } | Step::Read { key, .. } => *key,
     };
     action.key().into_iter().chain(steps.iter().map(of_step))
-}
-
-/// Bytes that an event takes in memory, about.
-pub fn size_of_event(event: &Event) -> u64 {
-    let mut bytes = size_of::<Event>();
-    if let Event::Op(op) = event
-        && let Action::Txn { steps } = &op.action
-    {
-        bytes += size_of_val(&steps[..]);
-        for step in steps {
-            if let Step::Read {
-                list: Some(list), ..
-            } = step
-            {
-                bytes += list.len() * size_of::<Value>();
-            }
-        }
-    }
-    bytes as u64
 }

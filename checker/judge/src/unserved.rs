@@ -7,11 +7,12 @@
 use std::collections::BTreeMap;
 
 use elle_rs::history::{Kind, Op};
+use keyquake_record::changes;
 
 use crate::calm::Calm;
 use crate::due::DueTimes;
 use crate::halted::HaltedTimes;
-use crate::run::{Workload, changes};
+use crate::run::Workload;
 use crate::service_stop::{Scope, ServiceKind, ServiceStop, TRIED_MIN, Tried};
 
 /// More than this between two attempts is no time without service: there were no clients.

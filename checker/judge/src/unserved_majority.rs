@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use elle_rs::history::{Kind, words};
+use keyquake_invariants::Anomaly;
 
 use crate::cause;
 use crate::finding::{Finding, Location};
@@ -154,7 +155,7 @@ fn finding(run: &Run<'_>, stop: &ServiceStop, kind: ServiceKind, bound_ns: u64) 
         stop.tried.count
     );
     Finding {
-        anomaly: "majority-unserved".to_owned(),
+        anomaly: Anomaly::MajorityUnserved.into(),
         ops: stop.tried.first.clone(),
         explanation,
         time_ns: Some(stop.since_ns),

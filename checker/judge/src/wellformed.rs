@@ -5,17 +5,13 @@
 
 use elle_rs::Finding;
 use elle_rs::history::{Event, Kind, Phase, words};
+use keyquake_invariants::{Anomaly, Invariant};
 use rustc_hash::FxHashMap;
 
-use crate::invariant::Invariant;
 use crate::judgement::InvariantVerdict;
 use crate::run::{Run, anomalies, inconclusive, valid, violated};
 
-pub(crate) const INVARIANT: Invariant = Invariant {
-    id: "SELF-HISTORY",
-    meaning: "the suite's own record is whole and well-formed",
-};
-const ID: &str = INVARIANT.id;
+const ID: Invariant = Invariant::SelfHistory;
 
 /// Findings told; a recorder that errs once errs a thousand times.
 const TOLD: usize = 10;
@@ -27,7 +23,7 @@ impl Checks {
         if let Err(error) = &run.pairs
             && self.findings.is_empty()
         {
-            self.add("malformed", Vec::new(), error.to_string());
+            self.add(Anomaly::Malformed, Vec::new(), error.to_string());
         }
         let events = run.stats.events;
         if !self.findings.is_empty() {
@@ -61,7 +57,7 @@ impl Checks {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Checks {
     findings: Vec<Finding>,
     found: usize,
@@ -71,6 +67,7 @@ pub(crate) struct Checks {
     processes: FxHashMap<u32, Process>,
 }
 
+#[derive(Clone)]
 enum Process {
     Open(u64),
     Idle,
@@ -79,11 +76,11 @@ enum Process {
 }
 
 impl Checks {
-    fn add(&mut self, anomaly: &str, ops: Vec<u64>, explanation: String) {
+    fn add(&mut self, anomaly: Anomaly, ops: Vec<u64>, explanation: String) {
         self.found += 1;
         if self.findings.len() < TOLD {
             self.findings.push(Finding {
-                anomaly: anomaly.to_owned(),
+                anomaly: anomaly.into(),
                 key: None,
                 ops,
                 explanation,
@@ -96,7 +93,7 @@ impl Checks {
         if let Some((last_index, last_time)) = self.last {
             if index <= last_index {
                 let explanation = format!("event {index} stands after event {last_index}");
-                self.add("index-order", Vec::new(), explanation);
+                self.add(Anomaly::IndexOrder, Vec::new(), explanation);
             }
             if time < last_time {
                 let explanation = format!(
@@ -104,7 +101,7 @@ impl Checks {
                     words::time(time),
                     words::time(last_time)
                 );
-                self.add("time-order", Vec::new(), explanation);
+                self.add(Anomaly::TimeOrder, Vec::new(), explanation);
             }
         }
         self.last = Some((index, time));
@@ -122,13 +119,13 @@ impl Checks {
                 let explanation = format!(
                     "process {process} began operation {index} while its operation {open} was open"
                 );
-                self.add("two-open", vec![open, index], explanation);
+                self.add(Anomaly::TwoOpen, vec![open, index], explanation);
             }
             Some(Process::Crashed(info)) => {
                 let explanation = format!(
                     "process {process} began operation {index} after its `info` at event {info}"
                 );
-                self.add("process-after-info", vec![index], explanation);
+                self.add(Anomaly::ProcessAfterInfo, vec![index], explanation);
             }
             Some(Process::Idle) | None => {}
         }
@@ -145,7 +142,7 @@ impl Checks {
             let explanation = format!(
                 "event {index} completes an operation that process {process} has not begun"
             );
-            self.add("unmatched-completion", Vec::new(), explanation);
+            self.add(Anomaly::UnmatchedCompletion, Vec::new(), explanation);
         }
     }
 
@@ -156,7 +153,7 @@ impl Checks {
                 "event {index} begins phase {phase:?} after phase {:?}",
                 self.phase.unwrap_or(phase)
             );
-            self.add("phase-order", Vec::new(), explanation);
+            self.add(Anomaly::PhaseOrder, Vec::new(), explanation);
         }
         self.phase = Some(phase);
     }

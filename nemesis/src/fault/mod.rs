@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use keyquake_cluster::Cluster;
+use keyquake_cluster::{Cluster, Ending, NodeStatus};
 use toml::Table;
 
 use crate::active::{ActiveFault, ActiveFaults};
@@ -17,11 +17,23 @@ pub use supervisor::{HEAL_WITHIN, NoOperator, Supervisor};
 
 const ASK_EVERY: Duration = Duration::from_millis(50);
 
+/// Replaces the log line of a process that logged no reason for its exit. Finding IDs depend on it.
+pub const NO_LOG_LINE: &str = "it said nothing of why";
+
+/// Returns the log line that identifies an exit in finding IDs. A process that a signal terminated has none.
+pub fn exit_log_line(ending: Ending, line: Option<String>) -> Option<String> {
+    matches!(ending, Ending::Code(_)).then(|| line.unwrap_or_else(|| NO_LOG_LINE.to_owned()))
+}
+
 /// One fault, aimed. Each method returns its evidence, or the reason for its failure.
 #[async_trait]
 pub trait Fault: Send {
     /// The touched nodes, for the record.
     fn nodes(&self) -> Vec<u16>;
+    /// The links that it cuts, as pairs of sender and receiver.
+    fn cuts(&self) -> Vec<(u16, u16)> {
+        Vec::new()
+    }
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String>;
     /// Checks that the fault is in force, and was since it was applied.
     async fn check(&mut self, context: &Context<'_>) -> Result<String, String>;
@@ -125,8 +137,16 @@ impl Context<'_> {
             }
         };
         let why = self.supervisor.exit_reason(self, node).await;
-        let why = why.unwrap_or_else(|| "it said nothing of why".to_owned());
+        let why = why.unwrap_or_else(|| NO_LOG_LINE.to_owned());
         Err(format!("it {ending}: {why}"))
+    }
+
+    /// Returns the log line for the outcome of a node that has exited, as defined by [`exit_log_line`].
+    pub async fn log_line(&self, node: u16) -> Option<String> {
+        let NodeStatus::Exited(ending) = self.cluster.status(node) else {
+            return None;
+        };
+        exit_log_line(ending, self.supervisor.exit_reason(self, node).await)
     }
 
     /// The name of the leader, once there is one.

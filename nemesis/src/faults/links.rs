@@ -47,6 +47,10 @@ impl Fault for Partition {
         nodes
     }
 
+    fn cuts(&self) -> Vec<(u16, u16)> {
+        self.cuts.clone()
+    }
+
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         for &(from, to) in &self.cuts {
             let cut = context.cluster.set_link(from, to, LinkRule::Cut).await;

@@ -2,13 +2,14 @@
 
 use std::time::{Duration, Instant};
 
+use keyquake_record::{FaultFacts, FaultStep};
 use tokio::sync::watch;
 
 use super::log::FaultLog;
 use super::{Runner, stopped_before};
 use crate::fault::Fault;
 use crate::planned::PlannedFault;
-use crate::record::{FaultOutcome, FaultState};
+use crate::record::FaultOutcome;
 use crate::trigger::Fired;
 use crate::until::{IsolatedNode, Until};
 
@@ -35,25 +36,30 @@ impl Runner<'_> {
             }
             None => String::new(),
         };
-        let held = fired.and_then(|fired| fired.held);
+        let (held, held_at) = fired.and_then(|fired| fired.held).unzip();
         let (mut state, evidence) = self.apply(log.fault, fault.as_mut()).await;
         // Lets the process go on that the trigger has held.
         drop(held);
-        log.record_after_trigger(state, after_trigger, offset + &evidence);
+        let facts = FaultFacts {
+            cuts: fault.cuts(),
+            held_at,
+            ..FaultFacts::default()
+        };
+        log.record_with(state, after_trigger, facts, offset + &evidence);
         let mut isolated = planned.until.map(|_| {
             let node = log.first.unwrap_or_default();
             IsolatedNode::new(self.watcher, self.context.cluster, node)
         });
         let mut to_the_end = String::new();
         // A step stays, so there is nothing to hold.
-        if state == FaultState::Effective && !hold.is_zero() {
+        if state == FaultStep::Effective && !hold.is_zero() {
             match self
                 .hold(fault.as_mut(), log, planned, isolated.as_mut(), stop)
                 .await
             {
                 Ok(evidence) => to_the_end = format!("to the end {evidence}; healed: "),
                 Err(reason) => {
-                    state = FaultState::Ineffective;
+                    state = FaultStep::Ineffective;
                     log.record(state, reason);
                 }
             }
@@ -62,29 +68,34 @@ impl Runner<'_> {
         self.progress.starts_nodes(log.fault as usize);
         let mut healed = fault.heal(&context).await;
         let isolated = isolated.filter(IsolatedNode::is_past);
-        if let (Some(isolated), Ok(evidence), FaultState::Effective) =
-            (isolated, &mut healed, state)
+        if let (Some(isolated), Ok(evidence), FaultStep::Effective) = (isolated, &mut healed, state)
         {
             evidence.push_str(&wait_for_return(&isolated).await);
         }
         drop(shown);
-        let outcome = log.outcome(state == FaultState::Effective, healed.is_ok());
-        match healed {
-            Ok(evidence) => log.record(FaultState::Healed, to_the_end + &evidence),
-            Err(reason) => log.record(FaultState::HealFailed, to_the_end + &reason),
-        }
+        let outcome = log.outcome(state == FaultStep::Effective, healed.is_ok());
+        let (state, recovery) = match healed {
+            Ok(evidence) => (FaultStep::Healed, evidence),
+            Err(reason) => (FaultStep::HealFailed, reason),
+        };
+        let evidence = to_the_end + &recovery;
+        let facts = FaultFacts {
+            recovery: Some(recovery),
+            ..FaultFacts::default()
+        };
+        log.record_with(state, None, facts, evidence);
         outcome
     }
 
-    async fn apply(&self, number: u32, fault: &mut (dyn Fault + '_)) -> (FaultState, String) {
+    async fn apply(&self, number: u32, fault: &mut (dyn Fault + '_)) -> (FaultStep, String) {
         let context = self.context_of(number);
         let applied = match fault.apply(&context).await {
             Ok(applied) => applied,
-            Err(reason) => return (FaultState::Ineffective, reason),
+            Err(reason) => return (FaultStep::Ineffective, reason),
         };
         match fault.check(&context).await {
-            Ok(seen) => (FaultState::Effective, format!("{applied}; {seen}")),
-            Err(reason) => (FaultState::Ineffective, format!("{applied}; {reason}")),
+            Ok(seen) => (FaultStep::Effective, format!("{applied}; {seen}")),
+            Err(reason) => (FaultStep::Ineffective, format!("{applied}; {reason}")),
         }
     }
 

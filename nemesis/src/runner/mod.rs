@@ -15,6 +15,7 @@ use std::time::Instant;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use keyquake_cluster::Cluster;
+use keyquake_record::FaultStep;
 use tokio::sync::watch;
 
 use self::log::FaultLog;
@@ -22,7 +23,7 @@ use self::progress::{EntryState, ScheduleProgress};
 use crate::active::ActiveFaults;
 use crate::fault::{Context, Fault, Health, LeaderFinder, Supervisor};
 use crate::planned::PlannedFault;
-use crate::record::{FaultOutcome, FaultSink, FaultState, ScheduleReport};
+use crate::record::{FaultOutcome, FaultSink, ScheduleReport};
 use crate::trigger::armed::ArmedTrigger;
 use crate::trigger::{Fired, Watcher, When};
 
@@ -201,6 +202,7 @@ impl Runner<'_> {
             fault: number as u32,
             kind: planned.kind,
             title: planned.title(),
+            has_options: planned.has_options(),
             nodes: vec![],
             first: None,
         };
@@ -208,11 +210,11 @@ impl Runner<'_> {
             Some(Ok((fault, how, first))) => {
                 log.first = first;
                 log.nodes = fault.nodes();
-                log.record(FaultState::Armed, how);
+                log.record(FaultStep::Armed, how);
                 Ok(fault)
             }
             other => {
-                log.record(FaultState::Armed, format!("aimed at {}", planned.target));
+                log.record(FaultStep::Armed, format!("aimed at {}", planned.target));
                 // Without a target the trigger was missed.
                 Err(other.and_then(Result::err).unwrap_or_default())
             }
@@ -228,8 +230,8 @@ impl Runner<'_> {
         match fault_and_trigger {
             Ok((fault, fired)) => self.live(fault, &log, planned, fired, stop).await,
             Err(reason) => {
-                log.record(FaultState::Ineffective, reason);
-                log.record(FaultState::Healed, "nothing was applied".into());
+                log.record(FaultStep::Ineffective, reason);
+                log.record(FaultStep::Healed, "nothing was applied".into());
                 log.outcome(false, true)
             }
         }

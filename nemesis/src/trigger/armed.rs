@@ -201,7 +201,7 @@ async fn file(
                 true => format!("{name} was held before {} was synced", step.file.display()),
                 false => format!("{name} was held at {step}"),
             },
-            held: Some(held),
+            held: Some((held, step.to_string())),
         }),
         None => Err(format!("{wanted} on {name}: it did not come in time")),
     }

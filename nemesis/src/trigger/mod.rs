@@ -61,8 +61,8 @@ pub(crate) struct Fired {
     pub(crate) since: Instant,
     /// The event, for the record.
     pub(crate) what: String,
-    /// The process that is held until the fault is in force.
-    pub(crate) held: Option<HeldStep>,
+    /// The process that is held until the fault is in force, and the disk operation at which it is held.
+    pub(crate) held: Option<(HeldStep, String)>,
 }
 
 /// A node's progress, by its own answer.

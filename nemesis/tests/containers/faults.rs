@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use keyquake_cluster::{Ending, LinkRule, NetworkKind, NodeStatus};
 use keyquake_nemesis::{
-    CLOCK, CRASH_LOOP, FULL_DISK, FaultState, KILL, MEMORY_LIMIT, NETWORK_DEGRADED, NETWORK_HOLD,
+    CLOCK, CRASH_LOOP, FULL_DISK, FaultStep, KILL, MEMORY_LIMIT, NETWORK_DEGRADED, NETWORK_HOLD,
     PARTITION_HALVES, PARTITION_MAJORITY_RING, PARTITION_ONE, PARTITION_ONE_WAY, PAUSE,
     PlannedFault, RESTART, SLOW_CPU, Target,
 };
@@ -34,7 +34,7 @@ async fn holds(
     meanwhile: impl Future<Output = ()>,
 ) -> String {
     let records = outcomes::holds(fixture, planned, meanwhile).await;
-    records.evidence(FaultState::Healed)
+    records.evidence(FaultStep::Healed)
 }
 
 async fn terminate(fixture: &Fixture, node: u16) {

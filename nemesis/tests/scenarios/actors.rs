@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use keyquake_cluster::{NetworkKind, NodeStatus};
 use keyquake_nemesis::{
-    ActiveFaults, FaultKind, FaultRecord, FaultSink, FaultState, Health, LeaderFinder, NoOperator,
+    ActiveFaults, FaultKind, FaultRecord, FaultSink, FaultStep, Health, LeaderFinder, NoOperator,
     OutcomeRecord, PlannedFault, Probes, Progress, ScheduleReport, Supervisor, Target, Watcher,
     run,
 };
@@ -25,19 +25,16 @@ pub const BROKEN: &str = "broken";
 pub const LIAR: &str = "liar";
 
 /// The records of a fault that was in force for as long as it was held.
-pub const HELD: [FaultState; 3] = [FaultState::Armed, FaultState::Effective, FaultState::Healed];
+pub const HELD: [FaultStep; 3] = [FaultStep::Armed, FaultStep::Effective, FaultStep::Healed];
 /// The records of a fault that was never seen to be in force.
-pub const INEFFECTIVE: [FaultState; 3] = [
-    FaultState::Armed,
-    FaultState::Ineffective,
-    FaultState::Healed,
-];
+pub const INEFFECTIVE: [FaultStep; 3] =
+    [FaultStep::Armed, FaultStep::Ineffective, FaultStep::Healed];
 /// The records of a fault that lost its effect while it was held.
-pub const LOST: [FaultState; 4] = [
-    FaultState::Armed,
-    FaultState::Effective,
-    FaultState::Ineffective,
-    FaultState::Healed,
+pub const LOST: [FaultStep; 4] = [
+    FaultStep::Armed,
+    FaultStep::Effective,
+    FaultStep::Ineffective,
+    FaultStep::Healed,
 ];
 
 /// A node: threads that never rest, and a line in the log once it serves.
@@ -179,7 +176,7 @@ pub struct Records {
 
 impl FaultSink for Records {
     fn record(&self, record: FaultRecord) {
-        let effective = record.state == FaultState::Effective;
+        let effective = record.state == FaultStep::Effective;
         self.all.lock().unwrap().push(record);
         // Steps are over as soon as they are effective, so this must not be forgotten.
         self.effective.send_modify(|so_far| *so_far |= effective);
@@ -206,7 +203,7 @@ impl Records {
         effective.wait_for(|&effective| effective).await.unwrap();
     }
 
-    pub fn states(&self) -> Vec<FaultState> {
+    pub fn states(&self) -> Vec<FaultStep> {
         self.all
             .lock()
             .unwrap()
@@ -216,7 +213,7 @@ impl Records {
     }
 
     /// The evidence of the only record of a state.
-    pub fn evidence(&self, state: FaultState) -> String {
+    pub fn evidence(&self, state: FaultStep) -> String {
         let all = self.all.lock().unwrap();
         let found = all
             .iter()
@@ -227,7 +224,7 @@ impl Records {
     }
 
     /// Every state of every fault, in order.
-    pub fn all(&self) -> Vec<(u32, FaultState)> {
+    pub fn all(&self) -> Vec<(u32, FaultStep)> {
         let all = self.all.lock().unwrap();
         all.iter()
             .map(|record| (record.fault, record.state))
@@ -235,7 +232,7 @@ impl Records {
     }
 
     /// The records of one fault of several.
-    pub fn of(&self, fault: u32) -> Vec<(FaultState, String)> {
+    pub fn of(&self, fault: u32) -> Vec<(FaultStep, String)> {
         let all = self.all.lock().unwrap();
         let own = all.iter().filter(|record| record.fault == fault);
         own.map(|record| (record.state, record.evidence.clone()))

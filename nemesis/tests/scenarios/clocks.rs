@@ -4,7 +4,7 @@ use std::io::Write;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use keyquake_cluster::{Ending, check_clocks};
-use keyquake_nemesis::{CLOCK, FaultState, KILL, NoOperator, PlannedFault, Target};
+use keyquake_nemesis::{CLOCK, FaultStep, KILL, NoOperator, PlannedFault, Target};
 use toml::Table;
 
 use crate::actors::{BLIND, HELD, fault, perform_supervised, pid, up};
@@ -87,9 +87,9 @@ pub fn takes_effect() {
         let planned = wrong("offset", "-100s", Target::Leader, 500);
         let records = holds(fixture, planned, meanwhile).await;
         assert!(is_checked);
-        let effective = records.evidence(FaultState::Effective);
+        let effective = records.evidence(FaultStep::Effective);
         assert!(effective.contains("last 100.000 s behind"), "{effective}");
-        let healed = records.evidence(FaultState::Healed);
+        let healed = records.evidence(FaultStep::Healed);
         assert!(healed.contains("n2 has the machine's clocks"), "{healed}");
         until("n2 is right", || behind(fixture, 1) == 0).await;
         assert!((0..60_000).contains(&(milliseconds() - own)));
@@ -141,7 +141,7 @@ pub fn monotonic_takes_effect() {
     play("part_timekeeper", async |fixture| {
         let planned = wrong("monotonic-drift", "100%", Target::All, 500);
         let records = holds(fixture, planned, async {}).await;
-        let effective = records.evidence(FaultState::Effective);
+        let effective = records.evidence(FaultStep::Effective);
         assert!(
             effective.contains("last right, and the monotonic clock"),
             "{effective}"

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use keyquake_cluster::{DiskKind, Ending, NodeStatus, enter_own_mounts};
-use keyquake_nemesis::{FULL_DISK, FaultState, Target};
+use keyquake_nemesis::{FULL_DISK, FaultStep, Target};
 
 use crate::actors::{fault, pid, up};
 use crate::loopback;
@@ -78,13 +78,13 @@ pub fn full_disk() {
         };
         let full = fault(&FULL_DISK, Target::Leader, 700);
         let records = holds(fixture, full, stands_still).await;
-        let effective = records.evidence(FaultState::Effective);
+        let effective = records.evidence(FaultStep::Effective);
         assert!(
             effective.starts_with("the disk of n2 was filled with ")
                 && effective.contains("failed with ENOSPC; the disk of n2 is full, n2 is running"),
             "{effective}"
         );
-        let healed = records.evidence(FaultState::Healed);
+        let healed = records.evidence(FaultStep::Healed);
         assert!(
             healed.contains("the disk of n2 takes a write again; n2 is running"),
             "{healed}"
@@ -103,7 +103,7 @@ pub fn full_disk_ends() {
             }
         };
         let records = holds(fixture, fault(&FULL_DISK, Target::All, 700), ended).await;
-        let healed = records.evidence(FaultState::Healed);
+        let healed = records.evidence(FaultStep::Healed);
         assert!(
             healed.contains("the disk of n2 is full, n2 is exited with code 28")
                 && healed.contains("n2 was started again"),

@@ -1,7 +1,7 @@
 //! Restart and crash loop, of one node and of a whole cluster.
 
 use keyquake_cluster::NodeStatus;
-use keyquake_nemesis::{CRASH_LOOP, FaultState, KILL, PAUSE, RESTART, Target};
+use keyquake_nemesis::{CRASH_LOOP, FaultStep, KILL, PAUSE, RESTART, Target};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -25,8 +25,8 @@ pub fn restart_takes_effect() {
             "n2 was running (pid {before}), was asked to end, and ended by signal 15 (SIGTERM); \
              n2 is down"
         );
-        assert_eq!(records.evidence(FaultState::Effective), effective);
-        let healed = records.evidence(FaultState::Healed);
+        assert_eq!(records.evidence(FaultStep::Effective), effective);
+        let healed = records.evidence(FaultStep::Healed);
         assert!(
             healed.starts_with("to the end n2 is down; healed: n2 was started again (pid "),
             "{healed}"
@@ -48,15 +48,15 @@ pub fn whole_cluster() {
             };
             let records = holds(fixture, fault(name, Target::All, 300), all_down).await;
             assert_eq!(records.nodes(), [0, 1, 2]);
-            assert_eq!(records.evidence(FaultState::Armed), "aimed at all");
-            let effective = records.evidence(FaultState::Effective);
+            assert_eq!(records.evidence(FaultStep::Armed), "aimed at all");
+            let effective = records.evidence(FaultStep::Effective);
             assert_eq!(effective.matches(end).count(), 3, "{effective}");
             for (node, before) in (0..).zip(before) {
                 assert_ne!(pid(fixture, node), before);
             }
         }
         let records = holds(fixture, fault(&PAUSE, Target::All, 300), async {}).await;
-        let held = records.evidence(FaultState::Effective);
+        let held = records.evidence(FaultStep::Effective);
         assert_eq!(held.matches("2 of 2 threads stopped").count(), 6, "{held}");
     });
 }
@@ -88,7 +88,7 @@ pub fn restart_undone() {
 pub fn crash_loop_takes_effect() {
     play(2, async |fixture| {
         let records = holds(fixture, fault(&CRASH_LOOP, Target::All, 2_500), async {}).await;
-        let healed = records.evidence(FaultState::Healed);
+        let healed = records.evidence(FaultStep::Healed);
         let kills: Vec<u32> = healed
             .split(" was killed ")
             .skip(1)

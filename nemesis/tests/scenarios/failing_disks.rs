@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use keyquake_cluster::{DiskKind, Ending, enter_own_mounts};
 use keyquake_nemesis::{
-    BIT_FLIP, DISK_ERROR, DISK_SLOW, FaultKind, FaultState, PlannedFault, Target,
+    BIT_FLIP, DISK_ERROR, DISK_SLOW, FaultKind, FaultStep, PlannedFault, Target,
 };
 use nix::fcntl::{FallocateFlags, fallocate};
 
@@ -126,7 +126,7 @@ pub fn errors() {
             };
             let fields = format!("error = \"{error}\"\nfile = \"book\"");
             let records = holds(fixture, planned(&DISK_ERROR, 500, &fields), ended).await;
-            let healed = records.evidence(FaultState::Healed);
+            let healed = records.evidence(FaultStep::Healed);
             assert!(
                 healed.contains("the disk of n2 works; n2 was started again"),
                 "{healed}"
@@ -165,7 +165,7 @@ pub fn silence() {
     play("part_silent", async |fixture| {
         let failing = planned(&DISK_ERROR, 200, "error = \"no-space\"");
         let records = holds(fixture, failing, async {}).await;
-        let healed = records.evidence(FaultState::Healed);
+        let healed = records.evidence(FaultStep::Healed);
         assert!(healed.contains("n2 did not serve any more"), "{healed}");
     });
 }
@@ -195,12 +195,12 @@ pub fn flipped_bit() {
         };
         let flip = planned(&BIT_FLIP, 1_000, "file = \"book\"\ndraw = 11");
         let records = holds(fixture, flip, ended).await;
-        let effective = records.evidence(FaultState::Effective);
+        let effective = records.evidence(FaultStep::Effective);
         assert!(
             effective.contains("n2 met 1 reads with a flipped bit in `book`"),
             "{effective}"
         );
-        let healed = records.evidence(FaultState::Healed);
+        let healed = records.evidence(FaultStep::Healed);
         assert!(healed.contains("n2 was started again"), "{healed}");
     });
 }

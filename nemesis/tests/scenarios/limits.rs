@@ -5,7 +5,7 @@ use std::io::{Seek, Write};
 use std::time::Duration;
 
 use keyquake_cluster::{Ending, NodeStatus};
-use keyquake_nemesis::{FaultState, MEMORY_LIMIT, SLOW_CPU, Target};
+use keyquake_nemesis::{FaultStep, MEMORY_LIMIT, SLOW_CPU, Target};
 
 use crate::actors::{fault, pid, up};
 use crate::loopback;
@@ -71,12 +71,12 @@ fn play(part: &str, scene: impl AsyncFnOnce(&Fixture)) {
 pub fn slow_cpu() {
     play("part_busy", async |fixture| {
         let records = holds(fixture, fault(&SLOW_CPU, Target::All, 700), async {}).await;
-        let effective = records.evidence(FaultState::Effective);
+        let effective = records.evidence(FaultStep::Effective);
         assert!(
             effective.starts_with("n1 gets 0.02 of a core; n2 gets 0.02 of a core; n1 was held"),
             "{effective}"
         );
-        let healed = records.evidence(FaultState::Healed);
+        let healed = records.evidence(FaultStep::Healed);
         assert!(
             healed.contains("n2 gets all it wants; n1 is running"),
             "{healed}"
@@ -119,7 +119,7 @@ pub fn memory_limit_kills() {
         };
         let short = fault(&MEMORY_LIMIT, Target::Leader, 1_500);
         let records = holds(fixture, short, dead).await;
-        let healed = records.evidence(FaultState::Healed);
+        let healed = records.evidence(FaultStep::Healed);
         assert!(
             healed.starts_with("to the end n2 was killed by the kernel: it wanted more than "),
             "{healed}"
@@ -136,7 +136,7 @@ pub fn memory_limit_survived() {
         let before = pid(fixture, 1);
         let short = fault(&MEMORY_LIMIT, Target::Leader, 700);
         let records = holds(fixture, short, async {}).await;
-        let healed = records.evidence(FaultState::Healed);
+        let healed = records.evidence(FaultStep::Healed);
         assert!(
             healed.starts_with("to the end n2 met its limit ") && healed.contains("and lives"),
             "{healed}"

@@ -2,7 +2,7 @@
 
 use keyquake_cluster::{LinkRule, NetworkKind};
 use keyquake_nemesis::{
-    FaultKind, FaultState, PARTITION_HALVES, PARTITION_MAJORITY_RING, PARTITION_ONE,
+    FaultKind, FaultStep, PARTITION_HALVES, PARTITION_MAJORITY_RING, PARTITION_ONE,
     PARTITION_ONE_WAY, Target,
 };
 
@@ -53,12 +53,12 @@ pub fn all_take_effect() {
         ];
         for (name, target, matrix) in cases {
             let records = holds(fixture, fault(name, target, 100), async {}).await;
-            let effective = records.evidence(FaultState::Effective);
+            let effective = records.evidence(FaultStep::Effective);
             assert!(
                 effective.ends_with(&format!("; measured: {matrix}")),
                 "{name}: {effective}"
             );
-            let healed = records.evidence(FaultState::Healed);
+            let healed = records.evidence(FaultStep::Healed);
             assert_eq!(
                 healed,
                 format!("to the end measured: {matrix}; healed: measured: {OPEN_5}")
@@ -119,14 +119,14 @@ pub fn stays_cut() {
         assert_eq!(
             records.states(),
             [
-                FaultState::Armed,
-                FaultState::Effective,
-                FaultState::Ineffective,
-                FaultState::HealFailed
+                FaultStep::Armed,
+                FaultStep::Effective,
+                FaultStep::Ineffective,
+                FaultStep::HealFailed
             ]
         );
         assert!(!report.faults[0].effective && !report.faults[0].healed);
-        let reason = records.evidence(FaultState::HealFailed);
+        let reason = records.evidence(FaultStep::HealFailed);
         assert!(reason.ends_with("; still not as wanted: n3→n2"), "{reason}");
         fixture.cluster.heal_links().await.unwrap();
         assert!(fixture.cluster.probe_matrix().await.unwrap().is_all_open());

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use keyquake_cluster::{NetworkKind, Wiring};
 use keyquake_nemesis::{
-    FaultKind, FaultState, NETWORK_DEGRADED, NETWORK_HOLD, PlannedFault, Target,
+    FaultKind, FaultStep, NETWORK_DEGRADED, NETWORK_HOLD, PlannedFault, Target,
 };
 
 use crate::actors::fault;
@@ -42,7 +42,7 @@ fn planned(kind: &'static FaultKind, target: Target, hold_ms: u64, fields: &str)
 async fn seen(fixture: &Fixture, target: Target, fields: &str) -> [String; 2] {
     let planned = planned(&NETWORK_DEGRADED, target, 50, fields);
     let records = holds(fixture, planned, async {}).await;
-    [FaultState::Effective, FaultState::Healed].map(|state| records.evidence(state))
+    [FaultStep::Effective, FaultStep::Healed].map(|state| records.evidence(state))
 }
 
 pub fn degraded() {
@@ -100,7 +100,7 @@ pub fn hold() {
     play(async |fixture, _| {
         let held = planned(&NETWORK_HOLD, Target::Leader, 300, "");
         let records = holds(fixture, held, async {}).await;
-        let healed = records.evidence(FaultState::Healed);
+        let healed = records.evidence(FaultStep::Healed);
         let in_order = " datagrams that were held back arrived in order; measured: 12 open ways";
         assert!(healed.contains(in_order), "{healed}");
         let flapping = planned(&NETWORK_HOLD, Target::Leader, 300, "flap = \"100ms\"");
@@ -169,7 +169,7 @@ pub fn port() {
             }
         });
         let records = holds(fixture, of("grpc"), async {}).await;
-        let healed = records.evidence(FaultState::Healed);
+        let healed = records.evidence(FaultStep::Healed);
         assert!(!healed.contains("; 0 packets of the nodes"), "{healed}");
         talk.join().unwrap();
     });
@@ -206,7 +206,7 @@ pub fn answers() {
             (&NETWORK_DEGRADED, "delay = \"20ms\"\nway = \"out\""),
         ] {
             let records = holds(fixture, of(kind, "Register", 100, more), async {}).await;
-            let healed = records.evidence(FaultState::Healed);
+            let healed = records.evidence(FaultStep::Healed);
             let delivered = " withheld answers waits any more";
             assert!(healed.ends_with(delivered), "{healed}");
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use keyquake_nemesis::{FaultState, PlannedFault, ScheduleReport};
+use keyquake_nemesis::{FaultStep, PlannedFault, ScheduleReport};
 
 use crate::actors::{HELD, INEFFECTIVE, LOST, Records, perform};
 use crate::stage::Fixture;
@@ -25,7 +25,7 @@ pub async fn holds(
 pub async fn never(fixture: &Fixture, planned: PlannedFault) -> String {
     let (records, report) = perform(fixture, planned, async {}).await;
     check(&records, &report, &INEFFECTIVE);
-    records.evidence(FaultState::Ineffective)
+    records.evidence(FaultStep::Ineffective)
 }
 
 /// Carries out a fault that must lose its effect by `sabotage`; returns the reason.
@@ -36,12 +36,12 @@ pub async fn lost(
 ) -> String {
     let (records, report) = perform(fixture, planned, sabotage).await;
     check(&records, &report, &LOST);
-    records.evidence(FaultState::Ineffective)
+    records.evidence(FaultStep::Ineffective)
 }
 
-fn check(records: &Records, report: &ScheduleReport, states: &[FaultState]) {
+fn check(records: &Records, report: &ScheduleReport, states: &[FaultStep]) {
     assert_eq!(records.states(), states, "{records:?}");
-    let is_effective = !states.contains(&FaultState::Ineffective);
+    let is_effective = !states.contains(&FaultStep::Ineffective);
     assert_eq!(report.faults[0].effective, is_effective);
     assert!(report.faults[0].healed);
 }

@@ -1,7 +1,7 @@
 //! Pause loops.
 
 use keyquake_cluster::NodeStatus;
-use keyquake_nemesis::{FaultState, PAUSE_LOOP, Target};
+use keyquake_nemesis::{FaultStep, PAUSE_LOOP, Target};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -14,7 +14,7 @@ pub fn takes_effect() {
         let before = pid(fixture, 1);
         let pausing = fault(&PAUSE_LOOP, Target::Leader, 1_500);
         let records = holds(fixture, pausing, async {}).await;
-        let healed = records.evidence(FaultState::Healed);
+        let healed = records.evidence(FaultStep::Healed);
         let paused = healed.strip_prefix("to the end n2 was paused ");
         let (times, end) = paused.and_then(|rest| rest.split_once(" times")).unwrap();
         assert!(times.parse::<u32>().unwrap() >= 3, "{healed}");

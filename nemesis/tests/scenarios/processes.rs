@@ -1,7 +1,7 @@
 //! Killed and paused nodes.
 
 use keyquake_cluster::NodeStatus;
-use keyquake_nemesis::{FaultState, KILL, PAUSE, Target};
+use keyquake_nemesis::{FaultStep, KILL, PAUSE, Target};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -20,13 +20,13 @@ pub fn kill_takes_effect() {
         let records = holds(fixture, fault(&KILL, Target::Leader, 500), async {}).await;
         assert_eq!(records.nodes(), [1]);
         assert_eq!(
-            records.evidence(FaultState::Armed),
+            records.evidence(FaultStep::Armed),
             "aimed at the leader, which is n2"
         );
         let effective =
             format!("n2 was running (pid {before}), and was killed by our signal 9; n2 is down");
-        assert_eq!(records.evidence(FaultState::Effective), effective);
-        let healed = records.evidence(FaultState::Healed);
+        assert_eq!(records.evidence(FaultStep::Effective), effective);
+        let healed = records.evidence(FaultStep::Healed);
         assert!(
             healed.starts_with("to the end n2 is down; healed: n2 was started again (pid "),
             "{healed}"
@@ -69,13 +69,13 @@ pub fn kill_not_healed() {
         assert_eq!(
             records.states(),
             [
-                FaultState::Armed,
-                FaultState::Effective,
-                FaultState::HealFailed
+                FaultStep::Armed,
+                FaultStep::Effective,
+                FaultStep::HealFailed
             ]
         );
         assert!(report.faults[0].effective && !report.faults[0].healed);
-        let reason = records.evidence(FaultState::HealFailed);
+        let reason = records.evidence(FaultStep::HealFailed);
         assert!(
             reason.ends_with("but doesn't serve: connection refused"),
             "{reason}"
@@ -91,13 +91,13 @@ pub fn pause_takes_effect() {
             assert_eq!(status(), NodeStatus::Paused { pid: paused });
         })
         .await;
-        let effective = records.evidence(FaultState::Effective);
+        let effective = records.evidence(FaultStep::Effective);
         assert!(
             effective.starts_with("n2: 2 of 2 threads stopped, ")
                 && effective.contains("n2 has not run"),
             "{effective}"
         );
-        let healed = records.evidence(FaultState::Healed);
+        let healed = records.evidence(FaultStep::Healed);
         assert!(
             healed.contains("healed: n2 goes on: 0 of 2 threads stopped"),
             "{healed}"

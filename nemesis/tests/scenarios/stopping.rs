@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keyquake_cluster::NodeStatus;
-use keyquake_nemesis::{ActiveFaults, FaultState, KILL, PAUSE, PlannedFault, Target, run};
+use keyquake_nemesis::{ActiveFaults, FaultStep, KILL, PAUSE, PlannedFault, Target, run};
 use tokio::sync::watch;
 
 use crate::actors::{HELD, INEFFECTIVE, Leads, LogHealth, Records, fault, pid, probes};
@@ -66,10 +66,10 @@ pub fn no_leader() {
         assert_eq!(records.states(), INEFFECTIVE);
         assert!(!report.faults[0].effective && report.faults[0].healed);
         assert_eq!(
-            records.evidence(FaultState::Ineffective),
+            records.evidence(FaultStep::Ineffective),
             "there was no leader for 3 s, so no node could be hit"
         );
-        assert_eq!(records.evidence(FaultState::Healed), "nothing was applied");
+        assert_eq!(records.evidence(FaultStep::Healed), "nothing was applied");
         assert_eq!(pid(fixture, 0), before);
     });
 }
@@ -81,7 +81,7 @@ pub fn follower() {
             let paused = fault(&PAUSE, Target::Follower, 50);
             let (records, _) = perform_with(fixture, leads, &health, paused).await;
             assert_eq!(records.nodes(), [1 - leader]);
-            let armed = records.evidence(FaultState::Armed);
+            let armed = records.evidence(FaultStep::Armed);
             let wanted = format!(
                 "aimed at the follower after the leader n{}, which is n{}",
                 leader + 1,

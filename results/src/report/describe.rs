@@ -1,7 +1,8 @@
 //! Operations, times and numbers in a reader's words.
 
-use elle_rs::history::{Action, Kind, Op, Step, words};
+use elle_rs::history::{Action, FaultStep, Kind, Op, Step, words};
 use keyquake_judge::RootCause;
+use keyquake_record::FaultInterval;
 
 use crate::run_info::RunInfo;
 
@@ -134,6 +135,35 @@ pub fn shortened(text: &str, max: usize) -> String {
     match text.char_indices().nth(max) {
         Some((cut, _)) => format!("{}…", &text[..cut]),
         None => text.to_owned(),
+    }
+}
+
+/// Returns the position, the name and the nodes of a fault: "0 kill n1 n2".
+pub fn fault_title(run: Option<&RunInfo>, fault: &FaultInterval) -> String {
+    let nodes = fault
+        .nodes
+        .iter()
+        .map(|node| format!(" {}", node_name(run, *node)));
+    format!(
+        "{} {}{}",
+        fault.position,
+        fault.title,
+        String::from_iter(nodes)
+    )
+}
+
+/// Summarizes the state in which a fault ended.
+pub fn fault_status(fault: &FaultInterval) -> &'static str {
+    if fault.at(FaultStep::HealFailed).is_some() {
+        "healing failed"
+    } else if fault.is_proven() {
+        "effective, healed"
+    } else if fault.was_effective() {
+        "effective, not healed"
+    } else if fault.at(FaultStep::Ineffective).is_some() {
+        "no effect"
+    } else {
+        "armed only"
     }
 }
 

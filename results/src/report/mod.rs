@@ -15,8 +15,8 @@ use keyquake_audit::EvidenceIndex;
 use keyquake_judge::{Finding, Judgement, ObjectHistory};
 
 use crate::run_info::RunInfo;
-pub use collect::{Collected, Completion, Counts, FaultLife};
-pub use describe::{node_name, seconds};
+pub use collect::{Collected, Completion, Counts};
+pub use describe::{fault_status, node_name, seconds};
 pub use junit::{checks as junit_of_checks, render as junit_of_run};
 pub use page::{STYLE, TimeChart, chart, counterexample, document, invariant_cells, verdict_badge};
 pub use summary::{InvariantLine, Summary, symbol};
@@ -53,7 +53,7 @@ impl Report {
         evidence: Option<&EvidenceIndex>,
     ) -> Report {
         let collected = Collected::read(events, objects, shown_operations(judgement), None);
-        let faults = (collected.faults.proven(), collected.faults.len());
+        let faults = (collected.proven_faults(), collected.faults().len());
         let view = page::View {
             run,
             plan: plan_toml,

@@ -1,11 +1,11 @@
 //! One run's folder: which files it has, and how they are read and written.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use keyquake_audit::{EVIDENCE_FORMAT, EvidenceIndex};
 use keyquake_judge::{Judgement, Verdict};
+use keyquake_record::facts_path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +17,7 @@ use crate::run_info::{RUN_FORMAT, RunInfo};
 /// The version of `verdict.json` that this code writes, and the newest it reads.
 pub const VERDICT_FORMAT: u32 = 1;
 
-/// The folders that take room. With `history.kqh` they are the data of a run; the rest are its results.
+/// The folders that take room. With `history.kqh` and its facts they are the data of a run; the rest are its results.
 pub const DATA: [&str; 5] = ["nodes", "evidence", "logs", "histories", "certificates"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -180,12 +180,15 @@ impl RunFolder {
                 _ => {}
             }
         }
-        match fs::remove_file(self.history()) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                Err(StoreError::io("remove", &self.history())(error))
+        for path in [facts_path(&self.history()), self.history()] {
+            match fs::remove_file(&path) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                    return Err(StoreError::io("remove", &path)(error));
+                }
+                _ => {}
             }
-            _ => Ok(()),
         }
+        Ok(())
     }
 
     fn evidence_json(&self) -> PathBuf {

@@ -1,5 +1,7 @@
 //! The outcomes that a step may have in one world.
 
+use keyquake_invariants::Invariant;
+
 use crate::apply::Members;
 use crate::outcome::Outcome;
 use crate::world::World;
@@ -18,13 +20,13 @@ pub(crate) struct Case {
 /// All outcomes that a step may have in one world; the first is the one that an operator wants.
 #[derive(Clone, Debug)]
 pub(crate) struct Forecast {
-    pub invariant: &'static str,
+    pub invariant: Invariant,
     pub because: String,
     pub cases: Vec<Case>,
 }
 
 impl Forecast {
-    pub fn new(invariant: &'static str, because: impl Into<String>) -> Self {
+    pub fn new(invariant: Invariant, because: impl Into<String>) -> Self {
         Self {
             invariant,
             because: because.into(),

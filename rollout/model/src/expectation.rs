@@ -1,5 +1,7 @@
 //! The outcomes that a step may have, over all worlds that are possible.
 
+use keyquake_invariants::Invariant;
+
 use crate::apply::Members;
 use crate::case::{Case, Forecast};
 use crate::outcome::{Observation, Outcome};
@@ -8,7 +10,7 @@ use crate::outcome::{Observation, Outcome};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expectation {
     /// The invariant that any other outcome breaks: `ROL-GATE`, ….
-    pub invariant: &'static str,
+    pub invariant: Invariant,
     /// The outcomes that the step itself may have. The first is the one that an operator wants.
     pub outcomes: Vec<Outcome>,
     /// Members that may end because of the step, by position, over all its outcomes; the others go on as they are. For
@@ -35,7 +37,7 @@ pub struct Consequences {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Disagreement {
     /// The invariant that is broken.
-    pub invariant: &'static str,
+    pub invariant: Invariant,
     /// The member with the wrong outcome; `None` is the step itself.
     pub member: Option<u16>,
     pub expected: Vec<Outcome>,
@@ -45,7 +47,7 @@ pub struct Disagreement {
 impl Expectation {
     pub(crate) fn merge(forecasts: impl Iterator<Item = Forecast>) -> Self {
         let mut merged = Self {
-            invariant: "ROL-RESTART",
+            invariant: Invariant::RolRestart,
             outcomes: Vec::new(),
             members: Members::new(),
             unchanged: true,
@@ -133,7 +135,7 @@ impl Expectation {
             let expected = consequences.members.get(node).unwrap_or(&goes_on);
             if !expected.iter().any(|outcome| outcome.allows(came)) {
                 found.push(Disagreement {
-                    invariant: "ROL-HALT",
+                    invariant: Invariant::RolHalt,
                     member: Some(*node),
                     expected: expected.clone(),
                     seen: came.clone(),

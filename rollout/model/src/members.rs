@@ -1,5 +1,7 @@
 //! The outcomes of a change of the membership.
 
+use keyquake_invariants::Invariant;
+
 use crate::apply::{self, Members};
 use crate::case::{Forecast, refused};
 use crate::guards;
@@ -83,7 +85,7 @@ impl MemberStep {
         }
         let refusals = guards::start_refusals(&empty, self.node, &self.setup);
         if let Some(refusal) = refusals.certain() {
-            let mut forecast = Forecast::new("ROL-REFUSE", refusal.text);
+            let mut forecast = Forecast::new(Invariant::RolRefuse, refusal.text);
             for outcome in [Outcome::Refused(None), Outcome::Failed] {
                 forecast.nothing(outcome, world);
             }
@@ -119,7 +121,7 @@ impl MemberStep {
     /// The forecast of a newcomer that must be refused, or an empty one.
     fn gated(&self, world: &World) -> Forecast {
         let refuse = |because: &str, names: &[&str]| {
-            let mut forecast = Forecast::new("ROL-MEMBER", because);
+            let mut forecast = Forecast::new(Invariant::RolMember, because);
             for name in names {
                 forecast.nothing(refused(name), world);
             }
@@ -142,12 +144,12 @@ impl MemberStep {
             (false, true) => "no cutover is on",
             (false, false) => "there are no keys",
         };
-        Forecast::new("ROL-MEMBER", because)
+        Forecast::new(Invariant::RolMember, because)
     }
 
     fn promote(&self, nodes: &Nodes, world: &World) -> Forecast {
         if world.members.get(&self.node) != Some(&Role::Learner) {
-            let mut forecast = Forecast::new("ROL-MEMBER", "it is no learner");
+            let mut forecast = Forecast::new(Invariant::RolMember, "it is no learner");
             forecast.nothing(Outcome::Refused(None), world);
             forecast.nothing(Outcome::Failed, world);
             return forecast;
@@ -157,7 +159,7 @@ impl MemberStep {
         let fit = up && capable(&nodes.setup(self.node), stage);
         let gated = world.any_phase() && !fit && !nodes.is_harmed(self.node);
         let mut forecast = Forecast::new(
-            "ROL-MEMBER",
+            Invariant::RolMember,
             match gated {
                 true => "a cutover is on, and the learner is not capable or not there",
                 false => "the learner may get its vote",
@@ -179,7 +181,7 @@ impl MemberStep {
     }
 
     fn remove(&self, world: &World) -> Forecast {
-        let mut forecast = Forecast::new("ROL-MEMBER", "a member may be taken out");
+        let mut forecast = Forecast::new(Invariant::RolMember, "a member may be taken out");
         let mut next = world.clone();
         next.members.remove(&self.node);
         next.colliding.retain(|node| *node != self.node);

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use keyquake_invariants::Invariant;
+
 use crate::apply;
 use crate::calls::CallStep;
 use crate::case::Forecast;
@@ -148,16 +150,20 @@ impl Model {
             Step::Copy { node } => {
                 // The node may lack the newest entry.
                 starts::save(&mut world, *node, true);
-                unjudged(&world, "ROL-RESTART", "to copy its files changes nothing")
+                unjudged(
+                    &world,
+                    Invariant::RolRestart,
+                    "to copy its files changes nothing",
+                )
             }
             Step::Down { .. } => unjudged(
                 &world,
-                "ROL-RESTART",
+                Invariant::RolRestart,
                 "a process that is ended is asked nothing",
             ),
             Step::Transfer { .. } => unjudged(
                 &world,
-                "ROL-STARTUP-ROTATE",
+                Invariant::RolStartupRotate,
                 "leadership may move at any moment; a leader rotates at most once, if it was asked to",
             ),
         };
@@ -169,7 +175,7 @@ impl Model {
 }
 
 /// A step without an expected outcome.
-fn unjudged(world: &World, invariant: &'static str, because: &str) -> Forecast {
+fn unjudged(world: &World, invariant: Invariant, because: &str) -> Forecast {
     let mut next = world.clone();
     next.fresh = false;
     let mut forecast = Forecast::new(invariant, because);

@@ -1,5 +1,7 @@
 //! The outcomes of a start: a guard refuses it, it halts at an entry, or it serves.
 
+use keyquake_invariants::Invariant;
+
 use crate::apply::{self, Members};
 use crate::case::{Case, Forecast};
 use crate::guards::{self, StartRefusals};
@@ -80,7 +82,7 @@ impl Start<'_> {
                 ..Files::default()
             };
         }
-        let mut forecast = Forecast::new("ROL-RESTART", because);
+        let mut forecast = Forecast::new(Invariant::RolRestart, because);
         forecast.may(Outcome::Any, world);
         forecast
     }
@@ -97,7 +99,7 @@ impl Start<'_> {
         let mut forecast = match halt {
             Some(halt) => {
                 let because = "it can't apply what is committed, and halts there, at every start";
-                let mut forecast = Forecast::new("ROL-HALT", because);
+                let mut forecast = Forecast::new(Invariant::RolHalt, because);
                 let mut halted = next.clone();
                 apply::take_epoch(&mut halted, self.node);
                 forecast.may(halt.outcome(), halted);
@@ -136,24 +138,24 @@ impl Start<'_> {
         forecast
     }
 
-    fn why_it_serves(&self, nodes: &Nodes) -> (&'static str, &'static str) {
+    fn why_it_serves(&self, nodes: &Nodes) -> (Invariant, &'static str) {
         let node = nodes.get(self.node);
         match node.map(|node| node.state) {
             Some(State::Halted) => (
-                "ROL-RECOVER",
+                Invariant::RolRecover,
                 "what it halted at it can apply now: it replays and catches up",
             ),
             Some(State::Refused) if node.is_some_and(|node| node.refusal_was_due) => (
-                "ROL-REFUSE",
+                Invariant::RolRefuse,
                 "no guard's trigger holds any more, and a refused start leaves no trace",
             ),
             Some(State::Refused) => (
-                "ROL-RESTART",
+                Invariant::RolRestart,
                 "no guard's trigger held at the start that was refused, nor holds one now: whatever moment it ended at, it starts, catches up and serves",
             ),
-            _ if !self.was_serving => ("ROL-RECOVER", "it can apply all that is committed"),
+            _ if !self.was_serving => (Invariant::RolRecover, "it can apply all that is committed"),
             _ => (
-                "ROL-RESTART",
+                Invariant::RolRestart,
                 "no guard's trigger holds: it starts, catches up and serves",
             ),
         }
@@ -163,7 +165,7 @@ impl Start<'_> {
     fn downgraded(&self, world: &World) -> Forecast {
         let because = "a known-unsafe downgrade: values or entries are encrypted that this process can't read; whatever comes of it has to be reported";
         let mut forecast = self.unconstrained(world.clone(), because);
-        forecast.invariant = "ROL-DOWNGRADE";
+        forecast.invariant = Invariant::RolDowngrade;
         forecast
     }
 
@@ -184,11 +186,11 @@ pub(crate) fn unsafe_roll(world: &World, setup: &Setup) -> bool {
 }
 
 /// The invariant that is broken if the start is not refused.
-fn refusal_invariant(world: &World, setup: &Setup) -> &'static str {
+fn refusal_invariant(world: &World, setup: &Setup) -> Invariant {
     if world.any_phase() && !setup.enabled {
-        "ROL-DOWNGRADE"
+        Invariant::RolDowngrade
     } else {
-        "ROL-REFUSE"
+        Invariant::RolRefuse
     }
 }
 

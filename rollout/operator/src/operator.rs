@@ -18,6 +18,8 @@ pub struct Answer {
     pub outcome: Outcome,
     /// The log index in the answer, if it has one.
     pub index: Option<u64>,
+    /// For a step with two requests, the index in the first response. `index` is then the greater one.
+    pub first_index: Option<u64>,
     /// A sentence for the record.
     pub evidence: String,
 }
@@ -28,6 +30,7 @@ impl Answer {
         Self {
             outcome: Outcome::Failed,
             index: None,
+            first_index: None,
             evidence,
         }
     }

@@ -6,6 +6,7 @@ use anyhow::anyhow;
 use elle_rs::coordination::{self, CheckError, Model, Options};
 use elle_rs::history::stream::Format;
 use elle_rs::linear::Outcome;
+use keyquake_invariants::Invariant;
 use keyquake_judge::{InvariantVerdict, Verdict};
 use serde_json::json;
 
@@ -91,7 +92,7 @@ fn judged(report: &coordination::Report) -> InvariantVerdict {
         ),
     };
     InvariantVerdict {
-        id: "LIN".to_owned(),
+        id: Invariant::Lin.into(),
         verdict,
         reason,
         findings,

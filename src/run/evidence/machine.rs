@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use keyquake_audit::MachineLoad;
-use keyquake_judge::StarvedTime;
+use keyquake_record::StarvedTime;
 use tokio::task::JoinHandle;
 
 const PRESSURE: &str = "/proc/pressure/cpu";

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use keyquake::with_causes;
 use keyquake_audit::EvidenceIndex;
 use keyquake_judge::{Finding, InvariantVerdict, Verdict};
-use keyquake_results::{FaultLife, chart, invariant_cells, node_name, seconds, shell_word};
+use keyquake_record::FaultInterval;
+use keyquake_results::{chart, fault_status, invariant_cells, node_name, seconds, shell_word};
 use maud::{Markup, html};
 
 use super::super::index::IndexedRun;
@@ -207,31 +208,31 @@ fn verdicts(invariants: &[&InvariantVerdict]) -> Markup {
 fn faults(open: &OpenRun) -> Markup {
     let recording = &open.recording;
     html! {
-        @if !recording.collected.faults.is_empty() {
+        @if !recording.collected.events.faults.is_empty() {
             h2 { "Faults and steps" }
             table.rows {
                 thead { tr { th scope="col" { "Fault" } th scope="col" { "Outcome" } th scope="col" { "From" } th scope="col" { "Until" } } }
                 tbody {
-                    @for fault in recording.collected.faults.iter().take(ROWS) {
+                    @for fault in recording.collected.faults().take(ROWS) {
                         tr {
                             th scope="row" { (fault_name(open, fault)) }
-                            td { (fault.outcome()) }
-                            td.nowrap data-name="From" { a href=(Window::around(fault.began_ns(), recording.collected.end_ns).link()) { (clock(fault.began_ns())) } }
-                            td.nowrap data-name="Until" { (fault.ended_ns().map(clock).unwrap_or_default()) }
+                            td { (fault_status(fault)) }
+                            td.nowrap data-name="From" { a href=(Window::around(fault.start_ns(), recording.collected.end_ns).link()) { (clock(fault.start_ns())) } }
+                            td.nowrap data-name="Until" { (fault.end_ns().map(clock).unwrap_or_default()) }
                         }
                     }
                 }
             }
-            @if let Some(more @ 1..) = recording.collected.faults.len().checked_sub(ROWS) { p.soft { "And " (more) " more." } }
+            @if let Some(more @ 1..) = recording.collected.faults().len().checked_sub(ROWS) { p.soft { "And " (more) " more." } }
         }
     }
 }
 
 /// Returns the name of a fault with its nodes: "kill n1, n2".
-fn fault_name(open: &OpenRun, fault: &FaultLife) -> String {
+fn fault_name(open: &OpenRun, fault: &FaultInterval) -> String {
     let name = |node: &u16| node_name(open.run.info.as_ref(), *node);
     let nodes: Vec<String> = fault.nodes.iter().map(name).collect();
-    format!("{} {}", fault.name, nodes.join(", "))
+    format!("{} {}", fault.title, nodes.join(", "))
         .trim_end()
         .to_owned()
 }

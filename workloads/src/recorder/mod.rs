@@ -15,9 +15,8 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use elle_rs::history::{
-    Event, ExitEvent, FaultEvent, FaultStep, Kind, Op, OutageEvent, OutcomeEvent, Phase, PhaseEvent,
-};
+use elle_rs::history::{Event, Kind, Op, OutageEvent, Phase, PhaseEvent};
+use keyquake_record::EventFacts;
 use tokio::sync::watch;
 
 use crate::client::Completion;
@@ -74,17 +73,6 @@ impl Invocation {
     }
 }
 
-/// A step of a fault, before it has its place in the history. Fields as in
-/// [`elle_rs::history::FaultEvent`].
-#[derive(Clone, Debug)]
-pub struct FaultRecord {
-    pub fault: u32,
-    pub name: String,
-    pub nodes: Vec<u16>,
-    pub step: FaultStep,
-    pub evidence: String,
-}
-
 #[derive(Clone, Debug)]
 pub struct Summary {
     pub events: u64,
@@ -123,6 +111,8 @@ struct Shared {
 /// The writer's input.
 enum Entry {
     Event(Event),
+    /// Boxed, because it is rare and large.
+    WithFacts(Box<(Event, EventFacts)>),
     /// For the history of the entry's workload.
     Object(ObjectEntry),
 }
@@ -167,17 +157,15 @@ impl Recorder {
                     format!("failed to create the history {}: {error}", path.display()),
                 )
             })?;
-        let objects = path.with_file_name(HISTORIES);
-        Self::start(file, Some(objects), start)
+        Self::start(file, Some(path.to_owned()), start)
     }
 
-    /// Starts a history in an open file. Without a folder, only registers and lists can be
-    /// recorded.
+    /// Starts a history in an open file. Without a path, neither object histories nor facts can be recorded.
     pub fn to_file(file: File, start: Instant) -> io::Result<Self> {
         Self::start(file, None, start)
     }
 
-    fn start(file: File, objects: Option<PathBuf>, start: Instant) -> io::Result<Self> {
+    fn start(file: File, path: Option<PathBuf>, start: Instant) -> io::Result<Self> {
         let shared = Arc::new(Shared {
             queue: Mutex::default(),
             work: Condvar::new(),
@@ -194,7 +182,7 @@ impl Recorder {
             .name("keyquake-recorder".to_owned())
             .spawn({
                 let shared = shared.clone();
-                move || writer::run(&shared, file, objects)
+                move || writer::run(&shared, file, path)
             })?;
         *lock(&shared.thread) = Some(thread);
         Ok(Self { shared })
@@ -320,43 +308,15 @@ impl Recorder {
         })
     }
 
-    pub fn record_fault(&self, fault: FaultRecord) -> Result<u64, RecordError> {
-        let recorded = self.shared.record(|index, time_ns| {
-            Event::Fault(FaultEvent {
-                index,
-                time_ns,
-                fault: fault.fault,
-                name: fault.name,
-                nodes: fault.nodes,
-                step: fault.step,
-                evidence: fault.evidence,
-            })
-        });
-        recorded.map(|(index, _)| index)
-    }
-
-    /// Records that a node ended by itself.
-    pub fn record_exit(&self, node: u16, ending: String) -> Result<u64, RecordError> {
-        let recorded = self.shared.record(|index, time_ns| {
-            Event::Exit(ExitEvent {
-                index,
-                time_ns,
-                node,
-                ending,
-            })
-        });
-        recorded.map(|(index, _)| index)
-    }
-
-    /// Records the outcome of an operator's step, with the current index and time.
-    pub fn record_outcome(&self, outcome: OutcomeEvent) -> Result<u64, RecordError> {
-        let recorded = self.shared.record(|index, time_ns| {
-            Event::Outcome(OutcomeEvent {
-                index,
-                time_ns,
-                ..outcome
-            })
-        });
+    /// Records a fault, an outcome or an exit with its facts. `event` receives the index and the time.
+    pub fn record_with_facts(
+        &self,
+        facts: EventFacts,
+        event: impl FnOnce(u64, u64) -> Event,
+    ) -> Result<u64, RecordError> {
+        let recorded = self
+            .shared
+            .record_as(event, |event| Entry::WithFacts(Box::new((event, facts))));
         recorded.map(|(index, _)| index)
     }
 
@@ -447,10 +407,18 @@ impl Recorder {
 impl Shared {
     /// Gives an event its place: position, then time, both growing alike.
     fn record(&self, event: impl FnOnce(u64, u64) -> Event) -> Result<(u64, u64), RecordError> {
+        self.record_as(event, Entry::Event)
+    }
+
+    fn record_as(
+        &self,
+        event: impl FnOnce(u64, u64) -> Event,
+        entry: impl FnOnce(Event) -> Entry,
+    ) -> Result<(u64, u64), RecordError> {
         self.add(|queue, time_ns| {
             let index = queue.next_index;
             queue.next_index += 1;
-            (index, Entry::Event(event(index, time_ns)))
+            (index, entry(event(index, time_ns)))
         })
     }
 

@@ -1,32 +1,38 @@
 //! The thread that writes a history.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::sync::PoisonError;
 use std::time::Duration;
 
 use elle_rs::history::file::Writer;
+use keyquake_record::{facts_line, facts_path};
 
 use super::objects::ObjectFiles;
-use super::{Entry, RecordError, Shared, lock};
+use super::{Entry, HISTORIES, RecordError, Shared, lock};
 
 /// Recorded events reach the kernel after at most this and the time of one write: well under the
 /// promised 100 ms.
 const FLUSH_EVERY: Duration = Duration::from_millis(50);
 
 /// Writes until the recorder is closed or the disk fails. Returns the size of the file.
-pub(super) fn run(shared: &Shared, file: File, objects: Option<PathBuf>) -> io::Result<u64> {
+pub(super) fn run(shared: &Shared, file: File, path: Option<PathBuf>) -> io::Result<u64> {
     let report = ReportAtEnd {
         shared,
         done: false,
     };
-    let result = write_all(shared, file, ObjectFiles::in_folder(objects));
+    let result = write_all(shared, file, path);
     report.finish(&result);
     result
 }
 
-fn write_all(shared: &Shared, file: File, mut objects: ObjectFiles) -> io::Result<u64> {
+fn write_all(shared: &Shared, file: File, path: Option<PathBuf>) -> io::Result<u64> {
+    let mut objects =
+        ObjectFiles::in_folder(path.as_ref().map(|path| path.with_file_name(HISTORIES)));
+    let mut facts_file = path
+        .map(|path| File::create(facts_path(&path)))
+        .transpose()?;
     let mut writer = Writer::new(file)?;
     let mut taken = Vec::new();
     loop {
@@ -47,6 +53,14 @@ fn write_all(shared: &Shared, file: File, mut objects: ObjectFiles) -> io::Resul
             for entry in taken.drain(..) {
                 match entry {
                     Entry::Event(event) => writer.append(&event)?,
+                    Entry::WithFacts(entry) => {
+                        let (event, facts) = *entry;
+                        let missing = || io::Error::other("this history has no file for facts");
+                        // Unbuffered and first, so that a killed run has the facts of all its events.
+                        let file = facts_file.as_mut().ok_or_else(missing)?;
+                        file.write_all(facts_line(event.index(), facts)?.as_bytes())?;
+                        writer.append(&event)?;
+                    }
                     Entry::Object(entry) => objects.append(&entry)?,
                 }
             }
@@ -55,6 +69,7 @@ fn write_all(shared: &Shared, file: File, mut objects: ObjectFiles) -> io::Resul
         }
         if closed {
             objects.finish()?;
+            facts_file.as_ref().map(File::sync_all).transpose()?;
             let file = writer.finish()?;
             file.sync_all()?;
             return Ok(file.metadata()?.len());

@@ -5,13 +5,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::memory::{Fixed, Memory, MemoryConnect};
 use elle_rs::history::file::load;
-use elle_rs::history::{Action, Event, FaultStep, Kind, Phase};
+use elle_rs::history::{Action, Event, FaultEvent, FaultStep, Kind, Phase};
+use keyquake_record::{EventFacts, FaultFacts, RecordedRun};
 use keyquake_workloads::{
-    Completion, FaultRecord, REGISTER, RecordError, Recorder, RunError, Setup, WorkloadOptions, run,
+    Completion, REGISTER, RecordError, Recorder, RunError, Setup, WorkloadOptions, run,
 };
 use tokio::sync::watch;
+
+use super::memory::{Fixed, Memory, MemoryConnect};
 
 const WRITE: Action = Action::Write { key: 1, value: 2 };
 
@@ -58,14 +60,25 @@ fn faults_phases_and_corrupt_answers_stand_in_the_history() {
     let path = folder.path().join("history.kqh");
     let recorder = Recorder::create(&path, Instant::now()).unwrap();
     recorder.phase(Phase::Main).unwrap();
-    let fault = FaultRecord {
-        fault: 3,
-        name: "kill".to_owned(),
-        nodes: vec![1],
-        step: FaultStep::Armed,
-        evidence: "pid 7".to_owned(),
+    let facts = FaultFacts {
+        kind: "partition-one".to_owned(),
+        cuts: vec![(0, 1)],
+        ..FaultFacts::default()
     };
-    recorder.record_fault(fault).unwrap();
+    let fault = |index, time_ns| {
+        Event::Fault(FaultEvent {
+            index,
+            time_ns,
+            fault: 3,
+            name: "kill".to_owned(),
+            nodes: vec![1],
+            step: FaultStep::Armed,
+            evidence: "pid 7".to_owned(),
+        })
+    };
+    recorder
+        .record_with_facts(EventFacts::Fault(facts.clone()), fault)
+        .unwrap();
     let invocation = recorder.invoke(0, 0, WRITE, None).unwrap();
     let corrupt = Completion::Corrupt {
         action: WRITE,
@@ -73,7 +86,9 @@ fn faults_phases_and_corrupt_answers_stand_in_the_history() {
     };
     recorder.complete(invocation, corrupt).unwrap();
     recorder.close_now().unwrap();
-    let (events, _) = load(&path).unwrap();
+    let run = RecordedRun::read(&path).unwrap();
+    assert_eq!(run.timeline.faults[&3].facts, facts);
+    let events = run.events;
     assert!(matches!(&events[0], Event::Phase(phase) if phase.phase == Phase::Main));
     assert!(
         matches!(&events[1], Event::Fault(fault) if fault.fault == 3 && fault.evidence == "pid 7")

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use keyquake_record::TimeApart;
 use serde::{Deserialize, Serialize};
 
 use super::machine::MachineLoad;
@@ -51,13 +52,6 @@ pub struct LeaderChange {
     /// When that was first seen.
     pub time_ns: u64,
     pub node: String,
-}
-
-/// A time in which different nodes led the Raft groups.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TimeApart {
-    pub from_ns: u64,
-    pub until_ns: u64,
 }
 
 impl EvidenceIndex {

@@ -1,6 +1,6 @@
 //! How busy the machine was while a run went on.
 
-use keyquake_judge::StarvedTime;
+use keyquake_record::StarvedTime;
 use serde::{Deserialize, Serialize};
 
 /// The load of the machine's processors.

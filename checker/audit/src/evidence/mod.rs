@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 pub use index::{
     CatchUp, Collection, EVIDENCE_FORMAT, EvidenceIndex, LeaderChange, MemberService, NodeAnswer,
-    NodeCopy, ProcessLoad, ReplicaProgress, SidecarCopy, TimeApart,
+    NodeCopy, ProcessLoad, ReplicaProgress, SidecarCopy,
 };
 pub use machine::MachineLoad;
 

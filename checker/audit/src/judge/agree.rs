@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use keyquake_formats::Purpose;
 use keyquake_formats::sidecar::Sidecar;
+use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Location;
 
 use super::boundary::cutovers_differ;
@@ -13,10 +14,9 @@ use crate::finding::Findings;
 use crate::look::{FinalSidecar, Known, Look, Need, sidecar_location};
 use crate::subject::NodePaths;
 
-const ID: &str = "ENC-AGREE";
+const ID: Invariant = Invariant::EncAgree;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: Some("sidecars of the same applied index say the same, whenever that was"),
     needs: &[Need::Disks, Need::Sidecars],
     judge: |_, _| Box::new(Agreement::default()),
 };
@@ -105,7 +105,7 @@ fn same_at_same_index<'a>(
         if let Some(difference) = expected.difference(&agreed) {
             let text =
                 format!("at applied index {index} its {difference} are others than in {first}");
-            findings.add(ID, "sidecars-differ", location, text);
+            findings.add(ID, Anomaly::SidecarsDiffer, location, text);
         }
     }
 }
@@ -147,7 +147,7 @@ fn active_agree(
                         "{text}: its state is at applied index {applied}, past the last change of keys at {index}"
                     );
                     let location = sidecar_location(node).key_id(*uses);
-                    findings.add(ID, "sidecars-differ", location, text);
+                    findings.add(ID, Anomaly::SidecarsDiffer, location, text);
                 }
                 _ => behind.push((name.clone(), text)),
             }
@@ -188,7 +188,7 @@ fn keys_complete(
                 others.join(" and ")
             );
             let location = sidecar_location(node).key_id(id);
-            findings.add(ID, "sidecars-differ", location, text);
+            findings.add(ID, Anomaly::SidecarsDiffer, location, text);
         }
     };
     for (node, sidecar) in own {
@@ -213,7 +213,7 @@ fn keys_agree(sidecars: &[FinalSidecar<'_>], findings: &mut Findings) {
             if expected != bytes {
                 let text = format!("key {id} has other wrapped bytes than on {first}");
                 let location = sidecar_location(node).key_id(*id);
-                findings.add(ID, "keys-differ", location, text);
+                findings.add(ID, Anomaly::KeysDiffer, location, text);
             }
         }
     }

@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
+use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Finding, Location, Place};
 
 use super::{Basis, DiskInvariant, Gathered};
 use crate::evidence::{CatchUp, MemberService, ReplicaProgress};
 use crate::finding::{Findings, finding};
 
-const ID: &str = "AVAIL";
+const ID: Invariant = Invariant::Avail;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: None,
     needs: &[],
     judge: |_, _| Box::new(verdict),
 };
@@ -50,12 +50,12 @@ fn services(replicas: &CatchUp, starved: Option<&str>, findings: &mut Findings) 
 }
 
 /// In which way a member does not serve, if so.
-fn unserved(node: &str, service: &MemberService, waited_s: u64) -> Option<(&'static str, String)> {
+fn unserved(node: &str, service: &MemberService, waited_s: u64) -> Option<(Anomaly, String)> {
     if let Some(ended) = &service.ended {
         let text = format!(
             "{node} is down at the end of the run, and did not come back when it was started: its process {ended}"
         );
-        return Some(("member-down", text));
+        return Some((Anomaly::MemberDown, text));
     }
     let answers = service.protocols.iter();
     let silent = answers.filter_map(|(protocol, why)| Some((protocol, why.as_ref()?)));
@@ -66,6 +66,6 @@ fn unserved(node: &str, service: &MemberService, waited_s: u64) -> Option<(&'sta
             "{node} runs, and does not serve its clients over {silent}: all faults had healed, and it was still so \
              after {waited_s} s"
         );
-        ("member-unserved", text)
+        (Anomaly::MemberUnserved, text)
     })
 }

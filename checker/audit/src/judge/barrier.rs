@@ -1,5 +1,6 @@
 //! ROL-BARRIER: a write that waited for phase 2's cutover is proposed once.
 
+use keyquake_invariants::{Anomaly, Invariant};
 use rustc_hash::FxHashMap;
 
 use super::{Basis, DiskInvariant, Gathered, Judge};
@@ -11,10 +12,9 @@ use crate::look::Look;
 /// many as writes may have waited for it. LIN and SSER find later duplicates.
 const BEHIND_CUTOVER: u64 = 256;
 
-const ID: &str = "ROL-BARRIER";
+const ID: Invariant = Invariant::RolBarrier;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: None,
     needs: &[],
     judge: |_, _| Box::new(Barrier::default()),
 };
@@ -50,7 +50,13 @@ impl Judge for Barrier {
                     "one write of a client stands in the log twice behind the cutover at {cutover}: at \
                      index {first}, and here"
                 );
-                findings.add_by_cause(ID, "proposed-twice", cutover, look.location(item), text);
+                findings.add_by_cause(
+                    ID,
+                    Anomaly::ProposedTwice,
+                    cutover,
+                    look.location(item),
+                    text,
+                );
             }
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use keyquake_formats::sidecar::Sidecar;
+use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Location, Place};
 
 use super::{Basis, DiskInvariant, Gathered, Judge, some};
@@ -10,12 +11,9 @@ use crate::disk::Snapshot;
 use crate::finding::Findings;
 use crate::look::{Content, Known, Look, Need, sidecar_location};
 
-const ID: &str = "ENC-BOUNDARY";
+const ID: Invariant = Invariant::EncBoundary;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: Some(
-        "entries of the log are envelopes above the cutover and only there, and all agree on it",
-    ),
     needs: &[Need::Disks],
     judge: |known, findings| {
         compare_sidecars(known, findings);
@@ -53,7 +51,7 @@ impl Judge for Boundary {
                 Content::Opened(_) if !look.known.is_above_raft_cutover(entry.index) => {
                     let text = format!("it is an envelope, and the cutover is at {cutover}");
                     let location = look.location(item);
-                    findings.add_by_cause(ID, "envelope-below-cutover", "", location, text);
+                    findings.add_by_cause(ID, Anomaly::EnvelopeBelowCutover, "", location, text);
                 }
                 Content::Clear { is_late: true } => {
                     let (is_final, node) = (look.node.is_final(), look.node.name.to_owned());
@@ -83,7 +81,7 @@ impl Judge for Boundary {
             }
             if !was_lost {
                 let text = format!("it is in the clear, above the cutover at {cutover}");
-                let anomaly = "clear-above-cutover";
+                let anomaly = Anomaly::ClearAboveCutover;
                 all.findings
                     .add_by_cause(ID, anomaly, "", entry.location, text);
             }
@@ -122,7 +120,12 @@ fn compare_sidecars(known: &Known<'_>, findings: &mut Findings) {
                 let text = format!(
                     "it names {named} as the {what} cutover, and the store answered {index}"
                 );
-                findings.add(ID, "cutover-not-as-answered", sidecar_location(node), text);
+                findings.add(
+                    ID,
+                    Anomaly::CutoverNotAsAnswered,
+                    sidecar_location(node),
+                    text,
+                );
             }
         }
     }
@@ -135,7 +138,7 @@ pub(super) fn cutovers_differ(
     known: &Known<'_>,
     what: &str,
     index: fn(&Sidecar) -> u64,
-    id: &'static str,
+    id: Invariant,
     findings: &mut Findings,
 ) {
     let own = known.own_sidecars();
@@ -146,7 +149,7 @@ pub(super) fn cutovers_differ(
     };
     for (node, index) in named.filter(|(_, index)| *index != first) {
         let text = format!("it names {index} as the {what} cutover, and others {first}");
-        findings.add(id, "cutovers-differ", sidecar_location(node), text);
+        findings.add(id, Anomaly::CutoversDiffer, sidecar_location(node), text);
     }
 }
 
@@ -156,13 +159,13 @@ fn compare_header(look: &Look<'_>, snapshot: &Snapshot, findings: &mut Findings)
     let (anomaly, text) = if header != 0 && header != cutover {
         let text =
             format!("its header names the cutover {header}, and the sidecars name {cutover}");
-        ("cutovers-differ", text)
+        (Anomaly::CutoversDiffer, text)
     } else if cutover != 0 && index >= cutover && header == 0 {
         let text = format!(
             "it stands for index {index}, past the cutover at {cutover}, and its header (version {}) does not name it",
             snapshot.version
         );
-        ("snapshot-loses-cutover", text)
+        (Anomaly::SnapshotLosesCutover, text)
     } else {
         return;
     };

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use keyquake_invariants::Anomaly;
 use keyquake_judge::{Location, Place};
 
 use super::CONVERGED as ID;
@@ -36,7 +37,7 @@ pub(super) fn judge(
                 let location = Location::new(node, Place::Tables, Path::new("")).index(applied);
                 match starved {
                     Some(why) => unknown.push(format!("{text}; but {why}")),
-                    None => findings.add(ID, "replica-behind", location, text),
+                    None => findings.add(ID, Anomaly::ReplicaBehind, location, text),
                 }
             }
             None => unknown.push(format!(

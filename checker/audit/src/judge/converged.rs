@@ -2,19 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use super::catch_up;
 use super::replicas::Replicas;
 use super::rollback::Rollbacks;
-use super::{Basis, CONVERGED, DiskInvariant, Gathered, Judge};
+use super::{Basis, CONVERGED, DiskInvariant, Gathered, Judge, catch_up};
 use crate::disk::DEFAULT_GROUP;
 use crate::finding::Findings;
 use crate::look::{Look, Need};
 
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: CONVERGED,
-    meaning: Some(
-        "all replicas have the same state at the end, as far as they have applied the log",
-    ),
     needs: &[Need::Disks, Need::Kek],
     judge: |_, _| Box::new(Groups::default()),
 };

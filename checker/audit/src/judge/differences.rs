@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use keyquake_invariants::Anomaly;
 use keyquake_judge::{Finding, Location, Place};
 
 use super::CONVERGED as ID;
@@ -145,8 +146,8 @@ impl Differences {
             let is_gone =
                 |(has, other): &(Option<u64>, Option<u64>)| has.is_none() != other.is_none();
             let anomaly = match group.rows.values().any(is_gone) {
-                true => "row-missing",
-                false => "row-differs",
+                true => Anomaly::RowMissing,
+                false => Anomaly::RowDiffers,
             };
             let location = Location::new(node, Place::Tables, &group.path);
             let location = match written.first() {

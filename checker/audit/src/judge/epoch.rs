@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Place;
 
 use super::{Basis, DiskInvariant, Gathered, Judge};
 use crate::finding::Findings;
 use crate::look::{Item, Look, Need, Source};
 
-const ID: &str = "ENC-EPOCH";
+const ID: Invariant = Invariant::EncEpoch;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: Some("a process seals under an epoch above those of earlier ones, and registers it"),
     needs: &[Need::Copies, Need::Disks, Need::Kek],
     judge: |_, _| Box::new(Epochs::default()),
 };
@@ -94,7 +94,7 @@ impl Judge for Epochs {
                          of it that had ended at index {ended} had sealed under epoch {last}"
                     );
                     let (cause, location) = (format!("{key_id} {epoch}"), look.location(item));
-                    findings.add_by_cause(ID, "epoch-used-again", cause, location, text);
+                    findings.add_by_cause(ID, Anomaly::EpochUsedAgain, cause, location, text);
                 }
             }
         }
@@ -137,7 +137,7 @@ impl Judge for Epochs {
                 Some(_) => continue,
             };
             all.findings
-                .add(ID, "sealed-unregistered", location.clone(), text);
+                .add(ID, Anomaly::SealedUnregistered, location.clone(), text);
         }
         let writers = all.facts.sealed.len();
         (writers > 0 || all.may_have_missed_sidecars()).then(|| {

@@ -1,13 +1,14 @@
 //! ENC-KEYS-SECRET: neither the KEK nor a key that it opens stands anywhere.
 
+use keyquake_invariants::{Anomaly, Invariant};
+
 use super::{Basis, DiskInvariant, Gathered, Judge, some};
 use crate::finding::Findings;
 use crate::look::{Need, Needle, Occurrence};
 
-const ID: &str = "ENC-KEYS-SECRET";
+const ID: Invariant = Invariant::EncKeysSecret;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: Some("no bare key stands in any file, log or answer"),
     needs: &[Need::Disks, Need::Kek],
     judge: |_, _| Box::new(KeysSecret),
 };
@@ -24,7 +25,7 @@ impl Judge for KeysSecret {
             );
             // One leak writes a key to many places.
             let cause = format!("{name}, {}", found.place);
-            findings.add_by_cause(ID, "key-in-the-clear", cause, location, text);
+            findings.add_by_cause(ID, Anomaly::KeyInTheClear, cause, location, text);
         }
     }
 

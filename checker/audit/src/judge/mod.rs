@@ -33,7 +33,8 @@ mod versions;
 use std::collections::BTreeMap;
 
 use keyquake_formats::canary::CANARY_BYTES;
-use keyquake_judge::{Invariant, InvariantVerdict, Place, Verdict};
+use keyquake_invariants::Invariant;
+use keyquake_judge::{InvariantVerdict, Place, Verdict};
 
 use crate::finding::Findings;
 use crate::look::{Clock, Known, Look, Missing, Need, Occurrence, Reader, Tally};
@@ -41,7 +42,6 @@ use crate::nonces::NonceSet;
 use crate::report::{Audit, EvidenceCounts};
 use crate::scan::Needles;
 use crate::subject::{AuditError, Subject};
-
 use auditor::Auditor;
 use facts::Facts;
 use versions::Versions;
@@ -74,13 +74,11 @@ const INVARIANTS: &[DiskInvariant] = &[
 ];
 
 /// The id of [`converged`], which is judged in several files.
-const CONVERGED: &str = "CONV";
+const CONVERGED: Invariant = Invariant::Conv;
 
 /// An invariant, and what judges it.
 struct DiskInvariant {
-    id: &'static str,
-    /// What holds when it holds; `None` if `keyquake-judge` says so, as a history can break it too.
-    meaning: Option<&'static str>,
+    id: Invariant,
     /// If one of these is missing, the invariant can be broken, and not valid.
     needs: &'static [Need],
     judge: fn(&Known<'_>, &mut Findings) -> Box<dyn Judge>,
@@ -118,14 +116,6 @@ struct Gathered<'a> {
     nonces: u64,
     facts: Facts,
     findings: Findings,
-}
-
-/// What holds when each of the invariants holds that only disks can break.
-pub fn invariants() -> impl Iterator<Item = Invariant> {
-    INVARIANTS.iter().filter_map(|one| {
-        let (id, meaning) = (one.id, one.meaning?);
-        Some(Invariant { id, meaning })
-    })
 }
 
 /// Audits a cluster. Reads only: nothing that belongs to it is written or locked.
@@ -208,7 +198,7 @@ impl Gathered<'_> {
             None => return None,
         };
         Some(InvariantVerdict {
-            id: invariant.id.to_owned(),
+            id: invariant.id.into(),
             verdict,
             reason,
             findings: found.kept,

@@ -1,16 +1,15 @@
 //! ENC-NONCE: no key and nonce seal two different things.
 
+use keyquake_invariants::{Anomaly, Invariant};
+
 use super::{Basis, DiskInvariant, Gathered, Judge, some};
 use crate::finding::Findings;
 use crate::look::{Content, Look, Need};
 use crate::nonces::SetReuse;
 
-pub(crate) const ID: &str = "ENC-NONCE";
+pub(crate) const ID: Invariant = Invariant::EncNonce;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: Some(
-        "no key and nonce seal two different things, on all nodes and at all times that were looked at",
-    ),
     needs: &[Need::Disks, Need::Kek],
     judge: |known, findings| {
         for reuse in &known.earlier_reuses {
@@ -60,5 +59,5 @@ fn report(reuse: SetReuse, findings: &mut Findings) {
         pair.key_id,
         pair.nonce()
     );
-    findings.add_by_cause(ID, "nonce-reused", pair.cause(), reuse.again, text);
+    findings.add_by_cause(ID, Anomaly::NonceReused, pair.cause(), reuse.again, text);
 }

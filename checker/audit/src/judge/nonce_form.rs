@@ -4,15 +4,15 @@
 use std::collections::BTreeMap;
 
 use keyquake_formats::node_id::{full_node_id, node_id};
+use keyquake_invariants::{Anomaly, Invariant};
 
 use super::{Basis, DiskInvariant, Gathered, Judge, some};
 use crate::finding::Findings;
 use crate::look::{Content, Known, Look, Need};
 
-const ID: &str = "ENC-NONCE-FORM";
+const ID: Invariant = Invariant::EncNonceForm;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: Some("every nonce is of its writer's id, an epoch that was persisted, and a count"),
     needs: &[Need::Disks, Need::Kek],
     judge: |known, _| Box::new(NonceForm::new(known)),
 };
@@ -58,11 +58,14 @@ impl Judge for NonceForm {
             };
             let Some(member) = self.members.get(&nonce.node_id()) else {
                 let text = format!("no member has the node id in this nonce ({nonce})");
-                add("node-id-unknown", text);
+                add(Anomaly::NodeIdUnknown, text);
                 continue;
             };
             if nonce.count() == 0 {
-                add("count-zero", format!("the count begins at 1 ({nonce})"));
+                add(
+                    Anomaly::CountZero,
+                    format!("the count begins at 1 ({nonce})"),
+                );
             }
             let persisted = self.persisted.get(&(nonce.node_id(), key_id));
             if let Some(last) = persisted.filter(|last| nonce.epoch() > **last) {
@@ -70,7 +73,7 @@ impl Judge for NonceForm {
                     "{member} sealed this under an epoch that it has not persisted: its sidecar \
                      is at {last} for key {key_id} ({nonce})"
                 );
-                add("epoch-not-persisted", text);
+                add(Anomaly::EpochNotPersisted, text);
             }
         }
     }

@@ -1,13 +1,14 @@
 //! SELF-NONEMPTY: the audit sees the values that must be on the disks, or its silence proves nothing.
 
+use keyquake_invariants::Invariant;
+
 use super::{Basis, DiskInvariant, Gathered};
 
 /// The part of the values that must be on the disks, in percent, that the audit has to find.
 const SEEN_PERCENT_MIN: u64 = 99;
 
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
-    id: "SELF-NONEMPTY",
-    meaning: None,
+    id: Invariant::SelfNonempty,
     // It is about the disks that are there.
     needs: &[],
     judge: |_, _| Box::new(verdict),

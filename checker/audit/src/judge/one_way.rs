@@ -1,12 +1,13 @@
 //! ENC-ONEWAY: once on, no phase goes off again.
 
+use keyquake_invariants::{Anomaly, Invariant};
+
 use super::{Basis, DiskInvariant, Gathered};
 use crate::look::Need;
 
-const ID: &str = "ENC-ONEWAY";
+const ID: Invariant = Invariant::EncOneWay;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: Some("once on, no phase goes off again"),
     needs: &[Need::Copies, Need::Disks],
     judge: |_, _| Box::new(verdict),
 };
@@ -14,7 +15,11 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 fn verdict(all: &mut Gathered<'_>) -> Basis {
     all.known.evidence()?;
     let states = &all.known.states;
-    states.report(ID, &["phase-1-off", "cutover-off"], &mut all.findings);
+    states.report(
+        ID,
+        &[Anomaly::Phase1Off, Anomaly::CutoverOff],
+        &mut all.findings,
+    );
     let is_sealing = states.all().any(|(_, sidecar)| {
         sidecar.storage_envelope_active || sidecar.raft_envelope_cutover_index > 0
     });

@@ -1,5 +1,6 @@
 //! ENC-OPEN: every envelope opens with the key that it names and the binding of its place.
 
+use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Place;
 
 use super::{Basis, DiskInvariant, Gathered, Judge, some};
@@ -7,10 +8,9 @@ use crate::disk::{Damage, DiskContents};
 use crate::finding::Findings;
 use crate::look::{Content, Item, Look, Need};
 
-const ID: &str = "ENC-OPEN";
+const ID: Invariant = Invariant::EncOpen;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: Some("every envelope opens with the key that it names and the binding of its place"),
     needs: &[Need::Disks, Need::Kek, Need::Sidecars],
     judge: |_, _| Box::new(Open),
 };
@@ -46,7 +46,7 @@ impl Judge for Open {
             let key_id = location.key_id.unwrap_or_default();
             let text = format!("key {key_id} does not unwrap under the KEK");
             all.findings
-                .add(ID, "key-does-not-unwrap", location.clone(), text);
+                .add(ID, Anomaly::KeyDoesNotUnwrap, location.clone(), text);
         }
         let (envelopes, opened) = all.envelopes();
         all.is_sealing().then(|| {
@@ -89,10 +89,10 @@ fn damaged(look: &Look<'_>, found: &DiskContents, findings: &mut Findings) {
     } in &found.damage
     {
         let anomaly = match place {
-            Place::TableLogs => "table-log-damaged",
-            Place::Log => "log-damaged",
-            Place::Snapshots => "snapshot-damaged",
-            _ => "table-damaged",
+            Place::TableLogs => Anomaly::TableLogDamaged,
+            Place::Log => Anomaly::LogDamaged,
+            Place::Snapshots => Anomaly::SnapshotDamaged,
+            _ => Anomaly::TableDamaged,
         };
         let location = look.file(*place, path).offset(Some(*offset));
         // Copies of a file have the same damage.
@@ -101,7 +101,7 @@ fn damaged(look: &Look<'_>, found: &DiskContents, findings: &mut Findings) {
     }
     let mut add = |path, offset, what: &str| {
         let location = look.file(Place::Snapshots, path).offset(offset);
-        findings.add(ID, "snapshot-damaged", location, what);
+        findings.add(ID, Anomaly::SnapshotDamaged, location, what);
     };
     for snapshot in &found.snapshots {
         for (at, what) in &snapshot.damage {

@@ -1,22 +1,21 @@
 //! ENC-ORDER: keys come before what is done with them, and a second bootstrap never replaces them.
 
+use keyquake_invariants::{Anomaly, Invariant};
+
 use super::{Basis, DiskInvariant, Gathered};
 use crate::evidence::CallKind;
 use crate::look::Need;
 
-const ID: &str = "ENC-ORDER";
+const ID: Invariant = Invariant::EncOrder;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: Some(
-        "keys come before what is done with them, and a second bootstrap never replaces them",
-    ),
     needs: &[Need::Copies, Need::Disks],
     judge: |_, _| Box::new(verdict),
 };
 
 fn verdict(all: &mut Gathered<'_>) -> Basis {
     let (evidence, states) = (all.known.evidence()?, &all.known.states);
-    states.report(ID, &["keys-replaced"], &mut all.findings);
+    states.report(ID, &[Anomaly::KeysReplaced], &mut all.findings);
     let calls = evidence.calls.iter();
     let bootstraps = calls.filter(|call| call.kind == CallKind::Bootstrap && call.accepted);
     let first = bootstraps.filter_map(|call| call.index).min();
@@ -30,7 +29,8 @@ fn verdict(all: &mut Gathered<'_>) -> Basis {
                 let text =
                     format!("the {what} cutover is at {index}, and the bootstrap at {first}");
                 let location = state.location.clone();
-                all.findings.add(ID, "cutover-before-keys", location, text);
+                all.findings
+                    .add(ID, Anomaly::CutoverBeforeKeys, location, text);
             }
         }
     }

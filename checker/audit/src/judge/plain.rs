@@ -1,5 +1,6 @@
 //! ENC-PLAIN: no value written after phase 1's cutover stands in the clear.
 
+use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Place;
 
 use super::{Basis, DiskInvariant, Gathered, Judge};
@@ -7,12 +8,9 @@ use crate::canaries::ClearAllowed;
 use crate::finding::Findings;
 use crate::look::{Content, Look, Need, Needle, Occurrence, Source, shown};
 
-const ID: &str = "ENC-PLAIN";
+const ID: Invariant = Invariant::EncPlain;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: Some(
-        "no value written after a cutover stands in the clear where it reaches, in any byte of any file",
-    ),
     needs: &[Need::Disks],
     judge: |_, _| Box::new(Plain),
 };
@@ -30,7 +28,7 @@ impl Judge for Plain {
                 let text = format!(
                     "the value of {key} stands in the clear, above the cutover at {cutover}"
                 );
-                findings.add_by_cause(ID, "clear-value", "", look.location(item), text);
+                findings.add_by_cause(ID, Anomaly::ClearValue, "", look.location(item), text);
             }
         }
     }
@@ -42,7 +40,7 @@ impl Judge for Plain {
             let text = format!("value {value} of key {key} stands in the clear{spelled}");
             // Each spelling comes from another piece of code.
             let cause = format!("{}{spelled}", found.place);
-            findings.add_by_cause(ID, "canary-in-the-clear", cause, location, text);
+            findings.add_by_cause(ID, Anomaly::CanaryInTheClear, cause, location, text);
         }
     }
 

@@ -3,18 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Place;
 
 use super::{Basis, DiskInvariant, Gathered, Judge};
 use crate::finding::Findings;
 use crate::look::{Look, Need};
 
-const ID: &str = "ENC-REGISTRY";
+const ID: Invariant = Invariant::EncRegistry;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: Some(
-        "the registry has one writer per row, of every member that seals, and its epochs only grow",
-    ),
     needs: &[Need::Copies, Need::Disks],
     judge: |_, _| Box::new(Registry::default()),
 };
@@ -43,14 +41,14 @@ impl Judge for Registry {
             };
             if row.full_node_id as u16 != row.node_id || row.first_seen > row.last_seen {
                 add(
-                    "row-not-right",
+                    Anomaly::RowNotRight,
                     format!("the row of {name} is in itself not right: {row:?}"),
                 );
             }
             let known = *self.writers.entry(slot).or_insert(row.full_node_id);
             if known != row.full_node_id {
                 let text = format!("{name} is {:#x} here, and was {known:#x}", row.full_node_id);
-                add("two-writers", text);
+                add(Anomaly::TwoWriters, text);
             }
             // Last epochs only grow, as the state does. After a kill, a node may start again from an older state.
             let slot = (look.node.name.to_owned(), row.key_id, row.node_id);
@@ -62,7 +60,7 @@ impl Judge for Registry {
                     "the last epoch of {name} went back from {last} to {}, though nothing before index {by} is missing",
                     row.last_seen
                 );
-                add("last-seen-goes-back", text);
+                add(Anomaly::LastSeenGoesBack, text);
             }
         }
     }
@@ -77,7 +75,7 @@ impl Judge for Registry {
                     "{name} sealed under key {key_id}, and no registry ever had a row of it under that key"
                 );
                 all.findings
-                    .add(ID, "writer-without-row", location.clone(), text);
+                    .add(ID, Anomaly::WriterWithoutRow, location.clone(), text);
             }
         }
         let rows = all.facts.registered.len();

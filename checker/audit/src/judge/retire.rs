@@ -1,13 +1,14 @@
 //! ENC-RETIRE: no key is dropped while something is sealed under it.
 
+use keyquake_invariants::{Anomaly, Invariant};
+
 use super::{Basis, DiskInvariant, Gathered, Judge};
 use crate::finding::Findings;
 use crate::look::{Content, Look, Need};
 
-const ID: &str = "ENC-RETIRE";
+const ID: Invariant = Invariant::EncRetire;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: Some("no key is dropped while something is sealed under it"),
     needs: &[Need::Copies, Need::Disks, Need::Kek],
     judge: |_, _| Box::new(Retired),
 };
@@ -30,7 +31,13 @@ impl Judge for Retired {
             if let Some(key_id) = dropped.filter(|_| is_sealed) {
                 let text =
                     format!("key {key_id} is not in this node's sidecar any more, and seals this");
-                findings.add_by_cause(ID, "dropped-key-in-use", key_id, look.location(item), text);
+                findings.add_by_cause(
+                    ID,
+                    Anomaly::DroppedKeyInUse,
+                    key_id,
+                    look.location(item),
+                    text,
+                );
             }
         }
     }

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use keyquake_invariants::Anomaly;
 use keyquake_judge::Place;
 
 use super::CONVERGED as ID;
@@ -71,7 +72,7 @@ impl Rollbacks {
         let found = look.found;
         for (path, what) in &found.other_tables {
             let location = look.file(Place::Tables, path);
-            findings.add_by_cause(ID, "table-not-as-listed", "", location, what);
+            findings.add_by_cause(ID, Anomaly::TableNotAsListed, "", location, what);
         }
         let state = State::of(found).ok();
         let before = self.before.get(look.node.name);
@@ -143,7 +144,7 @@ fn log_keeps(at: &Look<'_>, state: Option<&State<'_>>, had: Option<u64>, finding
         at.node.name
     );
     let location = at.file(Place::Log, &log.path).index(end);
-    findings.add(ID, "log-went-back", location, text);
+    findings.add(ID, Anomaly::LogWentBack, location, text);
 }
 
 /// For every key that the last entries of the log certainly write, the state has what the last of
@@ -199,7 +200,7 @@ fn as_logged(at: &Look<'_>, state: &State<'_>, findings: &mut Findings) -> u64 {
                 has.map_or("none".to_owned(), |has| format!("that of {has}")),
             );
             let location = at.file(Place::Tables, &state.path).index(index);
-            findings.add_by_cause(ID, "row-not-as-logged", "", location, text);
+            findings.add_by_cause(ID, Anomaly::RowNotAsLogged, "", location, text);
         }
     }
     rows
@@ -220,7 +221,7 @@ fn state_keeps(
              between, which could have begun from a snapshot: an older state is in its place"
         );
         let location = at.file(Place::Tables, path).index(is);
-        findings.add(ID, "state-went-back", location, text);
+        findings.add(ID, Anomaly::StateWentBack, location, text);
     }
 }
 
@@ -253,10 +254,10 @@ fn rows_keep(
     };
     for (key, &has) in &now.rows {
         match before.rows.get(key) {
-            Some(&had) if has < had => tell(key, "row-went-back", Some(has), Some(had)),
+            Some(&had) if has < had => tell(key, Anomaly::RowWentBack, Some(has), Some(had)),
             // It was deleted by then, and is back without having been written since.
             None if at.found.stamps == Stamps::Indexes && has <= before.applied => {
-                tell(key, "row-came-back", Some(has), None);
+                tell(key, Anomaly::RowCameBack, Some(has), None);
             }
             _ => {}
         }
@@ -268,7 +269,7 @@ fn rows_keep(
             .iter()
             .filter(|(key, _)| !now.rows.contains_key(*key))
         {
-            tell(key, "row-gone", None, Some(had));
+            tell(key, Anomaly::RowGone, None, Some(had));
         }
     }
     now.rows.len() as u64
@@ -294,7 +295,7 @@ fn engine_keeps(at: &Look<'_>, before: &Observation, now: &Observation, findings
             if had != digest {
                 let text = "the manifest has the same table as before, and the file holds another";
                 let location = at.file(Place::Tables, &file(engine_state, *number));
-                findings.add(ID, "table-replaced", location, text);
+                findings.add(ID, Anomaly::TableReplaced, location, text);
             }
         }
         if goes_on && engine_state.reached < was.reached && none_began_since(at, before.time_ns) {
@@ -307,7 +308,7 @@ fn engine_keeps(at: &Look<'_>, before: &Observation, now: &Observation, findings
                 in_words(engine_state.reached)
             );
             let location = at.file(Place::Tables, &engine_state.folder);
-            findings.add(ID, "manifest-went-back", location, text);
+            findings.add(ID, Anomaly::ManifestWentBack, location, text);
         }
     }
 }

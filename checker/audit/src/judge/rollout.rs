@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use keyquake_formats::Purpose;
 use keyquake_formats::node_id::node_id;
+use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Location, Place};
 
 use super::{Basis, DiskInvariant, Gathered};
@@ -13,26 +14,24 @@ use crate::evidence::{CallKind, KeyCall, RunEvidence};
 use crate::look::Need;
 
 pub(super) const GATE: DiskInvariant = DiskInvariant {
-    id: "ROL-GATE",
-    meaning: None,
+    id: Invariant::RolGate,
     needs: &[],
     judge: |_, _| Box::new(gate),
 };
 pub(super) const INERT: DiskInvariant = DiskInvariant {
-    id: "ROL-6A-INERT",
+    id: Invariant::RolInert,
     judge: |_, _| Box::new(inert),
     ..GATE
 };
 pub(super) const IDEMPOTENT: DiskInvariant = DiskInvariant {
-    id: "ROL-IDEMPOTENT",
+    id: Invariant::RolIdempotent,
     judge: |_, _| Box::new(idempotent),
     ..GATE
 };
 pub(super) const STARTUP_ROTATE: DiskInvariant = DiskInvariant {
-    id: "ROL-STARTUP-ROTATE",
+    id: Invariant::RolStartupRotate,
     needs: &[Need::Copies, Need::Disks],
     judge: |_, _| Box::new(startup_rotate),
-    ..GATE
 };
 
 /// A committed encryption entry.
@@ -52,7 +51,7 @@ struct Unexplained<'a> {
 }
 
 /// Adds all committed changes of keys, where no node was ever able to make one.
-fn impossible(all: &mut Gathered<'_>, id: &'static str, anomaly: &'static str) {
+fn impossible(all: &mut Gathered<'_>, id: Invariant, anomaly: Anomaly) {
     for one in committed(all) {
         let entry = one.entry;
         let text = format!("{entry:?} was committed, and no node was ever able to make it");
@@ -66,7 +65,7 @@ fn gate(all: &mut Gathered<'_>) -> Basis {
         // Where all nodes are of an inert release, it is a finding of ROL-6A-INERT.
         let mut loads = evidence.index.loads.iter();
         if loads.any(|load| !load.is_of_inert_release()) {
-            impossible(all, GATE.id, "entry-behind-shut-gates");
+            impossible(all, GATE.id, Anomaly::EntryBehindShutGates);
         }
         return None;
     }
@@ -98,7 +97,7 @@ fn gate(all: &mut Gathered<'_>) -> Basis {
                  {may} of its kind",
                 one.entry
             );
-            let (anomaly, location) = ("committed-though-refused", one.location.clone());
+            let (anomaly, location) = (Anomaly::CommittedThoughRefused, one.location.clone());
             all.findings.add(GATE.id, anomaly, location, text);
         }
     }
@@ -108,7 +107,7 @@ fn gate(all: &mut Gathered<'_>) -> Basis {
 fn inert(all: &mut Gathered<'_>) -> Basis {
     let loads = &all.known.evidence()?.index.loads;
     if !loads.is_empty() && loads.iter().all(|load| load.is_of_inert_release()) {
-        impossible(all, INERT.id, "entry-in-an-inert-cluster");
+        impossible(all, INERT.id, Anomaly::EntryInAnInertCluster);
     }
     None
 }
@@ -116,7 +115,7 @@ fn inert(all: &mut Gathered<'_>) -> Basis {
 /// A cutover that is asked for again stays where it is.
 fn idempotent(all: &mut Gathered<'_>) -> Basis {
     let states = &all.known.states;
-    states.report(IDEMPOTENT.id, &["cutover-moved"], &mut all.findings);
+    states.report(IDEMPOTENT.id, &[Anomaly::CutoverMoved], &mut all.findings);
     None
 }
 
@@ -143,14 +142,14 @@ fn startup_rotate(all: &mut Gathered<'_>) -> Basis {
             let leader = all.facts.leaders.get(&term);
             let (anomaly, text) = match leader.filter(|leader| **leader != proposer) {
                 Some(leader) if may_be_of_calls == 0 => (
-                    "follower-rotated",
+                    Anomaly::FollowerRotated,
                     format!(
                         "a rotation that no call asked for was proposed by {proposer:04x}, and {leader:04x} led in \
                          term {term}"
                     ),
                 ),
                 _ if *times > 1 + may_be_of_calls => (
-                    "rotated-again",
+                    Anomaly::RotatedAgain,
                     format!(
                         "{proposer:04x} rotated {times} times in its leadership of term {term}, and no call asked for \
                          it"

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use keyquake_formats::Purpose;
 use keyquake_formats::node_id::node_id;
 use keyquake_formats::sidecar::Sidecar;
+use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Location, Place};
 
 use super::rollout::committed;
@@ -16,10 +17,9 @@ use crate::disk::key_entry::KeyEntry;
 use crate::finding::Findings;
 use crate::look::{Look, Need, Source};
 
-const ID: &str = "ENC-ROTATE";
+const ID: Invariant = Invariant::EncRotate;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: Some("what a node writes after a rotation is sealed under the new key"),
     needs: &[Need::Copies, Need::Disks, Need::Kek],
     judge: |_, _| Box::new(Rotations::default()),
 };
@@ -123,7 +123,7 @@ impl Judge for Rotations {
                     last.index
                 );
                 let location = last.location.clone();
-                all.findings.add(ID, "old-key-used", location, text);
+                all.findings.add(ID, Anomaly::OldKeyUsed, location, text);
             }
         }
         let registrations = keys.registered.len() as u64;

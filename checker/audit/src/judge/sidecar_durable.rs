@@ -1,17 +1,16 @@
 //! ENC-SIDECAR-DURABLE: a change of keys is in a sidecar before it is acknowledged, survives a loss of power, and a
 //! sidecar is always whole.
 
+use keyquake_invariants::{Anomaly, Invariant};
+
 use super::{Basis, DiskInvariant, Gathered};
 use crate::evidence::{KeyCall, RunEvidence};
 use crate::finding::Findings;
 use crate::look::{Known, Need, SYNCED_AFTER_NS, SidecarState};
 
-const ID: &str = "ENC-SIDECAR-DURABLE";
+const ID: Invariant = Invariant::EncSidecarDurable;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: Some(
-        "an acknowledged change of keys is in a sidecar by then, and a sidecar is always whole",
-    ),
     needs: &[Need::Copies, Need::Disks, Need::Sidecars],
     judge: |_, _| Box::new(verdict),
 };
@@ -19,7 +18,7 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 fn verdict(all: &mut Gathered<'_>) -> Basis {
     let (known, findings) = (all.known, &mut all.findings);
     for (location, text) in known.not_whole.iter().chain(&known.states.not_whole) {
-        findings.add(ID, "sidecar-not-whole", location.clone(), &**text);
+        findings.add(ID, Anomaly::SidecarNotWhole, location.clone(), &**text);
     }
     let power_losses = over_power_losses(known, findings);
     let acknowledged = acknowledged(known, known.evidence()?, findings);
@@ -51,7 +50,7 @@ fn over_power_losses(known: &Known<'_>, findings: &mut Findings) -> u64 {
                     age_ns / 1_000_000_000,
                     before.path.display()
                 );
-                findings.add(ID, "lost-with-the-power", after.location.clone(), text);
+                findings.add(ID, Anomaly::LostWithThePower, after.location.clone(), text);
             }
         }
     }
@@ -104,7 +103,7 @@ fn acknowledged(known: &Known<'_>, evidence: &RunEvidence, findings: &mut Findin
             );
             findings.add(
                 ID,
-                "acknowledged-before-written",
+                Anomaly::AcknowledgedBeforeWritten,
                 first[0].location.clone(),
                 text,
             );

@@ -1,22 +1,23 @@
 //! ENC-SIDECAR-MONO: indexes and epochs in a sidecar only grow, and its keys stay.
 
+use keyquake_invariants::{Anomaly, Invariant};
+
 use super::{Basis, DiskInvariant, Gathered};
 use crate::look::Need;
 
-const ID: &str = "ENC-SIDECAR-MONO";
+const ID: Invariant = Invariant::EncSidecarMono;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: ID,
-    meaning: Some("what a sidecar says never goes back"),
     needs: &[Need::Copies, Need::Disks, Need::Sidecars],
     judge: |_, _| Box::new(verdict),
 };
 
-const BACKWARDS: &[&str] = &[
-    "applied-index-goes-back",
-    "phase-1-off",
-    "cutover-goes-back",
-    "key-gone",
-    "epoch-goes-back",
+const BACKWARDS: &[Anomaly] = &[
+    Anomaly::AppliedIndexGoesBack,
+    Anomaly::Phase1Off,
+    Anomaly::CutoverGoesBack,
+    Anomaly::KeyGone,
+    Anomaly::EpochGoesBack,
 ];
 
 fn verdict(all: &mut Gathered<'_>) -> Basis {
@@ -24,7 +25,8 @@ fn verdict(all: &mut Gathered<'_>) -> Basis {
     let states = &all.known.states;
     for location in &states.disappeared {
         let text = "the sidecar that was here is gone";
-        all.findings.add(ID, "sidecar-gone", location.clone(), text);
+        all.findings
+            .add(ID, Anomaly::SidecarGone, location.clone(), text);
     }
     states.report(ID, BACKWARDS, &mut all.findings);
     let count = states.count();

@@ -4,13 +4,12 @@
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 
-use keyquake_judge::Place;
+use keyquake_judge::{Place, WrittenTwice};
 use rustc_hash::{FxHashMap, FxHasher};
 
 use crate::canaries::Planted;
 use crate::disk::Stamps;
 use crate::look::{Look, MALFORMED, STAMP_BYTES, Source, UNCOMMITTED};
-use crate::report::WrittenTwice;
 
 /// The versions of all rows of clients, on all nodes.
 #[derive(Default)]

@@ -5,6 +5,7 @@
 //! the change.
 
 use keyquake_formats::Purpose;
+use keyquake_invariants::Anomaly;
 
 use crate::disk::Table;
 use crate::envelope::{Envelope, TAG_BYTES};
@@ -14,17 +15,17 @@ use crate::keyring::{Keyring, OpenError};
 const REPAIR_BYTES_MAX: usize = 4096;
 
 /// The anomalies of an envelope without its key.
-const KEY_UNKNOWN: [&str; 2] = ["key-missing-here", "key-unknown"];
+const KEY_UNKNOWN: [Anomaly; 2] = [Anomaly::KeyMissingHere, Anomaly::KeyUnknown];
 
 /// A defect: its fixed name, and an explanation.
 #[derive(Clone)]
 pub(crate) struct Diagnosis {
-    pub(crate) anomaly: &'static str,
+    pub(crate) anomaly: Anomaly,
     pub(crate) text: String,
 }
 
 impl Diagnosis {
-    pub(super) fn new(anomaly: &'static str, text: impl Into<String>) -> Diagnosis {
+    pub(super) fn new(anomaly: Anomaly, text: impl Into<String>) -> Diagnosis {
         let text = text.into();
         Diagnosis { anomaly, text }
     }
@@ -65,9 +66,12 @@ pub(super) fn diagnose<B: Binding>(
         let text = format!("its first bytes are {version:02x} {flag:02x} in place of 01 00");
         let repaired = envelope.in_known_form();
         return match opens(&repaired) {
-            true => Diagnosis::new("header-changed", format!("{text}; with those it opens")),
+            true => Diagnosis::new(
+                Anomaly::HeaderChanged,
+                format!("{text}; with those it opens"),
+            ),
             false => Diagnosis::new(
-                "header-changed",
+                Anomaly::HeaderChanged,
                 format!("{text}, and with those it does not open"),
             ),
         };
@@ -83,7 +87,7 @@ pub(super) fn diagnose<B: Binding>(
     });
     if let Some((right, _)) = under_another_id {
         let text = format!("its key id is {key_id}, and it was sealed under key {right}");
-        return Diagnosis::new("key-id-changed", text);
+        return Diagnosis::new(Anomaly::KeyIdChanged, text);
     }
     // It may have been sealed with the bytes of another key.
     let aad = binding.aad(envelope);
@@ -92,7 +96,7 @@ pub(super) fn diagnose<B: Binding>(
         .find(|(_, key)| key.open(envelope, &aad).is_some());
     if let Some((maker, _)) = maker {
         let text = format!("it says key {key_id}, and was sealed with the bytes of key {maker}");
-        return Diagnosis::new("sealed-under-another-key", text);
+        return Diagnosis::new(Anomaly::SealedUnderAnotherKey, text);
     }
     if shut == OpenError::KeyUnknown {
         return key_unknown(envelope, binding, others);
@@ -105,7 +109,7 @@ pub(super) fn diagnose<B: Binding>(
                 "key {key_id} is the right one by its id, and the tag does not fit; no single \
                  change explains it"
             );
-            Diagnosis::new("does-not-open", text)
+            Diagnosis::new(Anomaly::DoesNotOpen, text)
         })
 }
 
@@ -113,11 +117,11 @@ fn other_purpose(envelope: &Envelope, belongs: Purpose) -> Diagnosis {
     let (key_id, place) = (envelope.key_id, belongs);
     match belongs {
         Purpose::Storage => Diagnosis::new(
-            "raft-envelope-in-storage",
+            Anomaly::RaftEnvelopeInStorage,
             format!("key {key_id} is a raft key, and a {place} envelope belongs here"),
         ),
         Purpose::Raft => Diagnosis::new(
-            "storage-envelope-in-log",
+            Anomaly::StorageEnvelopeInLog,
             format!("key {key_id} is a storage key, and a {place} envelope belongs here"),
         ),
     }
@@ -135,11 +139,11 @@ fn key_unknown<B: Binding>(
         .find(|(_, ring)| ring.open(envelope, B::PURPOSE, &aad).is_ok());
     match owner {
         Some((node, _)) => Diagnosis::new(
-            "key-missing-here",
+            Anomaly::KeyMissingHere,
             format!("key {key_id} is not in this node's sidecar; with that of {node} it opens"),
         ),
         None => Diagnosis::new(
-            "key-unknown",
+            Anomaly::KeyUnknown,
             format!("no sidecar has a key {key_id}, and no other key opens it"),
         ),
     }
@@ -154,7 +158,7 @@ fn flipped_bit(envelope: &Envelope, opens: impl Fn(&Envelope) -> bool) -> Option
     });
     if nonce.is_some() {
         let text = format!("one bit of its nonce was changed: it was {}", trial.nonce);
-        return Some(Diagnosis::new("nonce-changed", text));
+        return Some(Diagnosis::new(Anomaly::NonceChanged, text));
     }
     if envelope.sealed.len() > REPAIR_BYTES_MAX {
         return None;
@@ -165,8 +169,8 @@ fn flipped_bit(envelope: &Envelope, opens: impl Fn(&Envelope) -> bool) -> Option
         opens(&trial)
     })?;
     let (anomaly, part, byte) = match byte.checked_sub(envelope.sealed.len() - TAG_BYTES) {
-        Some(at) => ("tag-changed", "tag", at),
-        None => ("ciphertext-changed", "ciphertext", byte),
+        Some(at) => (Anomaly::TagChanged, "tag", at),
+        None => (Anomaly::CiphertextChanged, "ciphertext", byte),
     };
     let text = format!("one bit of its {part} was changed, byte {byte}");
     Some(Diagnosis::new(anomaly, text))
@@ -208,7 +212,7 @@ impl Binding for RowBinding<'_> {
         if let Some(from) = rows.find(|row| opens(self.header, &row.key)) {
             let key = String::from_utf8_lossy(&from.key).into_owned();
             return Some(Diagnosis::new(
-                "moved",
+                Anomaly::Moved,
                 format!("it was sealed for the row {key:?}"),
             ));
         }
@@ -219,16 +223,16 @@ impl Binding for RowBinding<'_> {
         ] {
             if opens(header, key) {
                 let text = format!("it was sealed without {lacks} in what it is bound to");
-                return Some(Diagnosis::new("binding-incomplete", text));
+                return Some(Diagnosis::new(Anomaly::BindingIncomplete, text));
             }
         }
         if let Some(byte) = flipped(self.header, |header| opens(header, self.key)) {
             let text = format!("one bit of the value's header was changed, byte {byte}");
-            return Some(Diagnosis::new("value-header-changed", text));
+            return Some(Diagnosis::new(Anomaly::ValueHeaderChanged, text));
         }
         let byte = flipped(self.key, |key| opens(self.header, key))?;
         let text = format!("one bit of the row's key was changed, byte {byte}");
-        Some(Diagnosis::new("row-key-changed", text))
+        Some(Diagnosis::new(Anomaly::RowKeyChanged, text))
     }
 }
 

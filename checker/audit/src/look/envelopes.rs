@@ -1,6 +1,7 @@
 //! One envelope: it is opened and counted, and its nonce is remembered. If it does not open, the reason is
 //! looked for.
 
+use keyquake_invariants::Anomaly;
 use keyquake_judge::Place;
 use zeroize::Zeroizing;
 
@@ -27,8 +28,8 @@ impl Reader<'_> {
         self.tally.counts(node, place).envelopes += 1;
         let Some(envelope) = Envelope::of(bytes) else {
             let text = format!("{} bytes are too few for an envelope", bytes.len());
-            self.failed(node, place, "too-short");
-            item.flaw = Some(Diagnosis::new("too-short", text));
+            self.failed(node, place, Anomaly::TooShort.as_str());
+            item.flaw = Some(Diagnosis::new(Anomaly::TooShort, text));
             return;
         };
         item.key_id = Some(envelope.key_id);
@@ -100,7 +101,7 @@ impl Reader<'_> {
             return self.failed(node, item.place, "no-sidecar");
         }
         let diagnosis = self.diagnose(node, envelope, shut, binding);
-        self.failed(node, item.place, diagnosis.anomaly);
+        self.failed(node, item.place, diagnosis.anomaly.as_str());
         item.content = Content::Shut { is_key_unknown };
         item.flaw = Some(diagnosis);
     }
@@ -121,7 +122,10 @@ impl Reader<'_> {
         }
         self.diagnosed += 1;
         if self.diagnosed > DIAGNOSED_MAX {
-            return Diagnosis::new("undiagnosed", "why was not looked for: there are too many");
+            return Diagnosis::new(
+                Anomaly::Undiagnosed,
+                "why was not looked for: there are too many",
+            );
         }
         let diagnosis = diagnose::diagnose(envelope, shut, binding, node.ring, &node.others);
         if diagnosis.is_of_key() {

@@ -1,5 +1,6 @@
 //! Rows of the state, in tables and in snapshots.
 
+use keyquake_invariants::Anomaly;
 use keyquake_judge::Place;
 
 use super::clock::WrittenAt;
@@ -13,7 +14,7 @@ pub(crate) const BOOKKEEPING: [&[u8]; 2] = [b"_meta_", b"!encryption|"];
 /// Bytes of a row's key behind the user's: the inverted commit timestamp.
 pub(crate) const STAMP_BYTES: usize = 8;
 /// The anomaly of a row without a stamp or header.
-pub(crate) const MALFORMED: &str = "row-malformed";
+pub(crate) const MALFORMED: Anomaly = Anomaly::RowMalformed;
 pub(crate) const TOMBSTONE: u8 = 0x01;
 /// Two bits of the flags say what the body is.
 pub(crate) const STATE: u8 = 0x06;
@@ -78,7 +79,7 @@ impl Reader<'_> {
             item.index = Some(index);
         }
         let (header, body) = row.value.split_at(VALUE_HEADER_BYTES);
-        let changed = |text| Some(Diagnosis::new("value-header-changed", text));
+        let changed = |text| Some(Diagnosis::new(Anomaly::ValueHeaderChanged, text));
         match header[0] & STATE {
             _ if header[0] & TOMBSTONE != 0 => {
                 self.tally.counts(node, item.place).bare += 1;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use keyquake_formats::sidecar::{Sidecar, SidecarError};
+use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Location, Place};
 
 use crate::evidence::RunEvidence;
@@ -28,7 +29,7 @@ pub(crate) struct SidecarState {
 
 /// Something in a sidecar that can't follow on the state before it.
 pub(crate) struct Contradiction {
-    anomaly: &'static str,
+    anomaly: Anomaly,
     explanation: String,
     key_id: Option<u32>,
 }
@@ -151,8 +152,8 @@ impl SidecarStates {
     /// Adds a finding for each contradiction with one of these names, but for those that a power loss explains.
     pub(crate) fn report(
         &self,
-        invariant: &'static str,
-        anomalies: &[&'static str],
+        invariant: Invariant,
+        anomalies: &[Anomaly],
         findings: &mut Findings,
     ) {
         let states = self.by_node.values().flatten();
@@ -220,11 +221,11 @@ fn contradictions(before: &SidecarState, is: &Sidecar) -> Vec<Contradiction> {
             "raft_applied_index went from {} to {}",
             indexes.0, indexes.1
         );
-        add("applied-index-goes-back", None, text);
+        add(Anomaly::AppliedIndexGoesBack, None, text);
     }
     if was.storage_envelope_active && !is.storage_envelope_active {
         add(
-            "phase-1-off",
+            Anomaly::Phase1Off,
             None,
             "storage_envelope_active went off again".to_owned(),
         );
@@ -242,31 +243,31 @@ fn contradictions(before: &SidecarState, is: &Sidecar) -> Vec<Contradiction> {
         }
         let text = format!("the {what} cutover went from {was} to {is}");
         let anomaly = if is == 0 {
-            "cutover-off"
+            Anomaly::CutoverOff
         } else {
-            "cutover-moved"
+            Anomaly::CutoverMoved
         };
         add(anomaly, None, text.clone());
         if is < was {
-            add("cutover-goes-back", None, text);
+            add(Anomaly::CutoverGoesBack, None, text);
         }
     }
     let has_kept = was.keys.keys().any(|id| is.keys.contains_key(id));
     if !has_kept && !was.keys.is_empty() && !is.keys.is_empty() {
         let (had, has) = (was.keys.keys(), is.keys.keys());
         let text = format!("all its keys ({had:?}) were replaced by others ({has:?})");
-        add("keys-replaced", None, text);
+        add(Anomaly::KeysReplaced, None, text);
         return all;
     }
     for (id, key) in &was.keys {
         match is.keys.get(id).map(|now| now.local_epoch) {
-            None => add("key-gone", Some(*id), format!("key {id} is gone")),
+            None => add(Anomaly::KeyGone, Some(*id), format!("key {id} is gone")),
             Some(now) if now < key.local_epoch => {
                 let text = format!(
                     "the epoch of key {id} went from {} to {now}",
                     key.local_epoch
                 );
-                add("epoch-goes-back", Some(*id), text);
+                add(Anomaly::EpochGoesBack, Some(*id), text);
             }
             Some(_) => {}
         }

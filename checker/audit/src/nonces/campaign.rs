@@ -1,5 +1,6 @@
 //! Adds what a nonce registry knows to the verdict of an audit.
 
+use keyquake_invariants::Anomaly;
 use keyquake_judge::{Location, Place, Verdict};
 
 use super::registry::{NonceRegistry, RegistryError};
@@ -43,7 +44,7 @@ impl Audit {
             }
             return;
         }
-        let total = self.findings_total.entry(ID).or_default();
+        let total = self.findings_total.entry(ID.as_str()).or_default();
         *total += broken.findings;
         judged.findings.extend(broken.kept);
         judged.verdict = Verdict::Violated;
@@ -76,5 +77,5 @@ fn add(reuse: &Reuse, findings: &mut Findings) {
     let place = place.unwrap_or(Place::Other);
     let location = Location::new(&last.node, place, last.path.as_ref());
     let cause = pair.cause();
-    findings.add_by_cause(ID, "nonce-reused", cause, location, explanation);
+    findings.add_by_cause(ID, Anomaly::NonceReused, cause, location, explanation);
 }

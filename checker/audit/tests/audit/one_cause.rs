@@ -6,7 +6,7 @@ use std::fs;
 use keyquake_audit::{
     CatchUp, MachineLoad, MemberService, ProcessLoad, ReplicaProgress, SidecarCopy, Verdict,
 };
-use keyquake_judge::StarvedTime;
+use keyquake_record::StarvedTime;
 use serde_json::{Value, json};
 
 use crate::evidence::{anomalies, audited, evidence, load, registered};

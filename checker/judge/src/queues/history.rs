@@ -5,9 +5,8 @@ use std::io;
 use std::path::Path;
 
 use elle_rs::history::{Key, Kind};
+use keyquake_record::{ObjectEntry, object_entries};
 use serde_json::Value;
-
-use crate::object_entry::{ObjectEntry, object_entries};
 
 /// An operation by the position of its invocation, with its times and its outcome.
 #[derive(Clone, Copy)]

@@ -10,6 +10,7 @@ use std::io;
 use std::path::Path;
 
 use elle_rs::history::{Key, Kind, words};
+use keyquake_invariants::{Anomaly, Invariant};
 
 use self::history::{MessageHistory, QueueHistory, QueueOperation, ReceiveOperation};
 use crate::expectations::WrongClock;
@@ -28,7 +29,11 @@ const DEDUPLICATION_NS: u64 = 300_000_000_000;
 const EMPTY_RECEIVES: usize = 3;
 
 /// Judges such a history, for the invariant of this id.
-pub(crate) fn judge(id: &str, path: &Path, clocks: &[WrongClock]) -> io::Result<InvariantVerdict> {
+pub(crate) fn judge(
+    id: Invariant,
+    path: &Path,
+    clocks: &[WrongClock],
+) -> io::Result<InvariantVerdict> {
     let queues = history::read(path)?;
     let (mut findings, mut undecided) = (Vec::new(), 0);
     for (&key, queue) in &queues {
@@ -95,13 +100,13 @@ struct QueueCheck<'a> {
     queue: &'a QueueHistory,
     clocks: &'a [WrongClock],
     /// The first case of each anomaly, with the number of all.
-    findings: BTreeMap<&'static str, Finding>,
+    findings: BTreeMap<Anomaly, Finding>,
 }
 
 impl<'a> QueueCheck<'a> {
-    fn report(&mut self, anomaly: &'static str, shown: &[QueueOperation], explanation: String) {
+    fn report(&mut self, anomaly: Anomaly, shown: &[QueueOperation], explanation: String) {
         let finding = self.findings.entry(anomaly).or_insert_with(|| Finding {
-            anomaly: anomaly.to_owned(),
+            anomaly: anomaly.into(),
             key: Some(self.key),
             ops: shown.iter().map(|operation| operation.index).collect(),
             explanation,
@@ -135,7 +140,7 @@ impl<'a> QueueCheck<'a> {
                 let text = format!(
                     "queue {key} gave message {number}, which no client had sent, or only one that was refused"
                 );
-                self.report("unsent-message", &[receive], text);
+                self.report(Anomaly::UnsentMessage, &[receive], text);
             }
         }
         if let (Some(_), Some(send), Some((first, second))) =
@@ -145,7 +150,7 @@ impl<'a> QueueCheck<'a> {
             let skew_ns = skew_ns(self.clocks, send.begun_ns, second.ended_ns);
             if second.ended_ns.saturating_add(skew_ns) < send.begun_ns + DEDUPLICATION_NS {
                 let text = format!("FIFO queue {key} gave message {number} under two ids");
-                self.report("duplicate-message", &[*send, first, second], text);
+                self.report(Anomaly::DuplicateMessage, &[*send, first, second], text);
             }
         }
     }
@@ -169,7 +174,7 @@ impl<'a> QueueCheck<'a> {
                     "queue {key} gave message {number} twice within its visibility timeout of {timeout}"
                 );
                 self.report(
-                    "delivered-while-hidden",
+                    Anomaly::DeliveredWhileHidden,
                     &[first.operation, second.operation],
                     text,
                 );
@@ -201,7 +206,7 @@ impl<'a> QueueCheck<'a> {
                     "queue {key} gave message {number} again after it was acknowledged in time"
                 );
                 let shown = [receive.operation, *acknowledgement, again];
-                self.report("delivered-after-delete", &shown, text);
+                self.report(Anomaly::DeliveredAfterDelete, &shown, text);
             }
         }
     }
@@ -262,7 +267,7 @@ impl<'a> QueueCheck<'a> {
                         overtaken.number
                     );
                     self.report(
-                        "out-of-order",
+                        Anomaly::OutOfOrder,
                         &[overtaken.send, *send, receive.operation],
                         text,
                     );
@@ -294,6 +299,6 @@ impl<'a> QueueCheck<'a> {
             "queue {} took message {number} and was empty at the end, although no client acknowledged the message",
             self.key
         );
-        self.report("lost-message", &[*send, last.unwrap_or(*send)], text);
+        self.report(Anomaly::LostMessage, &[*send, last.unwrap_or(*send)], text);
     }
 }

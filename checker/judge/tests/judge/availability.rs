@@ -2,7 +2,8 @@
 
 use elle_rs::history::FaultStep::{Armed, Effective, HealFailed, Healed};
 use elle_rs::history::{Event, Kind};
-use keyquake_judge::{Expectations, InvariantVerdict, Leadership, StarvedTime, Verdict};
+use keyquake_judge::{Expectations, InvariantVerdict, Verdict};
+use keyquake_record::{Leadership, StarvedTime};
 
 use crate::build::{
     Begun, History, MILLISECOND, append, assert_inconclusive, assert_valid, assert_violated,

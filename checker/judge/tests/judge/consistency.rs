@@ -2,7 +2,8 @@
 
 use elle_rs::history::FaultStep::{Armed, Healed};
 use elle_rs::history::{Action, Event, Kind, Step};
-use keyquake_judge::{Expectations, Leadership, judge};
+use keyquake_judge::{Expectations, judge};
+use keyquake_record::Leadership;
 
 use crate::build::{
     History, MILLISECOND, append, assert_inconclusive, assert_valid, assert_violated, list, modest,

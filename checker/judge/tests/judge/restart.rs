@@ -2,9 +2,12 @@
 
 use elle_rs::history::Event;
 use elle_rs::history::FaultStep::{Armed, Effective, HealFailed, Healed};
-use keyquake_judge::{LOST_STATUS, Verdict, judge};
+use keyquake_judge::{Verdict, judge};
 
 use crate::build::{History, assert_valid, assert_violated, modest, on, write};
+
+/// How released versions recorded an exit without a status.
+const LOST_STATUS: &str = "ended, and its exit status was lost";
 
 #[test]
 fn holds_when_killed_nodes_come_back() {

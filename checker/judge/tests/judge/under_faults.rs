@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use elle_rs::history::FaultStep::{Armed, Effective, Healed};
 use elle_rs::history::{Event, Kind};
-use keyquake_judge::{Expectations, FaultEffect, Leadership, MemberChange, StarvedTime};
+use keyquake_judge::{Expectations, FaultEffect, MemberChange};
+use keyquake_record::{Leadership, StarvedTime};
 
 use crate::build::{
     History, MILLISECOND, assert_inconclusive, assert_valid, assert_violated, modest, on, write,

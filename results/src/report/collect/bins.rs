@@ -53,16 +53,16 @@ impl Bin {
 
 /// A workload over time.
 #[derive(Debug)]
-pub struct Timeline {
+pub struct TimeSeries {
     /// Completions in all bins.
     pub totals: Counts,
     width_ns: u64,
     bins: Vec<Bin>,
 }
 
-impl Default for Timeline {
+impl Default for TimeSeries {
     fn default() -> Self {
-        Timeline {
+        TimeSeries {
             totals: Counts::default(),
             width_ns: FIRST_WIDTH_NS,
             bins: Vec::new(),
@@ -70,7 +70,7 @@ impl Default for Timeline {
     }
 }
 
-impl Timeline {
+impl TimeSeries {
     pub fn width_ns(&self) -> u64 {
         self.width_ns
     }
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn widening_loses_nothing_and_keeps_the_order() {
-        let mut timeline = Timeline::default();
+        let mut timeline = TimeSeries::default();
         for second in 0..10_000_u64 {
             let bin = timeline.at(second * 1_000_000_000);
             bin.counts.add(Kind::Ok);
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn the_end_of_time_is_a_bin_too() {
-        let mut timeline = Timeline::default();
+        let mut timeline = TimeSeries::default();
         timeline.at(u64::MAX).counts.add(Kind::Info);
         assert_eq!(timeline.bins().last().map(|bin| bin.counts.info), Some(1));
     }

@@ -3,20 +3,19 @@
 
 mod bins;
 mod errors;
-mod faults;
 mod kinds;
 mod objects;
 mod operations;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use elle_rs::history::{Event, Kind, Phase};
+use elle_rs::history::{Event, Kind};
 use keyquake_judge::{Finding, ObjectHistory};
+use keyquake_record::{Facts, FaultInterval, Timeline};
 
 use super::describe::action;
-pub use bins::{Bin, Timeline};
+pub use bins::{Bin, TimeSeries};
 pub use errors::{ErrorGroup, Errors};
-pub use faults::{FaultLife, Faults};
 pub use kinds::{KindStats, OpKind, Workload};
 pub use operations::{Completion, Involved, OnCompletion};
 use operations::{Entry, OneHistory, OperationId};
@@ -54,13 +53,13 @@ pub struct Collected {
     pub totals: Counts,
     pub invoked: u64,
     /// Rates and latencies over time.
-    pub timelines: BTreeMap<Workload, Timeline>,
+    pub timelines: BTreeMap<Workload, TimeSeries>,
     /// Counts and latencies by kind of operation.
     pub kinds: BTreeMap<OpKind, KindStats>,
     /// Texts of errors, with counts.
     pub errors: Errors,
-    pub faults: Faults,
-    phases: Vec<(Phase, u64)>,
+    /// The phases, faults and steps.
+    pub events: Timeline,
     /// The workloads with histories of their own.
     pub objects: Vec<ObjectHistory>,
     /// The operations that findings name.
@@ -88,17 +87,16 @@ impl Collected {
             .filter_map(|(finding, index)| all.operation_id(finding, index))
             .collect();
         let mut operations = OneHistory::new(&shown, on_completion.map(|callback| callback as _));
+        let mut frame = Vec::new();
         for event in events {
             all.end_ns = all.end_ns.max(event.time_ns());
             match event {
                 Event::Op(op) => operations.take(&mut all, Entry::of(&op), |_| action(&op)),
-                Event::Fault(fault) => all.faults.add(fault),
-                // An exit is a finding of ROL-RESTART, which the page shows as one.
-                Event::Exit(_) | Event::Outage(_) => {}
-                Event::Outcome(outcome) => all.faults.add_outcome(outcome),
-                Event::Phase(phase) => all.phases.push((phase.phase, phase.time_ns)),
+                other => frame.push(other),
             }
         }
+        // Pages show the text of these events, and need none of their facts.
+        all.events = Timeline::of(&frame, &Facts::default());
         for (position, history) in objects.iter().enumerate() {
             operations.start_history(position);
             if let Err(error) = objects::read(&mut all, history, &mut operations) {
@@ -128,10 +126,13 @@ impl Collected {
         (history.is_some() || finding.history.is_none()).then_some(OperationId { history, index })
     }
 
-    /// Returns the time at which a phase started. Only a complete history has [`Phase::End`].
-    pub fn start_of(&self, phase: Phase) -> Option<u64> {
-        let start = self.phases.iter().find(|(started, _)| *started == phase);
-        start.map(|(_, time_ns)| *time_ns)
+    pub fn faults(&self) -> impl ExactSizeIterator<Item = &FaultInterval> {
+        self.events.faults.values()
+    }
+
+    /// Returns the number of faults that were effective and were healed.
+    pub fn proven_faults(&self) -> usize {
+        self.faults().filter(|fault| fault.is_proven()).count()
     }
 
     /// Invocations that never completed.

@@ -3,7 +3,8 @@
 use std::io;
 
 use elle_rs::history::Kind;
-use keyquake_judge::{ObjectEntry, ObjectHistory, node_position, object_entries};
+use keyquake_judge::ObjectHistory;
+use keyquake_record::{ObjectEntry, node_position, object_entries};
 use serde_json::Value;
 
 use super::operations::{Entry, OneHistory};

@@ -1,20 +1,20 @@
 //! The faults: a table with their evidence.
 
 use elle_rs::history::{FaultEvent, FaultStep, OutcomeEvent};
+use keyquake_record::FaultInterval;
 use maud::{Markup, html};
 
 use super::View;
 use super::timeline::FAULTS_SHOWN;
-use crate::report::collect::FaultLife;
 use crate::report::counted;
-use crate::report::describe::{moment, shortened};
+use crate::report::describe::{fault_status, fault_title, moment, shortened};
 
 /// Characters of a piece of evidence.
 const EVIDENCE_LENGTH: usize = 1200;
 
 /// Each fault with what was seen of it.
 pub fn section(view: &View) -> Markup {
-    let faults = &view.collected.faults;
+    let faults = &view.collected.events.faults;
     html! {
         section aria-labelledby="faults" {
             h2 id="faults" { "Faults" }
@@ -29,7 +29,7 @@ pub fn section(view: &View) -> Markup {
                             th scope="col" { "Outcome" }
                             th scope="col" { "Evidence" }
                         } }
-                        tbody { @for life in faults.iter().take(FAULTS_SHOWN) { (row(view, life)) } }
+                        tbody { @for fault in faults.values().take(FAULTS_SHOWN) { (row(view, fault)) } }
                     }
                 }
                 @if let Some(hidden @ 1..) = faults.len().checked_sub(FAULTS_SHOWN) {
@@ -40,20 +40,22 @@ pub fn section(view: &View) -> Markup {
     }
 }
 
-fn row(view: &View, life: &FaultLife) -> Markup {
-    let proven = life.is_proven();
+fn row(view: &View, fault: &FaultInterval) -> Markup {
+    let outcomes = view.collected.events.outcomes.iter().map(|one| &one.event);
+    let outcomes = Vec::from_iter(outcomes.filter(|event| event.fault == fault.position));
+    let proven = fault.is_proven();
     html! {
         tr {
-            th.nowrap scope="row" { (life.title(Some(view.run))) }
+            th.nowrap scope="row" { (fault_title(Some(view.run), fault)) }
             td.nowrap {
                 span.verdict.(if proven { "valid" } else { "inconclusive" }) {
-                    span aria-hidden="true" { (if proven { "✓ " } else { "? " }) } (life.outcome())
+                    span aria-hidden="true" { (if proven { "✓ " } else { "? " }) } (fault_status(fault))
                 }
             }
             td.wrap {
-                ol { @for event in &life.steps { li.wrap { (step(event)) } } }
-                @if !life.outcomes.is_empty() {
-                    ol { @for event in &life.outcomes { li.wrap { (outcome(event)) } } }
+                ol { @for event in &fault.events { li.wrap { (step(event)) } } }
+                @if !outcomes.is_empty() {
+                    ol { @for event in outcomes { li.wrap { (outcome(event)) } } }
                 }
             }
         }

@@ -233,7 +233,7 @@ fn happened(view: &View, evidence: &EvidenceIndex) -> Vec<NodeEvent> {
             );
         }
     }
-    for outcome in view.collected.faults.iter().flat_map(|life| &life.outcomes) {
+    for outcome in view.collected.events.outcomes.iter().map(|one| &one.event) {
         let stops = matches!(
             outcome.observed.parse(),
             Ok(Outcome::Refused(_) | Outcome::Halts(_))

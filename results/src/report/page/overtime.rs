@@ -1,12 +1,11 @@
 //! Throughput and latency of each workload, with the faults, on one time axis.
 
-use elle_rs::history::Phase;
 use maud::{Markup, html};
 
 use super::View;
 use super::chart::{self, Scale, swatch};
 use super::timeline::TimeChart;
-use crate::report::collect::{Bin, Counts, Timeline, Workload};
+use crate::report::collect::{Bin, Counts, TimeSeries, Workload};
 use crate::report::describe::{duration_us, grouped};
 
 const RATE_HEIGHT: f64 = 130.0;
@@ -23,7 +22,7 @@ pub fn section(view: &View) -> Markup {
     }
 }
 
-fn figure(view: &View, workload: Workload, timeline: &Timeline) -> Markup {
+fn figure(view: &View, workload: Workload, timeline: &TimeSeries) -> Markup {
     let totals = timeline.totals;
     html! {
         figure {
@@ -55,7 +54,7 @@ fn stroke(class: &str) -> Markup {
     html! { svg viewBox="0 0 22 12" width="22" height="12" aria-hidden="true" { path.(class) d="M1 6H21" {} } }
 }
 
-fn picture(view: &View, workload: Workload, timeline: &Timeline) -> Markup {
+fn picture(view: &View, workload: Workload, timeline: &TimeSeries) -> Markup {
     let time = TimeChart::compact(view.run, view.collected);
     let rate_top = time.top() + 12.0;
     let rate_bottom = rate_top + RATE_HEIGHT;
@@ -65,7 +64,7 @@ fn picture(view: &View, workload: Workload, timeline: &Timeline) -> Markup {
         "{}: throughput and latency over {}, with {} faults. The table below has the same numbers.",
         workload.name(),
         chart::clock(time.duration_s()),
-        view.collected.faults.len()
+        view.collected.faults().len()
     );
     let bins: Vec<Counts> = timeline.bins().iter().map(|bin| bin.counts).collect();
     let tracks = html! {
@@ -79,7 +78,7 @@ fn picture(view: &View, workload: Workload, timeline: &Timeline) -> Markup {
 /// The phases that begin in the middle of the picture, as dashed lines.
 fn phases(view: &View, time: &TimeChart, top: f64, bottom: f64) -> Markup {
     html! {
-        @if let Some(ns) = view.collected.start_of(Phase::Final) {
+        @if let Some(ns) = view.collected.events.final_ns {
             @let x = time.x(ns);
             path.phase d=(format!("M{x:.1} {top}V{bottom}")) {}
             text.tick x=(format!("{:.1}", x - 4.0)) y=(top + 10.0) text-anchor="end" { "final reads →" }
@@ -87,7 +86,7 @@ fn phases(view: &View, time: &TimeChart, top: f64, bottom: f64) -> Markup {
     }
 }
 
-fn latencies(timeline: &Timeline, time: &TimeChart, top: f64, bottom: f64) -> Markup {
+fn latencies(timeline: &TimeSeries, time: &TimeChart, top: f64, bottom: f64) -> Markup {
     let width_ns = timeline.width_ns() as f64;
     let all = |quantile: f64| {
         timeline
@@ -127,7 +126,7 @@ fn power_of_ten(power: u32) -> String {
     format!("{number} {unit}")
 }
 
-fn numbers(timeline: &Timeline) -> Markup {
+fn numbers(timeline: &TimeSeries) -> Markup {
     let width = timeline.width_ns() as f64 / 1e9;
     let latency = |bin: &Bin, quantile| {
         bin.latency_us(quantile)

@@ -1,6 +1,5 @@
 //! How the run was made, and how to make it again.
 
-use elle_rs::history::Phase;
 use maud::{Markup, html};
 
 use super::View;
@@ -53,7 +52,7 @@ pub fn section(view: &View) -> Markup {
                 dt { "History" }
                 dd {
                     (grouped(view.judgement.stats.events)) " events, "
-                    @if view.collected.start_of(Phase::End).is_some() { "complete" } @else { "cut short: it has no end mark" }
+                    @if view.collected.events.read_back_ns.is_some() { "complete" } @else { "cut short: it has no end mark" }
                     @if let Some(torn) = &view.judgement.stats.torn {
                         "; a torn tail of " (grouped(torn.bytes)) " bytes at offset " (torn.offset) " was cut"
                     }

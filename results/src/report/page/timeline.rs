@@ -3,11 +3,12 @@
 use std::ops::Range;
 
 use elle_rs::history::FaultStep;
+use keyquake_record::FaultInterval;
 use maud::{Markup, html};
 
 use super::chart::{self, Scale, WIDTH, round, text_width};
-use crate::report::collect::{Collected, Counts, FaultLife};
-use crate::report::describe::seconds;
+use crate::report::collect::{Collected, Counts};
+use crate::report::describe::{fault_status, fault_title, seconds};
 use crate::run_info::RunInfo;
 
 /// The left and right edges of the tracks.
@@ -71,14 +72,14 @@ impl TimeChart {
             bars: Vec::new(),
             shaded: Vec::new(),
         };
-        let end_ns = |fault: &FaultLife| fault.ended_ns().unwrap_or(collected.end_ns);
-        let faults: Vec<&FaultLife> = (collected.faults.iter())
-            .filter(|fault| chart.overlaps(fault.began_ns(), end_ns(fault)))
+        let end_ns = |fault: &FaultInterval| fault.end_ns().unwrap_or(collected.end_ns);
+        let faults: Vec<&FaultInterval> = (collected.faults())
+            .filter(|fault| chart.overlaps(fault.start_ns(), end_ns(fault)))
             .collect();
         // The x coordinate from which each row is free.
         let mut free = vec![f64::MIN; max_rows.min(faults.len())];
         for (position, fault) in faults.into_iter().enumerate() {
-            let (armed, ended) = (chart.x(fault.began_ns()), chart.x(end_ns(fault)));
+            let (armed, ended) = (chart.x(fault.start_ns()), chart.x(end_ns(fault)));
             let effective = (fault.time_of(FaultStep::Effective))
                 .filter(|_| fault.was_effective())
                 .map(|ns| chart.x(ns));
@@ -86,11 +87,11 @@ impl TimeChart {
             if position >= max_bars {
                 continue;
             }
-            let title = fault.title(run);
-            let tooltip = format!("{title}: {}", fault.outcome());
+            let title = fault_title(run, fault);
+            let tooltip = format!("{title}: {}", fault_status(fault));
             let start = |name: &str| armed.min(RIGHT - text_width(name, TEXT_SIZE));
             // The full name where it fits, else the number, else only the bar.
-            let (row, name) = [title, fault.fault.to_string()]
+            let (row, name) = [title, fault.position.to_string()]
                 .into_iter()
                 .find_map(|name| Some((free.iter().position(|x| *x <= start(&name))?, name)))
                 .unwrap_or((free.len() - 1, String::new()));

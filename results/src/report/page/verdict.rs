@@ -75,7 +75,7 @@ fn figures(view: &View) -> Markup {
             div { dt { "Indeterminate" } dd { (grouped(all.totals.info + all.unanswered())) small { "effect not known" } } }
             div {
                 dt { "Faults proven" }
-                dd { (all.faults.proven()) " of " (all.faults.len()) small { "effective and healed" } }
+                dd { (all.proven_faults()) " of " (all.faults().len()) small { "effective and healed" } }
             }
             div { dt { "Run time" } dd { (moment(all.end_ns)) small { "began " (run_start(view)) } } }
         }

@@ -1,6 +1,8 @@
 //! Why the call of a careless client is refused: no replica could apply it, or it has another epoch than the one that its
 //! node is registered with.
 
+use keyquake_invariants::Invariant;
+
 use super::CallStep;
 use super::refusal::{CallRefusal, add};
 use crate::call::Call;
@@ -26,7 +28,7 @@ pub(super) fn mistake(found: &mut Vec<CallRefusal>, mistake: Mistake) {
             "no member has a later epoch than 0 before there are keys",
         ),
     };
-    add(found, "ROL-GATE", names, true, text);
+    add(found, Invariant::RolGate, names, true, text);
 }
 
 /// Reasons in the epoch of the request, if that is not the registered one.
@@ -39,7 +41,7 @@ pub(super) fn epoch(
 ) {
     if epoch.is_too_wide() {
         let text = "the epoch has more than 16 bits";
-        return add(found, "ROL-REFUSE", TOO_WIDE, true, text);
+        return add(found, Invariant::RolRefuse, TOO_WIDE, true, text);
     }
     if !world.bootstrapped() {
         return;
@@ -59,12 +61,12 @@ pub(super) fn epoch(
             let rotated = world.has(Change::RotateStorage);
             let lower = epoch < row.certain && !nodes.is_harmed(step.at) && !rotated;
             let text = "the epoch may be behind the registry's";
-            add(found, "ROL-IDEMPOTENT", BEHIND, lower, text);
+            add(found, Invariant::RolIdempotent, BEHIND, lower, text);
         }
         (_, EpochChoice::Relative(RelativeEpoch::Lower)) => {
             let lower = known && of_storage && row.under_active > 0 && !is_active;
             let text = "the epoch is behind the registry's, unless that is 0";
-            add(found, "ROL-GATE", BEHIND, lower, text);
+            add(found, Invariant::RolGate, BEHIND, lower, text);
         }
         // The store accepts a higher epoch. The node can't start again until its own has passed it.
         (Call::RegisterWriter, _) => {}
@@ -73,7 +75,7 @@ pub(super) fn epoch(
             let registers = nodes.setup(step.at).release >= Release::R6D;
             let certain = higher && registers && known && !is_active;
             let text = "the epoch is not the one that the proposer is registered with";
-            add(found, "ROL-GATE", NOT_ITS_OWN, certain, text);
+            add(found, Invariant::RolGate, NOT_ITS_OWN, certain, text);
         }
     }
 }

@@ -1,6 +1,8 @@
 //! Why a call is refused before anything is proposed: the proposer's setup, the keys and phases that exist, and members
 //! that are not capable.
 
+use keyquake_invariants::Invariant;
+
 use super::refusal::{CallRefusal, add};
 use super::{CallStep, careless};
 use crate::call::Call;
@@ -79,7 +81,7 @@ pub(crate) fn refusals(nodes: &Nodes, world: &World, step: &CallStep) -> Vec<Cal
         ),
     ] {
         if holds {
-            add(&mut found, "ROL-GATE", names, false, text);
+            add(&mut found, Invariant::RolGate, names, false, text);
         }
     }
     found
@@ -89,7 +91,11 @@ fn proposer(found: &mut Vec<CallRefusal>, nodes: &Nodes, world: &World, step: &C
     let setup = nodes.setup(step.at);
     let mut members = world.members.keys();
     let inert = members.all(|node| nodes.setup(*node).release <= Release::R6A);
-    let gate = if inert { "ROL-6A-INERT" } else { "ROL-GATE" };
+    let gate = if inert {
+        Invariant::RolInert
+    } else {
+        Invariant::RolGate
+    };
     if setup.release < Release::R6B {
         let names = if stage(step.call).is_some() {
             TOO_OLD
@@ -114,7 +120,7 @@ fn proposer(found: &mut Vec<CallRefusal>, nodes: &Nodes, world: &World, step: &C
             )
         {
             let text = "the wrapped key does not open under the proposer's KEK";
-            add(found, "ROL-GATE", &["kek-mismatch"], true, text);
+            add(found, Invariant::RolGate, &["kek-mismatch"], true, text);
         }
     }
     if let Some(stage) = stage(step.call)
@@ -125,11 +131,11 @@ fn proposer(found: &mut Vec<CallRefusal>, nodes: &Nodes, world: &World, step: &C
             "{} comes with {stage}, and the proposer is {}",
             step.call, setup.release
         );
-        add(found, "ROL-CAPABLE", TOO_OLD, true, text);
+        add(found, Invariant::RolCapable, TOO_OLD, true, text);
     }
     if !step.leads {
         let text = "the node does not lead";
-        add(found, "ROL-GATE", NOT_LEADER, true, text);
+        add(found, Invariant::RolGate, NOT_LEADER, true, text);
     }
 }
 
@@ -140,7 +146,7 @@ fn keys(found: &mut Vec<CallRefusal>, world: &World, step: &CallStep) {
             let text = "there are keys, and a bootstrap never replaces them";
             add(
                 found,
-                "ROL-IDEMPOTENT",
+                Invariant::RolIdempotent,
                 &["already-bootstrapped"],
                 false,
                 text,
@@ -153,24 +159,48 @@ fn keys(found: &mut Vec<CallRefusal>, world: &World, step: &CallStep) {
                 .any(|node| world.members.contains_key(node));
             if collides {
                 let text = "two members share the 16 bits of their ids";
-                add(found, "ROL-REFUSE", &["node-id-collision"], true, text);
+                add(
+                    found,
+                    Invariant::RolRefuse,
+                    &["node-id-collision"],
+                    true,
+                    text,
+                );
             }
         }
         Call::RotateStorage | Call::RotateRaft | Call::EnableRaftEnvelope if !bootstrapped => {
-            add(found, "ROL-REFUSE", NO_KEYS, true, "there are no keys yet");
+            add(
+                found,
+                Invariant::RolRefuse,
+                NO_KEYS,
+                true,
+                "there are no keys yet",
+            );
         }
         // By the rules phase 1 bootstraps first, but the call brings no keys for that.
         Call::EnableStorageEnvelope if !bootstrapped => {
-            add(found, "ROL-REFUSE", NO_KEYS, false, "there are no keys yet");
+            add(
+                found,
+                Invariant::RolRefuse,
+                NO_KEYS,
+                false,
+                "there are no keys yet",
+            );
         }
         Call::RegisterWriter if !bootstrapped => {
-            add(found, "ROL-REFUSE", NO_KEY, true, "there are no keys yet");
+            add(
+                found,
+                Invariant::RolRefuse,
+                NO_KEY,
+                true,
+                "there are no keys yet",
+            );
         }
         Call::RegisterWriter if step.epoch.is_none() => {
             let text = "the epoch is registered already";
             add(
                 found,
-                "ROL-IDEMPOTENT",
+                Invariant::RolIdempotent,
                 &["epoch-behind-registry"],
                 false,
                 text,
@@ -195,18 +225,18 @@ fn members(
     for node in world.members.keys().copied() {
         if step.unreachable.contains(&node) || !nodes.is_up(node) {
             let text = format!("the member at position {node} can't be asked");
-            add(found, "ROL-CAPABLE", UNREACHABLE, !active, text);
+            add(found, Invariant::RolCapable, UNREACHABLE, !active, text);
         } else if nodes.is_harmed(node) {
             add(
                 found,
-                "ROL-CAPABLE",
+                Invariant::RolCapable,
                 NOT_CAPABLE,
                 false,
                 "a member is beyond saying",
             );
         } else if !capable(&nodes.setup(node), stage) {
             let text = format!("the member at position {node} is not capable");
-            add(found, "ROL-CAPABLE", NOT_CAPABLE, !active, text);
+            add(found, Invariant::RolCapable, NOT_CAPABLE, !active, text);
         }
     }
 }

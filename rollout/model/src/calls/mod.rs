@@ -4,6 +4,8 @@ mod careless;
 mod gate;
 mod refusal;
 
+use keyquake_invariants::Invariant;
+
 use self::refusal::CallRefusal;
 use crate::apply;
 use crate::call::Call;
@@ -178,7 +180,7 @@ impl CallStep {
         }
     }
 
-    fn why(&self, nodes: &Nodes, world: &World, quorum: bool) -> (&'static str, String) {
+    fn why(&self, nodes: &Nodes, world: &World, quorum: bool) -> (Invariant, String) {
         if !quorum {
             let because = match self.is_done(world) {
                 true => {
@@ -186,24 +188,24 @@ impl CallStep {
                 }
                 false => "no majority can be reached: it is refused, or its outcome is not known",
             };
-            return ("ROL-GATE", because.to_owned());
+            return (Invariant::RolGate, because.to_owned());
         }
         let effects = self.effects(nodes, world);
         if effects.iter().all(Vec::is_empty) || self.send != Send::Once {
             let because = format!("{} again changes no key and no flag", self.call);
-            return ("ROL-IDEMPOTENT", because);
+            return (Invariant::RolIdempotent, because);
         }
         let all = "flag, KEK and sidecar path are all given";
         match self.call {
             Call::EnableStorageEnvelope => (
-                "ROL-CAPABLE",
+                Invariant::RolCapable,
                 "every member is capable: phase 1 is turned on".to_owned(),
             ),
             Call::EnableRaftEnvelope => (
-                "ROL-BARRIER",
+                Invariant::RolBarrier,
                 "every member is capable: phase 2 is turned on, and its barrier ends".to_owned(),
             ),
-            call => ("ROL-GATE", format!("{all}: {call} is taken")),
+            call => (Invariant::RolGate, format!("{all}: {call} is taken")),
         }
     }
 
@@ -243,7 +245,7 @@ impl CallStep {
     fn resync(&self, nodes: &Nodes, world: &World) -> Forecast {
         let has_keys = world.files(self.at).sidecar.is_some()
             && nodes.setup(self.at).sidecar == SidecarPath::On;
-        let mut forecast = Forecast::new("ROL-GATE", "it asks, and changes nothing");
+        let mut forecast = Forecast::new(Invariant::RolGate, "it asks, and changes nothing");
         if self.leads {
             forecast.nothing(Outcome::Accepted, world);
         }
@@ -262,7 +264,7 @@ impl CallStep {
 
 /// The outcomes when the node can't answer.
 fn unanswered(world: &World, because: &str) -> Forecast {
-    let mut forecast = Forecast::new("ROL-GATE", because);
+    let mut forecast = Forecast::new(Invariant::RolGate, because);
     for outcome in [
         Outcome::Failed,
         Outcome::Refused(None),

@@ -1,9 +1,11 @@
 //! A reason to refuse a call.
 
+use keyquake_invariants::Invariant;
+
 /// A reason to refuse a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CallRefusal {
-    pub invariant: &'static str,
+    pub invariant: Invariant,
     /// The names that the store may give.
     pub names: &'static [&'static str],
     /// Whether the call must be refused, by this name or another one.
@@ -13,7 +15,7 @@ pub(crate) struct CallRefusal {
 
 pub(super) fn add(
     found: &mut Vec<CallRefusal>,
-    invariant: &'static str,
+    invariant: Invariant,
     names: &'static [&'static str],
     certain: bool,
     text: impl Into<String>,

@@ -281,7 +281,10 @@ fn an_impossible_outcome_marks_the_node_and_is_reported_once() {
         members: BTreeMap::new(),
     };
     let wrong = model.expect(&start).disagreements(&refused);
-    assert_eq!((wrong.len(), wrong[0].invariant), (1, "ROL-RESTART"));
+    assert_eq!(
+        (wrong.len(), wrong[0].invariant.as_str()),
+        (1, "ROL-RESTART")
+    );
     model.observe(&start, &refused);
     assert!(model.is_harmed(1) && !model.is_harmed(0));
     assert_eq!(model.expect(&start).outcomes, [Outcome::Any]);

@@ -22,7 +22,7 @@ fn any_member_restarts_at_any_point_and_serves() {
             let step = start(node, ALL);
             let expected = run.expect(&step);
             assert_eq!(
-                (expected.invariant, &expected.outcomes[..]),
+                (expected.invariant.as_str(), &expected.outcomes[..]),
                 ("ROL-RESTART", &[Outcome::Serves][..])
             );
             run.comes_to(&step, Outcome::Serves);
@@ -221,14 +221,14 @@ fn what_halts_every_replica_halts_every_start() {
         members: [(0, Outcome::Halts(None)), (2, Outcome::Halts(None))].into(),
     };
     let wrong = run.expect(&second).disagreements(&seen);
-    assert_eq!(wrong[0].invariant, "ROL-IDEMPOTENT", "{wrong:#?}");
+    assert_eq!(wrong[0].invariant.as_str(), "ROL-IDEMPOTENT", "{wrong:#?}");
     run.0.observe(&second, &seen);
     assert!(run.0.stands_still() && !run.0.outage_by_design());
     for node in 0..3 {
         // A node that had not come to it by then may halt at any moment.
         assert!(run.0.may_halt(node) || node != 1, "n{}", node + 1);
         let expected = run.expect(&start(node, ALL));
-        assert_eq!(expected.invariant, "ROL-HALT", "{expected:#?}");
+        assert_eq!(expected.invariant.as_str(), "ROL-HALT", "{expected:#?}");
         assert!(expected.allows(&halts("ErrEncryptionApply")));
     }
     // Where nothing halted, a start that halts stays a finding.

@@ -26,7 +26,7 @@ fn trips(run: &mut Run, step: &Step, name: &str) {
     let back = tampered(*node, Setup::full(setup.release), tampers);
     let expected = run.expect(&back);
     assert_eq!(expected.outcomes, [Outcome::Serves], "{expected:#?}");
-    assert_eq!(expected.invariant, "ROL-REFUSE");
+    assert_eq!(expected.invariant.as_str(), "ROL-REFUSE");
     run.comes_to(&back, Outcome::Serves);
 }
 
@@ -302,7 +302,7 @@ fn a_refusal_by_another_name_is_a_finding_and_changes_nothing() {
     let seen = crate::kit::seen(crate::kit::refused("ErrLocalEpochRollback"));
     let wrong = run.expect(&foreign).disagreements(&seen);
     assert_eq!(wrong.len(), 1, "{wrong:#?}");
-    assert_eq!(wrong[0].invariant, "ROL-REFUSE");
+    assert_eq!(wrong[0].invariant.as_str(), "ROL-REFUSE");
     run.0.observe(&foreign, &seen);
     let next = run.expect(&start(1, ALL));
     assert_eq!(next.outcomes, [Outcome::Serves], "{next:#?}");
@@ -329,7 +329,7 @@ fn only_a_refusal_that_was_due_can_leave_a_trace() {
             let refused = crate::kit::refused("ErrLocalEpochRollback");
             run.comes_to(&start(1, ALL), refused);
         }
-        run.expect(&start(1, ALL)).invariant
+        run.expect(&start(1, ALL)).invariant.as_str()
     };
     assert_eq!(after(true), "ROL-REFUSE");
     assert_eq!(after(false), "ROL-RESTART");

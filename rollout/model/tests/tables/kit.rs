@@ -142,7 +142,7 @@ impl Run {
     /// Each of these outcomes breaks this invariant.
     pub fn assert_forbids(&self, step: &Step, invariant: &str, outcomes: &[Outcome]) {
         let expected = self.expect(step);
-        assert_eq!(expected.invariant, invariant, "{expected:#?}");
+        assert_eq!(expected.invariant.as_str(), invariant, "{expected:#?}");
         for outcome in outcomes {
             assert!(!expected.allows(outcome), "{outcome}: {expected:#?}");
         }
@@ -151,7 +151,7 @@ impl Run {
     /// The call is refused by this name, by this invariant, and changes nothing.
     pub fn assert_refused(&self, step: &Step, invariant: &str, name: &str) {
         let expected = self.expect(step);
-        assert_eq!(expected.invariant, invariant, "{expected:#?}");
+        assert_eq!(expected.invariant.as_str(), invariant, "{expected:#?}");
         assert!(expected.allows(&refused(name)), "{expected:#?}");
         assert!(!expected.allows(&Outcome::Accepted), "{expected:#?}");
         assert!(!expected.allows(&Outcome::Serves), "{expected:#?}");

@@ -33,7 +33,7 @@ fn bootstrap_halts_every_6a_member_until_it_can_apply_it() {
     }
     let recovers = run.expect(&start(1, NEW));
     assert_eq!(
-        (recovers.invariant, &recovers.outcomes[..]),
+        (recovers.invariant.as_str(), &recovers.outcomes[..]),
         ("ROL-RECOVER", &[Outcome::Serves][..])
     );
     run.comes_to(&start(1, NEW), Outcome::Serves);
@@ -45,7 +45,7 @@ fn a_6a_member_that_goes_on_past_a_bootstrap_is_a_finding() {
     let expected = run.expect(&call(Call::Bootstrap));
     let wrong = expected.disagreements(&crate::kit::seen(Outcome::Accepted));
     assert_eq!(
-        (wrong.len(), wrong[0].invariant, wrong[0].member),
+        (wrong.len(), wrong[0].invariant.as_str(), wrong[0].member),
         (1, "ROL-HALT", Some(1))
     );
 }
@@ -159,7 +159,7 @@ fn the_known_unsafe_roll_is_named_and_never_drawn() {
         for release in [Release::R5D, Release::R6A, Release::R6B] {
             let step = start(2, Setup::full(release));
             let expected = run.expect(&step);
-            assert_eq!(expected.invariant, "ROL-DOWNGRADE");
+            assert_eq!(expected.invariant.as_str(), "ROL-DOWNGRADE");
             assert_eq!(expected.outcomes[0], Outcome::Any);
             assert!(expected.because.contains("reported"));
             assert!(run.0.destroys(&step).is_some());
@@ -196,7 +196,7 @@ fn the_barrier_may_end_in_a_refusal_when_it_is_disturbed_and_only_then() {
     let run = Run::in_phase(1);
     let calm = call(Call::EnableRaftEnvelope);
     assert!(!run.expect(&calm).allows(&refused("writes-not-drained")));
-    assert_eq!(run.expect(&calm).invariant, "ROL-BARRIER");
+    assert_eq!(run.expect(&calm).invariant.as_str(), "ROL-BARRIER");
     let stormy = crate::kit::disturbed(calm);
     assert!(run.expect(&stormy).allows(&refused("writes-not-drained")));
     let follower = call_at(Call::EnableRaftEnvelope, 1);

@@ -4,9 +4,11 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use keyquake_cluster::{NodeSpec, NodeStatus};
+use keyquake_invariants::Invariant;
 use keyquake_nemesis::{
     Context, Fault, GRACE, HEAL_WITHIN, OutcomeRecord, PlannedFault, is_asked_to_end,
 };
+use keyquake_record::{OutcomeFacts, StepSubject};
 use keyquake_rollout::{MemberChange, Outcome};
 
 use super::last_words;
@@ -124,7 +126,8 @@ impl ChangeMembers<'_> {
         let removed = self.ask(context, MemberChange::Remove).await?;
         self.rollout.left(self.node);
         // From now on its clients need not be served.
-        self.record(context, MemberChange::Remove, Outcome::Accepted, &removed);
+        self.record(context, MemberChange::Remove, Outcome::Accepted, &removed)
+            .await;
         let stopped = context.cluster.stop(self.node, GRACE).await;
         let stopped = stopped.map_err(|error| format!("{removed}, but {error}"))?;
         let why = match stopped {
@@ -207,11 +210,17 @@ impl ChangeMembers<'_> {
         if observed != Outcome::Serves && context.is_disturbed() {
             return Err(evidence);
         }
-        self.record(context, self.change, observed, &evidence);
+        self.record(context, self.change, observed, &evidence).await;
         Ok(evidence)
     }
 
-    fn record(&self, context: &Context<'_>, change: MemberChange, observed: Outcome, seen: &str) {
+    async fn record(
+        &self,
+        context: &Context<'_>,
+        change: MemberChange,
+        observed: Outcome,
+        seen: &str,
+    ) {
         let (expected, because) = match change {
             MemberChange::Remove => (Outcome::Accepted, "a member can be removed"),
             _ => (
@@ -219,10 +228,15 @@ impl ChangeMembers<'_> {
                 "a node that the cluster has taken in serves",
             ),
         };
+        let subject = StepSubject::membership(change, context.cluster.id(self.node));
+        let log_line = match observed {
+            Outcome::Halts(_) => context.log_line(self.node).await,
+            _ => None,
+        };
         context.sink.outcome(OutcomeRecord {
             fault: context.fault,
-            invariant: "ROL-MEMBER".to_owned(),
-            subject: format!("{change} {}", context.cluster.id(self.node)),
+            invariant: Invariant::RolMember,
+            facts: OutcomeFacts::of(subject, log_line),
             node: Some(self.node),
             expected: vec![expected.to_string()],
             because: because.to_owned(),

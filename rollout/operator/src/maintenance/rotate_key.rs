@@ -3,15 +3,18 @@
 use std::time::Instant;
 
 use async_trait::async_trait;
+use keyquake_invariants::Invariant;
 use keyquake_nemesis::{
-    Context, Fault, FaultKind, HEAL_WITHIN, OutcomeRecord, Target, Targets, bring_up, join,
+    Context, Fault, FaultKind, HEAL_WITHIN, NO_LOG_LINE, OutcomeRecord, Target, Targets, bring_up,
+    join,
 };
+use keyquake_record::{OutcomeFacts, StepSubject};
 use keyquake_rollout::Outcome;
 
 use super::{Maintenance, last_words};
 
 /// The invariant of nodes that must come back.
-const RESTART: &str = "ROL-RESTART";
+const RESTART: Invariant = Invariant::RolRestart;
 
 pub static ROTATE_KEY: FaultKind = FaultKind {
     name: "rotate-key",
@@ -75,7 +78,7 @@ impl RotateKey<'_> {
             let leader = context.leader_by(begun + HEAL_WITHIN).await;
             let leader = leader.map_err(|error| format!("{how}, and serves, but {error}"))?;
             let ms = begun.elapsed().as_millis();
-            self.record(context, node, &Outcome::Serves, &how);
+            self.record(context, node, &Outcome::Serves, &how).await;
             return Ok(format!("{how}, and serves after {ms} ms; {leader} leads"));
         };
         let evidence = format!("{how}, but doesn't serve: {error}");
@@ -85,16 +88,18 @@ impl RotateKey<'_> {
             true => Outcome::Halts(None),
             false => Outcome::Refused(None),
         };
-        self.record(context, node, &outcome, &evidence);
+        self.record(context, node, &outcome, &evidence).await;
         self.lost.push(node);
         Ok(evidence)
     }
 
-    fn record(&self, context: &Context<'_>, node: u16, observed: &Outcome, evidence: &str) {
+    async fn record(&self, context: &Context<'_>, node: u16, observed: &Outcome, evidence: &str) {
+        let subject = StepSubject::start_with_next_key(context.cluster.id(node));
+        let log_line = context.log_line(node).await;
         context.sink.outcome(OutcomeRecord {
             fault: context.fault,
-            invariant: RESTART.to_owned(),
-            subject: format!("start of {} with the next key", context.cluster.id(node)),
+            invariant: RESTART,
+            facts: OutcomeFacts::of(subject, log_line),
             node: Some(node),
             expected: vec![Outcome::Serves.to_string()],
             because: "a node goes on with the next key, and reads what it has sealed under the one before"
@@ -113,9 +118,10 @@ impl RotateKey<'_> {
             }
             let (name, status) = (context.cluster.id(node), context.cluster.status(node));
             let why = last_words::of_node(context, node).await;
-            let why = why.unwrap_or_else(|| "it said nothing of why".to_owned());
+            let why = why.unwrap_or_else(|| NO_LOG_LINE.to_owned());
             let evidence = format!("{name} {status} by itself: {why}");
-            self.record(context, node, &Outcome::Refused(None), &evidence);
+            self.record(context, node, &Outcome::Refused(None), &evidence)
+                .await;
             self.lost.push(node);
         }
     }

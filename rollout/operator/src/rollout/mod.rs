@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use keyquake_invariants::Invariant;
 use keyquake_rollout::{Call, Expectation, Model, Observation, Outcome, Setup, Step};
 
 use crate::operator::KeyState;
@@ -61,7 +62,7 @@ struct State {
 /// The outcomes that a step may have, from the plan or from the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StepRule {
-    pub(crate) invariant: String,
+    pub(crate) invariant: Invariant,
     pub(crate) outcomes: Vec<Outcome>,
     pub(crate) because: String,
     /// The outcomes that members may have because of the step.
@@ -200,7 +201,7 @@ impl Rollout {
         let mut rule = modelled.map(StepRule::from);
         if !plan.is_empty() {
             let rule = rule.get_or_insert_with(|| StepRule {
-                invariant: by_kind(step).to_owned(),
+                invariant: by_kind(step),
                 outcomes: vec![],
                 members: Members::new(),
                 because: String::new(),
@@ -216,7 +217,7 @@ impl Rollout {
             let refused = |outcome: &Outcome| matches!(outcome, Outcome::Refused(_));
             let is_start = matches!(step, Step::Start { .. });
             if is_start && rule.invariant == RESTART && rule.outcomes.iter().all(refused) {
-                rule.invariant = "ROL-REFUSE".to_owned();
+                rule.invariant = Invariant::RolRefuse;
             }
             if starts.is_none() && !plan.nodes.is_empty() {
                 rule.members.clone_from(&plan.nodes);
@@ -362,7 +363,7 @@ impl Drop for JudgingGuard<'_> {
 impl From<Expectation> for StepRule {
     fn from(expectation: Expectation) -> Self {
         Self {
-            invariant: expectation.invariant.to_owned(),
+            invariant: expectation.invariant,
             outcomes: expectation.outcomes.clone(),
             members: expectation.members.clone(),
             because: expectation.because.clone(),
@@ -372,13 +373,13 @@ impl From<Expectation> for StepRule {
 }
 
 /// The invariant of a start that has to serve.
-const RESTART: &str = "ROL-RESTART";
+const RESTART: Invariant = Invariant::RolRestart;
 
 /// The invariant of a step that the model knows nothing of.
-fn by_kind(step: &Step) -> &'static str {
+fn by_kind(step: &Step) -> Invariant {
     match step {
         Step::Start { .. } | Step::Save { .. } | Step::Copy { .. } | Step::Down { .. } => RESTART,
-        Step::Call { .. } => "ROL-GATE",
-        Step::Member { .. } | Step::Transfer { .. } => "ROL-MEMBER",
+        Step::Call { .. } => Invariant::RolGate,
+        Step::Member { .. } | Step::Transfer { .. } => Invariant::RolMember,
     }
 }

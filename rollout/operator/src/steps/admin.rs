@@ -8,13 +8,14 @@ use keyquake_nemesis::{
     ActiveFault, Context, Fault, FaultKind, Field, InFlight, PAUSE, PlannedFault, Seconds, Target,
     Targets,
 };
+use keyquake_record::{OutcomeFacts, StepSubject};
 use keyquake_rollout::{Call, EpochChoice, Mistake, Outcome, Send, Step};
 
 use super::outcome::OutcomeSubject;
 use super::reachability::Reachability;
 use super::standstill::no_halt_rule;
 use super::{EXPECT, ResolvedEntry, StepContext, Supervision};
-use crate::operator::{Answer, KeyState};
+use crate::operator::{Answer, ExitReason, KeyState};
 use crate::request::{CallRequest, read};
 use crate::rollout::{Expect, Members, StepRule};
 
@@ -138,7 +139,7 @@ impl AdminStep<'_> {
         };
         let (rule, step) = later.as_ref().map_or((rule, step), |(m, s)| (m, s));
         let about = OutcomeSubject {
-            subject: self.subject(context),
+            facts: self.facts(context, &answer, &halted),
             node: None,
             expected: &rule.outcomes,
         };
@@ -151,7 +152,8 @@ impl AdminStep<'_> {
         }
         let (mut members, more) = context.members(rule, &members, &ends).await;
         texts.extend(more);
-        members.extend(halted);
+        let halted = halted.into_iter();
+        members.extend(halted.map(|(node, reason)| (node, Outcome::Halts(reason.name))));
         context.observe(step, answer.outcome.clone(), members);
         if let (Outcome::Accepted, Some(index)) = (&answer.outcome, answer.index) {
             context.rollout.committed_at(index);
@@ -181,10 +183,22 @@ impl AdminStep<'_> {
             .rule_after_change(step, &self.expect, outcome, (leader, self.named), away)
     }
 
-    fn subject(&self, context: &StepContext<'_>) -> String {
-        match self.nodes.first() {
-            Some(&node) => format!("{} at {}", self.request, context.run.cluster.id(node)),
-            None => self.request.to_string(),
+    /// Returns the facts of the call's outcome. `halted` has the members that it halted.
+    fn facts(
+        &self,
+        context: &StepContext<'_>,
+        answer: &Answer,
+        halted: &BTreeMap<u16, ExitReason>,
+    ) -> OutcomeFacts {
+        let node = self.nodes.first().map(|&node| context.run.cluster.id(node));
+        OutcomeFacts {
+            subject: StepSubject::call(self.request.call, self.request, node),
+            log_line: halted
+                .values()
+                .next_back()
+                .map(|reason| reason.line.clone()),
+            // A repeated request may be committed later without changing anything.
+            log_index: answer.first_index.or(answer.index),
         }
     }
 
@@ -193,13 +207,13 @@ impl AdminStep<'_> {
         let ends = context.log_ends().await;
         let _open_call = context.rollout.begin_call();
         let mut answer = self.call(context).await;
-        context
+        let halted = context
             .detect_halt(&mut answer, &Members::new(), &ends)
             .await;
         if matches!(answer.outcome, Outcome::Halts(_)) {
             let rule = no_halt_rule();
             let about = OutcomeSubject {
-                subject: self.subject(context),
+                facts: self.facts(context, &answer, &halted),
                 node: None,
                 expected: &rule.outcomes,
             };
@@ -267,10 +281,7 @@ impl AdminStep<'_> {
             ),
         };
         let about = OutcomeSubject {
-            subject: match is_repeated {
-                true => format!("keys, after {} was accepted again", self.request),
-                false => format!("keys, after {} was refused", self.request),
-            },
+            facts: OutcomeFacts::of(StepSubject::keys_after(self.request, is_repeated), None),
             node: None,
             expected: &[Outcome::Unchanged],
         };

@@ -1,5 +1,6 @@
 //! Checks that a member which halts again halts at the same entry, and has not applied it.
 
+use keyquake_record::{OutcomeFacts, StepSubject};
 use keyquake_rollout::Outcome;
 
 use super::StepContext;
@@ -73,14 +74,14 @@ impl StepContext<'_> {
 
     fn record_halt_index(&self, node: u16, outcome: &Outcome, evidence: &str) {
         let rule = StepRule {
-            invariant: HALT.to_owned(),
+            invariant: HALT,
             outcomes: vec![],
             because: RULE.to_owned(),
             members: Members::new(),
             modelled: None,
         };
         let about = OutcomeSubject {
-            subject: format!("where {} halts", self.run.cluster.id(node)),
+            facts: OutcomeFacts::of(StepSubject::halt_index(self.run.cluster.id(node)), None),
             node: Some(node),
             expected: &[Outcome::Unchanged],
         };

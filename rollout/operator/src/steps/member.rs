@@ -8,6 +8,7 @@ use keyquake_nemesis::{
     Context, Fault, FaultKind, Field, GRACE, HEAL_WITHIN, PlannedFault, Target, Targets,
     is_asked_to_end,
 };
+use keyquake_record::{OutcomeFacts, StepSubject};
 use keyquake_rollout::{MemberChange, Outcome, Step, Tamper};
 
 use super::outcome::OutcomeSubject;
@@ -258,8 +259,12 @@ impl Fault for MemberStep<'_> {
         let mut texts = vec![answer.evidence.clone()];
         let mut seen = Default::default();
         if let Some(rule) = &rule {
+            let log_line = match answer.outcome {
+                Outcome::Halts(_) => context.run.log_line(node).await,
+                _ => None,
+            };
             let about = OutcomeSubject {
-                subject: format!("{} {name}", self.change),
+                facts: OutcomeFacts::of(StepSubject::membership(self.change, name), log_line),
                 node: None,
                 expected: &rule.outcomes,
             };

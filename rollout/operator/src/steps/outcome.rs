@@ -1,10 +1,13 @@
 //! Observes the outcomes of steps, compares them with the rules, and records them.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::time::{Duration, Instant};
 
-use keyquake_cluster::{NodeSpec, NodeStatus};
-use keyquake_nemesis::OutcomeRecord;
+use keyquake_cluster::{Ending, NodeSpec, NodeStatus};
+use keyquake_invariants::Invariant;
+use keyquake_nemesis::{NO_LOG_LINE, OutcomeRecord, exit_log_line};
+use keyquake_record::{OutcomeFacts, StepSubject};
 use keyquake_rollout::{Observation, Outcome, Step};
 
 use super::StepContext;
@@ -12,7 +15,7 @@ use crate::operator::ExitReason;
 use crate::rollout::{Members, OutageChange, StepRule, must_end};
 
 /// The invariant of members that can't apply a committed entry.
-pub(super) const HALT: &str = "ROL-HALT";
+pub(super) const HALT: Invariant = Invariant::RolHalt;
 /// How long a member that must halt may take to end.
 const HALT_WITHIN: Duration = Duration::from_secs(15);
 /// How long a member that may halt is watched.
@@ -35,8 +38,8 @@ impl StepContext<'_> {
     ) {
         self.run.sink.outcome(OutcomeRecord {
             fault: self.run.fault,
-            invariant: rule.invariant.clone(),
-            subject: about.subject,
+            invariant: rule.invariant,
+            facts: about.facts,
             node: about.node,
             expected: about.expected.iter().map(Outcome::to_string).collect(),
             because: rule.because.clone(),
@@ -96,15 +99,12 @@ impl StepContext<'_> {
             let (name, has_to) = (self.run.cluster.id(node), must_end(may));
             let until = begun + if has_to { HALT_WITHIN } else { LOOK };
             let log = from.get(&node).copied().unwrap_or(0);
-            let mut last = None;
+            let (mut log_line, mut last) = (None, None);
             let (observed, evidence) = match self.ends(node, log, until).await {
-                Ok(Some((how, reason))) => {
-                    let said = reason
-                        .as_ref()
-                        .map_or("it said nothing of why", |reason| &reason.line);
-                    let observed = outcome_of_exit(reason.as_ref(), true);
-                    let evidence = format!("{name} {how}: {said}");
-                    last = reason;
+                Ok(Some(stopped)) => {
+                    let observed = outcome_of_exit(stopped.reason.as_ref(), true);
+                    let evidence = format!("{name} {stopped}");
+                    (log_line, last) = (stopped.log_line(), stopped.reason);
                     (observed, evidence)
                 }
                 Err(error) => (Outcome::Unknown, error),
@@ -119,13 +119,13 @@ impl StepContext<'_> {
                 self.rollout.lose(node, Some(self.run.fault), &evidence);
             }
             let about = OutcomeSubject {
-                subject: format!("{name}, because of it"),
+                facts: OutcomeFacts::of(StepSubject::affected_member(name), log_line),
                 node: Some(node),
                 expected: may,
             };
             // ROL-HALT judges the outcome of a member after every kind of step.
             let halting = StepRule {
-                invariant: HALT.to_owned(),
+                invariant: HALT,
                 ..rule.clone()
             };
             self.outcome(&halting, about, &observed, &evidence);
@@ -145,14 +145,15 @@ impl StepContext<'_> {
         node: u16,
         log: u64,
         until: Instant,
-    ) -> Result<Option<(String, Option<ExitReason>)>, String> {
+    ) -> Result<Option<StoppedNode>, String> {
         let mut exit = std::pin::pin!(self.run.cluster.wait_exit(node));
         loop {
             let look = until.min(Instant::now() + LOOK_AGAIN);
             match tokio::time::timeout_at(look.into(), &mut exit).await {
                 Ok(Ok(ending)) => {
                     let reason = self.exit_reason(node, Some(log)).await;
-                    return Ok(Some((ending.to_string(), reason)));
+                    let ending = Some(ending);
+                    return Ok(Some(StoppedNode { ending, reason }));
                 }
                 Ok(Err(error)) => return Err(error.to_string()),
                 Err(_) => {}
@@ -163,15 +164,9 @@ impl StepContext<'_> {
             // A process that has halted gets some time to end.
             if let Some(reason) = reason.filter(|reason| reason.halted) {
                 let grace = Instant::now() + ZOMBIE_AFTER;
-                return Ok(Some(
-                    match tokio::time::timeout_at(grace.into(), &mut exit).await {
-                        Ok(Ok(ending)) => (ending.to_string(), Some(reason)),
-                        _ => (
-                            "has halted, and its process stays up".to_owned(),
-                            Some(reason),
-                        ),
-                    },
-                ));
+                let exited = tokio::time::timeout_at(grace.into(), &mut exit).await;
+                let (ending, reason) = (exited.ok().and_then(Result::ok), Some(reason));
+                return Ok(Some(StoppedNode { ending, reason }));
             }
             if Instant::now() >= until {
                 return Ok(None);
@@ -211,10 +206,38 @@ pub(super) fn log_end(spec: &NodeSpec) -> u64 {
     std::fs::metadata(file).map_or(0, |log| log.len())
 }
 
+/// The subject of an outcome, with the outcomes that it may have.
 pub(super) struct OutcomeSubject<'a> {
-    pub(super) subject: String,
+    pub(super) facts: OutcomeFacts,
     pub(super) node: Option<u16>,
     pub(super) expected: &'a [Outcome],
+}
+
+/// A process that exited, or that halted without exiting.
+pub(super) struct StoppedNode {
+    /// `None` if the process is still running.
+    pub(super) ending: Option<Ending>,
+    pub(super) reason: Option<ExitReason>,
+}
+
+impl StoppedNode {
+    pub(super) fn log_line(&self) -> Option<String> {
+        let line = self.reason.as_ref().map(|reason| reason.line.clone());
+        exit_log_line(self.ending?, line)
+    }
+}
+
+impl fmt::Display for StoppedNode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let line = self
+            .reason
+            .as_ref()
+            .map_or(NO_LOG_LINE, |reason| &reason.line);
+        match self.ending {
+            Some(ending) => write!(f, "{ending}: {line}"),
+            None => write!(f, "has halted, and its process stays up: {line}"),
+        }
+    }
 }
 
 /// How a process ended by itself: at an entry after it had served, or before it served.

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use keyquake_invariants::Invariant;
 use keyquake_rollout::Outcome;
 
 use super::StepContext;
@@ -23,7 +24,7 @@ const RULE: &str =
 /// The rule for a call without an expected outcome.
 pub(super) fn no_halt_rule() -> StepRule {
     StepRule {
-        invariant: "ROL-GATE".to_owned(),
+        invariant: Invariant::RolGate,
         outcomes: vec![
             Outcome::Accepted,
             Outcome::Refused(None),
@@ -45,7 +46,7 @@ impl StepContext<'_> {
         answer: &mut Answer,
         may: &Members,
         from: &BTreeMap<u16, u64>,
-    ) -> BTreeMap<u16, Outcome> {
+    ) -> BTreeMap<u16, ExitReason> {
         let said = matches!(answer.outcome, Outcome::Halts(_));
         if !said && answer.outcome != Outcome::Indeterminate {
             return BTreeMap::new();
@@ -76,7 +77,6 @@ impl StepContext<'_> {
         }
         let name = halted.values().find_map(|reason| reason.name.clone());
         answer.outcome = Outcome::Halts(name);
-        let mut ended = BTreeMap::new();
         for (&node, reason) in &halted {
             let id = self.run.cluster.id(node);
             answer.evidence += &format!("; {id} halts: {}", reason.line);
@@ -85,9 +85,8 @@ impl StepContext<'_> {
             }
             self.rollout.ended(node);
             self.rollout.lose(node, Some(self.run.fault), &reason.line);
-            ended.insert(node, Outcome::Halts(reason.name.clone()));
         }
-        ended
+        halted
     }
 
     async fn exit_reason_now(&self, node: u16, from: u64) -> Option<ExitReason> {

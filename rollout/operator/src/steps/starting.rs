@@ -4,11 +4,12 @@ use std::time::{Duration, Instant};
 
 use keyquake_cluster::{Ending, NodeSpec};
 use keyquake_nemesis::{GRACE, HEAL_WITHIN};
+use keyquake_record::{OutcomeFacts, StepSubject};
 use keyquake_rollout::{Outcome, Setup, Step, Tamper};
 
 use super::StepContext;
-use super::outcome::{OutcomeSubject, log_end, outcome_of_exit};
-use crate::operator::{DiskState, ExitReason};
+use super::outcome::{OutcomeSubject, StoppedNode, log_end, outcome_of_exit};
+use crate::operator::DiskState;
 use crate::request::Roll;
 use crate::rollout::{Expect, StepRule, must_end};
 
@@ -44,17 +45,15 @@ pub(crate) struct Started {
 struct StartResult {
     outcome: Outcome,
     evidence: String,
-    /// Why the process ended, by its log.
-    reason: Option<ExitReason>,
+    stopped: Option<StoppedNode>,
 }
 
 impl StartResult {
     fn without_reason(outcome: Outcome, evidence: String) -> Self {
-        let reason = None;
         StartResult {
             outcome,
             evidence,
-            reason,
+            stopped: None,
         }
     }
 }
@@ -121,10 +120,12 @@ impl Start<'_> {
         let StartResult {
             outcome,
             evidence,
-            reason,
+            stopped,
         } = self
             .wait_for_result(context, (&step, &mut rule), begun, own)
             .await;
+        let log_line = stopped.as_ref().and_then(StoppedNode::log_line);
+        let reason = stopped.and_then(|stopped| stopped.reason);
         // Another fault may have killed it meanwhile, and started it again.
         let pid = context.run.cluster.status(node).pid().unwrap_or(pid);
         let and = match (self.step, &outcome) {
@@ -157,7 +158,7 @@ impl Start<'_> {
             let plain = !self.step && outcome == Outcome::Serves && rule.allows(&outcome);
             if !plain {
                 let about = OutcomeSubject {
-                    subject: format!("start of {name}"),
+                    facts: OutcomeFacts::of(StepSubject::start(name), log_line),
                     node: Some(node),
                     expected: &rule.outcomes,
                 };
@@ -267,18 +268,11 @@ impl Start<'_> {
             };
         }
         match context.ends(node, log, Instant::now() + END_WITHIN).await {
-            Ok(Some((how, reason))) => {
-                let line = reason
-                    .as_ref()
-                    .map_or("it said nothing of why", |reason| &reason.line);
-                let evidence = format!("served, but then {how}: {line}");
-                let outcome = outcome_of_exit(reason.as_ref(), true);
-                StartResult {
-                    outcome,
-                    evidence,
-                    reason,
-                }
-            }
+            Ok(Some(stopped)) => StartResult {
+                outcome: outcome_of_exit(stopped.reason.as_ref(), true),
+                evidence: format!("served, but then {stopped}"),
+                stopped: Some(stopped),
+            },
             Ok(None) => StartResult::without_reason(
                 Outcome::Serves,
                 format!("{serves}, and still {} s later", END_WITHIN.as_secs()),
@@ -299,24 +293,22 @@ impl Start<'_> {
             Err(error) => return StartResult::without_reason(Outcome::Unknown, error),
         };
         let reason = context.exit_reason(self.node, Some(log)).await;
-        let line = reason
-            .as_ref()
-            .map_or("it said nothing of why", |reason| &reason.line);
         let when = if served {
             "served, but then"
         } else {
             "but doesn't serve: it"
         };
-        let evidence = format!("{when} {ending}: {line}");
         // The end of a process that was killed from outside tells nothing of the store.
         let outcome = match ending {
             Ending::Signal(_) | Ending::Unknown => Outcome::Unknown,
             _ => outcome_of_exit(reason.as_ref(), served),
         };
+        let ending = Some(ending);
+        let stopped = StoppedNode { ending, reason };
         StartResult {
             outcome,
-            evidence,
-            reason,
+            evidence: format!("{when} {stopped}"),
+            stopped: Some(stopped),
         }
     }
 
@@ -335,7 +327,7 @@ impl Start<'_> {
         };
         let name = context.run.cluster.id(self.node);
         let about = OutcomeSubject {
-            subject: format!("disk of {name}, at the refused start"),
+            facts: OutcomeFacts::of(StepSubject::disk_after_start(name), None),
             node: Some(self.node),
             expected: &[Outcome::Unchanged],
         };

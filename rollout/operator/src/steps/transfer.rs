@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use keyquake_nemesis::{Context, Fault, FaultKind, Field, PlannedFault, Target, Targets};
+use keyquake_record::{OutcomeFacts, StepSubject};
 use keyquake_rollout::{Outcome, Step};
 
 use super::outcome::OutcomeSubject;
@@ -79,7 +80,7 @@ impl Fault for TransferStep<'_> {
         };
         if let Some(rule) = rule {
             let about = OutcomeSubject {
-                subject: format!("transfer to {name}"),
+                facts: OutcomeFacts::of(StepSubject::transfer(name), None),
                 node: None,
                 expected: &rule.outcomes,
             };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keyquake_cluster::{NetworkMode, enter_own_network};
-use keyquake_nemesis::{FaultState, KILL, PlannedFault, Target, Trigger, When};
+use keyquake_nemesis::{FaultStep, KILL, PlannedFault, Target, Trigger, When};
 use keyquake_operator::Call;
 
 use crate::actors::{Records, fault, serving};
@@ -42,7 +42,7 @@ fn rotation_under_fire(mock: MockOperator<'static>) -> (Arc<Records>, Vec<bool>)
     })
 }
 
-pub fn evidence(records: &Records, fault: u32, step: FaultState) -> String {
+pub fn evidence(records: &Records, fault: u32, step: FaultStep) -> String {
     let said = records.of(fault);
     let found = said.iter().find(|(of, _)| *of == step);
     found.unwrap_or_else(|| panic!("{said:#?}")).1.clone()
@@ -56,7 +56,7 @@ pub fn hit() {
         ..IDLE
     });
     assert_eq!(effective, [true, true]);
-    let kill = evidence(&records, 1, FaultState::Effective);
+    let kill = evidence(&records, 1, FaultStep::Effective);
     let (ms, rest) = kill
         .split_once(" ms after rotate-storage was sent")
         .unwrap();
@@ -64,7 +64,7 @@ pub fn hit() {
     assert!((30.0..1_000.0).contains(&ms), "{kill}");
     assert!(rest.contains("n2 was running"), "{kill}");
     assert_eq!(
-        evidence(&records, 0, FaultState::Effective),
+        evidence(&records, 0, FaultStep::Effective),
         "rotate-storage was sent, and its answer was lost: no answer; it may have been committed"
     );
 }
@@ -77,11 +77,11 @@ pub fn missed() {
     });
     assert_eq!(effective, [true, false]);
     assert_eq!(
-        evidence(&records, 1, FaultState::Ineffective),
+        evidence(&records, 1, FaultStep::Ineffective),
         "the moment did not come: rotate-storage: it was answered before it had been in flight for 30 ms"
     );
     assert_eq!(
-        evidence(&records, 1, FaultState::Healed),
+        evidence(&records, 1, FaultStep::Healed),
         "nothing was applied"
     );
 }
@@ -93,7 +93,7 @@ pub fn never_sent() {
     });
     assert_eq!(effective, [false, false]);
     assert_eq!(
-        evidence(&records, 1, FaultState::Ineffective),
+        evidence(&records, 1, FaultStep::Ineffective),
         "the moment did not come: rotate-storage: it was never sent"
     );
 }

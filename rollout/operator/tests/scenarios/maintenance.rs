@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use keyquake_cluster::{NetworkKind, NetworkMode, NodeSpec, enter_own_network};
-use keyquake_nemesis::{FaultState, PlannedFault, Target};
+use keyquake_nemesis::{FaultStep, PlannedFault, Target};
 use keyquake_operator::{Call, Maintained, Maintenance, ROTATE_KEY, Rollout, TASK};
 
 use crate::actors::{
@@ -59,8 +59,8 @@ async fn maintained(fixture: &Fixture, key: &'static str, step: PlannedFault) ->
 fn outcomes(records: &Records) -> Vec<String> {
     let outcomes = records.outcomes.lock().unwrap();
     let told = outcomes.iter().map(|outcome| {
-        assert_eq!(outcome.invariant, "ROL-RESTART");
-        format!("{}: {}", outcome.subject, outcome.observed)
+        assert_eq!(outcome.invariant.as_str(), "ROL-RESTART");
+        format!("{}: {}", outcome.facts.subject.key, outcome.observed)
     });
     told.collect()
 }
@@ -96,7 +96,7 @@ pub fn key_not_taken() {
             outcomes(&records),
             ["start of n1 with the next key: refused"]
         );
-        let evidence = records.evidence(FaultState::Effective);
+        let evidence = records.evidence(FaultStep::Effective);
         assert!(evidence.contains("it exited with code 1"), "{evidence}");
         assert_eq!([1, 2].map(|node| pid(&fixture, node)), before);
         fixture.end().await;
@@ -115,7 +115,7 @@ pub fn task_done() {
         let fixture = serving(&kind, 3).await;
         let records = maintained(&fixture, "", task("compact")).await;
         assert_eq!(records.states(), HELD);
-        let evidence = records.evidence(FaultState::Effective);
+        let evidence = records.evidence(FaultStep::Effective);
         let expected = "n3 answered `compact`: n3 is smaller; n1 answered `compact`: n1 is smaller";
         assert!(evidence.starts_with(expected), "{evidence}");
         fixture.end().await;
@@ -128,7 +128,7 @@ pub fn task_failed() {
         let fixture = serving(&kind, 3).await;
         let records = maintained(&fixture, "", task("shrink")).await;
         assert_eq!(records.states(), INEFFECTIVE);
-        let evidence = records.evidence(FaultState::Ineffective);
+        let evidence = records.evidence(FaultStep::Ineffective);
         let expected = "`shrink` failed on n3: it is as small as can be";
         assert_eq!(evidence, expected);
         fixture.end().await;
@@ -141,7 +141,7 @@ pub fn others_refused() {
         let fixture = serving(&kind, 3).await;
         let records = maintained(&fixture, "", admin(Call::RotateStorage)).await;
         assert_eq!(records.states(), INEFFECTIVE);
-        let evidence = records.evidence(FaultState::Ineffective);
+        let evidence = records.evidence(FaultStep::Ineffective);
         assert!(
             evidence.starts_with("this store has no `admin`"),
             "{evidence}"
@@ -149,7 +149,7 @@ pub fn others_refused() {
         let step = fault(&ROTATE_KEY, Target::All, 0);
         let (records, _) = perform(&fixture, step, async {}).await;
         assert_eq!(records.states(), INEFFECTIVE);
-        let evidence = records.evidence(FaultState::Ineffective);
+        let evidence = records.evidence(FaultStep::Ineffective);
         assert!(
             evidence.starts_with("`rotate-key` is a step for stores"),
             "{evidence}"

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use keyquake_cluster::{NetworkMode, NodeSpec, enter_own_network};
-use keyquake_nemesis::{FaultState, Target};
+use keyquake_nemesis::{FaultStep, Target};
 use keyquake_operator::{
     MEMBER, Maintained, Maintenance, MemberChange, MemberRequests, Rollout, planned,
 };
@@ -102,7 +102,7 @@ async fn changed(
     let (records, _) = perform_supervised(fixture, &supervisor, &*BLIND, &[step], async {}).await;
     let outcomes = records.outcomes.lock().unwrap();
     let told = outcomes.iter().map(|outcome| {
-        let (id, subject) = (&outcome.invariant, &outcome.subject);
+        let (id, subject) = (&outcome.invariant, &outcome.facts.subject.key);
         format!("{id}: {subject}: {}", outcome.observed)
     });
     let told = told.collect();
@@ -132,7 +132,7 @@ pub fn not_serving() {
         let (records, outcomes) = changed(&fixture, BROKEN, MemberChange::Replace).await;
         let halted = "ROL-MEMBER: replace n3: halts";
         assert_eq!(outcomes, ["ROL-MEMBER: remove n3: accepted", halted]);
-        let evidence = records.evidence(FaultState::Effective);
+        let evidence = records.evidence(FaultStep::Effective);
         assert!(evidence.contains("it exited with code 1"), "{evidence}");
         fixture.end().await;
     });
@@ -151,7 +151,7 @@ pub fn refused() {
         ] {
             let (records, _) = changed(&fixture, "newcomer", change).await;
             assert_eq!(records.states(), INEFFECTIVE);
-            assert_eq!(records.evidence(FaultState::Ineffective), expected);
+            assert_eq!(records.evidence(FaultStep::Ineffective), expected);
         }
         fixture.end().await;
     });

@@ -64,6 +64,7 @@ static NO_MODEL: LazyLock<Rollout> = LazyLock::new(Rollout::default);
 const NO_MEMBERS: Answer = Answer {
     outcome: Outcome::Failed,
     index: None,
+    first_index: None,
     evidence: String::new(),
 };
 
@@ -73,6 +74,7 @@ impl Operator for MockOperator<'_> {
         let answer = |outcome, index, evidence: &str| Answer {
             outcome,
             index,
+            first_index: None,
             evidence: evidence.to_owned(),
         };
         let index = match self.call {

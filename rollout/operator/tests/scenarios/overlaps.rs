@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keyquake_cluster::{NetworkMode, enter_own_network};
-use keyquake_nemesis::{FaultState, KILL, PAUSE, PlannedFault, Target, Trigger};
+use keyquake_nemesis::{FaultStep, KILL, PAUSE, PlannedFault, Target, Trigger};
 use keyquake_operator::Call;
 
 use crate::actors::{Records, Watch, fault, serving};
@@ -58,7 +58,7 @@ pub fn several_hit() {
     let (records, effective) = carry_out(slow(300), &schedule);
     assert_eq!(effective, [true; 3]);
     for (hit, node) in [(1, "n2"), (2, "n3")] {
-        let said = evidence(&records, hit, FaultState::Effective);
+        let said = evidence(&records, hit, FaultStep::Effective);
         assert!(
             said.contains("was sent, before its answer: ") && said.contains(node),
             "{said}"
@@ -76,10 +76,10 @@ pub fn call_during_call() {
     ];
     let (records, effective) = carry_out(slow(300), &schedule);
     assert_eq!(effective, [true; 3]);
-    let said = evidence(&records, 1, FaultState::Effective);
+    let said = evidence(&records, 1, FaultStep::Effective);
     let hit = "rotate-storage was sent, before its answer: rotate-raft was accepted";
     assert!(said.contains(hit), "{said}");
-    let said = evidence(&records, 2, FaultState::Effective);
+    let said = evidence(&records, 2, FaultStep::Effective);
     assert!(said.contains("rotate-raft was sent, before"), "{said}");
 }
 
@@ -103,9 +103,9 @@ pub fn beside() {
     let order: Vec<_> = records
         .all()
         .into_iter()
-        .filter(|(_, step)| *step != FaultState::Armed)
+        .filter(|(_, step)| *step != FaultStep::Armed)
         .collect();
-    let (on, off) = (FaultState::Effective, FaultState::Healed);
+    let (on, off) = (FaultStep::Effective, FaultStep::Healed);
     let wanted = [
         (0, on),
         (1, on),
@@ -129,7 +129,7 @@ pub fn in_the_way() {
     let (records, effective) = carry_out(IDLE, &[pause, kill]);
     assert_eq!(effective, [true, false]);
     assert_eq!(
-        evidence(&records, 1, FaultState::Ineffective),
+        evidence(&records, 1, FaultStep::Ineffective),
         "n1 is held by fault 0 (pause), which is in force"
     );
 }

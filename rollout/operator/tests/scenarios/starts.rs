@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use keyquake_cluster::{NetworkMode, enter_own_network};
-use keyquake_nemesis::FaultState;
+use keyquake_nemesis::FaultStep;
 use keyquake_operator::{Outcome, Roll, Tamper};
 
 use crate::actors::{BROKEN, serving};
@@ -25,7 +25,7 @@ fn ends(times: usize, mock: MockOperator<'static>, expected: Outcome) -> Vec<Str
         fixture.end().await;
         let outcomes = records.outcomes.lock().unwrap();
         let told = outcomes.iter().map(|outcome| {
-            let (about, came) = (&outcome.subject, &outcome.observed);
+            let (about, came) = (&outcome.facts.subject.key, &outcome.observed);
             format!(
                 "{about} ({}): {came}: {}",
                 outcome.invariant, outcome.evidence
@@ -104,7 +104,7 @@ fn tampered(release: &str) -> (Vec<Tamper>, String) {
     });
     let (_, evidence) = told
         .into_iter()
-        .find(|(step, _)| *step == FaultState::Effective)
+        .find(|(step, _)| *step == FaultStep::Effective)
         .unwrap();
     (tampers.into_inner().unwrap(), evidence)
 }

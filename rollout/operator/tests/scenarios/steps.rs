@@ -1,19 +1,15 @@
 //! Roll and admin: steps that stay.
 
 use keyquake_cluster::{Ending, NetworkKind, NetworkMode, NodeStatus, enter_own_network};
-use keyquake_nemesis::{FaultState, KILL, PlannedFault, Target};
+use keyquake_nemesis::{FaultStep, KILL, PlannedFault, Target};
 use keyquake_operator::Call;
 
 use crate::actors::{BROKEN, LIAR, Records, fault, pid, serving};
 use crate::operator::{IDLE, MockOperator, admin, perform, perform_with, roll_to as roll};
 use crate::stage::{Fixture, block_on};
 
-const DONE: [FaultState; 3] = [FaultState::Armed, FaultState::Effective, FaultState::Healed];
-const NOT_DONE: [FaultState; 3] = [
-    FaultState::Armed,
-    FaultState::Ineffective,
-    FaultState::Healed,
-];
+const DONE: [FaultStep; 3] = [FaultStep::Armed, FaultStep::Effective, FaultStep::Healed];
+const NOT_DONE: [FaultStep; 3] = [FaultStep::Armed, FaultStep::Ineffective, FaultStep::Healed];
 
 fn loopback() -> NetworkKind {
     enter_own_network(NetworkMode::Loopback).unwrap()
@@ -34,7 +30,7 @@ pub fn roll_takes_effect() {
         assert_eq!(records.nodes(), [2, 0]);
         let after = [0, 1, 2].map(|node| pid(&fixture, node));
         assert!(after[0] != before[0] && after[1] == before[1] && after[2] != before[2]);
-        let effective = records.evidence(FaultState::Effective);
+        let effective = records.evidence(FaultStep::Effective);
         let first = format!(
             "n3 was test (running (pid {})), and was started again as pid {}, serves after ",
             before[2], after[2]
@@ -46,7 +42,7 @@ pub fn roll_takes_effect() {
         ] {
             assert!(effective.contains(piece), "{effective}");
         }
-        let healed = records.evidence(FaultState::Healed);
+        let healed = records.evidence(FaultStep::Healed);
         assert!(
             healed.starts_with("nothing to undo: n3 is running"),
             "{healed}"
@@ -67,7 +63,7 @@ pub fn roll_of_the_dead() {
         fixture.cluster.kill(0).await.unwrap();
         let (records, _) = perform(&fixture, roll(&[0], "6b"), async {}).await;
         assert_eq!(records.states(), DONE);
-        let effective = records.evidence(FaultState::Effective);
+        let effective = records.evidence(FaultStep::Effective);
         assert!(
             effective.starts_with("n1 was test (ended by signal 9 (SIGKILL)), and was started"),
             "{effective}"
@@ -83,13 +79,13 @@ pub fn roll_to_broken() {
         let untouched = pid(&fixture, 1);
         let (records, report) = perform(&fixture, roll(&[0, 1], BROKEN), async {}).await;
         let steps = [
-            FaultState::Armed,
-            FaultState::Ineffective,
-            FaultState::HealFailed,
+            FaultStep::Armed,
+            FaultStep::Ineffective,
+            FaultStep::HealFailed,
         ];
         assert_eq!(records.states(), steps);
         assert!(!report.faults[0].effective && !report.faults[0].healed);
-        let reason = records.evidence(FaultState::Ineffective);
+        let reason = records.evidence(FaultStep::Ineffective);
         let end = "but doesn't serve: it exited with code 1: it said nothing of why";
         assert!(reason.ends_with(end), "{reason}");
         let left = fixture.cluster.status(0);
@@ -106,7 +102,7 @@ pub fn roll_to_liar() {
         let (records, report) = perform(&fixture, roll(&[0], LIAR), async {}).await;
         assert_eq!(records.states(), NOT_DONE);
         assert!(!report.faults[0].effective && report.faults[0].healed);
-        let reason = records.evidence(FaultState::Ineffective);
+        let reason = records.evidence(FaultStep::Ineffective);
         assert!(
             reason.ends_with("but it says it is something else"),
             "{reason}"
@@ -130,14 +126,14 @@ pub fn roll_undone() {
         };
         let (records, report) = perform(&fixture, held, undo).await;
         let steps = [
-            FaultState::Armed,
-            FaultState::Effective,
-            FaultState::Ineffective,
-            FaultState::Healed,
+            FaultStep::Armed,
+            FaultStep::Effective,
+            FaultStep::Ineffective,
+            FaultStep::Healed,
         ];
         assert_eq!(records.states(), steps);
         assert!(!report.faults[0].effective);
-        let reason = records.evidence(FaultState::Ineffective);
+        let reason = records.evidence(FaultStep::Ineffective);
         assert!(
             reason.starts_with("its effect was lost: n1 should run as pid "),
             "{reason}"
@@ -171,7 +167,7 @@ pub fn call_accepted() {
     let records = call(Ok(7), Ok("n1, n2"));
     assert_eq!(records.states(), DONE);
     assert_eq!(
-        records.evidence(FaultState::Effective),
+        records.evidence(FaultStep::Effective),
         "rotate-storage was accepted: rotate-storage at index 7; n1, n2 at index 7"
     );
 }
@@ -180,7 +176,7 @@ pub fn call_refused() {
     let records = call(Err("refused (not-leader)"), Ok("n1"));
     assert_eq!(records.states(), NOT_DONE);
     assert_eq!(
-        records.evidence(FaultState::Ineffective),
+        records.evidence(FaultStep::Ineffective),
         "rotate-storage was not done: refused (not-leader)"
     );
 }
@@ -189,7 +185,7 @@ pub fn call_not_applied() {
     let records = call(Ok(7), Err("no node applied it"));
     assert_eq!(records.states(), NOT_DONE);
     assert_eq!(
-        records.evidence(FaultState::Ineffective),
+        records.evidence(FaultStep::Ineffective),
         "rotate-storage was accepted: rotate-storage at index 7; no node applied it"
     );
 }
@@ -215,7 +211,7 @@ pub fn call_halts_every_node() {
         let outcomes = records.outcomes.lock().unwrap();
         let call = outcomes
             .iter()
-            .find(|outcome| outcome.subject == "bootstrap at n2");
+            .find(|outcome| outcome.facts.subject.key == "bootstrap at n2");
         if halts_at.is_none() {
             assert!(call.is_none(), "{outcomes:#?}");
             assert_eq!(records.states(), NOT_DONE);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use keyquake_cluster::{NetworkMode, enter_own_network};
-use keyquake_nemesis::{FaultState, KILL, PAUSE, PlannedFault, Progress, Target, Until};
+use keyquake_nemesis::{FaultStep, KILL, PAUSE, PlannedFault, Progress, Target, Until};
 use keyquake_operator::Call;
 
 use crate::actors::{Watch, fault, serving};
@@ -97,7 +97,7 @@ pub fn snapshot_comes() {
         watch.is_at(2, at(false, 141, 130));
     });
     assert!(effective);
-    let healed = records.evidence(FaultState::Healed);
+    let healed = records.evidence(FaultStep::Healed);
     for piece in [
         "to the end n3 is down; n3 can have entries up to 72, and of the newest snapshots n1's is at 130, n2's is at 73; healed: n3 was started again",
         "; n3 has caught up by a snapshot: its own is at 130, it has applied 141",
@@ -114,7 +114,7 @@ pub fn snapshot_missed() {
     });
     assert!(!effective);
     assert_eq!(
-        records.evidence(FaultState::Ineffective),
+        records.evidence(FaultStep::Ineffective),
         "it was held for too short: n3 can have entries up to 72, and of the newest snapshots n1's \
          is at 130, n2's is at 72"
     );

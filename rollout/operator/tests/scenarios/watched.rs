@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use keyquake_cluster::{NetworkMode, enter_own_network};
-use keyquake_nemesis::{FaultState, KILL, PlannedFault, Target, Trigger, Watcher, When};
+use keyquake_nemesis::{FaultStep, KILL, PlannedFault, Target, Trigger, Watcher, When};
 use keyquake_operator::Call;
 
 use crate::actors::{BLIND, Records, Watch, fault, serving};
@@ -49,17 +49,17 @@ fn carry_out(
 
 /// How many ms after its event a fault was applied, and what else its evidence says.
 fn offset(records: &Records, fault: u32) -> (f64, String) {
-    let said = evidence(records, fault, FaultState::Effective);
+    let said = evidence(records, fault, FaultStep::Effective);
     let (ms, rest) = said.split_once(" ms after ").unwrap();
     (ms.parse().unwrap(), rest.to_owned())
 }
 
 fn missed(records: &Records, fault: u32) -> String {
     assert_eq!(
-        evidence(records, fault, FaultState::Healed),
+        evidence(records, fault, FaultStep::Healed),
         "nothing was applied"
     );
-    let said = evidence(records, fault, FaultState::Ineffective);
+    let said = evidence(records, fault, FaultStep::Ineffective);
     let why = said.strip_prefix("the moment did not come: ");
     why.unwrap_or_else(|| panic!("{said}")).to_owned()
 }

@@ -72,6 +72,7 @@ impl Membership {
                     return Answer {
                         outcome: outcome_of(&error),
                         index: None,
+                        first_index: None,
                         evidence: format!("{leader}: {error}"),
                     };
                 }
@@ -95,6 +96,7 @@ impl Membership {
                     return Answer {
                         outcome: Outcome::Accepted,
                         index: Some(index),
+                        first_index: None,
                         evidence: format!("at index {index}: {seen}"),
                     };
                 }
@@ -103,6 +105,7 @@ impl Membership {
                 return Answer {
                     outcome: Outcome::Indeterminate,
                     index: Some(index),
+                    first_index: None,
                     evidence: format!("{leader} accepted it at index {index}, but {seen}"),
                 };
             }
@@ -123,6 +126,7 @@ impl Membership {
                     return Answer {
                         outcome: Outcome::Accepted,
                         index: None,
+                        first_index: None,
                         evidence: format!("{} leads", to.id),
                     };
                 }
@@ -142,6 +146,7 @@ impl Membership {
                 return Answer {
                     outcome,
                     index: None,
+                    first_index: None,
                     evidence: format!("{} does not lead: {last}", to.id),
                 };
             }

@@ -26,12 +26,14 @@ pub(super) fn answer_of(attempt: &Attempt, request: Option<&Request>) -> Answer 
             Answer {
                 outcome: Outcome::Accepted,
                 index: Some(done.index),
+                first_index: None,
                 evidence: format!("{what}{how} index {} on {node}", done.index),
             }
         }
         Err(error) => Answer {
             outcome: outcome_of(error),
             index: None,
+            first_index: None,
             evidence: format!("{node}: {error}"),
         },
     }
@@ -52,6 +54,7 @@ pub(super) fn answer_of_both(first: Answer, second: Answer) -> Answer {
     Answer {
         outcome,
         index: first.index.max(second.index),
+        first_index: first.index,
         evidence,
     }
 }
@@ -76,6 +79,7 @@ mod tests {
         Answer {
             outcome,
             index,
+            first_index: None,
             evidence: "x".to_owned(),
         }
     }

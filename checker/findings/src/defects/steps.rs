@@ -1,20 +1,23 @@
 //! Names of outcomes of an operator's steps, and of processes that end.
 
+use keyquake_invariants::Anomaly;
 use keyquake_judge::Finding;
+use keyquake_record::{FindingFacts, SubjectKind};
+use keyquake_rollout::Outcome;
 
 use super::Kind;
-use crate::trials::lasting_words::lasting_words;
-use crate::trials::timeline::Timeline;
+use crate::context::FindingContext;
+use crate::lasting_words::lasting_words;
 
 /// Anomalies of processes that ended or did not come back.
-const ENDED: [&str; 3] = ["exit", "failed-restart", "member-down"];
+const ENDED: [Anomaly; 3] = [Anomaly::Exit, Anomaly::FailedRestart, Anomaly::MemberDown];
 /// Levels of a log.
 const LEVELS: [&str; 4] = ["ERROR", "WARN", "INFO", "FATAL"];
 
 pub fn name(
     invariant: &str,
     finding: &Finding,
-    timeline: Option<&Timeline>,
+    context: Option<&FindingContext>,
 ) -> Option<(Kind, String)> {
     let said = || {
         finding
@@ -23,25 +26,38 @@ pub fn name(
             .map(reason)
             .filter(|said| !said.is_empty())
     };
-    if ENDED.contains(&&*finding.anomaly) {
+    if finding.is_any(&ENDED) {
         let why = said().unwrap_or_else(|| "without a reason in its log".to_owned());
         return Some((Kind::Process, format!("nodes: a process ends: {why}")));
     }
-    if finding.anomaly != "unexpected-outcome" {
+    if finding.anomaly != Anomaly::UnexpectedOutcome {
         return None;
     }
-    let (subject, observed) = finding.about.as_deref()?.rsplit_once(": ")?;
-    let expected = timeline.and_then(|timeline| timeline.expected_at(finding.time_ns?));
-    let step = without_nodes(subject);
+    let FindingFacts::Step { subject, observed } = finding.circumstances()? else {
+        return None;
+    };
+    let expected = context.and_then(|context| context.expected_at(finding.time_ns?));
+    let step = without_nodes(&subject.key);
+    let missed = |outcome: &str, error: &Option<String>| {
+        let error = error.as_ref().map(|error| format!(" {error}"));
+        (
+            Kind::Step,
+            format!(
+                "{invariant}: {step}: not {outcome}{}",
+                error.unwrap_or_default()
+            ),
+        )
+    };
     Some(match expected {
         // A refusal has one reason, and there are many ways to miss it.
-        Some(expected) if expected.starts_with("refused") || expected.starts_with("halts") => {
-            let expected = expected.replacen("halts", "halted", 1);
-            (Kind::Step, format!("{invariant}: {step}: not {expected}"))
-        }
-        _ if subject.starts_with("start") && !observed.starts_with("serves") => {
-            let named = observed.split_once(' ').map(|(_, name)| name.to_owned());
-            let why = said().or(named).unwrap_or_else(|| observed.to_owned());
+        Some(Outcome::Refused(error)) => missed("refused", error),
+        Some(Outcome::Halts(error)) => missed("halted", error),
+        _ if subject.kind == SubjectKind::Start && observed != Outcome::Serves => {
+            let error = match &observed {
+                Outcome::Refused(error) | Outcome::Halts(error) => error.clone(),
+                _ => None,
+            };
+            let why = said().or(error).unwrap_or_else(|| observed.to_string());
             (Kind::Process, format!("nodes: a process ends: {why}"))
         }
         _ => (Kind::Step, format!("{invariant}: {step}: {observed}")),

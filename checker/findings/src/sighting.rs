@@ -1,5 +1,6 @@
 //! A defect that a trial shows.
 
+use keyquake_invariants::Anomaly;
 use keyquake_judge::RootCause;
 use serde::{Deserialize, Serialize};
 
@@ -9,18 +10,18 @@ use crate::signature::Signature;
 const EXPLANATION: usize = 600;
 
 /// Anomalies that a busy machine can cause without a defect of the store.
-const ABOUT_TIME: [&str; 6] = [
-    "unavailable",
-    "majority-unserved",
-    "stalls",
-    "slower",
-    "replica-behind",
-    "member-unserved",
+const ABOUT_TIME: [Anomaly; 6] = [
+    Anomaly::Unavailable,
+    Anomaly::MajorityUnserved,
+    Anomaly::Stalls,
+    Anomaly::Slower,
+    Anomaly::ReplicaBehind,
+    Anomaly::MemberUnserved,
 ];
 
 /// Whether a busy machine can cause this anomaly.
 pub fn is_about_time(anomaly: &str) -> bool {
-    ABOUT_TIME.contains(&anomaly)
+    Anomaly::is_among(anomaly, &ABOUT_TIME)
 }
 
 /// A defect in a trial, with the finding that is nearest to its cause.

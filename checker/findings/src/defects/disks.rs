@@ -1,40 +1,46 @@
 //! Names of what the audit of the disks found.
 
-use keyquake_judge::{Finding, WITHOUT_KEYS, kind_of_file};
+use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_judge::Finding;
 
 use super::{Defect, Kind};
+use crate::causes::{WITHOUT_KEYS, kind_of_file};
 
 /// Anomalies that show the same defect, with its name.
-const SAME: [(&str, &str); 8] = [
-    ("canary-in-the-clear", "values in the clear"),
-    ("clear-value", "values in the clear"),
-    ("row-differs", "replicas differ"),
-    ("row-missing", "replicas differ"),
-    ("sidecar-gone", "a sidecar is lost"),
-    ("sidecar-not-whole", "a sidecar is lost"),
-    ("lost-with-the-power", "a sidecar is lost"),
-    ("member-unserved", "a node serves no client"),
+const SAME: [(Anomaly, &str); 8] = [
+    (Anomaly::CanaryInTheClear, "values in the clear"),
+    (Anomaly::ClearValue, "values in the clear"),
+    (Anomaly::RowDiffers, "replicas differ"),
+    (Anomaly::RowMissing, "replicas differ"),
+    (Anomaly::SidecarGone, "a sidecar is lost"),
+    (Anomaly::SidecarNotWhole, "a sidecar is lost"),
+    (Anomaly::LostWithThePower, "a sidecar is lost"),
+    (Anomaly::MemberUnserved, "a node serves no client"),
 ];
+
 pub fn name(invariant: &str, finding: &Finding) -> (Kind, String) {
     let anomaly = finding.anomaly.as_str();
-    let kind = match (invariant, anomaly) {
-        _ if WITHOUT_KEYS.contains(&anomaly) => Kind::Keys,
+    let kind = match (Invariant::parse(invariant), Anomaly::parse(anomaly)) {
+        _ if finding.is_any(&WITHOUT_KEYS) => Kind::Keys,
         // Its keys are older ones.
-        (_, "epoch-goes-back") => Kind::Keys,
-        ("AVAIL", _) | (_, "replica-behind") => Kind::Service,
-        ("CONV", _) => Kind::Replicas,
+        (_, Some(Anomaly::EpochGoesBack)) => Kind::Keys,
+        (Some(Invariant::Avail), _) | (_, Some(Anomaly::ReplicaBehind)) => Kind::Service,
+        (Some(Invariant::Conv), _) => Kind::Replicas,
         _ => Kind::Disk,
     };
-    let same = SAME.iter().find(|(known, _)| *known == anomaly);
+    let same = SAME.iter().find(|(known, _)| anomaly == *known);
     let what = same.map_or(anomaly, |(_, name)| name);
     if let Some(mechanism) = &finding.mechanism {
         return (kind, format!("disks: {what}: {mechanism}"));
     }
-    let is_about_file = matches!(invariant, "ENC-PLAIN" | "ENC-KEYS-SECRET");
+    let is_about_file =
+        Invariant::is_among(invariant, &[Invariant::EncPlain, Invariant::EncKeysSecret]);
     let file = finding.location.file.as_deref().filter(|_| is_about_file);
     let name = match file.map(purpose) {
         // A value in the Raft log belongs to an entry that is in the clear.
-        Some("log") if anomaly == "canary-in-the-clear" => "disks: clear-above-cutover".to_owned(),
+        Some("log") if anomaly == Anomaly::CanaryInTheClear => {
+            "disks: clear-above-cutover".to_owned()
+        }
         Some(file) => format!("disks: {what}: {file}"),
         None => format!("disks: {what}"),
     };

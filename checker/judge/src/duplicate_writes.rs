@@ -7,10 +7,24 @@
 use std::collections::BTreeMap;
 
 use elle_rs::history::{Action, Event, Key, Kind, Value, words};
-use keyquake_audit::WrittenTwice;
-use keyquake_judge::{DUPLICATE_WRITE, Finding, Judgement};
+use keyquake_invariants::{Anomaly, Invariant};
 
-const LINEARIZABLE: &str = "LIN";
+use crate::finding::Finding;
+use crate::judgement::Judgement;
+
+/// A value that a store carried out twice, though a client wrote it once.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WrittenTwice {
+    /// The client's key.
+    pub key: Key,
+    pub value: Value,
+    /// The operation that wrote it, by the index of its invocation.
+    pub op: Option<u64>,
+    /// When it was committed first and last, in milliseconds since 1970.
+    pub times_ms: [u64; 2],
+    /// The value that replaced it in the end, if one did.
+    pub replaced_by: Option<Value>,
+}
 
 struct KeyOperation<'a> {
     /// The places of its events.
@@ -45,9 +59,9 @@ impl KeyOperation<'_> {
 type OfKey<'a> = BTreeMap<u64, KeyOperation<'a>>;
 
 /// Names the writes that explain findings of LIN, before those findings.
-pub fn add(judgement: &mut Judgement, written_twice: &[WrittenTwice], events: &[Event]) {
+pub(crate) fn add(judgement: &mut Judgement, written_twice: &[WrittenTwice], events: &[Event]) {
     let mut invariants = judgement.invariants.iter_mut();
-    let Some(broken) = invariants.find(|one| one.id == LINEARIZABLE) else {
+    let Some(broken) = invariants.find(|one| one.id == Invariant::Lin) else {
         return;
     };
     let keys = broken.findings.iter().filter_map(|finding| finding.key);
@@ -61,7 +75,7 @@ pub fn add(judgement: &mut Judgement, written_twice: &[WrittenTwice], events: &[
         let mut first: Option<&Finding> = None;
         for finding in &mut broken.findings {
             if finding.key == Some(write.key) && explains(write, finding, of_key) {
-                finding.about = Some(DUPLICATE_WRITE.to_owned());
+                finding.about = Some(Anomaly::DuplicateWrite.into());
                 first = first.or(Some(finding));
             }
         }
@@ -130,7 +144,7 @@ fn finding_on(
     );
     let [first, last] = write.times_ms;
     Finding {
-        anomaly: DUPLICATE_WRITE.to_owned(),
+        anomaly: Anomaly::DuplicateWrite.into(),
         key: Some(write.key),
         ops: write.op.iter().chain(&shown_by.ops).copied().collect(),
         explanation: format!(
@@ -139,7 +153,7 @@ fn finding_on(
             write.key,
             words::time((last - first) * 1_000_000)
         ),
-        about: Some(DUPLICATE_WRITE.to_owned()),
+        about: Some(Anomaly::DuplicateWrite.into()),
         time_ns: shown_by.time_ns,
         ..Finding::default()
     }
@@ -148,9 +162,9 @@ fn finding_on(
 #[cfg(test)]
 mod tests {
     use elle_rs::history::Op;
-    use keyquake_judge::{InvariantVerdict, Verdict, root_causes};
 
     use super::*;
+    use crate::{InvariantVerdict, Verdict};
 
     #[test]
     fn a_value_that_came_back_is_named_before_the_reads_that_saw_it() {
@@ -191,7 +205,7 @@ mod tests {
             let mut judgement = Judgement {
                 verdict: Verdict::Violated,
                 invariants: vec![InvariantVerdict {
-                    id: LINEARIZABLE.to_owned(),
+                    id: Invariant::Lin.into(),
                     verdict: Verdict::Violated,
                     reason: "broken".to_owned(),
                     findings: vec![stale(ops)],
@@ -207,21 +221,16 @@ mod tests {
                 replaced_by: Some(12),
             };
             add(&mut judgement, &[twice], &events);
-            root_causes(&judgement.invariants)
+            judgement.invariants.remove(0).findings
         };
-        let causes = judged(&[2, 4]);
-        let [cause] = &causes[..] else {
-            panic!("{causes:#?}");
+        let findings = judged(&[2, 4]);
+        let [write, read] = &findings[..] else {
+            panic!("{findings:#?}");
         };
-        assert_eq!(cause.anomaly, DUPLICATE_WRITE);
-        assert!(
-            cause.explanation.contains("took effect twice"),
-            "{causes:#?}"
-        );
-        assert_eq!(cause.consequences[0].anomaly, "stale-read");
+        assert_eq!(write.anomaly, Anomaly::DuplicateWrite);
+        assert!(write.explanation.contains("took effect twice"), "{write}");
+        assert_eq!((&*read.anomaly, &read.about), ("stale-read", &write.about));
         // A read that is stale for another reason stays what it is.
-        let causes = judged(&[6, 8]);
-        assert_eq!(causes.len(), 1);
-        assert_eq!(causes[0].anomaly, "stale-read");
+        assert_eq!(judged(&[6, 8]), [stale(&[6, 8])]);
     }
 }

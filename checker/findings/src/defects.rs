@@ -8,11 +8,13 @@ mod steps;
 
 use std::collections::BTreeMap;
 
-use keyquake_judge::{Finding, InvariantVerdict, Judgement, RootCause, root_causes};
-use keyquake_trials::{Sighting, Signature};
+use keyquake_judge::{Finding, InvariantVerdict, Judgement, RootCause};
 
-use super::former_name::former_name;
-use super::timeline::Timeline;
+use crate::causes::root_causes;
+use crate::context::FindingContext;
+use crate::former_name::former_name;
+use crate::sighting::Sighting;
+use crate::signature::Signature;
 use clients::Symptom;
 
 /// Where a defect shows itself. A defect follows at most from one of the same kind or of an earlier one.
@@ -53,7 +55,7 @@ impl<'a> Defect<'a> {
     fn of(
         invariant: &InvariantVerdict,
         finding: &'a Finding,
-        timeline: Option<&Timeline>,
+        context: Option<&FindingContext>,
     ) -> Option<Defect<'a>> {
         let alone = InvariantVerdict {
             findings: vec![finding.clone()],
@@ -61,8 +63,8 @@ impl<'a> Defect<'a> {
         };
         let cause = root_causes(&[alone]).pop()?;
         let id = invariant.id.as_str();
-        let named = steps::name(id, finding, timeline)
-            .or_else(|| clients::name(id, finding, timeline))
+        let named = steps::name(id, finding, context)
+            .or_else(|| clients::name(id, finding, context))
             .unwrap_or_else(|| disks::name(id, finding));
         let (kind, name) = named;
         Some(Defect {
@@ -116,10 +118,10 @@ impl Group<'_> {
 }
 
 /// The defects of a run, first cause first.
-pub fn defects(judgement: &Judgement, timeline: Option<&Timeline>) -> Vec<Sighting> {
+pub fn defects(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<Sighting> {
     let findings = (judgement.invariants.iter())
         .flat_map(|invariant| invariant.findings.iter().map(move |one| (invariant, one)));
-    let defects = findings.filter_map(|(invariant, one)| Defect::of(invariant, one, timeline));
+    let defects = findings.filter_map(|(invariant, one)| Defect::of(invariant, one, context));
     let mut defects: Vec<Defect<'_>> = defects.collect();
     clients::unify(&mut defects);
     disks::unify(&mut defects);

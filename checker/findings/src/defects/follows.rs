@@ -1,47 +1,73 @@
 //! Which defect of a run follows from which other one.
 
+use keyquake_invariants::Anomaly;
+
 use super::clients::Symptom;
 use super::{Defect, Kind};
 
 /// Anomalies on disks that follow from another one.
-const DISKS: [(&str, &[&str]); 12] = [
+const DISKS: [(Anomaly, &[Anomaly]); 12] = [
     (
-        "phase-1-off",
-        &["clear-value", "canary-in-the-clear", "sidecars-differ"],
-    ),
-    (
-        "cutover-off",
-        &["clear-above-cutover", "sidecars-differ", "cutovers-differ"],
-    ),
-    (
-        "cutover-moved",
+        Anomaly::Phase1Off,
         &[
-            "clear-above-cutover",
-            "envelope-below-cutover",
-            "cutovers-differ",
+            Anomaly::ClearValue,
+            Anomaly::CanaryInTheClear,
+            Anomaly::SidecarsDiffer,
         ],
     ),
-    ("applied-index-goes-back", &["sidecars-differ"]),
     (
-        "dropped-key-in-use",
-        &["key-unknown", "key-gone", "sidecars-differ"],
+        Anomaly::CutoverOff,
+        &[
+            Anomaly::ClearAboveCutover,
+            Anomaly::SidecarsDiffer,
+            Anomaly::CutoversDiffer,
+        ],
     ),
-    ("epoch-used-again", &["nonce-reused"]),
-    ("epoch-not-persisted", &["epoch-used-again", "nonce-reused"]),
     (
-        "node-id-unknown",
-        &["epoch-not-persisted", "sealed-unregistered", "nonce-reused"],
+        Anomaly::CutoverMoved,
+        &[
+            Anomaly::ClearAboveCutover,
+            Anomaly::EnvelopeBelowCutover,
+            Anomaly::CutoversDiffer,
+        ],
     ),
-    ("writer-without-row", &["sealed-unregistered"]),
+    (Anomaly::AppliedIndexGoesBack, &[Anomaly::SidecarsDiffer]),
     (
-        "keys-replaced",
-        &["keys-differ", "key-unknown", "key-gone", "sidecars-differ"],
+        Anomaly::DroppedKeyInUse,
+        &[
+            Anomaly::KeyUnknown,
+            Anomaly::KeyGone,
+            Anomaly::SidecarsDiffer,
+        ],
     ),
-    ("binding-incomplete", &["undiagnosed"]),
-    ("sealed-under-another-key", &["undiagnosed"]),
+    (Anomaly::EpochUsedAgain, &[Anomaly::NonceReused]),
+    (
+        Anomaly::EpochNotPersisted,
+        &[Anomaly::EpochUsedAgain, Anomaly::NonceReused],
+    ),
+    (
+        Anomaly::NodeIdUnknown,
+        &[
+            Anomaly::EpochNotPersisted,
+            Anomaly::SealedUnregistered,
+            Anomaly::NonceReused,
+        ],
+    ),
+    (Anomaly::WriterWithoutRow, &[Anomaly::SealedUnregistered]),
+    (
+        Anomaly::KeysReplaced,
+        &[
+            Anomaly::KeysDiffer,
+            Anomaly::KeyUnknown,
+            Anomaly::KeyGone,
+            Anomaly::SidecarsDiffer,
+        ],
+    ),
+    (Anomaly::BindingIncomplete, &[Anomaly::Undiagnosed]),
+    (Anomaly::SealedUnderAnotherKey, &[Anomaly::Undiagnosed]),
 ];
 /// What a node does to its sidecar after the last start, whatever the sidecar said before.
-const LATER: [&str; 2] = ["phase-1-off", "cutover-off"];
+const LATER: [Anomaly; 2] = [Anomaly::Phase1Off, Anomaly::CutoverOff];
 /// Service may end this long before the event that ends it is recorded.
 const RECORDED_LATE_NS: u64 = 2_000_000_000;
 
@@ -61,17 +87,19 @@ pub fn follows(one: &Defect<'_>, cause: &Defect<'_>) -> bool {
         (Kind::Step, Kind::Step) => cause.time_ns() < one.time_ns(),
         (Kind::Step, Kind::Keys | Kind::Process | Kind::Disk) => is_same_node && is_later,
         (Kind::Step | Kind::Process | Kind::Service, Kind::Service) => is_later,
-        (Kind::Keys, Kind::Disk) => is_same_node && !LATER.contains(&&*one.finding.anomaly),
-        (Kind::Keys, Kind::Keys) => is_same_node && one.finding.anomaly != "epoch-goes-back",
+        (Kind::Keys, Kind::Disk) => is_same_node && !one.finding.is_any(&LATER),
+        (Kind::Keys, Kind::Keys) => is_same_node && one.finding.anomaly != Anomaly::EpochGoesBack,
         (Kind::Keys, Kind::Process) => is_same_node,
         // The start was refused for what its sidecar says.
-        (Kind::Process, Kind::Disk) => is_same_node && one.finding.anomaly == "sidecars-differ",
+        (Kind::Process, Kind::Disk) => {
+            is_same_node && one.finding.anomaly == Anomaly::SidecarsDiffer
+        }
         (Kind::Keys, Kind::Service) => true,
         (Kind::Process, Kind::Process) => is_same_node,
         (Kind::Disk, Kind::Disk) => {
             let mut known = DISKS.iter();
-            let known = known.find(|(known, _)| *known == cause.finding.anomaly);
-            known.is_some_and(|(_, all)| all.contains(&&*one.finding.anomaly))
+            let known = known.find(|(known, _)| cause.finding.anomaly == *known);
+            known.is_some_and(|(_, all)| one.finding.is_any(all))
         }
         (Kind::PowerLoss, Kind::Replicas) => true,
         (Kind::PowerLoss | Kind::Replicas, Kind::Answers(symptom) | Kind::Objects(symptom)) => {
@@ -83,7 +111,9 @@ pub fn follows(one: &Defect<'_>, cause: &Defect<'_>) -> bool {
             true
         }
         // A total also goes wrong by what happens within a group.
-        (Kind::Answers(_) | Kind::Objects(_), Kind::Groups) => one.finding.anomaly == "wrong-total",
+        (Kind::Answers(_) | Kind::Objects(_), Kind::Groups) => {
+            one.finding.anomaly == Anomaly::WrongTotal
+        }
         _ => false,
     }
 }

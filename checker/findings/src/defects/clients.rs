@@ -1,26 +1,25 @@
 //! Names of what clients saw.
 
-use keyquake_judge::{DUPLICATE_WRITE, Finding, LEADERS_APART};
+use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_judge::Finding;
 
 use super::{Defect, Kind};
-use crate::trials::roles::{Role, role};
-use crate::trials::timeline::Timeline;
+use crate::context::FindingContext;
+use crate::roles::{Role, role};
 
-/// Invariants of registers and lists. It differs from run to run which of them a defect breaks first.
-const GENERAL: [&str; 4] = ["LIN", "SSER", "DUR", "ERR"];
 /// Invariants that name findings of these again, where a rule of the rollout forbids them.
-const RULES: [(&str, &str); 2] = [
-    ("ROL-BARRIER", "at the raft cutover"),
-    ("ROL-HALT", "by a halted node"),
+const RULES: [(Invariant, &str); 2] = [
+    (Invariant::RolBarrier, "at the raft cutover"),
+    (Invariant::RolHalt, "by a halted node"),
 ];
 /// Invariants of transactions over several Raft groups, with the name of what breaks each.
-const OF_GROUPS: [(&str, &str); 2] = [
+const OF_GROUPS: [(Invariant, &str); 2] = [
     (
-        "GROUP-ATOMIC",
+        Invariant::GroupAtomic,
         "clients: transactions over Raft groups are seen in part",
     ),
     (
-        "GROUP-ORDER",
+        Invariant::GroupOrder,
         "clients: transactions over Raft groups have no common order",
     ),
 ];
@@ -29,9 +28,9 @@ const SYMPTOMS: [(&str, Symptom); 7] = [
     ("lost", Symptom::Lost),
     ("duplicate", Symptom::Twice),
     ("dirty", Symptom::Refused),
-    ("G1a", Symptom::Refused),
+    (Anomaly::G1a.as_str(), Symptom::Refused),
     ("refused", Symptom::Refused),
-    ("thin-air", Symptom::Corrupt),
+    (Anomaly::ThinAir.as_str(), Symptom::Corrupt),
     ("corrupt", Symptom::Corrupt),
 ];
 /// Faults that lose what was not synced.
@@ -50,7 +49,7 @@ pub enum Symptom {
 
 impl Symptom {
     pub fn of(finding: &Finding) -> Symptom {
-        if finding.about.as_deref() == Some(DUPLICATE_WRITE) {
+        if finding.about.as_deref() == Some(Anomaly::DuplicateWrite.as_str()) {
             return Symptom::Twice;
         }
         let mut all = SYMPTOMS.iter();
@@ -72,30 +71,30 @@ impl Symptom {
 pub fn name(
     invariant: &str,
     finding: &Finding,
-    timeline: Option<&Timeline>,
+    context: Option<&FindingContext>,
 ) -> Option<(Kind, String)> {
     let symptom = Symptom::of(finding);
-    if let Some((_, rule)) = RULES.iter().find(|(id, _)| *id == invariant) {
-        let is_service = finding.anomaly == "unavailable";
+    if let Some((_, rule)) = RULES.iter().find(|(id, _)| invariant == *id) {
+        let is_service = finding.anomaly == Anomaly::Unavailable;
         let what = match symptom {
             _ if is_service => "no service",
             // All writes under way meet the barrier: one that an answer lacks was lost there.
-            Symptom::Order if invariant == "ROL-BARRIER" => Symptom::Lost.words(),
+            Symptom::Order if invariant == Invariant::RolBarrier => Symptom::Lost.words(),
             _ => symptom.words(),
         };
         return Some((Kind::Step, format!("clients: {what} {rule}")));
     }
-    if invariant == "AVAIL" && finding.anomaly == "unavailable" {
-        return Some((Kind::Service, unavailable(finding, timeline)));
+    if invariant == Invariant::Avail && finding.anomaly == Anomaly::Unavailable {
+        return Some((Kind::Service, unavailable(finding, context)));
     }
-    if finding.anomaly == LEADERS_APART {
+    if finding.anomaly == Anomaly::LeadersApart {
         let name = "clients: refused while different nodes lead the Raft groups";
         return Some((Kind::Service, name.to_owned()));
     }
-    if let Some((_, name)) = OF_GROUPS.iter().find(|(id, _)| *id == invariant) {
+    if let Some((_, name)) = OF_GROUPS.iter().find(|(id, _)| invariant == *id) {
         return Some((Kind::Groups, (*name).to_owned()));
     }
-    if invariant == "OBJ" {
+    if invariant == Invariant::Obj {
         let workload = finding.about.as_deref().unwrap_or("objects");
         let name = match workload {
             // A lost increment makes all later answers wrong.
@@ -104,16 +103,16 @@ pub fn name(
         };
         return Some((Kind::Objects(symptom), name));
     }
-    if !GENERAL.contains(&invariant) {
+    if !Invariant::is_among(invariant, &Invariant::OF_CLIENTS) {
         return None;
     }
     let is_power_loss = || {
-        let timeline = timeline?;
-        let change = timeline.operations(finding).filter(|one| one.changes);
-        let change = change.max_by_key(|one| one.asked_ns)?;
-        let active = timeline.active(change.asked_ns, change.answered_ns);
-        let fault = active.or_else(|| timeline.next(change.answered_ns))?;
-        Some(POWER.contains(&&*fault.name))
+        let context = context?;
+        let change = context.operations(finding).filter(|one| one.changes);
+        let change = change.max_by_key(|one| one.invoked_ns)?;
+        let active = context.active(change.invoked_ns, change.last_ns());
+        let fault = active.or_else(|| context.next(change.last_ns()))?;
+        Some(POWER.contains(&&*fault.kind))
     };
     Some(match symptom {
         Symptom::Lost if is_power_loss() == Some(true) => {
@@ -121,7 +120,7 @@ pub fn name(
             (Kind::PowerLoss, name.to_owned())
         }
         Symptom::Order => {
-            let role = role(finding, timeline);
+            let role = role(finding, context);
             (Kind::Answers(symptom), old_answers(role))
         }
         _ => (
@@ -142,8 +141,8 @@ fn old_answers(role: Option<Role>) -> String {
 }
 
 /// The part of the service that ended.
-fn unavailable(finding: &Finding, timeline: Option<&Timeline>) -> String {
-    let operations = timeline.map(|timeline| timeline.operations(finding));
+fn unavailable(finding: &Finding, context: Option<&FindingContext>) -> String {
+    let operations = context.map(|context| context.operations(finding));
     let all = operations
         .map(Iterator::collect::<Vec<_>>)
         .unwrap_or_default();

@@ -7,17 +7,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::finding::Finding;
-use crate::judgement::{Consequence, InvariantVerdict, RootCause};
-
-/// A write that the store carried out twice; also what [`Finding::about`] says of a stale read that comes of one.
-pub const DUPLICATE_WRITE: &str = "duplicate-write";
+use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_judge::{Consequence, Finding, InvariantVerdict, RootCause};
 
 /// What a finding is about. What is about the same comes of the same; in the order in which they are told.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Subject {
-    /// A call that every replica applies.
-    Call(String),
+    /// A call that every replica applies, by the time of its response.
+    Call(Option<u64>),
     Node(String),
     DuplicateWrites,
     Registers,
@@ -27,18 +24,18 @@ enum Subject {
 }
 
 /// Anomalies of a node that lacks its keys: whatever else is wrong there comes of that.
-pub const WITHOUT_KEYS: [&str; 4] = [
-    "key-missing-here",
-    "sidecar-gone",
-    "sidecar-not-whole",
-    "key-does-not-unwrap",
+pub(crate) const WITHOUT_KEYS: [Anomaly; 4] = [
+    Anomaly::KeyMissingHere,
+    Anomaly::SidecarGone,
+    Anomaly::SidecarNotWhole,
+    Anomaly::KeyDoesNotUnwrap,
 ];
 /// Anomalies of processes that ended, or did not come back.
-const ENDED: [&str; 4] = [
-    "exit",
-    "failed-restart",
-    "unexpected-outcome",
-    "member-down",
+const ENDED: [Anomaly; 4] = [
+    Anomaly::Exit,
+    Anomaly::FailedRestart,
+    Anomaly::UnexpectedOutcome,
+    Anomaly::MemberDown,
 ];
 
 /// A finding with the invariant that it breaks.
@@ -50,32 +47,39 @@ struct OfInvariant<'a> {
 
 impl OfInvariant<'_> {
     fn subject(&self) -> Subject {
-        let Finding { anomaly, .. } = self.finding;
-        match (self.invariant, &self.finding.location.node) {
-            ("LIN", _) if self.finding.about.as_deref() == Some(DUPLICATE_WRITE) => {
+        let anomaly = self.finding.anomaly.as_str();
+        match (
+            Invariant::parse(self.invariant),
+            &self.finding.location.node,
+        ) {
+            (Some(Invariant::Lin), _)
+                if self.finding.about.as_deref() == Some(Anomaly::DuplicateWrite.as_str()) =>
+            {
                 Subject::DuplicateWrites
             }
-            ("SSER", _) | ("DUR", _) if anomaly != "lost-write" => Subject::Transactions,
-            ("LIN" | "DUR" | "ERR", _) => Subject::Registers,
-            (_, Some(node)) => Subject::Node(node.clone()),
-            ("AVAIL", None) => Subject::Service,
-            (_, None) if anomaly == "unexpected-outcome" => {
-                Subject::Call(self.finding.explanation.clone())
+            (Some(Invariant::Sser | Invariant::Dur), _) if anomaly != Anomaly::LostWrite => {
+                Subject::Transactions
             }
-            (id, None) => Subject::Other(id.to_owned()),
+            (Some(Invariant::Lin | Invariant::Dur | Invariant::Err), _) => Subject::Registers,
+            (_, Some(node)) => Subject::Node(node.clone()),
+            (Some(Invariant::Avail), None) => Subject::Service,
+            (_, None) if anomaly == Anomaly::UnexpectedOutcome => {
+                Subject::Call(self.finding.time_ns)
+            }
+            (_, None) => Subject::Other(self.invariant.to_owned()),
         }
     }
 
     /// How near it is to the cause, among findings on the same.
     fn rank(&self) -> u8 {
         let anomaly = self.finding.anomaly.as_str();
-        match self.invariant {
-            _ if WITHOUT_KEYS.contains(&anomaly) => 0,
-            _ if ENDED.contains(&anomaly) => 1,
-            _ if anomaly == DUPLICATE_WRITE => 2,
-            "AVAIL" => 5,
-            "LIN" | "SSER" | "ERR" => 4,
-            "DUR" => 3,
+        match Invariant::parse(self.invariant) {
+            _ if self.finding.is_any(&WITHOUT_KEYS) => 0,
+            _ if self.finding.is_any(&ENDED) => 1,
+            _ if anomaly == Anomaly::DuplicateWrite => 2,
+            Some(Invariant::Avail) => 5,
+            Some(Invariant::Lin | Invariant::Sser | Invariant::Err) => 4,
+            Some(Invariant::Dur) => 3,
             _ => 2,
         }
     }
@@ -107,13 +111,13 @@ impl OfInvariant<'_> {
                 .collect::<String>()
         };
         self.is_like(other)
-            && self.finding.anomaly != "unexpected-outcome"
+            && self.finding.anomaly != Anomaly::UnexpectedOutcome
             && words(self) == words(other)
     }
 }
 
 /// The purpose of a node's file, as far as its name tells: stores name files as they like.
-pub fn kind_of_file(path: &str) -> &'static str {
+pub(crate) fn kind_of_file(path: &str) -> &'static str {
     const KINDS: [(&str, &str); 9] = [
         ("tmp", "temporary file"),
         ("temp", "temporary file"),
@@ -152,7 +156,7 @@ impl<'a> Group<'a> {
     /// Whether a whole cluster may be without service because of it.
     fn ends_service(&self) -> bool {
         let mut all = self.all.iter();
-        all.any(|one| ENDED.contains(&one.finding.anomaly.as_str()))
+        all.any(|one| one.finding.is_any(&ENDED))
     }
 
     fn cause(&self) -> Option<RootCause> {
@@ -278,7 +282,7 @@ fn end_service(groups: &mut Vec<Group<'_>>) {
     let service = std::mem::take(&mut groups[at].all);
     let (slow, unserved): (Vec<_>, Vec<_>) = service
         .into_iter()
-        .partition(|one| one.finding.anomaly == "slower");
+        .partition(|one| one.finding.anomaly == Anomaly::Slower);
     groups[first].all.extend(unserved);
     match slow.is_empty() {
         true => drop(groups.remove(at)),
@@ -288,13 +292,13 @@ fn end_service(groups: &mut Vec<Group<'_>>) {
 
 #[cfg(test)]
 mod tests {
+    use keyquake_judge::{Location, Verdict};
+
     use super::*;
-    use crate::finding::Location;
-    use crate::judgement::Verdict;
 
     fn broken(id: &str, findings: Vec<Finding>) -> InvariantVerdict {
         InvariantVerdict {
-            id: id.to_owned(),
+            id: id.into(),
             verdict: Verdict::Violated,
             reason: "broken".to_owned(),
             findings,
@@ -303,7 +307,7 @@ mod tests {
 
     fn finding(anomaly: &str, node: Option<&str>, second: u64, places: u64) -> Finding {
         Finding {
-            anomaly: anomaly.to_owned(),
+            anomaly: anomaly.into(),
             explanation: format!("{anomaly} at {second} s"),
             location: Location {
                 node: node.map(str::to_owned),
@@ -371,6 +375,16 @@ mod tests {
             ),
         ]);
         assert_eq!(told(&causes), ["unexpected-outcome 1 []: unavailable 1"]);
+    }
+
+    #[test]
+    fn a_duplicate_write_comes_before_the_reads_that_saw_it() {
+        let findings = ["duplicate-write", "stale-read"].map(|anomaly| Finding {
+            about: Some(Anomaly::DuplicateWrite.into()),
+            ..finding(anomaly, None, 0, 0)
+        });
+        let causes = root_causes(&[broken("LIN", findings.to_vec())]);
+        assert_eq!(told(&causes), ["duplicate-write 1 []: stale-read 1"]);
     }
 
     #[test]

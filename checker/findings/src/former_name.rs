@@ -1,32 +1,32 @@
 //! The names that findings had before they were named by their cause. Files of accepted findings, kept plans and
 //! ledgers have them.
 
+use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::RootCause;
-use keyquake_trials::Signature;
 
-use super::lasting_words::lasting_words;
+use crate::lasting_words::lasting_words;
+use crate::signature::Signature;
 
-/// Invariants of the clients' operations. It differs from run to run which of them a defect breaks first.
-const OF_CLIENTS: [&str; 4] = ["LIN", "SSER", "DUR", "ERR"];
 /// Symptoms that clients see, by a part of the anomaly's name.
 const SYMPTOMS: [(&str, &str); 8] = [
     ("lost", "lost"),
     ("duplicate", "twice"),
     ("dirty", "refused"),
-    ("G1a", "refused"),
+    (Anomaly::G1a.as_str(), "refused"),
     ("refused", "refused"),
-    ("thin-air", "corrupt"),
+    (Anomaly::ThinAir.as_str(), "corrupt"),
     ("corrupt", "corrupt"),
     ("", "out of order"),
 ];
 /// Anomalies with a signature that has the last line of the store's log.
-const WITH_LAST_WORDS: [&str; 5] = [
-    "exit",
-    "failed-restart",
-    "unexpected-outcome",
-    "member-down",
-    "unavailable",
+const WITH_LAST_WORDS: [Anomaly; 5] = [
+    Anomaly::Exit,
+    Anomaly::FailedRestart,
+    Anomaly::UnexpectedOutcome,
+    Anomaly::MemberDown,
+    Anomaly::Unavailable,
 ];
+
 /// The name that versions before this one gave to a finding.
 pub fn former_name(cause: &RootCause) -> Signature {
     let anomaly = cause.anomaly.as_str();
@@ -34,11 +34,13 @@ pub fn former_name(cause: &RootCause) -> Signature {
         let symptom = SYMPTOMS.iter().find(|(part, _)| anomaly.contains(part));
         symptom.map_or("out of order", |(_, symptom)| symptom)
     };
-    match (cause.invariant.as_str(), &cause.about) {
-        (id, _) if OF_CLIENTS.contains(&id) => {
+    match (Invariant::parse(&cause.invariant), &cause.about) {
+        (Some(id), _) if Invariant::OF_CLIENTS.contains(&id) => {
             return Signature::new(format!("clients: {}", symptom()));
         }
-        ("OBJ", Some(workload)) => return Signature::new(format!("{workload}: {}", symptom())),
+        (Some(Invariant::Obj), Some(workload)) => {
+            return Signature::new(format!("{workload}: {}", symptom()));
+        }
         _ => {}
     }
     let mut text = format!("{} {anomaly}", cause.invariant);
@@ -46,7 +48,7 @@ pub fn former_name(cause: &RootCause) -> Signature {
         text += &format!(": {}", lasting_words(about));
     }
     let said = cause.said.as_deref().map(lasting_words);
-    let counts = |said: &String| !said.is_empty() && WITH_LAST_WORDS.contains(&anomaly);
+    let counts = |said: &String| !said.is_empty() && Anomaly::is_among(anomaly, &WITH_LAST_WORDS);
     if let Some(said) = said.filter(counts) {
         text += &format!("; {said}");
     }

@@ -9,7 +9,7 @@ use crate::stable_hash::stable_hash;
 /// The letters of an id, without those that look alike.
 const LETTERS: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 
-/// What is broken, and by what cause: `clients: stale answers of a follower`.
+/// The key of a bug, from which its ID is derived: `clients: old answers of followers`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Signature(String);

@@ -1,0 +1,117 @@
+//! The parts of a recorded run that determine the identity of its findings.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use elle_rs::history::FaultStep;
+use keyquake_judge::{Finding, Judgement};
+use keyquake_nemesis::FAULTS;
+use keyquake_record::{FaultInterval, Leadership, RecordedOperation, RecordedRun, Timeline};
+use keyquake_rollout::Outcome;
+
+/// The timeline of a run, and the operations that its findings refer to.
+#[derive(Debug, Default)]
+pub struct FindingContext {
+    pub timeline: Timeline,
+    pub(crate) leaders: Vec<Leadership>,
+    /// Sorted by their start.
+    pub(crate) faults: Vec<ActiveFault>,
+    /// By the name of their object history, and the index of their invocation.
+    operations: BTreeMap<(Option<String>, u64), RecordedOperation>,
+}
+
+/// A fault that is held for some time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ActiveFault {
+    pub kind: String,
+    pub from_ns: u64,
+    /// `u64::MAX` if it was not healed.
+    pub until_ns: u64,
+}
+
+impl FindingContext {
+    /// Returns `None` if the history can't be read. It may have been deleted.
+    pub fn read(history: &Path, judgement: &Judgement) -> Option<FindingContext> {
+        let findings = judgement.invariants.iter().flat_map(|one| &one.findings);
+        Self::of(RecordedRun::read_timeline(history).ok()?, findings)
+    }
+
+    pub fn of<'a>(
+        run: RecordedRun,
+        findings: impl IntoIterator<Item = &'a Finding>,
+    ) -> Option<FindingContext> {
+        let mut wanted: BTreeMap<Option<String>, BTreeSet<u64>> = BTreeMap::new();
+        for finding in findings.into_iter().filter(|one| !one.ops.is_empty()) {
+            wanted
+                .entry(history_of(finding))
+                .or_default()
+                .extend(&finding.ops);
+        }
+        let mut operations = BTreeMap::new();
+        for (history, indexes) in &wanted {
+            let read = run.operations(history.as_deref(), |operation| {
+                if indexes.contains(&operation.index) {
+                    operations.insert((history.clone(), operation.index), operation);
+                }
+            });
+            // Without an object history, only the findings in it lose their circumstances.
+            if read.is_err() && history.is_none() {
+                return None;
+            }
+        }
+        let mut faults = Vec::from_iter(run.timeline.faults.values().filter_map(ActiveFault::of));
+        faults.sort_by_key(|fault| fault.from_ns);
+        Some(FindingContext {
+            timeline: run.timeline,
+            leaders: run.observations.leaders,
+            faults,
+            operations,
+        })
+    }
+
+    /// Returns the operations that a finding refers to.
+    pub fn operations(&self, finding: &Finding) -> impl Iterator<Item = &RecordedOperation> {
+        let (history, indexes) = (history_of(finding), finding.ops.clone());
+        indexes
+            .into_iter()
+            .filter_map(move |index| self.operations.get(&(history.clone(), index)))
+    }
+
+    /// Returns the first allowed outcome of the step that violated an invariant at this time.
+    pub(crate) fn expected_at(&self, time_ns: u64) -> Option<&Outcome> {
+        let mut outcomes = self.timeline.outcomes.iter();
+        let outcome = outcomes.rfind(|one| one.event.time_ns == time_ns && one.is_violation())?;
+        outcome.expected.as_ref()?.first()
+    }
+
+    /// Returns the latest fault that was active at some time in this period.
+    pub(crate) fn active(&self, from_ns: u64, until_ns: u64) -> Option<&ActiveFault> {
+        let is_active =
+            |fault: &&ActiveFault| fault.from_ns <= until_ns && from_ns <= fault.until_ns;
+        self.faults.iter().rfind(is_active)
+    }
+
+    /// Returns the first fault that started after a time.
+    pub(crate) fn next(&self, after_ns: u64) -> Option<&ActiveFault> {
+        self.faults.iter().find(|fault| fault.from_ns > after_ns)
+    }
+}
+
+impl ActiveFault {
+    /// Returns `None` for an operator step. Released versions also skipped faults with options, and IDs depend on that.
+    fn of(fault: &FaultInterval) -> Option<ActiveFault> {
+        let is_fault = FAULTS.iter().any(|kind| kind.name == fault.facts.kind);
+        (is_fault && !fault.facts.has_options).then(|| ActiveFault {
+            kind: fault.facts.kind.clone(),
+            from_ns: fault.start_ns(),
+            until_ns: fault.time_of(FaultStep::Healed).unwrap_or(u64::MAX),
+        })
+    }
+}
+
+/// Returns the object history with a finding's operations, or `None` for `history.kqh`.
+fn history_of(finding: &Finding) -> Option<String> {
+    // Verdicts of earlier versions name it by the file only.
+    let file = finding.history.as_ref().or(finding.location.file.as_ref());
+    file.filter(|file| file.ends_with(".jsonl")).cloned()
+}

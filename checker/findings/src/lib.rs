@@ -1,0 +1,23 @@
+//! Groups the findings of a run by cause, and gives each cause an ID that is the same in every run.
+//!
+//! An ID is the hash of a [`Signature`]. Signatures are keys: they are built from invariants, anomalies and facts, never
+//! from explanations. Users store IDs in files, so the strings that `defects` and `former_name` put into signatures are
+//! frozen, even where they read like sentences.
+
+mod causes;
+mod context;
+mod defects;
+mod former_name;
+mod lasting_words;
+mod roles;
+mod sighting;
+mod signature;
+mod stable_hash;
+
+pub use causes::root_causes;
+pub use context::FindingContext;
+pub use defects::defects;
+pub use lasting_words::lasting_words;
+pub use sighting::{Sighting, has, is_about_time};
+pub use signature::Signature;
+pub use stable_hash::stable_hash;

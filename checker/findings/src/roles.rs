@@ -1,0 +1,106 @@
+//! The role of the node that gave a wrong answer.
+
+use keyquake_judge::{Finding, REPLICA_LAG};
+use keyquake_record::{FindingFacts, ReaderRole, RecordedOperation};
+
+use crate::context::FindingContext;
+
+/// The suite may hear of a new leader this much later.
+const HEARD_LATE_NS: u64 = 1_000_000_000;
+/// Nodes may need this long to find each other again after a fault.
+const REJOINS_WITHIN_NS: u64 = 2_000_000_000;
+
+/// The role of a node when it gave a wrong answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Role {
+    /// A fault may have kept it from the others.
+    CutOff,
+    Follower,
+    Leader,
+}
+
+/// The role of the node that answered last. `None` if the leader is not known.
+pub fn role(finding: &Finding, context: Option<&FindingContext>) -> Option<Role> {
+    if let Some(FindingFacts::StaleRead { role, during_fault }) = finding.circumstances() {
+        return Some(match role {
+            // A node that is cut off falls further behind all the time.
+            ReaderRole::Follower if finding.mechanism.as_deref() == Some(REPLICA_LAG) => {
+                Role::Follower
+            }
+            _ if during_fault => Role::CutOff,
+            ReaderRole::Leader => Role::Leader,
+            _ => Role::Follower,
+        });
+    }
+    let context = context?;
+    let last = |changes: bool| {
+        let operations = context.operations(finding);
+        let alike = operations.filter(|one| one.changes == changes);
+        alike.max_by_key(|one| one.invoked_ns)
+    };
+    match last(false) {
+        Some(read) => role_at(context, read),
+        // Changes are answered from the log, whichever node was asked.
+        None => last(true)
+            .and(context.leaders.first())
+            .map(|_| Role::Leader),
+    }
+}
+
+/// The role of a node when it answered, by the recorded leaders.
+fn role_at(context: &FindingContext, read: &RecordedOperation) -> Option<Role> {
+    let leader_at = |time_ns: u64| {
+        let known = context.leaders.iter();
+        let known = known.take_while(|leader| leader.since_ns <= time_ns);
+        known.last().map(|leader| leader.node)
+    };
+    let heard = leader_at(read.last_ns() + HEARD_LATE_NS)?;
+    let since_ns = read.invoked_ns.saturating_sub(REJOINS_WITHIN_NS);
+    Some(if context.active(since_ns, read.last_ns()).is_some() {
+        Role::CutOff
+    } else if [leader_at(read.last_ns()), Some(heard)] == [read.node; 2] {
+        Role::Leader
+    } else {
+        Role::Follower
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use elle_rs::history::Kind;
+    use keyquake_record::Leadership;
+
+    use super::*;
+    use crate::context::ActiveFault;
+
+    #[test]
+    fn a_node_may_be_cut_off_while_a_fault_is_active() {
+        let second = 1_000_000_000;
+        let mut context = FindingContext::default();
+        context.leaders = [(0, 0), (5 * second, 1)]
+            .map(|(since_ns, node)| Leadership { since_ns, node })
+            .to_vec();
+        context.faults = vec![ActiveFault {
+            kind: "partition-one".to_owned(),
+            from_ns: 3 * second,
+            until_ns: 9 * second,
+        }];
+        let role = |node, at: u64| {
+            let read = RecordedOperation {
+                index: 0,
+                invoked_ns: at * second,
+                completed_ns: Some(at * second),
+                outcome: Kind::Ok,
+                error: None,
+                node: Some(node),
+                changes: false,
+            };
+            role_at(&context, &read).unwrap()
+        };
+        assert_eq!((role(0, 1), role(1, 1)), (Role::Leader, Role::Follower));
+        assert_eq!((role(0, 6), role(1, 6)), (Role::CutOff, Role::CutOff));
+        assert_eq!((role(0, 12), role(2, 12)), (Role::Follower, Role::Follower));
+        // It was replaced before the suite heard of the new leader.
+        assert_eq!(role(0, 4), Role::CutOff);
+    }
+}

@@ -1,0 +1,56 @@
+//! What the checks of both history formats share: the timeline, and the periods in which service is due.
+
+use elle_rs::history::Event;
+use keyquake_record::Timeline;
+
+use crate::due::DueTimes;
+use crate::expectations::Expectations;
+use crate::halted::HaltedTimes;
+use crate::judgement::Stats;
+use crate::majority::MajorityTime;
+use crate::recorded::Recorded;
+use crate::run::Run;
+use crate::survey::Survey;
+
+/// The result of the first pass over `history.kqh`.
+pub(crate) struct CheckContext {
+    pub survey: Survey,
+    pub stats: Stats,
+    timeline: Timeline,
+    majorities: [Vec<MajorityTime>; 2],
+    halted: HaltedTimes,
+}
+
+impl CheckContext {
+    pub fn of<H: Recorded + ?Sized>(
+        history: &H,
+        expectations: &Expectations,
+    ) -> Result<Self, H::Error> {
+        let mut survey = Survey::new(expectations);
+        let torn = history.each(|event| survey.event(event))?;
+        let timeline = Timeline::of(&survey.frame, &expectations.facts);
+        let starved = [&[][..], &expectations.starved];
+        Ok(CheckContext {
+            stats: std::mem::take(&mut survey.counter).finish(torn.as_ref(), expectations),
+            majorities: starved.map(|starved| survey.majorities.without(starved)),
+            halted: HaltedTimes::of(&timeline),
+            timeline,
+            survey,
+        })
+    }
+
+    /// Returns when service is due: first regardless of the host's load, then without the times in which it was starved.
+    pub fn due(&self) -> [DueTimes<'_>; 2] {
+        let calms = [&self.survey.calms, &self.survey.without_starved_times];
+        [0, 1].map(|at: usize| DueTimes {
+            calms: &calms[at].found,
+            majorities: &self.majorities[at],
+            halted: &self.halted,
+        })
+    }
+
+    /// Returns a view of some of the history's events.
+    pub fn run<'a>(&'a self, events: &'a [Event]) -> Run<'a> {
+        Run::new(events, &self.stats, &self.timeline)
+    }
+}

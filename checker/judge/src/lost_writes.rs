@@ -1,0 +1,180 @@
+//! DUR: acknowledged writes that no disk has.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use elle_rs::history::{Action, Event, Key, Kind, Value, words};
+use keyquake_invariants::{Anomaly, Invariant};
+
+use crate::finding::Finding;
+use crate::judgement::{InvariantVerdict, Judgement, Verdict};
+
+/// An acknowledged write that no disk has.
+struct LostWrite {
+    index: u64,
+    value: Value,
+    acknowledged_ns: u64,
+}
+
+/// Adds acknowledged writes that are on no disk, for keys that the history shows to be broken.
+/// Alone they prove nothing: of two writes at the same time a store may keep only the last.
+pub(crate) fn add(judgement: &mut Judgement, never_stored: &[(Key, Value)], events: &[Event]) {
+    let broken = judgement
+        .invariants
+        .iter()
+        .filter(|one| one.id == Invariant::Lin);
+    let findings = broken.flat_map(|one| &one.findings);
+    let keys: BTreeSet<Key> = findings.filter_map(|finding| finding.key).collect();
+    let never_stored: BTreeSet<_> = never_stored.iter().copied().collect();
+    // By process, the operation under way; by key, the number of acknowledged writes and those that
+    // are lost.
+    let mut invoked = BTreeMap::new();
+    let mut writes: BTreeMap<Key, (u64, Vec<LostWrite>)> = BTreeMap::new();
+    for event in events {
+        let Event::Op(op) = event else { continue };
+        if op.kind == Kind::Invoke {
+            invoked.insert(op.process, op.index);
+        }
+        if let Action::Write { key, value } = op.action
+            && op.kind == Kind::Ok
+            && keys.contains(&key)
+        {
+            let (all, lost) = writes.entry(key).or_default();
+            *all += 1;
+            if never_stored.contains(&(key, value)) {
+                lost.push(LostWrite {
+                    index: invoked.get(&op.process).copied().unwrap_or(op.index),
+                    value,
+                    acknowledged_ns: op.time_ns,
+                });
+            }
+        }
+    }
+    writes.retain(|_, (_, lost)| !lost.is_empty());
+    if writes.is_empty() {
+        return;
+    }
+    let count: usize = writes.values().map(|(_, lost)| lost.len()).sum();
+    let findings = writes
+        .iter()
+        .map(|(key, (all, lost))| lost_write(*key, *all, lost));
+    judgement.merge(InvariantVerdict {
+        id: Invariant::Dur.into(),
+        verdict: Verdict::Violated,
+        reason: format!("{count} acknowledged writes are lost: no disk ever had them"),
+        findings: findings.collect(),
+    });
+}
+
+fn lost_write(key: Key, all: u64, lost: &[LostWrite]) -> Finding {
+    const SHOWN: usize = 5;
+    let shown = |one: &LostWrite| format!("{} at {}", one.value, words::time(one.acknowledged_ns));
+    let shown: Vec<_> = lost.iter().take(SHOWN).map(shown).collect();
+    let more = match lost.len().saturating_sub(SHOWN) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    Finding {
+        anomaly: Anomaly::LostWrite.into(),
+        key: Some(key),
+        ops: lost.iter().map(|one| one.index).collect(),
+        explanation: format!(
+            "{} of {all} acknowledged writes of key {key} are lost: the store keeps every version of a row, \
+             and no disk has one of these (value, acknowledged): {}{more}",
+            lost.len(),
+            shown.join(", "),
+        ),
+        ..Finding::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use elle_rs::history::Op;
+
+    use super::*;
+
+    fn verdict(id: &str, verdict: Verdict, reason: &str) -> InvariantVerdict {
+        InvariantVerdict {
+            id: id.to_owned(),
+            verdict,
+            reason: reason.to_owned(),
+            findings: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn writes_that_no_disk_had_are_lost_where_a_key_is_broken() {
+        let op = |index, kind, key, value| {
+            Event::Op(Op {
+                index,
+                time_ns: index * 1_000_000,
+                process: 0,
+                kind,
+                action: Action::Write { key, value },
+                node: None,
+                error: None,
+            })
+        };
+        let events = [
+            op(1, Kind::Ok, 4, 30),
+            op(2, Kind::Invoke, 4, 31),
+            op(3, Kind::Ok, 4, 31),
+            op(4, Kind::Info, 4, 32),
+            op(5, Kind::Ok, 5, 30),
+        ];
+        let never_stored = [(4, 31), (4, 32), (5, 30)];
+        let judged = |keys: &[u64]| {
+            let mut linear = verdict("LIN", Verdict::Violated, "broken");
+            linear.findings.extend(keys.iter().map(|key| Finding {
+                anomaly: "stale-read".to_owned(),
+                key: Some(*key),
+                ..Finding::default()
+            }));
+            let mut judgement = Judgement {
+                verdict: Verdict::Violated,
+                invariants: vec![linear, verdict("DUR", Verdict::Valid, "nothing is lost")],
+                causes: Vec::new(),
+                stats: Default::default(),
+            };
+            add(&mut judgement, &never_stored, &events);
+            judgement.invariants.remove(1)
+        };
+        assert_eq!(judged(&[]).verdict, Verdict::Valid);
+        let durable = judged(&[4]);
+        assert_eq!(durable.verdict, Verdict::Violated);
+        let findings = &durable.findings;
+        assert_eq!((findings.len(), &*findings[0].ops), (1, &[2][..]));
+        let explanation = &findings[0].explanation;
+        let expected = "1 of 2 acknowledged writes of key 4 are lost";
+        assert!(explanation.starts_with(expected), "{explanation}");
+    }
+
+    #[test]
+    fn the_worse_verdict_holds_and_the_suite_s_own_come_last() {
+        let mut judgement = Judgement {
+            verdict: Verdict::Valid,
+            invariants: vec![
+                verdict("LIN", Verdict::Valid, "all"),
+                verdict("SELF-NONEMPTY", Verdict::Valid, "many"),
+            ],
+            causes: Vec::new(),
+            stats: Default::default(),
+        };
+        judgement.merge(verdict("ENC-OPEN", Verdict::Valid, "9 of 9"));
+        judgement.merge(verdict("SELF-NONEMPTY", Verdict::Valid, "99 seen"));
+        let ids: Vec<_> = judgement.invariants.iter().map(|one| &*one.id).collect();
+        assert_eq!(ids, ["LIN", "ENC-OPEN", "SELF-NONEMPTY"]);
+        assert_eq!(judgement.verdict, Verdict::Valid);
+        assert_eq!(
+            judgement.invariants[2].reason,
+            "many; on the disks: 99 seen"
+        );
+        judgement.merge(verdict("SELF-NONEMPTY", Verdict::Inconclusive, "void"));
+        assert_eq!(judgement.verdict, Verdict::Inconclusive);
+        assert_eq!(judgement.invariants[2].reason, "void");
+        judgement.merge(verdict("LIN", Verdict::Violated, "broken"));
+        judgement.merge(verdict("LIN", Verdict::Valid, "fine"));
+        assert_eq!(judgement.verdict, Verdict::Violated);
+        assert_eq!(judgement.invariants[0].reason, "broken");
+    }
+}

@@ -1,0 +1,110 @@
+//! The order of all checks: from the histories and the audit of a run to its verdict.
+
+use std::path::Path;
+
+use elle_rs::history::file::{ReadError, TornTail};
+use elle_rs::history::{Event, Key, Value};
+use keyquake_invariants::Invariant;
+use keyquake_record::{EVENT_BYTES_MAX, RecordedRun};
+
+use crate::certified::Judged;
+use crate::context::CheckContext;
+use crate::duplicate_writes::{self, WrittenTwice};
+use crate::expectations::Expectations;
+use crate::former_leader::{self, WithoutLateReads};
+use crate::judgement::{InvariantVerdict, Judgement, Verdict};
+use crate::objects::{self, JudgedObjects, ObjectHistory};
+use crate::recorded::{InMemory, Recorded};
+use crate::{leaders_apart, lost_writes, operations};
+
+/// What the audit of the disks contributes to a verdict.
+#[derive(Clone, Debug, Default)]
+pub struct DiskResults {
+    pub invariants: Vec<InvariantVerdict>,
+    /// Values that would be on a disk if they had been written.
+    pub never_stored: Vec<(Key, Value)>,
+    pub written_twice: Vec<WrittenTwice>,
+}
+
+/// Checks a run. If several sources decide an invariant, the worst verdict wins.
+pub fn check(
+    run: &RecordedRun,
+    objects: &[ObjectHistory],
+    disks: DiskResults,
+    expectations: &Expectations,
+) -> Result<Judged, ReadError> {
+    let mut judged = if run.is_whole {
+        let (events, torn) = (&run.events[..], run.torn);
+        let Ok(judged) = histories(&InMemory { events, torn }, objects, expectations, u64::MAX);
+        judged
+    } else {
+        histories(&*run.path, objects, expectations, EVENT_BYTES_MAX)?
+    };
+    let judgement = &mut judged.judgement;
+    leaders_apart::unite_outages(judgement, run, expectations);
+    for verdict in disks.invariants {
+        judgement.merge(verdict);
+    }
+    lost_writes::add(judgement, &disks.never_stored, &run.events);
+    duplicate_writes::add(judgement, &disks.written_twice, &run.events);
+    Ok(judged)
+}
+
+/// Checks only the events of `history.kqh`. `torn` is the partial record at its end.
+pub fn judge(events: &[Event], torn: Option<&TornTail>, expectations: &Expectations) -> Judged {
+    let torn = torn.copied();
+    let Ok(judged) = histories(&InMemory { events, torn }, &[], expectations, u64::MAX);
+    judged
+}
+
+/// Like [`judge`] for a file, with about `held` bytes of its events in memory at a time.
+pub fn judge_file(
+    path: &Path,
+    expectations: &Expectations,
+    held: u64,
+) -> Result<Judged, ReadError> {
+    histories(path, &[], expectations, held)
+}
+
+/// Checks only object histories. `events` provides the faults and steps.
+pub fn judge_objects(
+    histories: &[ObjectHistory],
+    events: &[Event],
+    expectations: &Expectations,
+) -> JudgedObjects {
+    let Ok(context) = CheckContext::of(&InMemory { events, torn: None }, expectations);
+    objects::judge(histories, &context, expectations)
+}
+
+fn histories<H: Recorded + ?Sized>(
+    history: &H,
+    objects: &[ObjectHistory],
+    expectations: &Expectations,
+    held: u64,
+) -> Result<Judged, H::Error> {
+    let context = CheckContext::of(history, expectations)?;
+    let mut judged = operations::judge(history, &context, expectations, held)?;
+    if expectations.former_leaders_answer {
+        former_leader::judge_again(&mut judged, || {
+            let history = WithoutLateReads::new(history)?;
+            let context = CheckContext::of(&history, expectations)?;
+            operations::judge(&history, &context, expectations, held)
+        })?;
+    }
+    let objects = objects::judge(objects, &context, expectations);
+    add_objects(&mut judged.judgement, objects);
+    Ok(judged)
+}
+
+fn add_objects(judgement: &mut Judgement, objects: JudgedObjects) {
+    // An outage that the registers and lists show is not reported again.
+    let is_outage =
+        |one: &InvariantVerdict| one.id == Invariant::Avail && one.verdict == Verdict::Violated;
+    let is_reported = judgement.invariants.iter().any(is_outage);
+    for verdict in objects.invariants {
+        if !(is_reported && is_outage(&verdict)) {
+            judgement.merge_history(verdict);
+        }
+    }
+    judgement.stats.workloads.extend(objects.stats);
+}

@@ -1,0 +1,133 @@
+//! The details of faults, step outcomes and node exits as data, and the file that stores them.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+
+use crate::subject::StepSubject;
+
+/// The facts of a fault event.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FaultFacts {
+    /// The name of the fault or step in a plan.
+    pub kind: String,
+    /// Whether the plan sets options that are specific to the kind, such as `like = "ext4"`.
+    pub has_options: bool,
+    /// The links that a partition cuts, as pairs of sender and receiver.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cuts: Vec<(u16, u16)>,
+    /// The disk operation at which the trigger stopped the node, for display.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub held_at: Option<String>,
+    /// The result of healing the fault, for display.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<String>,
+}
+
+/// The facts of the outcome of an operator step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutcomeFacts {
+    pub subject: StepSubject,
+    /// The line of the store's log that explains why a node exited or halted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_line: Option<String>,
+    /// The index in the Raft log that the response to a call names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_index: Option<u64>,
+}
+
+impl OutcomeFacts {
+    /// The facts of an outcome without a log index.
+    pub fn of(subject: StepSubject, log_line: Option<String>) -> Self {
+        Self {
+            subject,
+            log_line,
+            log_index: None,
+        }
+    }
+}
+
+/// The facts of a node that exited, or stopped serving, without a fault that explains it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExitFacts {
+    /// What happened to the process, for display: `exited with code 1`.
+    pub description: String,
+    /// Whether the exit status is unknown, so that another program may have stopped the node.
+    pub status_lost: bool,
+    /// The line of the store's log that explains it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_line: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum EventFacts {
+    Fault(FaultFacts),
+    Outcome(OutcomeFacts),
+    Exit(ExitFacts),
+}
+
+#[derive(Serialize, Deserialize)]
+struct FactsLine {
+    index: u64,
+    #[serde(flatten)]
+    facts: EventFacts,
+}
+
+/// The stored facts of a history, by the index of their events. Histories of released versions have none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Facts(pub(crate) BTreeMap<u64, EventFacts>);
+
+/// Returns the path of the file with the facts of a history: `history.facts.jsonl` for `history.kqh`.
+pub fn facts_path(history: &Path) -> PathBuf {
+    history.with_extension("facts.jsonl")
+}
+
+/// Returns the line of that file for one event, including the line break.
+pub fn facts_line(index: u64, facts: EventFacts) -> serde_json::Result<String> {
+    Ok(serde_json::to_string(&FactsLine { index, facts })? + "\n")
+}
+
+impl Facts {
+    /// Reads a file of facts. A missing file has none.
+    pub(crate) fn read(path: &Path) -> io::Result<Facts> {
+        match fs::read(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Facts::default()),
+            bytes => Facts::parse(&bytes?),
+        }
+    }
+
+    fn parse(bytes: &[u8]) -> io::Result<Facts> {
+        // A killed run can leave a partial last line. Its event is missing too, because facts are written first.
+        let lines = bytes.split_inclusive(|byte| *byte == b'\n');
+        let mut facts = BTreeMap::new();
+        for (number, line) in (1..).zip(lines.filter(|line| line.ends_with(b"\n"))) {
+            let line: FactsLine = serde_json::from_slice(line)
+                .map_err(|error| io::Error::other(format!("line {number} is invalid: {error}")))?;
+            facts.insert(line.index, line.facts);
+        }
+        Ok(Facts(facts))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_last_line_may_be_partial() {
+        let facts = EventFacts::Outcome(OutcomeFacts::of(StepSubject::start("n2"), None));
+        let line = facts_line(7, facts.clone()).unwrap();
+        let partial = &line[..line.len() / 2];
+        let parsed = Facts::parse(format!("{line}{partial}").as_bytes()).unwrap();
+        assert_eq!(parsed.0, BTreeMap::from([(7, facts)]));
+        let error = Facts::parse(format!("{partial}\n{line}").as_bytes()).unwrap_err();
+        assert!(
+            error.to_string().starts_with("line 1 is invalid"),
+            "{error}"
+        );
+    }
+}

@@ -1,0 +1,151 @@
+//! Recovers facts from the sentences that released versions stored instead of data.
+//!
+//! The patterns describe what those versions wrote, so they must not follow changes to today's messages.
+
+use elle_rs::history::{ExitEvent, FaultEvent, OutcomeEvent};
+use keyquake_rollout::Call;
+
+use crate::facts::{ExitFacts, FaultFacts, OutcomeFacts};
+use crate::finding_facts::{FindingFacts, ReaderRole};
+use crate::node::node_position;
+use crate::subject::{StepSubject, SubjectKind};
+
+pub(crate) fn fault(event: &FaultEvent) -> FaultFacts {
+    // The title is the kind, followed by its options: `power-loss like ext4, draw 8`.
+    let options = event.name.split_once(' ');
+    FaultFacts {
+        kind: options.map_or(&*event.name, |(kind, _)| kind).to_owned(),
+        has_options: options.is_some(),
+        cuts: cuts(&event.evidence).unwrap_or_default(),
+        ..FaultFacts::default()
+    }
+}
+
+/// Parses `cut n1→n2, n2→n1; …`.
+fn cuts(evidence: &str) -> Option<Vec<(u16, u16)>> {
+    let (_, links) = evidence.split_once("cut n")?;
+    let links = links.split(';').next()?;
+    let link = |link: &str| {
+        let (from, to) = link.trim().split_once('→')?;
+        Some((node_position(from)?, node_position(to)?))
+    };
+    format!("n{links}").split(',').map(link).collect()
+}
+
+pub(crate) fn exit(event: &ExitEvent) -> ExitFacts {
+    let parts = event.ending.split_once(": ");
+    let description = parts.map_or(&*event.ending, |(description, _)| description);
+    ExitFacts {
+        description: description.to_owned(),
+        status_lost: description == "ended, and its exit status was lost",
+        log_line: parts.map(|(_, line)| line.to_owned()),
+    }
+}
+
+pub(crate) fn outcome(event: &OutcomeEvent) -> OutcomeFacts {
+    OutcomeFacts {
+        subject: subject(&event.subject),
+        log_line: log_line(&event.evidence).map(str::to_owned),
+        log_index: log_index(&event.evidence),
+    }
+}
+
+fn subject(text: &str) -> StepSubject {
+    let kind = match text.split(' ').next().unwrap_or_default() {
+        "start" => SubjectKind::Start,
+        call if call.parse::<Call>().is_ok() => SubjectKind::Call {
+            call: call.to_owned(),
+        },
+        _ => SubjectKind::Other,
+    };
+    let key = text.to_owned();
+    StepSubject { kind, key }
+}
+
+/// Parses `…; n2 halts: LINE` or `… exited with code 1: LINE`.
+fn log_line(evidence: &str) -> Option<&str> {
+    let (_, line) = evidence.rsplit_once(" halts: ").or_else(|| {
+        let (_, ending) = evidence.split_once(" exited with code ")?;
+        ending.split_once(": ")
+    })?;
+    Some(line)
+}
+
+/// Parses `rotate-storage accepted at index 812 on n2`.
+fn log_index(evidence: &str) -> Option<u64> {
+    let (_, rest) = evidence.split_once(" index ")?;
+    let digits = rest.split(|c: char| !c.is_ascii_digit()).next();
+    digits?.parse().ok()
+}
+
+/// Parses the `about` field of a finding: `start of n2: halts` or `a follower, at a fault`.
+pub fn finding(about: &str) -> Option<FindingFacts> {
+    if let Some((text, observed)) = about.rsplit_once(": ") {
+        let (subject, observed) = (subject(text), observed.parse().ok()?);
+        return Some(FindingFacts::Step { subject, observed });
+    }
+    let (role, state) = about.split_once(", ")?;
+    let role = match role {
+        "the leader" => ReaderRole::Leader,
+        "the leader before" => ReaderRole::FormerLeader,
+        "a follower" => ReaderRole::Follower,
+        _ => ReaderRole::Unknown,
+    };
+    let during_fault = state == "at a fault";
+    Some(FindingFacts::StaleRead { role, during_fault })
+}
+
+/// Whether the explanation of a finding without a `history` field refers to this workload.
+pub fn names_workload(explanation: &str, workload: &str) -> bool {
+    explanation.contains(&format!(" of the {workload} workload"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_index_of_a_response_is_parsed() {
+        let accepted = "rotate-storage accepted at index 812 on n2";
+        assert_eq!(log_index(accepted), Some(812));
+        assert_eq!(log_index("accepted without one"), None);
+    }
+
+    #[test]
+    fn keys_are_those_of_released_versions() {
+        let subjects = [
+            StepSubject::call("rotate-raft", "rotate-raft twice", Some("n2")),
+            StepSubject::start("n2"),
+            StepSubject::start_with_next_key("n2"),
+            StepSubject::keys_after("bootstrap", true),
+            StepSubject::keys_after("bootstrap", false),
+            StepSubject::disk_after_start("n2"),
+            StepSubject::affected_member("n2"),
+            StepSubject::halt_index("n2"),
+            StepSubject::membership("remove", "n2"),
+            StepSubject::transfer("n2"),
+        ];
+        let released = [
+            "rotate-raft twice at n2",
+            "start of n2",
+            "start of n2 with the next key",
+            "keys, after bootstrap was accepted again",
+            "keys, after bootstrap was refused",
+            "disk of n2, at the refused start",
+            "n2, because of it",
+            "where n2 halts",
+            "remove n2",
+            "transfer to n2",
+        ];
+        assert_eq!(subjects, released.map(subject));
+        for about in [
+            "start of n2: refused ErrKEKMismatch",
+            "the leader, while nothing was broken",
+            "the leader before, at a fault",
+            "a follower, at a fault",
+            "before any leader was known, at a fault",
+        ] {
+            assert_eq!(finding(about).unwrap().key(), about);
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! The typed model of a finished run.
+//!
+//! A [`RecordedRun`] offers the operations of both history formats, and a [`Timeline`] of faults, operator steps and
+//! node exits. Checkers, findings and pages read a run through these types and never interpret its messages.
+//!
+//! The events of `history.kqh` belong to the `elle-rs` API, and their details are sentences. A run therefore stores the
+//! same details as [`Facts`] in a second file. For runs of released versions, [`legacy`] recovers them from the text.
+
+mod facts;
+mod finding_facts;
+pub mod legacy;
+mod node;
+mod object_entry;
+mod observations;
+mod operations;
+mod run;
+mod subject;
+mod timeline;
+
+pub use elle_rs::history::FaultStep;
+
+pub use facts::{EventFacts, ExitFacts, Facts, FaultFacts, OutcomeFacts, facts_line, facts_path};
+pub use finding_facts::{FindingFacts, ReaderRole};
+pub use node::node_position;
+pub use object_entry::{ObjectEntry, object_entries};
+pub use observations::{Leadership, Observations, StarvedTime, TimeApart};
+pub use operations::{RecordedOperation, changes};
+pub use run::{EVENT_BYTES_MAX, ReadRunError, RecordedRun, size_of_event};
+pub use subject::{StepSubject, SubjectKind};
+pub use timeline::{FaultInterval, StepOutcome, Timeline};

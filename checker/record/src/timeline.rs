@@ -1,0 +1,238 @@
+//! The events of a run other than operations: phases, faults, operator steps and node exits.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use elle_rs::history::{Event, ExitEvent, FaultEvent, FaultStep, OutcomeEvent, Phase};
+use keyquake_rollout::Outcome;
+
+use crate::facts::{EventFacts, ExitFacts, Facts, FaultFacts, OutcomeFacts};
+use crate::legacy;
+
+/// What happened to the cluster. All times are nanoseconds since the start of the run.
+#[derive(Clone, Debug, Default)]
+pub struct Timeline {
+    /// The time of the last event.
+    pub end_ns: u64,
+    /// When the workloads started.
+    pub main_ns: Option<u64>,
+    /// When the final reads started.
+    pub final_ns: Option<u64>,
+    /// When the final reads were complete.
+    pub read_back_ns: Option<u64>,
+    /// Faults and operator steps, by their position in the plan.
+    pub faults: BTreeMap<u32, FaultInterval>,
+    pub outcomes: Vec<StepOutcome>,
+    /// Node exits that no fault or step explains.
+    pub exits: Vec<(ExitEvent, ExitFacts)>,
+    /// Whether the cluster is unavailable by design when the history ends.
+    pub ends_in_outage: bool,
+}
+
+/// A fault or an operator step, from its first event to its last.
+#[derive(Clone, Debug)]
+pub struct FaultInterval {
+    /// Its position in the plan, from 0.
+    pub position: u32,
+    /// Its kind and options, for display.
+    pub title: String,
+    /// The facts of all its events.
+    pub facts: FaultFacts,
+    /// The positions of the target nodes.
+    pub nodes: Vec<u16>,
+    /// Never empty.
+    pub events: Vec<FaultEvent>,
+}
+
+/// The observed outcome of an operator step, with the allowed ones.
+#[derive(Clone, Debug)]
+pub struct StepOutcome {
+    pub event: OutcomeEvent,
+    pub facts: OutcomeFacts,
+    /// The allowed outcomes; `None` if this version does not know all of them.
+    pub expected: Option<Vec<Outcome>>,
+    /// The observed outcome; `None` if this version does not know it.
+    pub observed: Option<Outcome>,
+}
+
+impl Timeline {
+    pub fn of(events: &[Event], facts: &Facts) -> Timeline {
+        let mut timeline = Timeline::default();
+        for event in events {
+            timeline.end_ns = timeline.end_ns.max(event.time_ns());
+            match event {
+                Event::Op(_) => {}
+                Event::Phase(phase) => {
+                    let time = match phase.phase {
+                        Phase::Main => &mut timeline.main_ns,
+                        Phase::Final => &mut timeline.final_ns,
+                        Phase::End => &mut timeline.read_back_ns,
+                    };
+                    *time = Some(phase.time_ns);
+                }
+                Event::Fault(fault) => timeline.add_fault(fault, facts.of_fault(fault)),
+                Event::Exit(exit) => timeline.exits.push((exit.clone(), facts.of_exit(exit))),
+                Event::Outcome(outcome) => timeline.outcomes.push(StepOutcome {
+                    event: outcome.clone(),
+                    facts: facts.of_outcome(outcome),
+                    expected: outcome
+                        .expected
+                        .iter()
+                        .map(|one| one.parse().ok())
+                        .collect(),
+                    observed: outcome.observed.parse().ok(),
+                }),
+                Event::Outage(outage) => timeline.ends_in_outage = outage.begins,
+            }
+        }
+        timeline
+    }
+
+    fn add_fault(&mut self, event: &FaultEvent, facts: FaultFacts) {
+        let fault = self.faults.entry(event.fault);
+        let fault = fault.or_insert_with(|| FaultInterval {
+            position: event.fault,
+            title: event.name.clone(),
+            facts: facts.clone(),
+            nodes: Vec::new(),
+            events: Vec::new(),
+        });
+        if !event.nodes.is_empty() {
+            fault.nodes.clone_from(&event.nodes);
+        }
+        if event.step == FaultStep::Effective {
+            (fault.facts.cuts, fault.facts.held_at) = (facts.cuts, facts.held_at);
+        }
+        fault.facts.recovery = facts.recovery;
+        fault.events.push(event.clone());
+    }
+
+    /// Returns the positions in the plan of the faults and steps that took effect.
+    pub fn effective(&self) -> BTreeSet<u32> {
+        let faults = self.faults.iter();
+        let effective = faults.filter(|(_, fault)| fault.at(FaultStep::Effective).is_some());
+        effective.map(|(position, _)| *position).collect()
+    }
+
+    /// Returns the response to the call that a step made. It precedes the other outcomes of the step.
+    pub fn response(&self, step: u32) -> Option<&StepOutcome> {
+        let mut outcomes = self.outcomes.iter();
+        outcomes.find(|outcome| outcome.event.fault == step && outcome.event.node.is_none())
+    }
+}
+
+impl FaultInterval {
+    /// Returns the event with which it reached this step.
+    pub fn at(&self, step: FaultStep) -> Option<&FaultEvent> {
+        self.events.iter().find(|event| event.step == step)
+    }
+
+    /// Returns when it reached this step.
+    pub fn time_of(&self, step: FaultStep) -> Option<u64> {
+        self.at(step).map(|event| event.time_ns)
+    }
+
+    /// Returns the time of its first event.
+    pub fn start_ns(&self) -> u64 {
+        self.events.first().map_or(0, |event| event.time_ns)
+    }
+
+    /// Returns when it was healed, or when healing failed.
+    pub fn end_ns(&self) -> Option<u64> {
+        self.time_of(FaultStep::Healed)
+            .or_else(|| self.time_of(FaultStep::HealFailed))
+    }
+
+    /// Whether it took effect, and kept its effect while it was held.
+    pub fn was_effective(&self) -> bool {
+        self.at(FaultStep::Effective).is_some() && self.at(FaultStep::Ineffective).is_none()
+    }
+
+    /// Whether it was effective, and was healed.
+    pub fn is_proven(&self) -> bool {
+        self.was_effective()
+            && self.at(FaultStep::Healed).is_some()
+            && self.at(FaultStep::HealFailed).is_none()
+    }
+}
+
+impl StepOutcome {
+    /// Whether the observed outcome is allowed; `None` if that can't be determined.
+    pub fn is_allowed(&self) -> Option<bool> {
+        let (expected, observed) = (self.expected.as_ref()?, self.observed.as_ref()?);
+        if *observed != Outcome::Unknown && expected.iter().any(|one| one.allows(observed)) {
+            return Some(true);
+        }
+        match observed {
+            Outcome::Unknown | Outcome::Indeterminate | Outcome::Failed | Outcome::Any => None,
+            _ => Some(false),
+        }
+    }
+
+    pub fn is_violation(&self) -> bool {
+        self.is_allowed() == Some(false)
+    }
+
+    /// Whether a node halted, or a start or call was rejected.
+    pub fn is_halt_or_rejection(&self) -> bool {
+        matches!(self.observed, Some(Outcome::Halts(_) | Outcome::Refused(_)))
+    }
+}
+
+impl Facts {
+    pub fn of_fault(&self, event: &FaultEvent) -> FaultFacts {
+        match self.0.get(&event.index) {
+            Some(EventFacts::Fault(facts)) => facts.clone(),
+            _ => legacy::fault(event),
+        }
+    }
+
+    fn of_exit(&self, event: &ExitEvent) -> ExitFacts {
+        match self.0.get(&event.index) {
+            Some(EventFacts::Exit(facts)) => facts.clone(),
+            _ => legacy::exit(event),
+        }
+    }
+
+    fn of_outcome(&self, event: &OutcomeEvent) -> OutcomeFacts {
+        match self.0.get(&event.index) {
+            Some(EventFacts::Outcome(facts)) => facts.clone(),
+            _ => legacy::outcome(event),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fault_has_the_times_of_its_steps() {
+        use FaultStep::{Armed, Effective, HealFailed, Healed};
+        let steps = [
+            (0, Armed),
+            (0, Effective),
+            (1, Armed),
+            (0, Healed),
+            (1, HealFailed),
+        ];
+        let events = (0..).zip(steps).map(|(index, (fault, step))| {
+            Event::Fault(FaultEvent {
+                index,
+                time_ns: index * 10,
+                fault,
+                name: "kill".to_owned(),
+                nodes: vec![1],
+                step,
+                evidence: String::new(),
+            })
+        });
+        let timeline = Timeline::of(&Vec::from_iter(events), &Facts::default());
+        let times = |fault| {
+            let fault: &FaultInterval = &timeline.faults[&fault];
+            [Armed, Effective, Healed, HealFailed].map(|step| fault.time_of(step))
+        };
+        assert_eq!(times(0), [Some(0), Some(10), Some(30), None]);
+        assert_eq!(times(1), [Some(20), None, None, Some(40)]);
+        assert_eq!(timeline.end_ns, 40);
+    }
+}
