@@ -21,6 +21,7 @@ mod no_namespaces;
 mod operator_schedules;
 mod output;
 mod programs;
+mod reworded;
 mod scenarios;
 mod stored;
 mod stores;

@@ -1,0 +1,151 @@
+//! Verdicts and finding IDs do not depend on the messages that a run stores.
+
+use std::fs::{self, File};
+use std::path::Path;
+
+use elle_rs::history::Event;
+use elle_rs::history::file::{Writer, load};
+use keyquake_test_support::{Scene, recorded};
+use serde_json::Value;
+
+const NONSENSE: &str = "lorem ipsum";
+
+/// The JSON fields that hold keyquake's own messages. `said` and `log_line` hold text of the store.
+const MESSAGES: [&str; 12] = [
+    "description",
+    "ended",
+    "ending",
+    "excused",
+    "explanation",
+    "flags",
+    "held_at",
+    "lost",
+    "reason",
+    "recovery",
+    "source",
+    "why",
+];
+
+fn reword_history(path: &Path) {
+    let (events, _) = load(path).expect("a history");
+    let mut writer =
+        Writer::new(File::create(path).expect("the history is writable")).expect("a header");
+    for mut event in events {
+        let messages = match &mut event {
+            Event::Op(op) => {
+                // The class before the colon is data.
+                if let Some(error) = &mut op.error {
+                    error.replace_range(error.find(':').expect("a class") + 1.., NONSENSE);
+                }
+                vec![]
+            }
+            Event::Fault(fault) => vec![&mut fault.name, &mut fault.evidence],
+            Event::Exit(exit) => vec![&mut exit.ending],
+            Event::Outcome(one) => vec![&mut one.subject, &mut one.because, &mut one.evidence],
+            Event::Outage(outage) => vec![&mut outage.reason],
+            Event::Phase(_) => vec![],
+        };
+        messages
+            .into_iter()
+            .for_each(|message| NONSENSE.clone_into(message));
+        writer.append(&event).expect("the event is written");
+    }
+    writer.finish().expect("the history is complete");
+}
+
+fn reword_value(value: &mut Value, is_message: bool) {
+    match value {
+        Value::String(text) if is_message => NONSENSE.clone_into(text),
+        Value::Array(items) => items
+            .iter_mut()
+            .for_each(|item| reword_value(item, is_message)),
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                reword_value(field, MESSAGES.contains(&name.as_str()));
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Rewords a file with one JSON document, or with one on each line.
+fn reword_json(path: &Path) {
+    let text = fs::read_to_string(path).expect("a JSON file");
+    let mut reworded = String::new();
+    for value in serde_json::Deserializer::from_str(&text).into_iter() {
+        let mut value = value.expect("valid JSON");
+        reword_value(&mut value, false);
+        reworded += &format!("{value}\n");
+    }
+    fs::write(path, reworded).expect("the file is writable");
+}
+
+/// Checks the run again. Returns its verdict without messages, the reason for AVAIL, and its finding IDs.
+fn recheck(scene: &Scene) -> (Value, Value, Vec<Value>) {
+    let path = scene.run_folder().join("verdict.json");
+    let read =
+        || serde_json::from_slice::<Value>(&fs::read(&path).expect("a verdict")).expect("JSON");
+    fs::remove_file(&path).expect("a verdict");
+    scene.say(&["report", "latest"]);
+    let verdict = read();
+    let mut invariants = verdict["invariants"].as_array().expect("invariants").iter();
+    // It counts the periods in which a majority had to serve, so it shows that they were checked.
+    let availability = invariants.find(|one| one["id"] == "AVAIL" && one["verdict"] == "valid");
+    let availability = availability.map_or(Value::Null, |one| one["reason"].clone());
+    reword_json(&path);
+    // Otherwise `findings` would use the IDs that it has cached.
+    for entry in fs::read_dir(scene.dir.path().join("runs"))
+        .expect("results")
+        .flatten()
+    {
+        if entry.path().is_file() {
+            fs::remove_file(entry.path()).expect("the cache is deleted");
+        }
+    }
+    let findings = scene.say(&["findings", "--json"]).json();
+    let findings = findings.as_array().expect("findings").iter();
+    let ids = findings.flat_map(|one| [one["id"].clone(), one["former"].clone()]);
+    (read(), availability, ids.collect())
+}
+
+/// Runs the plan of a recording, and rewords the new run. Returns whether the result depends on the stored facts.
+fn assert_same_after_rewording(recording: &str) -> bool {
+    let scene = Scene::new();
+    let plan = recorded::unpack(recording, &scene.dir.path().join("old")).join("plan.toml");
+    scene.say(&["run", "--plan", plan.to_str().expect("a UTF-8 path")]);
+    let run = scene.run_folder();
+    let original = recheck(&scene);
+
+    reword_history(&run.join("history.kqh"));
+    reword_json(&run.join("history.facts.jsonl"));
+    reword_json(&run.join("evidence/evidence.json"));
+    assert_eq!(recheck(&scene), original);
+
+    fs::remove_file(run.join("history.facts.jsonl")).expect("the facts are deleted");
+    recheck(&scene) != original
+}
+
+#[test]
+fn partitions_and_kills() {
+    assert!(assert_same_after_rewording("valid"));
+}
+
+#[test]
+fn an_unexpected_outcome_of_a_step() {
+    assert!(assert_same_after_rewording("guard-skips-kek"));
+}
+
+#[test]
+fn a_stale_read() {
+    assert_same_after_rewording("stale-read");
+}
+
+#[test]
+fn cutovers_and_rotations() {
+    assert_same_after_rewording("valid-cutovers");
+}
+
+#[test]
+fn a_halt() {
+    assert_same_after_rewording("valid-halt");
+}
