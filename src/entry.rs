@@ -7,19 +7,20 @@
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use keyquake::Elsewhere;
+use keyquake_runner::Elsewhere;
+use keyquake_trials::clock;
 use nix::sys::signal::{SigHandler, Signal, signal};
 
 use crate::cli::{Cli, Command};
-pub use crate::clock::Clock;
-use crate::{clock, commands, exit, trials};
+use crate::{commands, exit};
+pub use keyquake_trials::clock::Clock;
 
 /// Like [`main`], but `runner` runs the trials and `clock` schedules them. `keyquake run` is not affected.
 ///
 /// # Panics
 /// If it is called twice in one process.
 pub fn main_with(runner: Arc<dyn Elsewhere>, clock: Arc<dyn Clock>) -> ExitCode {
-    trials::runner::install(runner);
+    keyquake_trials::runner::install(runner);
     clock::install(clock);
     main()
 }
@@ -29,7 +30,7 @@ pub fn main() -> ExitCode {
     // Lets the kernel tell how children ended. A parent that ignores SIGCHLD (some window managers,
     // and every shell below them) hands that down, and then each exit status is lost.
     reset(Signal::SIGCHLD);
-    if let Some(code) = keyquake::serve(std::env::args_os()) {
+    if let Some(code) = crate::serve(std::env::args_os()) {
         return code;
     }
     commands::completion::answer_shell();

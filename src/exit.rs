@@ -2,11 +2,11 @@
 
 use std::process::ExitCode;
 
-use keyquake::with_causes;
 use keyquake_judge::Verdict;
+use keyquake_runner::with_causes;
+use keyquake_terminal as terminal;
 
 use crate::cli::defaults;
-use crate::terminal;
 
 /// The end of a command that did its work.
 pub enum Done {

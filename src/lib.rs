@@ -7,56 +7,27 @@
 #![doc = include_str!("../examples/run.rs")]
 //! ```
 
-// The command line imports the library by name, like any other caller.
-extern crate self as keyquake;
-
-pub mod exact;
-pub mod judge;
-pub mod names;
-mod observer;
-pub mod plan;
-mod programs;
-mod run;
-
-// The command line. `terminal` overrides the print macros for the modules that are declared after it.
 #[macro_use]
-mod terminal;
+extern crate keyquake_terminal;
 
-mod campaign;
 mod cli;
-mod clock;
 mod commands;
-mod crash_points;
-mod draw;
 #[doc(hidden)]
 pub mod entry;
 mod exit;
-mod findings;
-mod gate;
-mod lines;
-mod matrix;
 mod progress;
-mod repeat;
-mod screen;
-mod serve;
-mod share;
-mod trials;
 
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
+pub use keyquake_check::{self as judge, JudgedRun};
 pub use keyquake_cluster::{NetworkKind, allow_own_networks, can_lose_power, enter_own_mounts};
 pub use keyquake_docker::ImageSource;
-
-pub use self::exact::ExactRuns;
-pub use self::judge::JudgedRun;
-pub use self::observer::{Observer, RunState, StepChange, StepEvent};
-pub use self::plan::Plan;
-pub use self::programs::Programs;
-pub use self::run::{
-    Elsewhere, RunError, RunErrorKind, RunOptions, StopToken, heal, host, journal_dir, run,
-    with_causes,
+pub use keyquake_plan::{self as plan, Plan, Programs, names};
+pub use keyquake_runner::{
+    Elsewhere, ExactRuns, Observer, RunError, RunErrorKind, RunOptions, RunState, StepChange,
+    StepEvent, StopToken, exact, heal, host, journal_dir, run, with_causes,
 };
 
 /// Runs a node of the reference store, the agent of a container, or the process of an emulated machine, if this program

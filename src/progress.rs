@@ -8,11 +8,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use keyquake::{Observer, Plan, RunState, StepEvent, with_causes};
+use keyquake_plan::Plan;
+use keyquake_runner::{Observer, RunState, StepEvent, with_causes};
+use keyquake_terminal::{self as terminal, visible};
 use keyquake_workloads::{Workload, WorkloadLive};
 
 use self::steps::StepLines;
-use crate::terminal::{self, visible};
 
 /// How often a plain line is printed.
 const PLAIN_EVERY: Duration = Duration::from_secs(5);

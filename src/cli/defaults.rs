@@ -6,12 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use anyhow::{Context, anyhow};
-use keyquake::names::unknown_in_file;
-use keyquake::plan::RuntimeName;
+use keyquake_plan::RuntimeName;
+use keyquake_plan::names::unknown_in_file;
 use keyquake_systems::{SystemName, in_folder};
+use keyquake_trials::programs::split_release;
 use serde::Deserialize;
-
-use crate::trials::programs::split_release;
 
 /// From the working directory upwards, the first one counts.
 const FILE: &str = ".config/keyquake.toml";

@@ -1,5 +1,6 @@
 //! The options of the command line. Their names stay, as scripts use them.
 
+pub mod admin;
 mod crash_points;
 mod defaults;
 mod exit_codes;
@@ -21,10 +22,11 @@ use std::path::PathBuf;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
-use keyquake::plan::Encryption;
+use keyquake_plan::Encryption;
 use keyquake_results::ExactSeed;
 
-pub use self::crash_points::{ClusterOperation, CrashKind, CrashPointsArgs};
+use self::admin::AdminArgs;
+pub use self::crash_points::CrashPointsArgs;
 pub use self::defaults::defaults;
 use self::exit_codes::with_exit_codes;
 pub use self::findings::{
@@ -40,7 +42,6 @@ use self::shape::ShapeArgs;
 pub use self::share::ShareArgs;
 pub use self::shared::{ProgramArgs, ResultsArgs, results_root};
 pub use self::store::{StoreArgs, StoreCheckArgs, StoreCommand, StoreNewArgs};
-use crate::commands::admin::args::AdminArgs;
 
 /// Fault injection for replicated key-value stores that encrypt their disks.
 #[derive(Parser)]

@@ -1,14 +1,14 @@
 //! The options of `run` and `plan` that constrain a generated plan.
 
 use clap::{Args, ValueEnum};
-use keyquake::plan::{ClusterPlan, Encryption, RuntimeName};
 use keyquake_cluster::NetworkMode;
 use keyquake_operator::Leaders;
+use keyquake_plan::draw::PlanOptions;
+use keyquake_plan::{ClusterPlan, Encryption, RuntimeName};
 use keyquake_systems::{GROUPS_MAX, SystemName};
 
 use super::defaults::defaults;
 use super::store_name::StoreNameParser;
-use crate::draw::PlanOptions;
 
 /// The options that draw a plan.
 #[derive(Args)]

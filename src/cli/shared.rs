@@ -3,12 +3,11 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use keyquake::Programs;
-use keyquake::plan::RuntimeName;
+use keyquake_plan::{Programs, RuntimeName};
 use keyquake_systems::SystemName;
+use keyquake_trials::programs;
 
 use super::defaults::defaults;
-use crate::trials::programs;
 
 /// The programs or images of the releases. For a drawn plan, they say which releases an operator can roll to.
 #[derive(Args)]
@@ -72,7 +71,7 @@ pub fn results_root() -> PathBuf {
 
 #[cfg(test)]
 mod tests {
-    use keyquake::ImageSource;
+    use keyquake_docker::ImageSource;
 
     use super::*;
 

@@ -1,21 +1,22 @@
 //! `keyquake bisect`: the first of several builds that shows a finding, or the first that does not any more.
 
 use anyhow::{anyhow, ensure};
-use keyquake::{ImageSource, Programs};
+use keyquake_campaigns::repeat::bisect::{Beginning, SURE};
+use keyquake_campaigns::repeat::hints::hints;
+use keyquake_campaigns::repeat::kept_plan::run_all_on;
+use keyquake_campaigns::repeat::rate::Tally;
+use keyquake_campaigns::repeat::revisions;
+use keyquake_campaigns::repeat::session::{NO_LIMIT, Session};
+use keyquake_campaigns::repeat::trials::PlanRunner;
+use keyquake_docker::ImageSource;
+use keyquake_plan::Programs;
+use keyquake_trials::programs::split_release;
+use keyquake_trials::progress::say;
 use serde_json::json;
 
 use super::repeat_session::open_session;
 use crate::cli::{BisectArgs, ProgramArgs};
 use crate::exit::{Done, Failure, input};
-use crate::repeat::bisect::{Beginning, SURE};
-use crate::repeat::hints::hints;
-use crate::repeat::kept_plan::run_all_on;
-use crate::repeat::rate::Tally;
-use crate::repeat::revisions;
-use crate::repeat::session::{NO_LIMIT, Session};
-use crate::repeat::trials::PlanRunner;
-use crate::trials::programs::split_release;
-use crate::trials::progress::say;
 
 /// Trials of the last build, which has to show the finding.
 const FIRST: u32 = 6;

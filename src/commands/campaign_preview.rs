@@ -2,25 +2,26 @@
 
 use std::collections::BTreeSet;
 
-use keyquake::{Programs, can_lose_power};
+use keyquake_campaigns::campaign::chooser::Chooser;
+use keyquake_campaigns::campaign::dry_run::{DiskUse, DryRun, PlannedTrial, drawn_from, fitting};
+use keyquake_campaigns::campaign::file::{CampaignFile, Combine};
+use keyquake_campaigns::campaign::fixed::FixedTrial;
+use keyquake_campaigns::campaign::lacks::once;
+use keyquake_campaigns::campaign::page;
+use keyquake_campaigns::campaign::session::CampaignResults;
+use keyquake_campaigns::findings::store::{self, of_system};
+use keyquake_campaigns::share::place::SharedPlace;
+use keyquake_cluster::can_lose_power;
 use keyquake_nemesis::{FAULTS, FaultKind};
 use keyquake_operator::CATALOGUE;
+use keyquake_plan::Programs;
+use keyquake_plan::draw::Machine;
+use keyquake_trials::needs::{MissingNeed, Needs, missing};
+use keyquake_trials::width::Width;
 use keyquake_trials::{Coverage, Shard, TrialRecord};
 
-use crate::campaign::chooser::Chooser;
-use crate::campaign::dry_run::{DiskUse, DryRun, PlannedTrial, drawn_from, fitting};
-use crate::campaign::file::{CampaignFile, Combine};
-use crate::campaign::fixed::FixedTrial;
-use crate::campaign::lacks::once;
-use crate::campaign::page;
-use crate::campaign::session::CampaignResults;
 use crate::cli::CampaignArgs;
-use crate::draw::Machine;
 use crate::exit::{Done, Failure, input};
-use crate::findings::store::{self, of_system};
-use crate::share::place::SharedPlace;
-use crate::trials::needs::{MissingNeed, Needs, missing};
-use crate::trials::width::Width;
 
 /// Prints what would run.
 pub fn dry_run(

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 use elle_rs::history::file::MAGIC;
-use keyquake::judge::{History, StoredRun};
+use keyquake_check::{History, StoredRun};
 use keyquake_judge::Verdict;
 use keyquake_results::Runs;
 
@@ -70,7 +70,7 @@ fn check_one(path: &Path, model: Option<&ModelArg<'_>>, args: &CheckArgs) -> Res
     let judged = if path.is_file() {
         refuse_other_tools(path)?;
         let history = History::read(path).map_err(input)?;
-        history.judge(&keyquake::judge::general_expectations())?
+        history.judge(&keyquake_check::general_expectations())?
     } else {
         let folder = Runs::at(&args.results.root).find(&path.to_string_lossy());
         let run = StoredRun::read(folder.map_err(input)?).map_err(input)?;

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use anyhow::anyhow;
-use keyquake::names::unknown;
+use keyquake_campaigns::findings::find::find_all;
 use keyquake_invariants::Invariant;
+use keyquake_plan::names::unknown;
 use keyquake_results::{ListedRun, Runs};
 
 use crate::cli::{ResultsArgs, RunFilterArgs};
 use crate::exit::{Failure, input};
-use crate::findings::find::find_all;
 
 /// All stored runs that the options choose, newest first.
 pub fn chosen(results: &ResultsArgs, filter: &RunFilterArgs) -> Result<Vec<ListedRun>, Failure> {

@@ -1,13 +1,13 @@
 //! `keyquake compare`: two runs side by side, such as those of this build and of the last one.
 
 use keyquake_results::Runs;
+use keyquake_serve::comparison::{ComparedLine, Fact, facts_of, side_by_side};
+use keyquake_serve::recording::Recording;
+use keyquake_terminal::screen::{Screen, Tone, TonedText};
 use serde_json::json;
 
 use crate::cli::CompareArgs;
 use crate::exit::{Done, Failure, input};
-use crate::screen::{Screen, Tone, TonedText};
-use crate::serve::comparison::{ComparedLine, Fact, facts_of, side_by_side};
-use crate::serve::recording::Recording;
 
 /// Prints a table for each kind of facts. Lines in which the runs differ are bold on a terminal.
 pub fn compare(args: &CompareArgs) -> Result<Done, Failure> {

@@ -9,16 +9,16 @@ use clap_complete::engine::{
     ArgValueCompleter, CompletionCandidate, PathCompleter, ValueCompleter as _,
 };
 use clap_complete::env::{CompleteEnv, Shells};
-use keyquake::plan::untried::{NONE, OPERATOR};
+use keyquake_campaigns::findings::store;
+use keyquake_campaigns::findings::tracked::{TrackedFinding, findings};
 use keyquake_invariants::Invariant;
 use keyquake_nemesis::FAULTS;
+use keyquake_plan::untried::{NONE, OPERATOR};
 use keyquake_results::Runs;
 use keyquake_workloads::WORKLOADS;
 use nix::unistd::dup2_stderr;
 
 use crate::cli;
-use crate::findings::store;
-use crate::findings::tracked::{TrackedFinding, findings};
 
 /// Set by the shell when it asks.
 const VARIABLE: &str = "KEYQUAKE_COMPLETE";

@@ -1,23 +1,30 @@
 //! `keyquake crash-points`: does an operation survive a crash at each of its steps?
 
 use anyhow::anyhow;
-use keyquake::enter_own_mounts;
-use keyquake_cluster::NetworkMode;
+use keyquake_campaigns::crash_points::operation::CrashedOperation;
+use keyquake_campaigns::crash_points::page;
+use keyquake_campaigns::crash_points::recorded::list;
+use keyquake_campaigns::crash_points::sweep::sweep;
+use keyquake_cluster::{NetworkMode, enter_own_mounts};
+use keyquake_terminal::screen::print_markdown;
+use keyquake_trials::setup::TrialSetup;
+use keyquake_trials::width::Width;
 
 use crate::cli::CrashPointsArgs;
 use crate::commands::run::without_mounts;
-use crate::crash_points::operation::CrashedOperation;
-use crate::crash_points::page;
-use crate::crash_points::recorded::list;
-use crate::crash_points::sweep::sweep;
 use crate::exit::{Done, Failure, input};
-use crate::screen::print_markdown;
-use crate::trials::setup::TrialSetup;
-use crate::trials::width::Width;
 
 /// Runs the trials that are not done yet, and prints all of them.
 pub fn crash_points(args: &CrashPointsArgs) -> Result<Done, Failure> {
-    let operation = CrashedOperation::read(args).map_err(input)?;
+    let operation = CrashedOperation::new(
+        args.operation,
+        args.node.as_deref(),
+        args.system,
+        args.plan.as_deref(),
+        &args.by,
+        args.like.as_deref(),
+    )
+    .map_err(input)?;
     let listing = operation.listing()?;
     let cluster = &listing.cluster;
     let programs = args.programs.for_store(cluster.system, cluster.runtime);

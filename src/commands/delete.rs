@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{anyhow, ensure};
+use keyquake_campaigns::findings::store;
+use keyquake_campaigns::findings::tracked::findings;
 use keyquake_results::{ListedRun, Runs, counted};
 use serde::Serialize;
 
@@ -11,8 +13,6 @@ use super::chosen_runs::chosen;
 use super::list::size;
 use crate::cli::DeleteArgs;
 use crate::exit::{Done, Failure, input};
-use crate::findings::store;
-use crate::findings::tracked::findings;
 
 #[derive(Serialize)]
 struct Deletion {
@@ -115,7 +115,7 @@ fn named(results: &Path, names: &[String]) -> anyhow::Result<BTreeSet<String>> {
 
 /// The runs that go on, after the leftovers of dead ones were undone.
 fn live_runs(results: &Path) -> anyhow::Result<Vec<String>> {
-    let report = keyquake::heal(results)?;
+    let report = keyquake_runner::heal(results)?;
     if !report.is_empty() {
         eprint!("{report}");
     }

@@ -1,27 +1,26 @@
 //! `keyquake findings`: what all stored runs found, one line per bug.
 
-use keyquake::Plan;
-use keyquake::plan::Must;
+use keyquake_campaigns::campaign::bug_report;
+use keyquake_campaigns::campaign::page::minute;
+use keyquake_campaigns::findings::behind::look_behind;
+use keyquake_campaigns::findings::find::{find, find_among};
+use keyquake_campaigns::findings::known::{KnownFinding, KnownFindings};
+use keyquake_campaigns::findings::store;
+use keyquake_campaigns::findings::tracked::TrackedFinding;
+use keyquake_campaigns::repeat::frequencies;
+use keyquake_campaigns::repeat::kept_plan::{as_comment, write_new};
 use keyquake_findings::Signature;
 use keyquake_judge::Verdict;
+use keyquake_plan::{Must, Plan};
 use keyquake_results::{Runs, counted};
+use keyquake_terminal::screen::{Screen, Tone, TonedText, from_here};
+use keyquake_trials::clock;
 
-use crate::campaign::bug_report;
-use crate::campaign::page::minute;
 use crate::cli::{
     FindingsAcceptArgs, FindingsArgs, FindingsCommand, FindingsListArgs, FindingsPinArgs,
     FindingsShowArgs,
 };
-use crate::clock;
 use crate::exit::{Done, Failure, input};
-use crate::findings::behind::look_behind;
-use crate::findings::find::{find, find_among};
-use crate::findings::known::{KnownFinding, KnownFindings};
-use crate::findings::store;
-use crate::findings::tracked::TrackedFinding;
-use crate::repeat::frequencies;
-use crate::repeat::kept_plan::{as_comment, write_new};
-use crate::screen::{Screen, Tone, TonedText, from_here};
 
 /// Characters of an explanation in the list.
 const SHOWN: usize = 160;

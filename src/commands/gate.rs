@@ -4,46 +4,40 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
-use keyquake::{Programs, allow_own_networks, can_lose_power};
-use keyquake_cluster::NetworkMode;
+use keyquake_campaigns::campaign::chooser::Chooser;
+use keyquake_campaigns::campaign::dry_run::{DiskUse, DryRun, PlannedTrial, drawn_from};
+use keyquake_campaigns::campaign::file::{CampaignFile, for_store};
+use keyquake_campaigns::campaign::named::Untried;
+use keyquake_campaigns::campaign::nightly::AROUND;
+use keyquake_campaigns::campaign::releases::{leave_out_missing, warn_of_missing};
+use keyquake_campaigns::findings::known::KnownFile;
+use keyquake_campaigns::gate::baseline::Baseline;
+use keyquake_campaigns::gate::parts::{of_shard, take_settled};
+use keyquake_campaigns::gate::queue::{GateQueue, GateTrial, plans, trial};
+use keyquake_campaigns::gate::report::GateReport;
+use keyquake_campaigns::gate::result::{RANDOM, digest};
+use keyquake_campaigns::gate::session::{GateOutline, GateWork};
+use keyquake_campaigns::gate::{EXAMPLE, STORE_EXAMPLE, page};
+use keyquake_campaigns::share::job::SharedJob;
+use keyquake_campaigns::share::kind::JobKind;
+use keyquake_campaigns::share::planned::resume;
+use keyquake_cluster::{NetworkMode, allow_own_networks, can_lose_power};
+use keyquake_plan::Programs;
+use keyquake_plan::draw::Machine;
 use keyquake_results::{counted, shell_word};
-use keyquake_trials::{Coverage, Features, Shard};
+use keyquake_terminal::screen::print_markdown;
+use keyquake_trials::engine::{Trial, run_all};
+use keyquake_trials::needs::{MissingNeed, Needs, missing};
+use keyquake_trials::plan_features::features;
+use keyquake_trials::planned::PlannedTrials;
+use keyquake_trials::programs::digests;
+use keyquake_trials::setup::TrialSetup;
+use keyquake_trials::width::Width;
+use keyquake_trials::{Coverage, Features, Shard, clock};
 
 use super::sharding::{open_place, share_options, shared_job};
-use crate::campaign::chooser::Chooser;
-use crate::campaign::dry_run::{DiskUse, DryRun, PlannedTrial, drawn_from};
-use crate::campaign::file::{CampaignFile, for_store};
-use crate::campaign::named::Untried;
-use crate::campaign::nightly::AROUND;
-use crate::campaign::releases::{leave_out_missing, warn_of_missing};
 use crate::cli::GateArgs;
-use crate::clock;
-use crate::draw::Machine;
 use crate::exit::{Done, Failure, input};
-use crate::findings::known::KnownFile;
-use crate::gate::baseline::Baseline;
-use crate::gate::page;
-use crate::gate::parts::{of_shard, take_settled};
-use crate::gate::queue::{GateQueue, GateTrial, plans, trial};
-use crate::gate::report::GateReport;
-use crate::gate::result::{RANDOM, digest};
-use crate::gate::session::{GateOutline, GateWork};
-use crate::screen::print_markdown;
-use crate::share::job::SharedJob;
-use crate::share::kind::JobKind;
-use crate::share::planned::resume;
-use crate::trials::engine::{Trial, run_all};
-use crate::trials::features::features;
-use crate::trials::needs::{MissingNeed, Needs, missing};
-use crate::trials::planned::PlannedTrials;
-use crate::trials::programs::digests;
-use crate::trials::setup::TrialSetup;
-use crate::trials::width::Width;
-
-/// The example for stores with releases and keys, which an operator changes.
-const EXAMPLE: &str = include_str!("../gate/example.toml");
-/// The example for all other stores.
-const STORE_EXAMPLE: &str = include_str!("../gate/store-example.toml");
 
 /// Runs the trials that the file names, and prints what stands against a release.
 pub fn gate(args: GateArgs) -> Result<Done, Failure> {

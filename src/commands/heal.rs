@@ -7,7 +7,7 @@ use crate::exit::{Done, Failure};
 
 /// Undoes and says what was undone.
 pub fn heal(args: HealArgs) -> Result<Done, Failure> {
-    let report = keyquake::heal(&args.results.root)?;
+    let report = keyquake_runner::heal(&args.results.root)?;
     if args.json {
         println!("{}", serde_json::to_string_pretty(&report)?);
     } else {

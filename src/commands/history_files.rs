@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
-use keyquake::Plan;
+use keyquake_plan::Plan;
 use keyquake_results::{RunFolder, Runs, StoreError};
 use keyquake_workloads::{HISTORIES, object_history};
 

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use keyquake_results::{ListedRun, RunInfo, Runs};
+use keyquake_terminal::screen::{Screen, Tone, TonedText};
 use rayon::iter::{IntoParallelRefIterator, ParallelIterator};
 use serde::Serialize;
 
 use super::chosen_runs::chosen;
 use crate::cli::ListArgs;
 use crate::exit::{Done, Failure};
-use crate::screen::{Screen, Tone, TonedText};
 
 /// A run in JSON.
 #[derive(Serialize)]

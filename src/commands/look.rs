@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use anyhow::{Context, anyhow};
 use console::Term;
-use keyquake::{ExactRuns, RunOptions};
+use keyquake_campaigns::findings::find::find as find_finding;
+use keyquake_campaigns::repeat::programs::programs_of;
+use keyquake_campaigns::repeat::stored_plan::StoredPlan;
+use keyquake_campaigns::repeat::subject::{exact_run, is_finding};
 use keyquake_results::{RunFolder, Runs, shell_word};
+use keyquake_runner::{ExactRuns, RunOptions};
+use keyquake_terminal as terminal;
 
 use crate::cli::LookArgs;
 use crate::exit::{Done, Failure, input};
-use crate::findings::find::find as find_finding;
 use crate::progress::RunProgress;
-use crate::repeat::programs::programs_of;
-use crate::repeat::stored_plan::StoredPlan;
-use crate::repeat::subject::{exact_run, is_finding};
-use crate::terminal;
 
 /// Makes an exact run again up to a moment, and opens a shell there.
 pub fn look(args: &LookArgs) -> Result<Done, Failure> {

@@ -1,17 +1,17 @@
 //! `keyquake matrix`: is every seeded bug found?
 
 use anyhow::Context;
-use keyquake::Programs;
+use keyquake_campaigns::matrix::table::Table;
+use keyquake_campaigns::matrix::tally::Matrix;
+use keyquake_campaigns::matrix::{cells, page, sweep};
 use keyquake_cluster::NetworkMode;
+use keyquake_plan::Programs;
+use keyquake_terminal::screen::print_markdown;
+use keyquake_trials::setup::TrialSetup;
+use keyquake_trials::width::Width;
 
 use crate::cli::MatrixArgs;
 use crate::exit::{Done, Failure, input};
-use crate::matrix::table::Table;
-use crate::matrix::tally::Matrix;
-use crate::matrix::{cells, page, sweep};
-use crate::screen::print_markdown;
-use crate::trials::setup::TrialSetup;
-use crate::trials::width::Width;
 
 /// Runs the cells that are not done yet, and prints the whole matrix.
 pub fn matrix(args: MatrixArgs) -> Result<Done, Failure> {

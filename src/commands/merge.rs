@@ -1,25 +1,28 @@
 //! `keyquake merge`: one result of what many machines have left in a share.
 
 use anyhow::anyhow;
+use keyquake_campaigns::campaign::merge::{
+    deciding, fetch_runs, join_records, make_room, summaries,
+};
+use keyquake_campaigns::campaign::page;
+use keyquake_campaigns::campaign::session::CampaignResults;
+use keyquake_campaigns::campaign::summary::CampaignSummary;
+use keyquake_campaigns::findings::known::KnownFindings;
+use keyquake_campaigns::findings::store::{FOLDER, TrialStore};
+use keyquake_campaigns::share::kind::JobKind;
+use keyquake_campaigns::share::place::SharedPlace;
+use keyquake_campaigns::{gate, repeat};
 use keyquake_judge::Verdict;
 use keyquake_results::{counted, shell_word};
+use keyquake_terminal::screen::print_markdown;
+use keyquake_trials::clock;
+use keyquake_trials::work_dir::WorkDir;
 use serde::Serialize;
 
 use super::gate::print_report;
 use super::merged_job::merged_job;
-use crate::campaign::merge::{deciding, fetch_runs, join_records, make_room, summaries};
-use crate::campaign::page;
-use crate::campaign::session::CampaignResults;
-use crate::campaign::summary::CampaignSummary;
 use crate::cli::MergeArgs;
 use crate::exit::{Done, Failure, input};
-use crate::findings::known::KnownFindings;
-use crate::findings::store::{FOLDER, TrialStore};
-use crate::screen::print_markdown;
-use crate::share::kind::JobKind;
-use crate::share::place::SharedPlace;
-use crate::trials::work_dir::WorkDir;
-use crate::{clock, gate, repeat};
 
 /// The file below the results that receives the performance baseline of a passing gate.
 const BASELINE: &str = "gate/baseline.json";
@@ -94,7 +97,7 @@ fn merge_campaigns(args: &MergeArgs, place: &SharedPlace) -> Result<Done, Failur
         pages.push((&summary.job, page::write(results, summary)?));
     }
     if let Err(error) = make_room(place, &found) {
-        eprintln!("warning: {}", keyquake::with_causes(&error));
+        eprintln!("warning: {}", keyquake_runner::with_causes(&error));
     }
     work_dir.end();
     let jobs = deciding(&summaries, args.job.as_deref());
@@ -104,7 +107,7 @@ fn merge_campaigns(args: &MergeArgs, place: &SharedPlace) -> Result<Done, Failur
         .collect();
     if let Some(job) = args.job.as_ref().filter(|_| jobs.is_empty()) {
         let error = anyhow!("there is no job {job} in {name}");
-        return Err(input(keyquake::names::unknown(error, job, &names)));
+        return Err(input(keyquake_plan::names::unknown(error, job, &names)));
     }
     // What can't be read may belong to any job.
     let homeless = found

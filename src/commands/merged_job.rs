@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use anyhow::{Context, anyhow, ensure};
-use keyquake::names::unknown;
+use keyquake_campaigns::share::job::SharedJob;
+use keyquake_campaigns::share::kind::JobKind;
+use keyquake_campaigns::share::place::SharedPlace;
+use keyquake_campaigns::share::planned::job_names;
+use keyquake_plan::names::unknown;
 
 use crate::cli::MergeArgs;
 use crate::exit::{Failure, input};
-use crate::share::job::SharedJob;
-use crate::share::kind::JobKind;
-use crate::share::place::SharedPlace;
-use crate::share::planned::job_names;
 
 /// The kind and name of the job that the options choose. Campaigns are merged together, and need no name.
 pub fn merged_job(args: &MergeArgs, place: &SharedPlace) -> Result<(JobKind, String), Failure> {

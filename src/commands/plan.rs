@@ -1,7 +1,8 @@
 //! `keyquake plan`: print the plan of a seed or scenario.
 
+use keyquake_plan::draw::{self, Machine};
+
 use crate::cli::PlanArgs;
-use crate::draw::{self, Machine};
 use crate::exit::{Done, Failure, input};
 
 /// Prints the plan as the TOML that `run --plan` takes.
@@ -17,7 +18,7 @@ pub fn print(mut args: Box<PlanArgs>) -> Result<Done, Failure> {
     }
     let machine = Machine {
         network: None,
-        power: keyquake::can_lose_power(),
+        power: keyquake_cluster::can_lose_power(),
     };
     let drawn = draw::plan(&options, &programs, machine).map_err(input)?;
     if let Some(note) = &drawn.note {
@@ -32,12 +33,12 @@ mod tests {
     use std::time::Duration;
 
     use clap::Parser;
-    use keyquake::Plan;
     use keyquake_operator::ROTATE_KEY;
+    use keyquake_plan::Plan;
 
     use super::*;
     use crate::cli::{Cli, Command};
-    use crate::draw::UNNAMED_RELEASE;
+    use keyquake_plan::draw::UNNAMED_RELEASE;
 
     /// The length of a run without `--time`.
     const DEFAULT_TIME: Duration = Duration::from_secs(30);

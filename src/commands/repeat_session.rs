@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use keyquake_campaigns::repeat::session::Session;
+use keyquake_campaigns::repeat::subject::Subject;
 use rayon::ThreadPoolBuilder;
 
 use crate::cli::RepeatArgs;
 use crate::exit::{Failure, input};
-use crate::repeat::session::Session;
-use crate::repeat::subject::Subject;
 
 /// Reads the finding, and prepares at most `trials` trials that must start within `time`.
 pub fn open_session(args: &RepeatArgs, trials: u32, time: Duration) -> Result<Session, Failure> {

@@ -1,23 +1,23 @@
 //! `keyquake replay`: how often a finding comes back, and whether that is what a kept plan says.
 
 use anyhow::{anyhow, ensure};
-use keyquake::plan::Frequency;
-use keyquake::{Plan, with_causes};
+use keyquake_campaigns::repeat::answer::{ReplayAnswer, expected};
+use keyquake_campaigns::repeat::kept_plan::run_all_on;
+use keyquake_campaigns::repeat::rate::{MOST, Tally, enough, missed};
+use keyquake_campaigns::repeat::session::{NO_LIMIT, Session};
+use keyquake_campaigns::repeat::shard::{ReplayOutline, ReplayWork, times_of};
+use keyquake_campaigns::repeat::trials::PlanRunner;
+use keyquake_campaigns::share::job::SharedJob;
+use keyquake_campaigns::share::kind::JobKind;
+use keyquake_campaigns::share::planned::resume;
+use keyquake_plan::{Frequency, Plan};
+use keyquake_runner::with_causes;
 
 use super::repeat_session::{open_session, use_programs};
 use super::replay_exact::replay_exact;
 use super::sharding::{open_place, shared_job};
 use crate::cli::ReplayArgs;
 use crate::exit::{Done, Failure, input};
-use crate::repeat::answer::{ReplayAnswer, expected};
-use crate::repeat::kept_plan::run_all_on;
-use crate::repeat::rate::{MOST, Tally, enough, missed};
-use crate::repeat::session::{NO_LIMIT, Session};
-use crate::repeat::shard::{ReplayOutline, ReplayWork, times_of};
-use crate::repeat::trials::PlanRunner;
-use crate::share::job::SharedJob;
-use crate::share::kind::JobKind;
-use crate::share::planned::resume;
 
 /// Trials of a plan that does not say how often it shows its finding.
 const USUAL: u32 = 20;

@@ -3,20 +3,20 @@
 use std::time::Duration;
 
 use anyhow::anyhow;
-use keyquake::Plan;
+use keyquake_campaigns::repeat::cuts::until;
+use keyquake_campaigns::repeat::exact::{ExactFinding, bring_back, show_again, use_seeds};
+use keyquake_campaigns::repeat::kept_plan::run_all_on;
+use keyquake_campaigns::repeat::session::{NO_LIMIT, Session};
+use keyquake_campaigns::repeat::trials::PlanRunner;
 use keyquake_judge::Verdict;
+use keyquake_plan::Plan;
 use keyquake_results::ExactSeed;
+use keyquake_trials::progress::say;
 use serde_json::json;
 
 use super::repeat_session::{open_session, use_programs};
 use crate::cli::ReplayArgs;
 use crate::exit::{Done, Failure, input};
-use crate::repeat::cuts::until;
-use crate::repeat::exact::{ExactFinding, bring_back, show_again, use_seeds};
-use crate::repeat::kept_plan::run_all_on;
-use crate::repeat::session::{NO_LIMIT, Session};
-use crate::repeat::trials::PlanRunner;
-use crate::trials::progress::say;
 
 /// Seeds that are tried.
 const SEEDS: u32 = 20;

@@ -1,6 +1,6 @@
 //! `keyquake report`: write a run's report again, from what is on disk.
 
-use keyquake::JudgedRun;
+use keyquake_check::JudgedRun;
 use keyquake_results::Runs;
 use serde_json::json;
 

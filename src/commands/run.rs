@@ -3,21 +3,22 @@
 use std::sync::Arc;
 
 use anyhow::anyhow;
-use keyquake::{
-    ExactRuns, ImageSource, NetworkKind, Plan, Programs, RunError, RunErrorKind, RunOptions,
-    allow_own_networks, can_lose_power, enter_own_mounts,
+use keyquake_campaigns::repeat::programs::programs_of;
+use keyquake_campaigns::repeat::stored_plan::StoredPlan;
+use keyquake_cluster::{
+    EnterError, NetworkKind, allow_own_networks, can_lose_power, enter_own_mounts,
 };
-use keyquake_cluster::EnterError;
+use keyquake_docker::ImageSource;
+use keyquake_plan::draw::{self, Machine};
+use keyquake_plan::{Plan, Programs};
+use keyquake_runner::{ExactRuns, RunError, RunErrorKind, RunOptions};
+use keyquake_terminal as terminal;
+use keyquake_trials::work_dir::heal_dead_runs;
 
 use super::verdict;
 use crate::cli::RunArgs;
-use crate::draw::{self, Machine};
 use crate::exit::{Done, Failure, input};
 use crate::progress::RunProgress;
-use crate::repeat::programs::programs_of;
-use crate::repeat::stored_plan::StoredPlan;
-use crate::terminal;
-use crate::trials::work_dir::heal_dead_runs;
 
 /// Runs a scenario, a stored plan or a random plan, and prints the verdict.
 pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
@@ -103,7 +104,7 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
     } else {
         RunProgress::new(&plan)
     });
-    let run = keyquake::run(&plan, &options).map_err(failure)?;
+    let run = keyquake_runner::run(&plan, &options).map_err(failure)?;
     verdict::print_notes(&run);
     if args.json {
         println!("{}", serde_json::to_string_pretty(&run.judgement)?);

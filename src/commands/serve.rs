@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use keyquake_serve::site::Site;
+use keyquake_serve::{export, server};
+
 use crate::cli::ServeArgs;
 use crate::exit::{Done, Failure, input};
-use crate::serve::site::Site;
-use crate::serve::{export, server};
 
 /// Answers requests until it is ended, or writes all pages into a folder.
 pub fn serve(args: &ServeArgs) -> Result<Done, Failure> {

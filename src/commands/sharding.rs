@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use anyhow::anyhow;
+use keyquake_campaigns::share::job::SharedJob;
+use keyquake_campaigns::share::kind::JobKind;
+use keyquake_campaigns::share::place::SharedPlace;
 use keyquake_results::shell_word;
 
 use crate::cli::ShareArgs;
 use crate::exit::{Failure, input};
-use crate::share::job::SharedJob;
-use crate::share::kind::JobKind;
-use crate::share::place::SharedPlace;
 
 /// Returns the job that runs `file`, or `None` without a share. `--share` overrides `default_share`.
 pub fn shared_job(

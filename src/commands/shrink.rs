@@ -3,21 +3,21 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
-use keyquake::Plan;
+use keyquake_campaigns::repeat::exact::bring_back;
+use keyquake_campaigns::repeat::hints::hints;
+use keyquake_campaigns::repeat::kept_plan::{as_comment, write_new};
+use keyquake_campaigns::repeat::rate::Tally;
+use keyquake_campaigns::repeat::session::{NO_LIMIT, Session};
+use keyquake_campaigns::repeat::shrink::Shrinking;
+use keyquake_campaigns::repeat::subject::Subject;
+use keyquake_campaigns::repeat::trials::PlanRunner;
+use keyquake_plan::Plan;
+use keyquake_trials::clock;
+use keyquake_trials::progress::say;
 
 use super::repeat_session::{open_session, use_programs};
 use crate::cli::ShrinkArgs;
-use crate::clock;
 use crate::exit::{Done, Failure, input};
-use crate::repeat::exact::bring_back;
-use crate::repeat::hints::hints;
-use crate::repeat::kept_plan::{as_comment, write_new};
-use crate::repeat::rate::Tally;
-use crate::repeat::session::{NO_LIMIT, Session};
-use crate::repeat::shrink::Shrinking;
-use crate::repeat::subject::Subject;
-use crate::repeat::trials::PlanRunner;
-use crate::trials::progress::say;
 
 /// Characters of an explanation in the plan's comment.
 const SHOWN: usize = 300;

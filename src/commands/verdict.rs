@@ -1,14 +1,15 @@
 //! The verdict on a run as `run` and `report` print it: a few lines on a terminal, all of it elsewhere.
 
-use keyquake::{JudgedRun, with_causes};
+use keyquake_check::JudgedRun;
 use keyquake_invariants::Invariant;
 use keyquake_judge::Verdict;
 use keyquake_results::{InvariantLine, RunFolder, Summary, shell_word, symbol};
+use keyquake_runner::with_causes;
+use keyquake_terminal::lines::beginning;
+use keyquake_terminal::screen::{Screen, Tone, TonedText, from_here};
 
 use crate::cli::results_root;
 use crate::exit::Done;
-use crate::lines::beginning;
-use crate::screen::{Screen, Tone, TonedText, from_here};
 
 /// Most causes, and most invariants that could not be decided, in the short form.
 const SHOWN: usize = 3;

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use keyquake::{Plan, StepChange, StepEvent};
 use keyquake_cluster::node_name;
 use keyquake_nemesis::{KILL, PlannedFault, Target, Trigger};
 use keyquake_operator::{Call, CallRequest, Outcome, Roll, TRANSFER};
+use keyquake_plan::Plan;
+use keyquake_runner::{StepChange, StepEvent};
 
 /// Turns step events into lines. It tracks the release of each node.
 pub struct StepLines {

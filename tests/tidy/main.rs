@@ -161,8 +161,8 @@ fn arrows_between_rooms_go_one_way() {
         ("checker/judge", "keyquake-operator"),
         ("checker/judge", "keyquake-workloads"),
         ("workloads", "keyquake-"),
-        ("switch", "keyquake-"),
-        ("switch", "tokio"),
+        ("cluster/switch", "keyquake-"),
+        ("cluster/switch", "tokio"),
         ("cluster", "keyquake-"),
         ("cluster", "bollard"),
         ("docker", "keyquake-nemesis"),
@@ -173,10 +173,10 @@ fn arrows_between_rooms_go_one_way() {
         ("nemesis", "elle-rs"),
         ("nemesis", "keyquake-operator"),
         ("nemesis", "keyquake-rollout"),
-        ("rollout/model", "keyquake-"),
-        ("rollout/model", "tokio"),
-        ("rollout/operator", "keyquake-systems"),
-        ("rollout/operator", "keyquake-workloads"),
+        ("checker/rollout", "keyquake-"),
+        ("checker/rollout", "tokio"),
+        ("nemesis/operator", "keyquake-systems"),
+        ("nemesis/operator", "keyquake-workloads"),
         ("results", "keyquake-cluster"),
         ("results", "keyquake-nemesis"),
         ("systems", "keyquake-nemesis"),
@@ -209,13 +209,20 @@ fn arrows_between_rooms_go_one_way() {
 }
 
 /// Crates that know no store, and with them the command line.
-const GENERAL: [&str; 6] = [
-    "nemesis",
+const GENERAL: [&str; 13] = [
+    "campaigns",
+    "campaigns/trials",
+    "checker/run",
     "cluster",
     "docker",
-    "workloads",
+    "nemesis",
     "results",
+    "results/serve",
+    "results/terminal",
+    "runner",
+    "runner/plan",
     "src",
+    "workloads",
 ];
 
 /// The places of general crates that may name a store, and why.
@@ -301,11 +308,7 @@ const KNOWN_CYCLES: &[(&str, &str)] = &[
         "driver driver/membership driver/transfer handle pending seeded",
     ),
     ("results/src", "report run_info"),
-    ("rollout/operator/src", "draw expected"),
-    (
-        "src",
-        "campaign cli commands crash_points exit gate matrix repeat serve share",
-    ),
+    ("nemesis/operator/src", "draw expected"),
 ];
 
 #[test]

@@ -39,8 +39,11 @@ impl Duplicates {
             explanation: what.to_owned(),
             ..Finding::default()
         };
-        // "element 17 is there 2 times": what is behind it may change.
-        let element = what.split(" is there").next().unwrap_or(what);
+        // The first number is the element. Its count may differ between responses.
+        let mut numbers = what.split(|c: char| !c.is_ascii_digit());
+        let element = numbers
+            .find(|number| !number.is_empty())
+            .unwrap_or_default();
         self.found
             .entry((key, element.to_owned()))
             .or_insert_with(new);

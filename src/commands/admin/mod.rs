@@ -1,7 +1,6 @@
 //! `keyquake admin`: manage a cluster's encryption keys by hand.
 
 mod answer;
-pub mod args;
 mod status;
 
 use std::path::Path;
@@ -13,7 +12,7 @@ use keyquake_systems::elastickv::encryption::{
 use serde_json::json;
 
 use self::answer::{Accepted, CallFailure, print_outcome};
-use self::args::{AdminArgs, AdminCall, KekArgs, KekCall, ProposerArgs};
+use crate::cli::admin::{AdminArgs, AdminCall, KekArgs, KekCall, ProposerArgs};
 use crate::exit::{Done, Failure, input};
 
 /// Makes one call and says how it ended.

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
-use keyquake::judge::{History, canaries};
 use keyquake_audit::{Answered, Canary, NodePaths, Subject};
+use keyquake_check::{History, canaries};
 
 use crate::cli::AuditArgs;
 

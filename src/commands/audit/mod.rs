@@ -4,8 +4,8 @@ mod folder;
 
 use std::path::Path;
 
-use keyquake::judge::StoredRun;
 use keyquake_audit::nonces::{NonceRegistry, NonceSet};
+use keyquake_check::StoredRun;
 use keyquake_results::Runs;
 
 use crate::cli::AuditArgs;

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
-use keyquake::with_causes;
+use keyquake_runner::with_causes;
 use keyquake_systems::{Programs, SystemName};
 use keyquake_workloads::Protocol;
 

@@ -1,0 +1,230 @@
+//! Chooses the next trial: of many random plans the one that adds most to the coverage.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Context;
+use keyquake_nemesis::Dice;
+use keyquake_operator::Leaders;
+use keyquake_plan::draw::{self, Machine, PlanOptions};
+use keyquake_plan::untried::OPERATOR;
+use keyquake_plan::{ClusterPlan, Plan, Programs};
+use keyquake_trials::plan_features::features;
+use keyquake_trials::{Coverage, Features, Shard};
+use toml::{Table, Value};
+
+use super::file::CampaignFile;
+use super::named::{Named, NamedKind};
+
+/// Random plans from which each trial is chosen.
+const CANDIDATES: usize = 20;
+/// Random plans that show which combinations are possible.
+const SAMPLES: usize = 400;
+
+/// One random choice from the file.
+struct Choice {
+    shape: PlanOptions,
+    /// The trigger of a fault in place of its time.
+    when: Option<Table>,
+    /// The chosen words of the file.
+    named: BTreeSet<Named>,
+}
+
+/// A plan with the words of the file that it was drawn for.
+pub struct DrawnPlan {
+    pub plan: Plan,
+    pub named: BTreeSet<Named>,
+}
+
+/// Draws plans as a campaign file shapes them.
+pub struct Chooser<'a> {
+    file: &'a CampaignFile,
+    programs: &'a Programs,
+    machine: Machine<'a>,
+    dice: Dice,
+    shard: Shard,
+    /// Counts the trials of all shards: seeded bugs take turns.
+    turn: usize,
+}
+
+impl<'a> Chooser<'a> {
+    /// The same seed draws the same plans, and other ones for each shard.
+    pub fn new(
+        file: &'a CampaignFile,
+        programs: &'a Programs,
+        machine: Machine<'a>,
+        seed: u64,
+        shard: Shard,
+    ) -> Self {
+        Chooser {
+            file,
+            programs,
+            machine,
+            dice: Dice::new(*b"keyquake campaign ______ draw 01", shard.seed(seed)),
+            shard,
+            turn: shard.number() as usize - 1,
+        }
+    }
+
+    /// Adds all possible combinations to the coverage. Fails if a word of the file can be in no trial.
+    pub fn survey(&mut self, coverage: &mut Coverage) -> anyhow::Result<()> {
+        let mut used = BTreeSet::new();
+        let mut refused = None;
+        for sample in 0..SAMPLES {
+            self.turn += 1;
+            let choice = self.choice(sample % 2 == 0);
+            match self.plan(&choice, &BTreeMap::new()) {
+                Ok(plan) => {
+                    coverage.is_possible(&features(&plan));
+                    used.extend(choice.named);
+                }
+                Err(error) => refused = Some((choice.named, error)),
+            }
+        }
+        let Some((named, error)) = refused else {
+            return Ok(());
+        };
+        match named.into_iter().find(|one| !used.contains(one)) {
+            Some(one) => Err(error.context(format!("no trial can have `{}`", one.word.trim_end()))),
+            None => Ok(()),
+        }
+    }
+
+    /// The next plan. Half of the plans are drawn without the features to `avoid`, if possible.
+    pub fn next(&mut self, coverage: &mut Coverage, avoid: &Features) -> anyhow::Result<DrawnPlan> {
+        let mut best: Option<((bool, f64), DrawnPlan)> = None;
+        let mut refused = None;
+        self.turn += self.shard.total() as usize;
+        // Drawn before the candidates: plans with an operator combine more, so one without would never be the best.
+        let operates = !self.dice.once_in(4);
+        let avoids = !avoid.is_empty() && self.dice.once_in(2);
+        let tried = coverage.outcomes();
+        for candidate in 0..SAMPLES {
+            // Where few words of the file fit together, all of the first candidates may be impossible.
+            if candidate >= CANDIDATES && best.is_some() {
+                break;
+            }
+            let choice = self.choice(operates);
+            match self.plan(&choice, &tried) {
+                Ok(plan) => {
+                    let features = features(&plan);
+                    let is_free = !avoids || features.is_disjoint(avoid);
+                    let worth = (is_free, coverage.worth(&features));
+                    if best.as_ref().is_none_or(|(most, _)| worth > *most) {
+                        let named = choice.named;
+                        best = Some((worth, DrawnPlan { plan, named }));
+                    }
+                }
+                Err(error) => refused = Some(error),
+            }
+        }
+        match (best, refused) {
+            (Some((_, plan)), _) => Ok(plan),
+            (None, Some(error)) => Err(error.context("no trial can be drawn")),
+            (None, None) => anyhow::bail!("no trial can be drawn"),
+        }
+    }
+
+    fn plan(&self, choice: &Choice, tried: &BTreeMap<String, u32>) -> anyhow::Result<Plan> {
+        let mut plan = draw::plan_beside(&choice.shape, self.programs, self.machine, tried)?;
+        if let Some(when) = &choice.when {
+            plan = triggered(&plan, when)?;
+        }
+        // A fault that one trial has no time for is tried by another one.
+        plan.untried.clear();
+        plan.check().context("the plan can't be run")?;
+        Ok(plan)
+    }
+
+    /// Takes one value of each kind from the file; with an operator, if `operates` and the file has one.
+    fn choice(&mut self, operates: bool) -> Choice {
+        let combine = &self.file.combine;
+        let release = pick(&mut self.dice, &combine.release);
+        let protocol = pick(&mut self.dice, &combine.protocol);
+        let target = pick(&mut self.dice, &combine.target);
+        let bug = combine.bug.get(self.turn % combine.bug.len().max(1));
+        let faults = combine.faults.iter().cloned();
+        let (operator, others): (Vec<_>, Vec<_>) = faults.partition(|word| word == OPERATOR);
+        let operates = !operator.is_empty() && (operates || others.is_empty());
+        let mut faults = some(&mut self.dice, &others, 3);
+        faults.extend(operator.into_iter().filter(|_| operates));
+        let workload = some(&mut self.dice, &combine.workload, 4);
+        let encryption = pick(&mut self.dice, &combine.encryption);
+        // An operator's steps have their own triggers.
+        let when = pick(&mut self.dice, &combine.when);
+        let when = when.filter(|_| !operates && self.dice.once_in(2));
+        let split = |words: Option<&String>| -> Vec<String> {
+            let words = words.iter().flat_map(|words| words.split(','));
+            words.map(str::to_owned).collect()
+        };
+        // A file without groups uses no dice for them, so that its seeds draw the same plans.
+        let groups = (!combine.groups.is_empty()).then(|| pick(&mut self.dice, &combine.groups));
+        let groups = groups.flatten();
+        let leaders = groups.filter(|groups| *groups > 1);
+        let leaders = leaders.and_then(|_| pick(&mut self.dice, &combine.leaders));
+        // The order of these choices determines which plans a campaign's seed generates.
+        let seed = self.dice.below(1 << 32);
+        let nodes = pick(&mut self.dice, &combine.nodes);
+        let rate = pick(&mut self.dice, &combine.rate);
+        let runtime = pick(&mut self.dice, &combine.runtime);
+        let shape = PlanOptions {
+            seed: Some(seed),
+            time: Some(self.file.time),
+            cluster: ClusterPlan {
+                groups: groups.unwrap_or(1),
+                leaders: leaders.unwrap_or(Leaders::Together),
+                encryption: encryption.unwrap_or_default(),
+                bugs: split(bug.filter(|bug| *bug != "none")),
+                runtime: runtime.unwrap_or_default(),
+                snapshot_every: pick(&mut self.dice, &combine.snapshot_every),
+                ..ClusterPlan::new(self.file.system, nodes.unwrap_or(3))
+            },
+            workload,
+            faults,
+            without: (combine.without.iter().filter(|_| operates).cloned()).collect(),
+            rate,
+            clients: None,
+            protocol,
+            target,
+            cas: false,
+            release: split(release.as_ref()),
+        };
+        let named = Named::all(NamedKind::Release, &release)
+            .chain(Named::all(NamedKind::Protocol, &shape.protocol))
+            .chain(Named::all(NamedKind::Target, &shape.target))
+            .chain(Named::all(NamedKind::Bug, bug))
+            .chain(Named::all(NamedKind::Fault, &shape.faults))
+            .chain(Named::all(NamedKind::Workload, &shape.workload))
+            .chain(Named::all(NamedKind::Encryption, encryption))
+            .chain(Named::all(NamedKind::When, &when))
+            .chain(Named::all(NamedKind::Nodes, nodes))
+            .chain(Named::all(NamedKind::Groups, groups))
+            .chain(Named::all(NamedKind::Leaders, leaders))
+            .chain(Named::all(NamedKind::Runtime, runtime))
+            .collect();
+        Choice { shape, when, named }
+    }
+}
+
+/// Gives the first held fault a trigger in place of its time.
+fn triggered(plan: &Plan, when: &Table) -> anyhow::Result<Plan> {
+    let mut text: Table = plan.to_toml()?.parse()?;
+    let faults = text.get_mut("faults").and_then(Value::as_array_mut);
+    let mut faults = faults.into_iter().flatten().filter_map(Value::as_table_mut);
+    if let Some(fault) = faults.find(|fault| fault.contains_key("for") && fault.contains_key("at"))
+    {
+        fault.remove("at");
+        fault.insert("when".to_owned(), Value::Table(when.clone()));
+    }
+    Plan::parse(&toml::to_string(&text)?)
+}
+
+fn pick<T: Clone>(dice: &mut Dice, all: &[T]) -> Option<T> {
+    all.get(dice.below(all.len() as u64) as usize).cloned()
+}
+
+/// One to `most` random elements.
+fn some(dice: &mut Dice, all: &[String], most: u64) -> Vec<String> {
+    let mut taken = dice.shuffled(all);
+    taken.truncate(1 + dice.below(most) as usize);
+    taken
+}

@@ -1,0 +1,173 @@
+//! What a campaign or gate would run, and what that takes, without running it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::Path;
+use std::time::Duration;
+
+use keyquake_plan::Plan;
+use keyquake_plan::untried::NONE;
+use keyquake_results::counted;
+use keyquake_trials::needs::MissingNeed;
+use keyquake_trials::plan_features::features;
+use keyquake_trials::title::title;
+use nix::sys::statvfs::statvfs;
+use serde::Serialize;
+
+use super::file::CampaignFile;
+use super::named::Untried;
+use super::nightly::AROUND;
+use crate::findings::store::{self, of_system};
+
+#[derive(Debug, Serialize)]
+pub struct DryRun {
+    /// The trials that are known before the first one, in their order.
+    pub trials: Vec<PlannedTrial>,
+    /// About so many random trials come beside them.
+    pub random: usize,
+    /// The words of the file that random trials are drawn from, by kind.
+    pub drawn_from: BTreeMap<String, Vec<String>>,
+    pub side_by_side: usize,
+    /// How long all of it takes, about.
+    pub takes_s: u64,
+    pub disk: DiskUse,
+    pub missing: Vec<MissingNeed>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct PlannedTrial {
+    pub name: String,
+    /// How long its clients work.
+    pub time_s: u64,
+    /// What disturbs its cluster.
+    pub what: String,
+    /// It comes once in so many trials.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub every: Option<usize>,
+}
+
+/// Bytes on the disk.
+#[derive(Debug, Serialize)]
+pub struct DiskUse {
+    /// The mean of the stored trials on the same store; `None` without any.
+    pub of_trial: Option<u64>,
+    /// More is removed again.
+    pub keep: u64,
+    pub free: Option<u64>,
+}
+
+impl PlannedTrial {
+    pub fn new(name: &str, plan: &Plan, every: Option<usize>) -> PlannedTrial {
+        PlannedTrial {
+            name: name.to_owned(),
+            time_s: plan.time.as_secs(),
+            what: title(&features(plan)),
+            every,
+        }
+    }
+}
+
+impl DiskUse {
+    pub fn of(file: &CampaignFile, results: &Path) -> anyhow::Result<DiskUse> {
+        let trials = store::read(results)?;
+        let sizes = of_system(trials.iter(), file.system).filter_map(|trial| trial.data_bytes);
+        let sizes: Vec<u64> = sizes.collect();
+        let mean = sizes.iter().sum::<u64>().checked_div(sizes.len() as u64);
+        // A folder that no run has made has a parent.
+        let disk = results.ancestors().find_map(|path| {
+            let path = if path.as_os_str().is_empty() {
+                Path::new(".")
+            } else {
+                path
+            };
+            statvfs(path).ok()
+        });
+        Ok(DiskUse {
+            of_trial: mean,
+            keep: file.keep,
+            free: disk.map(|disk| disk.blocks_available().saturating_mul(disk.fragment_size())),
+        })
+    }
+}
+
+/// The words that random trials are drawn from, by kind.
+pub fn drawn_from(file: &CampaignFile) -> BTreeMap<String, Vec<String>> {
+    let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for named in Untried::drawn(file).all() {
+        let kind = format!("{:?}", named.kind).to_lowercase();
+        all.entry(kind).or_default().push(named.word.clone());
+    }
+    let unnamed = match file.combine.faults.as_slice() {
+        [] => "all that this machine allows",
+        _ => NONE,
+    };
+    let faults = all.entry("fault".to_owned());
+    faults.or_insert_with(|| vec![unnamed.to_owned()]);
+    all
+}
+
+/// The number of trials of this length that fit into a time.
+pub fn fitting(time: Duration, one: Duration, side_by_side: usize) -> usize {
+    let in_a_row = time.as_secs() / (one + AROUND).as_secs().max(1);
+    in_a_row as usize * side_by_side
+}
+
+impl fmt::Display for DryRun {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let all = (self.trials.iter().filter(|one| one.every.is_none())).count() + self.random;
+        let takes = humantime::format_duration(Duration::from_secs(self.takes_s));
+        writeln!(
+            f,
+            "about {}, {} at a time, in {takes}",
+            counted(all as u64, "trial"),
+            self.side_by_side
+        )?;
+        let width = self.trials.iter().map(|one| one.name.len()).max();
+        for one in &self.trials {
+            let width = width.unwrap_or_default();
+            write!(
+                f,
+                "  {:<width$}  {:>4} s  {}",
+                one.name, one.time_s, one.what
+            )?;
+            match one.every {
+                Some(every) => writeln!(f, "; once in {every} trials")?,
+                None => writeln!(f)?,
+            }
+        }
+        writeln!(f, "random trials are drawn from")?;
+        for (kind, words) in &self.drawn_from {
+            writeln!(f, "  {kind:<10}  {}", words.join(", "))?;
+        }
+        let DiskUse {
+            of_trial,
+            keep,
+            free,
+        } = &self.disk;
+        let needed = of_trial.map(|one| (one * all as u64).min(*keep));
+        let needed = needed.map_or("not known before the first trial".to_owned(), |needed| {
+            format!("about {}", size(needed))
+        });
+        let free = free.map_or(String::new(), |free| format!(", {} are free", size(free)));
+        writeln!(
+            f,
+            "disk space: {needed}; {} are kept at most{free}",
+            size(*keep)
+        )?;
+        for MissingNeed { what, why } in &self.missing {
+            writeln!(
+                f,
+                "can't be had on this machine: {}: {why}",
+                what.join(", ")
+            )?;
+        }
+        Ok(())
+    }
+}
+
+fn size(bytes: u64) -> String {
+    match bytes {
+        1_000_000_000.. => format!("{:.1} GB", bytes as f64 / 1e9),
+        _ => format!("{:.0} MB", bytes as f64 / 1e6),
+    }
+}

@@ -1,0 +1,174 @@
+//! The words of a campaign file that trials are drawn from. The campaign proves nothing about words that no trial has
+//! tried.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use keyquake_plan::untried::{NONE, OPERATOR};
+use keyquake_trials::Features;
+use serde::{Deserialize, Serialize};
+
+use super::file::CampaignFile;
+
+/// A word of the file with its kind.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Named {
+    pub kind: NamedKind,
+    pub word: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum NamedKind {
+    Plan,
+    Fault,
+    Workload,
+    Release,
+    Encryption,
+    Nodes,
+    /// A number of Raft groups.
+    Groups,
+    Leaders,
+    Protocol,
+    Target,
+    Runtime,
+    /// The trigger of a fault.
+    When,
+    /// A seeded bug.
+    Bug,
+}
+
+impl Named {
+    pub fn new(kind: NamedKind, word: impl fmt::Display) -> Named {
+        let word = word.to_string();
+        Named { kind, word }
+    }
+
+    pub fn all<T: fmt::Display>(
+        kind: NamedKind,
+        words: impl IntoIterator<Item = T>,
+    ) -> impl Iterator<Item = Named> {
+        let words = words.into_iter();
+        words.map(move |word| Named::new(kind, word))
+    }
+
+    /// Whether a trial that was drawn for this word has tried it: `tried` are the features that took effect.
+    fn was_tried(&self, tried: &Features) -> bool {
+        let is_fault = |feature: &str| {
+            let fault = feature.strip_prefix("fault ");
+            let rest = fault.and_then(|fault| fault.strip_prefix(self.word.as_str()));
+            // The word may name a whole family: `partition` for `partition-halves`.
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
+        };
+        match self.kind {
+            NamedKind::Fault if self.word == OPERATOR => {
+                tried.iter().any(|feature| feature.starts_with("step "))
+            }
+            NamedKind::Fault => tried.iter().any(is_fault),
+            _ => true,
+        }
+    }
+}
+
+/// "fault slow-cpu".
+impl fmt::Display for Named {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = format!("{:?}", self.kind).to_lowercase();
+        write!(f, "{kind} {}", self.word)
+    }
+}
+
+/// The words that no trial has tried.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Untried(BTreeSet<Named>);
+
+impl Untried {
+    /// The words that random trials are drawn from.
+    pub fn drawn(file: &CampaignFile) -> Untried {
+        let combine = &file.combine;
+        let faults = combine.faults.iter().filter(|word| *word != NONE);
+        let all = Named::all(NamedKind::Fault, faults)
+            .chain(Named::all(NamedKind::Workload, &combine.workload))
+            .chain(Named::all(NamedKind::Release, &combine.release))
+            .chain(Named::all(NamedKind::Encryption, &combine.encryption))
+            .chain(Named::all(NamedKind::Nodes, &combine.nodes))
+            .chain(Named::all(NamedKind::Groups, &combine.groups))
+            .chain(Named::all(NamedKind::Leaders, &combine.leaders))
+            .chain(Named::all(NamedKind::Protocol, &combine.protocol))
+            .chain(Named::all(NamedKind::Target, &combine.target))
+            .chain(Named::all(NamedKind::Runtime, &combine.runtime));
+        Untried(all.collect())
+    }
+
+    /// The words of random trials, and the file's plans.
+    pub fn of(file: &CampaignFile) -> Untried {
+        let mut untried = Untried::drawn(file);
+        let plans = file.plans.iter().map(|plan| plan.file.display());
+        untried.0.extend(Named::all(NamedKind::Plan, plans));
+        untried
+    }
+
+    /// Removes the words that a trial was drawn for and has tried.
+    pub fn note(&mut self, named: &BTreeSet<Named>, tried: &Features) {
+        let is_done = |one: &Named| named.contains(one) && one.was_tried(tried);
+        self.0.retain(|one| !is_done(one));
+    }
+
+    /// The words that none of several machines has tried. Each is given as all words of its file, and those that are left.
+    pub fn of_all<'a>(
+        machines: impl Iterator<Item = (&'a Untried, &'a Untried)> + Clone,
+    ) -> Untried {
+        let tried = machines.clone();
+        let tried: BTreeSet<&Named> = tried
+            .flat_map(|(all, left)| all.0.difference(&left.0))
+            .collect();
+        let all = machines.flat_map(|(all, _)| &all.0);
+        Untried(all.filter(|one| !tried.contains(one)).cloned().collect())
+    }
+
+    pub fn all(&self) -> impl Iterator<Item = &Named> {
+        self.0.iter()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_word_is_untried_if_no_machine_has_tried_it() {
+        let words = |words: &[&str]| {
+            let words = Named::all(NamedKind::Release, words);
+            Untried(words.collect())
+        };
+        let all = words(&["a", "b", "c"]);
+        let machines = [
+            // One that has just begun, one that has tried `a`, and one with another file.
+            (&all, &all),
+            (&all, &words(&["b", "c"])),
+            (&words(&["b", "d"]), &words(&["d"])),
+        ];
+        let left = Untried::of_all(machines.into_iter());
+        let left: Vec<&str> = left.all().map(|one| one.word.as_str()).collect();
+        assert_eq!(left, ["c", "d"]);
+    }
+
+    #[test]
+    fn a_fault_was_tried_only_if_it_took_effect() {
+        let text = "format = 1\n[combine]\nfaults = [\"kill\", \"partition\", \"slow-cpu\", \"operator\"]\n\
+                    encryption = [\"off\", \"raft\"]\n";
+        let file = CampaignFile::parse(text).unwrap();
+        let mut untried = Untried::of(&file);
+        let named = ["kill", "partition", "slow-cpu", "operator"];
+        let mut named: BTreeSet<Named> =
+            named.map(|word| Named::new(NamedKind::Fault, word)).into();
+        named.insert(Named::new(NamedKind::Encryption, "raft"));
+        let tried = ["fault kill", "fault partition-one", "fault slow-cpus"];
+        untried.note(&named, &tried.into_iter().collect());
+        let left: Vec<String> = untried.all().map(ToString::to_string).collect();
+        assert_eq!(left, ["fault operator", "fault slow-cpu", "encryption off"]);
+        untried.note(&named, &["step rotate-raft"].into_iter().collect());
+        assert_eq!(untried.all().count(), 2);
+    }
+}

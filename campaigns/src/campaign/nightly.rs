@@ -1,0 +1,296 @@
+//! The trials of a campaign: chosen one by one, stored beside other runs, and noted in the ledger.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+use keyquake_results::counted;
+use keyquake_runner::{StopToken, with_causes};
+use keyquake_trials::engine::{EndedTrial, NextTrial, Trial, TrialQueue};
+use keyquake_trials::examine::{ExaminedTrial, examine};
+use keyquake_trials::plan_features::features;
+use keyquake_trials::progress::{log, say};
+use keyquake_trials::title::title;
+use keyquake_trials::work_dir::keep;
+use keyquake_trials::{Coverage, Features, JobShard, TrialNote, TrialRecord, clock};
+
+use super::chooser::Chooser;
+use super::file::CampaignFile;
+use super::fixed::FixedTrials;
+use super::lacks::CampaignNotes;
+use super::named::{Named, NamedKind};
+use super::new_findings::NewFindings;
+use super::page;
+use super::patience::Patience;
+use super::progress::{how, percent};
+use super::session::CampaignWork;
+use super::summary::CampaignSummary;
+use crate::findings::behind::companion;
+use crate::findings::known::KnownFile;
+use crate::findings::store::{TrialStore, of_system};
+use crate::share::uploads::Uploads;
+
+/// Time that a trial takes to start its cluster and to be judged.
+pub const AROUND: Duration = Duration::from_secs(15);
+/// Trials are repeated in groups of this size, as all others have to end before the first of them.
+const REPEAT_TOGETHER: usize = 3;
+/// How often a pause looks at the stop token.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The reason for a trial.
+#[derive(Default)]
+pub struct TrialReason {
+    /// The words of the campaign file that it was drawn for.
+    pub named: BTreeSet<Named>,
+    /// The trial that it repeats.
+    pub repeats: Option<String>,
+    /// The file of a plan that is run again and again.
+    pub fixed: Option<PathBuf>,
+    /// The job that it is a part of.
+    pub part: Option<JobShard>,
+}
+
+/// The queue of a campaign: chooses trials and takes note of them until the time is over.
+pub struct Nightly<'a> {
+    pub file: &'a CampaignFile,
+    pub fixed: FixedTrials,
+    pub chooser: Chooser<'a>,
+    pub coverage: Coverage,
+    pub store: TrialStore,
+    pub results: &'a Path,
+    /// The number of trials under way.
+    pub running: usize,
+    pub began: Timestamp,
+    pub until: Instant,
+    pub stop: StopToken,
+    pub patience: Patience,
+    pub new_findings: NewFindings,
+    /// Whether the first new finding ends the campaign.
+    pub until_found: bool,
+    /// Whether that has happened.
+    pub has_found: bool,
+    /// The number of findings that are not accepted.
+    pub open: usize,
+    /// Features of plans that accepted findings never come without.
+    pub avoid: Features,
+    /// The command that began the campaign.
+    pub command: String,
+    /// Trials that a busy machine may have spoilt, to be repeated alone.
+    pub repeats: VecDeque<Trial<TrialReason>>,
+    pub known: KnownFile,
+    pub notes: CampaignNotes,
+    /// The job of many machines that the campaign is a part of.
+    pub part: Option<JobShard>,
+    /// Brings results to the share.
+    pub uploads: Option<Uploads<CampaignWork>>,
+}
+
+impl Nightly<'_> {
+    fn time_left(&self) -> Duration {
+        self.until.saturating_duration_since(clock::now())
+    }
+
+    /// The results so far, with the file of known findings as it is at this moment.
+    pub fn summary(&mut self) -> CampaignSummary {
+        let trials: Vec<&TrialRecord> = of_system(self.store.trials(), self.file.system).collect();
+        let tonight = trials.iter().filter(|one| one.started >= self.began);
+        let tonight: Vec<&TrialRecord> = tonight.copied().collect();
+        let coverage = self.coverage.summary();
+        self.notes.waiting = self.waiting().cloned().collect();
+        let known = self.known.read();
+        let summary =
+            CampaignSummary::of(&trials, &tonight, self.began, &self.notes, known, coverage);
+        CampaignSummary {
+            command: self.command.clone(),
+            part: self.part.clone(),
+            ..summary
+        }
+    }
+
+    /// Writes the campaign's page, at its beginning and after each trial, so that a killed campaign has one too. Tells of
+    /// new findings.
+    pub fn write_page(&mut self) {
+        let summary = CampaignSummary {
+            under_way: true,
+            ..self.summary()
+        };
+        if let Err(error) = page::write(self.results, &summary) {
+            say(format_args!("warning: {}", with_causes(&error)));
+        }
+        if let Some(uploads) = &mut self.uploads {
+            uploads.update(None, |work| {
+                work.notes.clone_from(&self.notes);
+                work.coverage.clone_from(&summary.coverage);
+            });
+        }
+        self.open = summary.open.len();
+        let trials: Vec<&TrialRecord> = of_system(self.store.trials(), self.file.system).collect();
+        let known = summary.known.iter();
+        let companions = known.filter_map(|one| companion(&one.finding, &trials));
+        self.avoid = companions.map(|one| one.feature).collect();
+        if self.new_findings.tell(&summary, self.results) && self.until_found {
+            self.has_found = true;
+            self.stop.stop("a new finding");
+        }
+    }
+
+    /// Counts a trial that could not be run. After too many in a row the campaign ends.
+    fn failed(&mut self, reason: &str) {
+        if let Some(failures) = self.patience.failed(clock::now()) {
+            let text = format!(
+                "it gave up, as {failures} trials in a row could not be run, the last one because: {reason}"
+            );
+            say(format_args!("warning: {text}"));
+            self.notes.gave_up.get_or_insert(text);
+            self.until = clock::now();
+        }
+    }
+
+    /// Waits after failed trials, unless the campaign is stopped.
+    fn pause(&self) {
+        let until = (clock::now() + self.patience.wait()).min(self.until);
+        while clock::now() < until && !self.stop.is_stopped() {
+            clock::sleep(PAUSE.min(until.saturating_duration_since(clock::now())));
+        }
+    }
+
+    fn choose(&mut self) -> anyhow::Result<NextTrial<TrialReason>> {
+        let one = self.file.time + AROUND;
+        let left = self.time_left();
+        let repeats = self.repeats.len() as u32;
+        if repeats > 0 && (repeats as usize >= REPEAT_TOGETHER || left < one * (repeats + 2)) {
+            let next = self.repeats.pop_front().filter(|_| left >= one);
+            return Ok(next.map_or(NextTrial::Nothing, NextTrial::Alone));
+        }
+        if left < one {
+            return Ok(NextTrial::Nothing);
+        }
+        let mut about = TrialReason {
+            part: self.part.clone(),
+            ..TrialReason::default()
+        };
+        let plan = match self.fixed.due() {
+            Some(due) => {
+                about.named = [Named::new(NamedKind::Plan, due.file.display())].into();
+                about.fixed = Some(due.file.clone());
+                due.plan.clone()
+            }
+            None => {
+                let drawn = self.chooser.next(&mut self.coverage, &self.avoid)?;
+                about.named = drawn.named;
+                drawn.plan
+            }
+        };
+        Ok(NextTrial::Beside(Trial { plan, about }))
+    }
+}
+
+impl TrialQueue for Nightly<'_> {
+    type About = TrialReason;
+    type Result = ExaminedTrial;
+
+    fn next(&mut self) -> anyhow::Result<NextTrial<TrialReason>> {
+        if !self.patience.wait().is_zero() {
+            // A trial under way may still succeed, and end the series of failures.
+            if self.running > 0 {
+                return Ok(NextTrial::Nothing);
+            }
+            self.pause();
+        }
+        let next = self.choose()?;
+        if let NextTrial::Beside(trial) | NextTrial::Alone(trial) = &next {
+            self.running += 1;
+            self.coverage.begin(&features(&trial.plan));
+        }
+        Ok(next)
+    }
+
+    fn take_back(&mut self, trial: Trial<TrialReason>) {
+        self.coverage.end(&features(&trial.plan));
+        self.running -= 1;
+        self.repeats.push_front(trial);
+    }
+
+    fn examine(trial: &Trial<TrialReason>, ended: EndedTrial) -> ExaminedTrial {
+        let TrialReason {
+            repeats,
+            fixed,
+            part,
+            ..
+        } = &trial.about;
+        let note = TrialNote {
+            repeats: repeats.clone(),
+            plan: fixed.as_ref().map(|file| file.display().to_string()),
+            part: part.clone(),
+            ..TrialNote::default()
+        };
+        examine(ended, note)
+    }
+
+    fn name(trial: &Trial<TrialReason>) -> String {
+        match &trial.about.fixed {
+            Some(file) => file.display().to_string(),
+            None => title(&features(&trial.plan)),
+        }
+    }
+
+    fn results(&self) -> String {
+        let trials = self.store.trials();
+        let done = trials.filter(|trial| trial.started >= self.began).count();
+        let pairs = self.coverage.summary();
+        format!(
+            "{done} done, {}, {} of all pairs tried, until {}",
+            counted(self.open as u64, "open finding"),
+            percent(pairs.pairs, pairs.pairs_possible),
+            (clock::local() + self.time_left()).strftime("%H:%M")
+        )
+    }
+
+    fn done(&mut self, trial: Trial<TrialReason>, examined: ExaminedTrial) -> anyhow::Result<()> {
+        let features = features(&trial.plan);
+        self.coverage.end(&features);
+        self.running -= 1;
+        let (mut record, folder) = match examined {
+            Ok(Some(examined)) => examined,
+            Ok(None) => return Ok(()),
+            Err(reason) => {
+                self.store.make_room(self.file.keep)?;
+                self.coverage.in_vain(&features);
+                say(format_args!("a trial failed: {reason}"));
+                self.failed(&reason);
+                self.notes.failures.push(reason);
+                self.write_page();
+                return Ok(());
+            }
+        };
+        if self.is_doubtful(&record) {
+            record.note.counts = false;
+            record.note.write(&folder)?;
+        }
+        if let Some(tried) = record.tried() {
+            self.notes.untried.note(&trial.about.named, tried);
+        }
+        if self.needs_repeat(&record) {
+            self.repeat(&record, trial.plan, trial.about);
+        }
+        keep(&folder, self.results)?;
+        if !self.is_counted(&record) {
+            self.coverage.add(&record);
+        }
+        // The ledger needs room before it can take the record.
+        self.store.make_room(self.file.keep)?;
+        self.store.put(record.clone())?;
+        if let Some(uploads) = &mut self.uploads {
+            uploads.update(Some(&record), |work| work.trials += 1);
+        }
+        self.store.make_room(self.file.keep)?;
+        match record.verdict {
+            None => self.failed(record.failure()),
+            Some(_) => self.patience.ran(),
+        }
+        log(format_args!("{} {}", record.id, how(&record)));
+        self.write_page();
+        Ok(())
+    }
+}

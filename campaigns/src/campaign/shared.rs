@@ -1,0 +1,145 @@
+//! The share of a campaign: what other machines have left there, and what this one adds.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use keyquake_findings::stable_hash;
+use keyquake_runner::with_causes;
+use keyquake_systems::SystemName;
+use keyquake_trials::progress::warn;
+use keyquake_trials::work_dir::WorkDir;
+use keyquake_trials::{Coverage, TrialRecord};
+
+use super::file::CampaignFile;
+use super::lacks::{CampaignNotes, once};
+use super::named::Untried;
+use super::session::{CampaignResults, CampaignWork};
+use crate::findings::store::{TrialStore, of_system};
+use crate::share::job::SharedJob;
+use crate::share::kind::JobKind;
+use crate::share::place::SharedPlace;
+use crate::share::room::{SharedRoom, data_sizes};
+use crate::share::session::ShardSession;
+use crate::share::uploads::{Uploader, Uploads};
+
+/// A share with what lies there.
+pub struct OpenShare<'a> {
+    job: &'a SharedJob,
+    place: SharedPlace,
+    pub found: CampaignResults,
+    /// False if it could not be reached.
+    is_read: bool,
+}
+
+impl<'a> OpenShare<'a> {
+    /// Opens the share and reads it; what was tried on a store is added to the coverage. Starts threads. A share that can't be reached at this time is a warning: results
+    /// are brought there later.
+    ///
+    /// # Errors
+    /// When the share can't be used at all.
+    pub fn open(
+        job: &'a SharedJob,
+        system: SystemName,
+        coverage: &mut Coverage,
+    ) -> anyhow::Result<OpenShare<'a>> {
+        let began = Instant::now();
+        let place = SharedPlace::open(&job.place)?;
+        let read = CampaignResults::read(&place, None, |trials| {
+            let of_store: Vec<&TrialRecord> = of_system(trials.iter(), system).collect();
+            let tried = once(&of_store).into_iter();
+            tried.for_each(|trial| coverage.add(trial));
+            trials.iter().map(TrialRecord::for_findings).collect()
+        });
+        if let Err(error) = &read {
+            let error = with_causes(error);
+            warn(format_args!(
+                "{error}; this campaign does not know what others have tried"
+            ));
+        }
+        let is_read = read.is_ok();
+        let found = read.unwrap_or_default();
+        for damaged in &found.damaged {
+            warn(format_args!("skipping {damaged}"));
+        }
+        if is_read {
+            job.check_name(&place, JobKind::Campaign)?;
+        }
+        job.tell(found.trials.len(), began);
+        Ok(OpenShare {
+            job,
+            place,
+            found,
+            is_read,
+        })
+    }
+
+    /// The rest of a time that earlier sessions of this shard have left: those since the last one that came to its end.
+    pub fn time_left(&self, time: Duration) -> Duration {
+        let is_own = |session: &&ShardSession<_>| {
+            self.job.is_one_of_its_kind && session.part == self.job.part
+        };
+        let own = self.found.sessions.iter().filter(is_own);
+        let used = own.fold(Duration::ZERO, |used, session| {
+            let worked = session.seen.duration_since(session.began);
+            match session.is_done {
+                true => Duration::ZERO,
+                false => used + Duration::try_from(worked).unwrap_or_default(),
+            }
+        });
+        time.saturating_sub(used)
+    }
+
+    /// The number of trials that this shard has run in earlier sessions.
+    pub fn trials_before(&self) -> usize {
+        let trials = self.found.trials.values();
+        let own = trials.filter(|trial| trial.note.part.as_ref() == Some(&self.job.part));
+        own.count()
+    }
+
+    /// Starts the session, and uploads the results that earlier campaigns could not upload. Adds the trials of all hosts
+    /// to `store`. `words` includes the values in the campaign file that this host cannot test.
+    pub fn upload(
+        self,
+        file: &CampaignFile,
+        command: &str,
+        words: &Untried,
+        results: &Path,
+        work_dir: &WorkDir,
+        store: &mut TrialStore,
+    ) -> Uploads<CampaignWork> {
+        let shard = self.job.part.shard;
+        let found = &self.found;
+        let work = CampaignWork {
+            campaign: self.job.campaign.clone(),
+            system: file.system.to_string(),
+            command: command.to_owned(),
+            machine: keyquake_runner::host().kind(),
+            keep: file.keep,
+            words: words.clone(),
+            notes: CampaignNotes {
+                untried: words.clone(),
+                ..CampaignNotes::default()
+            },
+            ..CampaignWork::default()
+        };
+        let session = ShardSession::new(self.job.part.clone(), work);
+        // Without the list there seems to be more room than there is.
+        let mut data = data_sizes(&self.place).unwrap_or_default();
+        data.retain(|id, _| shard.owns(stable_hash(id.as_bytes())));
+        let keep = file.keep / u64::from(shard.total());
+        let mut uploads = Uploader::new(self.place, session, results, work_dir)
+            .with_ledger(SharedRoom::new(keep, data, found.trials.values()))
+            .start(self.job.clone());
+        let is_missing = |trial: &&TrialRecord| {
+            let is_there = found.trials.contains_key(&trial.id) && found.stored.contains(&trial.id);
+            trial.note.part.is_some() && !is_there && results.join(&trial.id).is_dir()
+        };
+        // Where the share could not be read, all seem to be missing: those of this shard may really be.
+        let may_be_missing =
+            |trial: &&TrialRecord| self.is_read || trial.note.part.as_ref() == Some(&self.job.part);
+        let missing = store.trials().filter(is_missing).filter(may_be_missing);
+        missing.for_each(|trial| uploads.update(Some(trial), |work| work.trials += 1));
+        store.add_others(self.found.trials);
+        uploads
+    }
+}

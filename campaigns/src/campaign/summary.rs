@@ -1,0 +1,294 @@
+//! The results of a campaign as data.
+
+use std::collections::{BTreeMap, HashSet};
+
+use jiff::Timestamp;
+use keyquake_judge::Verdict;
+use keyquake_trials::title::title;
+use keyquake_trials::{CoverageSummary, JobShard, TrialRecord, clock};
+use serde::{Deserialize, Serialize};
+
+use super::lacks::{CampaignNotes, lacks, once};
+use crate::findings::known::{KnownFinding, KnownFindings};
+use crate::findings::tracked::TrackedFinding;
+use crate::share::jobs::ShardState;
+
+/// A finding is gone if at its rate this many sightings were expected, and there was none.
+const DUE: f64 = 3.0;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct CampaignSummary {
+    /// Violated: a finding is not accepted. Inconclusive: `lacks` says why.
+    pub verdict: Verdict,
+    /// Why the campaign proves less than it was asked to, the worst reason first.
+    pub lacks: Vec<String>,
+    /// Whether trials are still to come.
+    pub under_way: bool,
+    /// The command that began it.
+    pub command: String,
+    pub began: Timestamp,
+    pub ended: Timestamp,
+    pub trials: TrialCounts,
+    /// Seen this time, and not accepted.
+    #[serde(skip_deserializing)]
+    pub open: Vec<ListedFinding>,
+    /// Seen this time, and accepted.
+    #[serde(skip_deserializing)]
+    pub known: Vec<ListedFinding>,
+    /// Not seen this time, though it was due.
+    #[serde(skip_deserializing)]
+    pub gone: Vec<ListedFinding>,
+    pub coverage: CoverageSummary,
+    /// Trials that were repeated alone and then showed nothing.
+    pub flaky: Vec<String>,
+    /// Numbers of inconclusive and failed trials by reason.
+    pub inconclusive: BTreeMap<String, usize>,
+    /// The mean of each phase in seconds, the longest first.
+    pub phases: Vec<(String, f64)>,
+    /// Every trial, the latest first.
+    pub all_trials: Vec<ListedTrial>,
+    /// Trials of a job of many machines that `all_trials` leaves out.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub more_trials: usize,
+    /// The shard, if this is the part of one machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part: Option<JobShard>,
+    /// The name of the job, if this is a summary of all its shards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shards: Vec<ListedShard>,
+}
+
+/// A part of a job.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ListedShard {
+    pub number: u32,
+    pub state: ShardState,
+    /// How often it was begun.
+    pub sessions: usize,
+    pub trials: usize,
+    /// The kind of machine that it ran on last.
+    pub machine: Option<String>,
+    /// Its last sign of life.
+    pub seen: Option<Timestamp>,
+}
+
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde asks for a reference"
+)]
+fn is_zero(number: &usize) -> bool {
+    *number == 0
+}
+
+/// A trial in the list of a campaign.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ListedTrial {
+    /// The id of its run.
+    pub id: String,
+    pub began: Timestamp,
+    /// From the start of the cluster to the verdict.
+    pub took_s: f64,
+    pub verdict: Option<Verdict>,
+    /// False if a busy machine may have spoilt it.
+    pub counts: bool,
+    /// The file of its plan, or what disturbed its cluster.
+    pub what: String,
+    pub release: String,
+    /// The findings that it shows.
+    pub found: Vec<String>,
+}
+
+/// Numbers of trials by their results. A repeated trial counts once.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct TrialCounts {
+    pub all: usize,
+    pub valid: usize,
+    pub violated: usize,
+    /// Includes trials that a busy machine may have spoilt and that were not repeated.
+    pub inconclusive: usize,
+    /// The suite failed.
+    pub failed: usize,
+    /// The most trials that ran at the same time.
+    pub side_by_side: u32,
+}
+
+/// A finding with its entry in the file of known findings.
+#[derive(Debug, Serialize)]
+pub struct ListedFinding {
+    #[serde(flatten)]
+    pub finding: TrackedFinding,
+    pub is_new: bool,
+    /// Trials of this campaign that show it.
+    pub tonight: usize,
+    pub accepted: Option<KnownFinding>,
+    /// Whether the date of its entry has passed.
+    pub is_over: bool,
+}
+
+impl CampaignSummary {
+    /// `trials` are all of one store, `tonight` those of this campaign.
+    pub fn of(
+        trials: &[&TrialRecord],
+        tonight: &[&TrialRecord],
+        began: Timestamp,
+        notes: &CampaignNotes,
+        known: &KnownFindings,
+        coverage: CoverageSummary,
+    ) -> CampaignSummary {
+        let counting = once(tonight);
+        let decided = counting.iter().filter(|one| one.tried().is_some()).count();
+        let today = clock::local().date();
+        let (mut open, mut accepted, mut gone) = (Vec::new(), Vec::new(), Vec::new());
+        let ids: HashSet<&str> = tonight.iter().map(|trial| trial.id.as_str()).collect();
+        for (finding, entry) in known.findings(trials.iter().copied()) {
+            let shown = finding.trials.iter();
+            let seen = shown.filter(|id| ids.contains(id.as_str())).count();
+            let is_over = entry.is_some_and(|entry| entry.is_over(today));
+            let listed = ListedFinding {
+                is_new: finding.first >= began,
+                tonight: seen,
+                is_over,
+                accepted: entry.cloned(),
+                finding,
+            };
+            match (seen, &listed.accepted) {
+                (0, _) if listed.finding.rate * decided as f64 >= DUE => gone.push(listed),
+                (0, _) => {}
+                (_, Some(_)) if !is_over => accepted.push(listed),
+                _ => open.push(listed),
+            }
+        }
+        let lacks = lacks(&counting, notes);
+        let valid = (tonight.iter()).filter(|one| one.verdict == Some(Verdict::Valid));
+        CampaignSummary {
+            verdict: match (open.is_empty(), lacks.is_empty()) {
+                (false, _) => Verdict::Violated,
+                (true, false) => Verdict::Inconclusive,
+                (true, true) => Verdict::Valid,
+            },
+            lacks,
+            under_way: false,
+            command: String::new(),
+            began,
+            ended: clock::timestamp(),
+            open,
+            known: accepted,
+            gone,
+            coverage,
+            flaky: valid.filter_map(|one| one.note.repeats.clone()).collect(),
+            inconclusive: reasons(&counting, &notes.failures),
+            phases: phases(tonight),
+            all_trials: tonight.iter().rev().map(|one| listed(one)).collect(),
+            trials: counts(&counting, &notes.failures),
+            more_trials: 0,
+            part: None,
+            job: None,
+            shards: Vec::new(),
+        }
+    }
+
+    pub fn per_hour(&self) -> f64 {
+        let hours = (self.ended - self.began).as_secs_f64() / 3600.0;
+        self.trials.all as f64 / hours.max(1e-6)
+    }
+}
+
+fn listed(trial: &TrialRecord) -> ListedTrial {
+    let mut features = trial.features.iter();
+    let release = features.find_map(|feature| feature.strip_prefix("release "));
+    let plan = trial.note.plan.clone();
+    ListedTrial {
+        id: trial.id.clone(),
+        began: trial.started,
+        took_s: trial.phases.values().sum::<u64>() as f64 / 1e3,
+        verdict: trial.verdict,
+        counts: trial.note.counts,
+        what: plan.unwrap_or_else(|| title(&trial.features)),
+        release: release.unwrap_or_default().to_owned(),
+        found: (trial.sightings.iter())
+            .map(|one| one.signature.id())
+            .collect(),
+    }
+}
+
+fn counts(trials: &[&TrialRecord], failures: &[String]) -> TrialCounts {
+    let mut counts = TrialCounts {
+        all: trials.len() + failures.len(),
+        failed: failures.len(),
+        ..TrialCounts::default()
+    };
+    for trial in trials {
+        let count = match trial.verdict {
+            Some(_) if !trial.note.counts => &mut counts.inconclusive,
+            Some(Verdict::Valid) => &mut counts.valid,
+            Some(Verdict::Violated) => &mut counts.violated,
+            Some(Verdict::Inconclusive) => &mut counts.inconclusive,
+            None => &mut counts.failed,
+        };
+        *count += 1;
+        counts.side_by_side = counts.side_by_side.max(trial.note.side_by_side);
+    }
+    counts
+}
+
+/// Reasons without digits, so that equal ones are counted together.
+fn reasons(trials: &[&TrialRecord], failures: &[String]) -> BTreeMap<String, usize> {
+    let of_trials = trials.iter().filter(|trial| trial.note.counts);
+    let of_trials = of_trials.filter_map(|trial| trial.note.failed.clone().or(trial.lacks.clone()));
+    let mut reasons = BTreeMap::new();
+    for reason in of_trials.chain(failures.iter().cloned()) {
+        let plain = reason.replace(|letter: char| letter.is_ascii_digit(), "#");
+        let plain: String = plain.chars().take(160).collect();
+        *reasons.entry(plain.replace("##", "#")).or_default() += 1;
+    }
+    reasons
+}
+
+fn phases(tonight: &[&TrialRecord]) -> Vec<(String, f64)> {
+    let mut sums: BTreeMap<&str, (u64, f64)> = BTreeMap::new();
+    for (phase, ms) in tonight.iter().flat_map(|trial| &trial.phases) {
+        let (count, sum) = sums.entry(phase).or_default();
+        *count += 1;
+        *sum += *ms as f64 / 1e3;
+    }
+    let mean = |(phase, (count, sum)): (&str, (u64, f64))| (phase.to_owned(), sum / count as f64);
+    let mut means: Vec<(String, f64)> = sums.into_iter().map(mean).collect();
+    means.sort_by(|(_, one), (_, other)| other.total_cmp(one));
+    means
+}
+
+#[cfg(test)]
+mod tests {
+    use keyquake_trials::Coverage;
+
+    use super::*;
+    use crate::findings::tracked::tests::trial;
+
+    #[test]
+    fn only_decided_trials_make_a_finding_gone_or_a_campaign_valid() {
+        let old = |id: usize| trial(&format!("old {id}"), &["lost"]);
+        let later: Timestamp = "2026-12-01T00:00:00Z".parse().unwrap();
+        let night = |verdict: Option<Verdict>| {
+            let tonight = (0..10).map(|id| TrialRecord {
+                started: later,
+                verdict,
+                ..trial(&format!("new {id}"), &[])
+            });
+            let trials: Vec<TrialRecord> = (0..10).map(old).chain(tonight).collect();
+            let (known, notes) = (KnownFindings::default(), CampaignNotes::default());
+            let coverage = Coverage::default().summary();
+            let trials: Vec<&TrialRecord> = trials.iter().collect();
+            let summary =
+                CampaignSummary::of(&trials, &trials[10..], later, &notes, &known, coverage);
+            (summary.verdict, summary.gone.len(), summary.lacks.len())
+        };
+        assert_eq!(night(Some(Verdict::Valid)), (Verdict::Valid, 1, 0));
+        assert_eq!(
+            night(Some(Verdict::Inconclusive)),
+            (Verdict::Inconclusive, 0, 1)
+        );
+        assert_eq!(night(None), (Verdict::Inconclusive, 0, 1));
+    }
+}

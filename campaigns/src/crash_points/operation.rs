@@ -1,0 +1,149 @@
+//! The plans of the trials: the operation, and a crash at one step.
+
+use std::path::Path;
+
+use anyhow::Context;
+use keyquake_cluster::StepPattern;
+use keyquake_plan::Plan;
+use keyquake_plan::draw::UNNAMED_RELEASE;
+use keyquake_systems::SystemName;
+use toml::Value;
+
+use super::kinds::{ClusterOperation, CrashKind};
+
+/// More steps than any operation has: the trigger of the listing never fires.
+const NEVER: u32 = 1_000_000;
+
+/// An operation with a plan that prepares the cluster for it.
+pub struct CrashedOperation {
+    /// The plan without a crash; its last entry is the operation.
+    plan: Plan,
+    pub name: ClusterOperation,
+    pub node: String,
+    pub crashes: Vec<CrashKind>,
+    /// The file system that a power loss imitates.
+    like: Option<String>,
+}
+
+impl CrashedOperation {
+    /// Prepares an operation on the cluster of the plan at `cluster`, or else on three nodes of `system`.
+    pub fn new(
+        operation: ClusterOperation,
+        node: Option<&str>,
+        system: SystemName,
+        cluster: Option<&Path>,
+        crashes: &[CrashKind],
+        like: Option<&str>,
+    ) -> anyhow::Result<CrashedOperation> {
+        let node = node.unwrap_or(operation.node());
+        let text = format!(
+            "format = 1\nseed = 1\ntime = \"10s\"\nfaults = [{}]\n\
+             [cluster]\nsystem = \"reference\"\nnodes = 3\nspares = 1\n\
+             [[workloads]]\nname = \"register\"\nclients = 4\nkeys = 1\nrate = 25\nload = \"pauses\"\n",
+            operation.entries(node)
+        );
+        let mut plan = Plan::parse(&text)?;
+        match cluster {
+            Some(path) => plan.cluster = Plan::read(path)?.cluster,
+            None if keyquake_systems::system(system).is_built_in() => {}
+            None => {
+                plan.cluster.system = system;
+                UNNAMED_RELEASE.clone_into(&mut plan.cluster.release);
+            }
+        }
+        if operation == ClusterOperation::RotateKey && cluster.is_none() {
+            // Others would give the node back what it loses.
+            (plan.cluster.nodes, plan.cluster.spares) = (1, 0);
+        }
+        operation.prepare(&mut plan.cluster);
+        let crashed = CrashedOperation {
+            plan,
+            name: operation,
+            node: node.to_owned(),
+            crashes: crashes.to_vec(),
+            like: like.map(str::to_owned),
+        };
+        crashed
+            .listing()
+            .with_context(|| format!("{operation} can't be run"))?;
+        Ok(crashed)
+    }
+
+    /// The operation's place among the plan's faults and steps.
+    pub fn number(&self) -> usize {
+        self.plan.faults.len() - 1
+    }
+
+    /// A plan that records all steps, without a crash.
+    pub fn listing(&self) -> anyhow::Result<Plan> {
+        let never = StepPattern {
+            file: "*".to_owned(),
+            event: None,
+            before_folder_sync: false,
+            number: NEVER,
+        };
+        self.with_crash(&never, 0, CrashKind::Kill)
+    }
+
+    /// The plan with a crash at a step; `draw` chooses what a power loss leaves.
+    pub fn with_crash(
+        &self,
+        step: &StepPattern,
+        draw: u32,
+        crash: CrashKind,
+    ) -> anyhow::Result<Plan> {
+        let (node, within) = (&self.node, self.name.within());
+        let like = match (&self.like, crash) {
+            (Some(like), CrashKind::PowerLoss) => format!(", like = \"{like}\", draw = {draw}"),
+            _ => String::new(),
+        };
+        let event = step.event.map(|event| format!("event = \"{event}\", "));
+        let (file, event, number) = (
+            Value::from(step.file.as_str()),
+            event.unwrap_or_default(),
+            step.number,
+        );
+        let entry = format!(
+            "format = 1\nseed = 1\ntime = \"60s\"\n\
+             faults = [{{ when = {{ file = {file}, {event}node = \"{node}\", number = {number} }}, within = \"{within}\", \
+             for = \"200ms\", fault = \"{crash}\", target = \"{node}\"{like} }}]\n\
+             [cluster]\nsystem = \"reference\"\nnodes = {}\n[[workloads]]\nname = \"register\"\n",
+            self.plan.all_nodes()
+        );
+        let mut crash = Plan::parse(&entry)?;
+        let mut plan = self.plan.clone();
+        plan.faults.append(&mut crash.faults);
+        plan.check()?;
+        Ok(plan)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_power_loss_is_like_a_file_system() {
+        let plan = "format = 1\nseed = 1\ntime = \"10s\"\n[cluster]\nsystem = \"reference\"\nnodes = 3\n\
+                    [[workloads]]\nname = \"register\"\n";
+        let crashed = CrashedOperation {
+            plan: Plan::parse(plan).unwrap(),
+            name: ClusterOperation::Start,
+            node: "n1".to_owned(),
+            crashes: Vec::new(),
+            like: Some("ext4".to_owned()),
+        };
+        let step = StepPattern {
+            file: "wal/*.jnl".to_owned(),
+            event: "synced".parse().ok(),
+            before_folder_sync: false,
+            number: 3,
+        };
+        let said = |crash| {
+            let plan = crashed.with_crash(&step, 7, crash).unwrap();
+            plan.to_toml().unwrap()
+        };
+        assert!(said(CrashKind::PowerLoss).contains("like = \"ext4\""));
+        assert!(!said(CrashKind::Kill).contains("like"));
+    }
+}

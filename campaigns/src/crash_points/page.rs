@@ -1,0 +1,89 @@
+//! The results of all crashes as Markdown.
+
+use std::fmt::Write;
+
+use keyquake_judge::Verdict;
+
+use super::point::CrashPoint;
+
+/// `all` is the number of crashes that were asked for.
+pub fn table(points: &[CrashPoint], all: usize) -> String {
+    let mut text =
+        "| step | crash | after | next start | verdict |\n|---|---|---|---|---|\n".to_owned();
+    for point in points {
+        let verdict = point.verdict.map_or("none", Verdict::as_str);
+        let broken = match point.broken.is_empty() {
+            true => String::new(),
+            false => format!(": {}", point.broken.join(", ")),
+        };
+        let missed = if point.hit { "" } else { "step missed, " };
+        let (at, then) = (point.at.replace('|', "/"), point.then.replace('|', "/"));
+        let _ = writeln!(
+            text,
+            "| {} | {} | {at} | {then} | {missed}{verdict}{broken} |",
+            point.step, point.by
+        );
+    }
+    let passed = points.iter().filter(|point| point.is_passed());
+    let _ = writeln!(text, "\n{} of {all} crashes are valid", passed.count());
+    let missed: Vec<_> = points.iter().filter(|point| !point.hit).collect();
+    if !missed.is_empty() {
+        let _ = writeln!(
+            text,
+            "{} did not come at the step that they were to try, so nothing is known of these:",
+            missed.len()
+        );
+    }
+    for point in missed {
+        let _ = writeln!(
+            text,
+            "  step {}, {}: {}",
+            point.step, point.by, point.wanted
+        );
+    }
+    if points.len() < all {
+        let _ = writeln!(text, "{} were not tried", all - points.len());
+    }
+    text
+}
+
+/// Valid if every step had its crash, and each is valid.
+pub fn verdict(points: &[CrashPoint], all: usize) -> Verdict {
+    let has = |verdict| points.iter().any(|point| point.verdict == Some(verdict));
+    if has(Verdict::Violated) {
+        Verdict::Violated
+    } else if all > 0 && points.len() == all && points.iter().all(CrashPoint::is_passed) {
+        Verdict::Valid
+    } else {
+        Verdict::Inconclusive
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::crash_points::kinds::CrashKind;
+
+    #[test]
+    fn a_crash_elsewhere_is_no_pass() {
+        let point = |step, hit| CrashPoint {
+            step,
+            wanted: format!("step-{step} renamed"),
+            hit,
+            by: CrashKind::Kill,
+            at: "0.jnl synced".to_owned(),
+            then: String::new(),
+            verdict: Some(Verdict::Valid),
+            broken: Vec::new(),
+            run: None,
+        };
+        let all = [point(1, true), point(2, true)];
+        assert_eq!(verdict(&all, 2), Verdict::Valid);
+        assert_eq!(verdict(&all, 3), Verdict::Inconclusive);
+        let one = [point(1, true), point(2, false)];
+        assert_eq!(verdict(&one, 2), Verdict::Inconclusive);
+        let text = table(&one, 2);
+        assert!(text.contains("1 of 2 crashes are valid"), "{text}");
+        assert!(text.contains("step 2, kill: step-2 renamed"), "{text}");
+    }
+}

@@ -1,0 +1,104 @@
+//! How a plan prepares the cluster for an operation, and the entries that do it.
+
+use keyquake_plan::{ClusterPlan, Encryption};
+
+use super::kinds::ClusterOperation;
+
+/// Clients are silent from the fifth to the eighth second, so that the steps are the operation's own.
+const QUIET: &str = "5300ms";
+
+/// Entries between snapshots: few enough that the others cut their logs while a node is down for some seconds.
+const SNAPSHOT_EVERY: u64 = 20;
+
+impl ClusterOperation {
+    /// The node that crashes by default.
+    pub(super) fn node(self) -> &'static str {
+        match self {
+            ClusterOperation::AddVoter => "n4",
+            _ => "n1",
+        }
+    }
+
+    /// Changes the cluster so that the operation is possible.
+    pub(super) fn prepare(self, cluster: &mut ClusterPlan) {
+        let has_levels = keyquake_systems::system(cluster.system).has_rollout();
+        cluster.encryption = match (self, cluster.encryption) {
+            (ClusterOperation::RotateKey, _) => Encryption::Storage,
+            (_, of_the_plan) if !has_levels => of_the_plan,
+            (ClusterOperation::Bootstrap, _) => Encryption::Off,
+            (ClusterOperation::EnableStorageEnvelope, _) => Encryption::Keys,
+            (ClusterOperation::EnableRaftEnvelope, _) => Encryption::Storage,
+            (ClusterOperation::RotateStorage, Encryption::Off) => Encryption::Storage,
+            (_, Encryption::Off) => Encryption::Raft,
+            // Not every release of a store has all levels.
+            (_, of_the_plan) => of_the_plan,
+        };
+        match self {
+            ClusterOperation::AddVoter => cluster.spares = cluster.spares.max(1),
+            ClusterOperation::InstallSnapshot => cluster.snapshot_every = Some(SNAPSHOT_EVERY),
+            _ => {}
+        }
+    }
+
+    /// How long a crash may wait for its step, from when the operation's entry begins.
+    pub(super) fn within(self) -> &'static str {
+        match self {
+            // The node is away first.
+            ClusterOperation::InstallSnapshot => "7s",
+            _ => "2500ms",
+        }
+    }
+
+    /// The entries of a plan that do it. The last one is the operation.
+    pub(super) fn entries(self, node: &str) -> String {
+        let kill = |at, hold| {
+            format!("{{ at = \"{at}\", for = \"{hold}\", fault = \"kill\", target = \"{node}\" }}")
+        };
+        match self {
+            ClusterOperation::Start => kill(QUIET, "100ms"),
+            ClusterOperation::InstallSnapshot => kill("1s", "4300ms"),
+            ClusterOperation::AddVoter => format!(
+                "{{ at = \"{QUIET}\", fault = \"member\", change = \"{self}\", target = \"n4\" }}"
+            ),
+            ClusterOperation::Bootstrap => format!(
+                "{{ at = \"500ms\", fault = \"roll\", target = \"all\", encryption = \"on\" }},
+                {{ at = \"{QUIET}\", fault = \"admin\", call = \"{self}\" }}"
+            ),
+            ClusterOperation::RotateKey => {
+                format!("{{ at = \"{QUIET}\", fault = \"{self}\", target = \"all\" }}")
+            }
+            _ => format!("{{ at = \"{QUIET}\", fault = \"admin\", call = \"{self}\" }}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use keyquake_plan::Plan;
+
+    use super::*;
+
+    #[test]
+    fn a_release_without_all_levels_can_rotate_its_keys() {
+        let prepared = |level: &str, operation: ClusterOperation| {
+            let plan = format!(
+                "format = 1\nseed = 1\ntime = \"10s\"\n[cluster]\nsystem = \"reference\"\nnodes = 3\n\
+                 encryption = \"{level}\"\n[[workloads]]\nname = \"register\"\n"
+            );
+            let mut cluster = Plan::parse(&plan).unwrap().cluster;
+            operation.prepare(&mut cluster);
+            cluster.encryption
+        };
+        let rotate = ClusterOperation::RotateStorage;
+        assert_eq!(prepared("keys", rotate), Encryption::Keys);
+        assert_eq!(prepared("off", rotate), Encryption::Storage);
+        assert_eq!(
+            prepared("storage", ClusterOperation::Start),
+            Encryption::Storage
+        );
+        assert_eq!(
+            prepared("raft", ClusterOperation::Bootstrap),
+            Encryption::Off
+        );
+    }
+}

@@ -1,0 +1,118 @@
+//! What a run recorded of the operation, the crash, and the node's disk.
+
+use anyhow::Context;
+use elle_rs::history::FaultStep;
+use keyquake_check::JudgedRun;
+use keyquake_cluster::DiskStep;
+use keyquake_nemesis::KILL;
+use keyquake_record::{FaultInterval, RecordedRun};
+use keyquake_runner::{RunErrorKind, RunOptions};
+use keyquake_trials::progress::say;
+use keyquake_trials::setup::TrialSetup;
+use keyquake_trials::work_dir::remove;
+
+use super::operation::CrashedOperation;
+use super::steps::{ListedStep, TimedStep, is_hit, listed, was_written};
+
+/// The operation is listed again, up to this many times, while clients write during it.
+const LISTINGS: u32 = 3;
+/// Followers finish the operation a little later than the leader, which answers.
+const FOLLOWERS_NS: u64 = 500_000_000;
+
+/// A run, as far as it concerns the node that crashes.
+#[derive(Default)]
+pub struct CrashRecording {
+    run: RecordedRun,
+    steps: Vec<TimedStep>,
+}
+
+/// Does the operation once without a crash, and gives each step of the node.
+pub fn list(operation: &CrashedOperation, setup: &TrialSetup) -> anyhow::Result<Vec<ListedStep>> {
+    let shown = setup.progress.begin("without a crash".to_owned());
+    let options = RunOptions {
+        observer: shown.clone(),
+        ..setup.options.clone()
+    };
+    let steps = steps_of_runs(operation, &options);
+    setup.progress.end(&shown);
+    steps
+}
+
+fn steps_of_runs(
+    operation: &CrashedOperation,
+    options: &RunOptions,
+) -> anyhow::Result<Vec<ListedStep>> {
+    let mut steps = Vec::new();
+    for _ in 0..LISTINGS {
+        let run = match keyquake_runner::run(&operation.listing()?, options) {
+            Err(error) if error.kind == RunErrorKind::Stopped => return Ok(Vec::new()),
+            run => run?,
+        };
+        let recorded = CrashRecording::read(&run, &operation.node)?;
+        remove(run.folder.path())?;
+        let number = operation.number();
+        let begun = recorded.begun_ns(number);
+        let begun = begun.context("the operation did not begin")?;
+        let ended = recorded.entry(number).and_then(|entry| entry.events.last());
+        let ended = ended.context("the operation did not end")?.time_ns + FOLLOWERS_NS;
+        steps = listed(&recorded.steps, ended);
+        let mut taken = recorded.steps.iter().map(|(time_ns, _)| *time_ns);
+        let first = taken.find(|time_ns| *time_ns >= begun);
+        if !first.is_some_and(|first| was_written(&recorded.run.events, first, ended)) {
+            return Ok(steps);
+        }
+        let name = operation.name;
+        say(format_args!(
+            "clients were still writing during {name}: the machine is busy"
+        ));
+    }
+    Ok(steps)
+}
+
+impl CrashRecording {
+    pub fn read(run: &JudgedRun, node: &str) -> anyhow::Result<CrashRecording> {
+        let steps = run.folder.read_disk_steps()?.unwrap_or_default().steps;
+        let of_node = steps.into_iter().filter(|step| step.node == node);
+        let steps = of_node.filter_map(|step| {
+            let (event, file) = (step.event.parse().ok()?, step.file);
+            Some((step.time_ns, DiskStep { event, file }))
+        });
+        Ok(CrashRecording {
+            run: RecordedRun::read(&run.folder.history())?,
+            steps: steps.collect(),
+        })
+    }
+
+    fn entry(&self, position: usize) -> Option<&FaultInterval> {
+        self.run.timeline.faults.get(&(position as u32))
+    }
+
+    /// When the operation began to change the node. If it starts the node again, that is when the node is down.
+    fn begun_ns(&self, operation: usize) -> Option<u64> {
+        let entry = self.entry(operation)?;
+        if entry.facts.kind == KILL.name {
+            return entry.time_of(FaultStep::Effective);
+        }
+        Some(entry.start_ns())
+    }
+
+    /// Whether the node crashed at the wanted step; `crash` is the plan's entry behind the operation.
+    pub fn is_hit(&self, wanted: &ListedStep, crash: usize) -> bool {
+        let crashed = self
+            .entry(crash)
+            .and_then(|fault| fault.time_of(FaultStep::Effective));
+        let times = (self.begun_ns(crash - 1)).zip(crashed);
+        times.is_some_and(|times| is_hit(wanted, &self.steps, &self.run.events, times))
+    }
+
+    /// Returns where the node crashed, and how its restart went.
+    pub fn crash_and_start(&self, crash: usize) -> (String, String) {
+        let Some(fault) = self.entry(crash) else {
+            return Default::default();
+        };
+        let evidence = |step| fault.at(step).map(|event| event.evidence.clone());
+        let at = evidence(FaultStep::Ineffective).or_else(|| fault.facts.held_at.clone());
+        let restart = (fault.facts.recovery.clone()).or_else(|| evidence(FaultStep::Healed));
+        (at.unwrap_or_default(), restart.unwrap_or_default())
+    }
+}

@@ -1,0 +1,191 @@
+//! Runs a trial for each step and kind of crash that has no result. Runs that are not valid are kept.
+
+use std::path::{Path, PathBuf};
+
+use keyquake_invariants::Invariant;
+use keyquake_judge::Verdict;
+use keyquake_trials::engine::{EndedTrial, NextTrial, Trial, TrialQueue, run_all};
+use keyquake_trials::may_be_spoilt;
+use keyquake_trials::planned::PlannedTrials;
+use keyquake_trials::progress::say;
+use keyquake_trials::results::StoredResults;
+use keyquake_trials::setup::TrialSetup;
+use keyquake_trials::width::Width;
+use keyquake_trials::work_dir::{keep, remove};
+
+use super::kinds::CrashKind;
+use super::operation::CrashedOperation;
+use super::point::CrashPoint;
+use super::recorded::CrashRecording;
+use super::steps::ListedStep;
+
+/// A crash that missed its step is tried again alone, up to this many times.
+const ALONE: u32 = 2;
+
+/// Runs what is missing. The points come in the order of the steps.
+pub fn sweep(
+    operation: &CrashedOperation,
+    steps: &[ListedStep],
+    width: Width,
+    setup: &TrialSetup,
+    results: &Path,
+) -> anyhow::Result<Vec<CrashPoint>> {
+    let mut trials = Vec::new();
+    for &by in &operation.crashes {
+        for step in steps {
+            let plan = operation.with_crash(&step.pattern, step.place, by)?;
+            let crash = PlannedCrash {
+                name: format!("{} {} {by} {}", operation.name, operation.node, step.place),
+                step: step.clone(),
+                node: operation.node.clone(),
+                by,
+                alone: 0,
+            };
+            trials.push(Trial { plan, about: crash });
+        }
+    }
+    let all = trials.len();
+    let mut points = StoredResults::open(setup)?;
+    let trials = points.missing(trials, |crash| crash.name.clone())?;
+    if !points.known.is_empty() {
+        eprintln!("{} trials are done already", points.known.len());
+    }
+    let mut sweep = Sweep {
+        all,
+        trials,
+        points,
+        results,
+    };
+    run_all(&mut sweep, width, &setup.options, &setup.progress)?;
+    setup.work_dir.end();
+    let mut points: Vec<CrashPoint> = sweep.points.known.into_values().collect();
+    points.sort_by_key(|point| (point.by, point.step));
+    Ok(points)
+}
+
+struct PlannedCrash {
+    /// In the ledger.
+    name: String,
+    step: ListedStep,
+    node: String,
+    by: CrashKind,
+    /// How many times it was put off to have the machine to itself.
+    alone: u32,
+}
+
+struct Sweep<'a> {
+    /// The number of crashes that were asked for.
+    all: usize,
+    trials: PlannedTrials<PlannedCrash>,
+    points: StoredResults<CrashPoint>,
+    /// Where runs are kept.
+    results: &'a Path,
+}
+
+/// A trial that was not stopped.
+struct CrashRun {
+    point: CrashPoint,
+    folder: Option<PathBuf>,
+    is_doubtful: bool,
+}
+
+impl TrialQueue for Sweep<'_> {
+    type About = PlannedCrash;
+    type Result = Option<CrashRun>;
+
+    fn next(&mut self) -> anyhow::Result<NextTrial<PlannedCrash>> {
+        Ok(self.trials.pop())
+    }
+
+    fn examine(trial: &Trial<PlannedCrash>, ended: EndedTrial) -> Option<CrashRun> {
+        let PlannedCrash {
+            step,
+            node,
+            by,
+            alone,
+            ..
+        } = &trial.about;
+        let mut point = CrashPoint::new(step, *by);
+        let was_alone = ended.side_by_side == 1;
+        let run = match ended.finished()? {
+            Err(error) => {
+                point.then = error.to_string();
+                return Some(CrashRun {
+                    point,
+                    folder: error.folder,
+                    is_doubtful: !was_alone,
+                });
+            }
+            Ok(run) => run,
+        };
+        let recorded = CrashRecording::read(&run, node).unwrap_or_default();
+        let crash = trial.plan.faults.len() - 1;
+        (point.at, point.then) = recorded.crash_and_start(crash);
+        point.hit = recorded.is_hit(step, crash);
+        let judgement = &run.judgement;
+        point.verdict = Some(judgement.verdict);
+        let broken = judgement.invariants.iter();
+        let broken = broken.filter(|one| one.verdict == Verdict::Violated);
+        point.broken = broken.map(|one| one.id.clone()).collect();
+        let anomalies = judgement.causes.iter().map(|cause| &*cause.anomaly);
+        // A node that has too little of the processor does not serve in time.
+        let is_late =
+            !point.broken.is_empty() && point.broken.iter().all(|id| *id == Invariant::Avail);
+        let is_spoilt = is_late || may_be_spoilt(point.verdict, anomalies);
+        // A violation is a bug wherever the node crashed.
+        let is_bug = point.verdict == Some(Verdict::Violated) && !is_spoilt;
+        let is_missed = !point.hit && !is_bug && *alone < ALONE;
+        Some(CrashRun {
+            is_doubtful: is_missed || (is_spoilt && !was_alone),
+            point,
+            folder: Some(run.folder.path().to_owned()),
+        })
+    }
+
+    fn name(trial: &Trial<PlannedCrash>) -> String {
+        let PlannedCrash { step, by, .. } = &trial.about;
+        format!("{by} at step {}", step.place)
+    }
+
+    fn results(&self) -> String {
+        format!("{} of {} crashes done", self.points.known.len(), self.all)
+    }
+
+    fn done(
+        &mut self,
+        mut trial: Trial<PlannedCrash>,
+        run: Option<CrashRun>,
+    ) -> anyhow::Result<()> {
+        let Some(CrashRun {
+            mut point,
+            folder,
+            is_doubtful,
+        }) = run
+        else {
+            return Ok(());
+        };
+        let crash = &mut trial.about;
+        if is_doubtful {
+            let (step, place) = (&crash.step, crash.step.place);
+            say(format_args!(
+                "{place:>4} {step}: tried again with the machine to itself"
+            ));
+            crash.alone += 1;
+            self.trials.repeat(trial);
+            return folder.as_deref().map_or(Ok(()), remove);
+        }
+        if let Some(folder) = folder {
+            match point.verdict {
+                Some(Verdict::Valid) => remove(&folder)?,
+                _ => point.run = Some(keep(&folder, self.results)?.path().to_owned()),
+            }
+        }
+        say(&point);
+        if point.hit || point.verdict == Some(Verdict::Violated) {
+            return self.points.put(&crash.name, &trial.plan, point);
+        }
+        // The same command tries again what missed its step.
+        self.points.known.insert(crash.name.clone(), point);
+        Ok(())
+    }
+}

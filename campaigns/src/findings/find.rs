@@ -1,0 +1,77 @@
+//! Looks findings up by their ids.
+
+use std::path::Path;
+
+use anyhow::anyhow;
+use keyquake_findings::Sighting;
+use keyquake_plan::names::unknown;
+use keyquake_trials::TrialRecord;
+
+use super::store;
+use super::tracked::{TrackedFinding, findings};
+
+/// The finding with this id in stored runs. A symptom of another finding is found too.
+pub fn find(results: &Path, id: &str) -> anyhow::Result<TrackedFinding> {
+    Ok(find_all(results, id)?.swap_remove(0))
+}
+
+/// All findings with this id, most frequent first: ids are short, so that two findings may share one.
+pub fn find_all(results: &Path, id: &str) -> anyhow::Result<Vec<TrackedFinding>> {
+    find_among(store::read(results)?, results, id)
+}
+
+/// The same among trials that were read from this folder.
+pub fn find_among(
+    mut trials: Vec<TrialRecord>,
+    results: &Path,
+    id: &str,
+) -> anyhow::Result<Vec<TrackedFinding>> {
+    let is_named = |known: &str| known.eq_ignore_ascii_case(id);
+    let all = findings(trials.iter());
+    let known: Vec<String> = all.iter().map(|one| one.id.clone()).collect();
+    let named: Vec<TrackedFinding> = all.into_iter().filter(|one| is_named(&one.id)).collect();
+    if !named.is_empty() {
+        return Ok(named);
+    }
+    for trial in &mut trials {
+        alone(trial, |one| one.has_id(id));
+    }
+    let named = findings(trials.iter());
+    if !named.is_empty() {
+        return Ok(named);
+    }
+    let error = anyhow!("there is no finding {id} in {}", results.display());
+    let known: Vec<&str> = known.iter().map(String::as_str).collect();
+    Err(unknown(error, id, &known))
+}
+
+/// Removes all but the wanted sightings from a trial; consequences of others become sightings.
+fn alone(trial: &mut TrialRecord, is_wanted: impl Fn(&Sighting) -> bool) {
+    let all = std::mem::take(&mut trial.sightings).into_iter();
+    let all = all.flat_map(|one| {
+        let behind = one.behind.clone();
+        std::iter::once(one).chain(behind)
+    });
+    for one in all.filter(is_wanted) {
+        if !trial.shows(&one.signature) {
+            trial.sightings.push(one);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tracked::tests::{signature, trial};
+    use super::*;
+
+    #[test]
+    fn a_finding_that_is_named_as_before_keeps_what_follows_from_it() {
+        let mut both = trial("1", &["old answers"]);
+        both.sightings[0].former = Some(vec![signature("clients: out of order")]);
+        both.sightings[0].behind = trial("1", &["wrong counts"]).sightings;
+        let found = find_among(vec![both], Path::new("runs"), "f-taq6").unwrap();
+        assert_eq!(found.len(), 1);
+        assert_eq!(found[0].signature, signature("old answers"));
+        assert_eq!(found[0].symptoms, [signature("wrong counts")]);
+    }
+}

@@ -1,0 +1,362 @@
+//! Findings that a team has accepted, in a file of its own repository. Campaigns ignore them until their date.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, OpenOptions};
+use std::io::{ErrorKind, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
+use jiff::civil::Date;
+use keyquake_findings::{Sighting, Signature, has};
+use keyquake_runner::with_causes;
+use keyquake_trials::TrialRecord;
+use keyquake_trials::progress::warn;
+use serde::{Deserialize, Serialize};
+
+use super::tracked::{TrackedFinding, by_store, findings_among};
+
+const FORMAT: u32 = 1;
+
+/// The whole file.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct KnownFindings {
+    pub format: u32,
+    #[serde(default, rename = "finding")]
+    pub findings: Vec<KnownFinding>,
+}
+
+/// The file, which is read again each time: people change it while a campaign runs.
+#[derive(Default)]
+pub struct KnownFile {
+    path: Option<PathBuf>,
+    last: KnownFindings,
+    /// The last error that was printed.
+    told: Option<String>,
+}
+
+/// An accepted finding.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct KnownFinding {
+    /// `F-3k9q`.
+    pub id: String,
+    /// Its signature, for a reader of the file.
+    #[serde(default)]
+    pub what: String,
+    /// What followed from it when it was accepted, and is accepted with it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub symptoms: Vec<String>,
+    pub because: String,
+    /// The last day on which it is accepted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<Date>,
+}
+
+impl KnownFile {
+    pub fn open(path: Option<PathBuf>) -> anyhow::Result<KnownFile> {
+        let last = path.as_deref().map(KnownFindings::read).transpose()?;
+        Ok(KnownFile {
+            path,
+            last: last.unwrap_or_default(),
+            told: None,
+        })
+    }
+
+    /// The present content; the last good one, as long as the file can't be used.
+    pub fn read(&mut self) -> &KnownFindings {
+        let Some(path) = &self.path else {
+            return &self.last;
+        };
+        match KnownFindings::read(path) {
+            Ok(known) => (self.last, self.told) = (known, None),
+            Err(error) => {
+                let error = with_causes(&error);
+                if self.told.as_ref() != Some(&error) {
+                    warn(format_args!("{error}; what was known before stays known"));
+                    self.told = Some(error);
+                }
+            }
+        }
+        &self.last
+    }
+}
+
+impl KnownFinding {
+    /// Whether the entry names a signature. Two signatures may share a short id, so the words of `what` count too if
+    /// they fit the id.
+    fn names(&self, signature: &Signature) -> bool {
+        let own = Signature::new(&*self.what);
+        let is_other = own.id() == self.id && own != *signature && own.id() == signature.id();
+        self.has(&signature.id()) && !is_other
+    }
+
+    fn has(&self, id: &str) -> bool {
+        self.id == id || self.symptoms.iter().any(|symptom| symptom == id)
+    }
+
+    /// Whether the entry accepts a defect: by its name, or by each name that earlier versions gave to its findings.
+    fn accepts(&self, sighting: &Sighting) -> bool {
+        let former = sighting.former.as_deref().unwrap_or_default();
+        let names_former = || !former.is_empty() && former.iter().all(|name| self.names(name));
+        self.names(&sighting.signature) || names_former()
+    }
+
+    pub fn reason(&self) -> String {
+        match self.until {
+            Some(until) => format!("{}, until {until}", self.because),
+            None => self.because.clone(),
+        }
+    }
+
+    pub fn is_over(&self, today: Date) -> bool {
+        self.until.is_some_and(|until| today > until)
+    }
+}
+
+impl KnownFindings {
+    /// Reads the file; a missing one is empty.
+    pub fn read(path: &Path) -> anyhow::Result<KnownFindings> {
+        let text = match fs::read_to_string(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Self::default()),
+            text => text.with_context(|| format!("failed to read {}", path.display()))?,
+        };
+        let known: KnownFindings = toml::from_str(&text)
+            .with_context(|| format!("the known findings {} can't be used", path.display()))?;
+        ensure!(
+            known.format <= FORMAT,
+            "the known findings {} have format {}, this keyquake knows up to {FORMAT}",
+            path.display(),
+            known.format
+        );
+        Ok(known)
+    }
+
+    /// The findings of all trials, most frequent first, each with the entry that accepts it.
+    pub fn findings<'a>(
+        &self,
+        trials: impl Iterator<Item = &'a TrialRecord> + Clone,
+    ) -> Vec<(TrackedFinding, Option<&KnownFinding>)> {
+        let all = by_store(trials.clone());
+        let mut parts: BTreeMap<Option<usize>, Vec<TrialRecord>> = BTreeMap::new();
+        for trial in trials.filter(|trial| !trial.sightings.is_empty()) {
+            let entries = trial.sightings.iter().map(|one| self.entry(one));
+            let entries: BTreeSet<Option<usize>> = entries.chain([None]).collect();
+            for entry in entries {
+                let sightings = self.part(&trial.sightings, entry);
+                if !sightings.is_empty() {
+                    let part = trial.with_sightings(sightings);
+                    parts.entry(entry).or_default().push(part);
+                }
+            }
+        }
+        let mut found = Vec::new();
+        for (entry, trials) in &parts {
+            let known = entry.map(|entry| &self.findings[entry]);
+            let of_part = findings_among(trials.iter(), &all).into_iter();
+            found.extend(of_part.map(|one| (one, known)));
+        }
+        found.sort_by_key(|(one, _)| (Reverse(one.trials.len()), one.id.clone()));
+        found
+    }
+
+    /// Whether a finding and all that follows from it are accepted on this day.
+    pub fn accepts(&self, sighting: &Sighting, today: Date) -> bool {
+        let current = self.findings.iter().filter(|known| !known.is_over(today));
+        let current = KnownFindings {
+            format: self.format,
+            findings: current.cloned().collect(),
+        };
+        let open = current.part(std::slice::from_ref(sighting), None);
+        open.is_empty()
+    }
+
+    /// The entry that accepts a finding until the latest date.
+    fn entry(&self, sighting: &Sighting) -> Option<usize> {
+        let entries = self.findings.iter().enumerate();
+        let accepting = entries.filter(|(_, known)| known.accepts(sighting));
+        let longest = accepting.max_by_key(|(at, known)| {
+            let until = known.until;
+            (until.is_none(), until, Reverse(*at))
+        });
+        longest.map(|(at, _)| at)
+    }
+
+    /// The sightings of a trial that an entry accepts; with `None`, those that no entry accepts. What follows from an
+    /// accepted finding and is not accepted itself is one of these.
+    fn part(&self, sightings: &[Sighting], entry: Option<usize>) -> Vec<Sighting> {
+        let is_in = |one: &&Sighting| self.entry(one) == entry;
+        let mut part: Vec<Sighting> = sightings.iter().filter(is_in).cloned().collect();
+        if entry.is_none() {
+            let accepted = sightings.iter().filter(|one| !is_in(one));
+            for one in accepted.flat_map(|one| &one.behind) {
+                if is_in(&one) && !one.is_about_time() && !has(&part, &one.signature) {
+                    part.push(one.clone());
+                }
+            }
+        }
+        part
+    }
+
+    /// Adds a finding at the end of the file.
+    pub fn accept(path: &Path, finding: KnownFinding) -> anyhow::Result<()> {
+        #[derive(Serialize)]
+        struct Added {
+            finding: [KnownFinding; 1],
+        }
+        let known = Self::read(path)?;
+        let before = known.findings.iter().find(|known| known.has(&finding.id));
+        if let Some(before) = before {
+            anyhow::bail!(
+                "{} is accepted already, because of {:?}: change that in {}",
+                finding.id,
+                before.because,
+                path.display()
+            );
+        }
+        let mut text = match path.exists() {
+            true => "\n".to_owned(),
+            false => format!("format = {FORMAT}\n\n"),
+        };
+        text += &toml::to_string(&Added { finding: [finding] })?;
+        let file = OpenOptions::new().append(true).create(true).open(path);
+        file.and_then(|mut file| file.write_all(text.as_bytes()))
+            .with_context(|| format!("failed to write {}", path.display()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tracked::findings;
+    use super::super::tracked::tests::{signature, trial};
+    use super::*;
+
+    #[test]
+    fn an_accepted_finding_is_known_until_its_date_and_the_file_keeps_its_comments() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("known.toml");
+        let finding = |name: &str, until: Option<&str>| KnownFinding {
+            id: signature(name).id(),
+            what: name.to_owned(),
+            because: "issue 123".to_owned(),
+            until: until.map(|date| date.parse().unwrap()),
+            ..KnownFinding::default()
+        };
+        KnownFindings::accept(&path, finding("slow", Some("2027-03-01"))).unwrap();
+        let text = fs::read_to_string(&path).unwrap();
+        fs::write(&path, format!("# ours\n{text}")).unwrap();
+        KnownFindings::accept(&path, finding("late", None)).unwrap();
+        let error = KnownFindings::accept(&path, finding("late", None)).unwrap_err();
+        assert!(error.to_string().contains("accepted already"), "{error}");
+        assert!(fs::read_to_string(&path).unwrap().starts_with("# ours\n"));
+
+        let known = KnownFindings::read(&path).unwrap();
+        // Nothing but the file tells the two apart.
+        let both = ["slow", "other"];
+        let found = known.findings([trial("1", &both), trial("2", &both)].iter());
+        let of = |name: &str| {
+            let mut found = found.iter();
+            found
+                .find(|(one, _)| one.sighting.anomaly == name)
+                .unwrap()
+                .1
+        };
+        let slow = of("slow").expect("it is known");
+        assert!(!slow.is_over("2027-03-01".parse().unwrap()));
+        assert!(slow.is_over("2027-03-02".parse().unwrap()));
+        assert_eq!(of("other"), None);
+    }
+
+    /// Accepts all that these trials show, in a new file.
+    fn accepting(trials: &[TrialRecord]) -> KnownFindings {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("known.toml");
+        for finding in findings(trials.iter()) {
+            let known = KnownFinding {
+                id: finding.id.clone(),
+                what: finding.signature.to_string(),
+                symptoms: finding.symptoms.iter().map(Signature::id).collect(),
+                because: "issue 1".to_owned(),
+                ..KnownFinding::default()
+            };
+            KnownFindings::accept(&path, known.clone()).unwrap();
+            let error = KnownFindings::accept(&path, known).unwrap_err();
+            assert!(error.to_string().contains("accepted already"), "{error}");
+        }
+        KnownFindings::read(&path).unwrap()
+    }
+
+    /// Explanations of a trial's findings that are not accepted.
+    fn open(known: &KnownFindings, trial: &TrialRecord) -> Vec<String> {
+        let found = known.findings([trial].into_iter()).into_iter();
+        let open = found.filter(|(_, entry)| entry.is_none());
+        open.map(|(one, _)| one.sighting.explanation).collect()
+    }
+
+    #[test]
+    fn a_name_of_an_earlier_version_accepts_all_that_it_covered() {
+        let known: KnownFindings = toml::from_str(
+            "format = 1\n[[finding]]\nid = \"F-taq6\"\nwhat = \"stale reads\"\nbecause = \"x\"\n",
+        )
+        .unwrap();
+        let with = |name: &str, former: &[&str]| {
+            let mut trial = trial("1", &[name]);
+            let former = former.iter().map(|name| signature(name));
+            trial.sightings[0].former = Some(former.collect());
+            trial
+        };
+        let none = [] as [String; 0];
+        for name in ["old answers of followers", "old answers of the leader"] {
+            assert_eq!(open(&known, &with(name, &["clients: out of order"])), none);
+        }
+        let both = with("old answers", &["clients: out of order", "clients: lost"]);
+        assert_eq!(open(&known, &both), ["old answers in 1"]);
+        assert_eq!(open(&known, &with("lost", &["clients: lost"])).len(), 1);
+    }
+
+    #[test]
+    fn what_was_not_there_when_a_finding_was_accepted_is_not_hidden_behind_it() {
+        let with = |behind: &[&str]| {
+            let mut trial = trial("1", &["CONV row-missing"]);
+            trial.sightings[0].behind = self::trial("1", behind).sightings;
+            trial
+        };
+        let known = accepting(&[with(&["ROL-RESTART exit"])]);
+        let none = [] as [String; 0];
+        assert_eq!(open(&known, &with(&["ROL-RESTART exit"])), none);
+        let leak = with(&["ENC-PLAIN clear-value"]);
+        assert_eq!(open(&known, &leak), ["ENC-PLAIN clear-value in 1"]);
+    }
+
+    #[test]
+    fn two_findings_with_the_same_letters_do_not_hide_each_other() {
+        let mut known: BTreeMap<String, String> = BTreeMap::new();
+        let mut names = (0..).map(|number| format!("CONV anomaly-{number}"));
+        let (one, other) = names
+            .find_map(|name| {
+                let other = known.insert(signature(&name).id(), name.clone());
+                other.map(|other| (name, other))
+            })
+            .unwrap();
+        let known = accepting(&[trial("1", &[&one])]);
+        let none = [] as [String; 0];
+        assert_eq!(open(&known, &trial("2", &[&one])), none);
+        assert_eq!(open(&known, &trial("2", &[&other])).len(), 1);
+    }
+
+    #[test]
+    fn the_file_is_read_again_and_a_broken_one_changes_nothing() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("known.toml");
+        let mut file = KnownFile::open(Some(path.clone())).unwrap();
+        assert_eq!(file.read().findings.len(), 0);
+        let text = "format = 1\n[[finding]]\nid = \"F-taq6\"\nbecause = \"x\"\n";
+        fs::write(&path, text).unwrap();
+        assert_eq!(file.read().findings.len(), 1);
+        fs::write(&path, "format = 1\n[[finding").unwrap();
+        assert_eq!(file.read().findings.len(), 1);
+        fs::remove_file(&path).unwrap();
+        assert_eq!(file.read().findings.len(), 0);
+    }
+}

@@ -1,0 +1,183 @@
+//! The ledger of a results folder: every run that is stored there, whether a campaign made it or not.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use keyquake_judge::Verdict;
+use keyquake_results::{RunFolder, Runs};
+use keyquake_runner::with_causes;
+use keyquake_systems::SystemName;
+use keyquake_trials::TrialRecord;
+use keyquake_trials::ledger::Ledger;
+use keyquake_trials::progress::warn;
+use keyquake_trials::read::read_trial;
+use keyquake_trials::work_dir::{WorkDir, ledger_below};
+use nix::sys::statvfs::statvfs;
+
+use super::tracked::findings;
+
+/// The disk must have room for this many of the largest trials.
+const FREE_TRIALS: u64 = 2;
+/// The work folder of campaigns.
+pub const FOLDER: &str = ".campaign";
+
+pub struct TrialStore {
+    results: PathBuf,
+    ledger: Ledger<TrialRecord>,
+    trials: BTreeMap<String, TrialRecord>,
+}
+
+impl TrialStore {
+    /// Opens the ledger, and adds missing runs.
+    pub fn open(results: &Path, work_dir: &WorkDir) -> anyhow::Result<TrialStore> {
+        let ledger = Ledger::open(&work_dir.ledger())?;
+        let mut store = TrialStore {
+            results: results.to_owned(),
+            trials: ledger.all()?,
+            ledger,
+        };
+        for trial in read_folders(results, &store.trials)? {
+            store.put(trial)?;
+        }
+        Ok(store)
+    }
+
+    /// The oldest trial comes first.
+    pub fn trials(&self) -> impl Iterator<Item = &TrialRecord> + Clone {
+        self.trials.values()
+    }
+
+    pub fn has(&self, id: &str) -> bool {
+        self.trials.contains_key(id)
+    }
+
+    /// Adds trials of other machines for this process. They have no data here, and no features: combinations are counted
+    /// before.
+    pub fn add_others(&mut self, trials: BTreeMap<String, TrialRecord>) {
+        for (id, trial) in trials {
+            self.trials.entry(id).or_insert(trial);
+        }
+    }
+
+    /// Adds many trials at once; synced to the disk.
+    pub fn put_all(&mut self, trials: Vec<TrialRecord>) -> anyhow::Result<()> {
+        let entries = trials.iter().map(|trial| (trial.id.as_str(), trial));
+        self.ledger.put_all(entries)?;
+        let trials = trials.into_iter().map(|trial| (trial.id.clone(), trial));
+        self.trials.extend(trials);
+        Ok(())
+    }
+
+    /// Adds or replaces a trial; synced to the disk.
+    pub fn put(&mut self, trial: TrialRecord) -> anyhow::Result<()> {
+        self.ledger.put(&trial.id, &trial)?;
+        self.trials.insert(trial.id.clone(), trial);
+        Ok(())
+    }
+
+    /// Removes data of trials until the rest takes `keep` bytes at most, and the disk has room for new ones.
+    pub fn make_room(&mut self, keep: u64) -> anyhow::Result<()> {
+        let sizes = || self.trials().filter_map(|trial| trial.data_bytes);
+        let free = statvfs(&self.results).map_or(u64::MAX, |disk| {
+            disk.blocks_available().saturating_mul(disk.fragment_size())
+        });
+        let wanted = sizes().max().unwrap_or_default() * FREE_TRIALS;
+        let excess = sizes().sum::<u64>().saturating_sub(keep);
+        let mut excess = excess.max(wanted.saturating_sub(free));
+        if excess == 0 {
+            return Ok(());
+        }
+        let trials = removal_order(self.trials()).into_iter();
+        let trials = trials.filter(|trial| trial.data_bytes.is_some());
+        let trials: Vec<TrialRecord> = trials.cloned().collect();
+        for trial in trials {
+            if excess == 0 {
+                break;
+            }
+            excess = excess.saturating_sub(trial.data_bytes.unwrap_or_default());
+            // Without a folder there is no data either.
+            if let Ok(folder) = Runs::at(&self.results).find(&trial.id) {
+                folder.remove_data()?;
+            }
+            self.put(TrialRecord {
+                data_bytes: None,
+                ..trial
+            })?;
+        }
+        Ok(())
+    }
+}
+
+/// The trials in the order in which their data is removed: first those without a verdict, then valid ones, and never the
+/// shortest trial of a finding.
+pub fn removal_order<'a>(
+    trials: impl Iterator<Item = &'a TrialRecord> + Clone,
+) -> Vec<&'a TrialRecord> {
+    let findings = findings(trials.clone()).into_iter();
+    let shortest: BTreeSet<String> = findings.map(|one| one.shortest).collect();
+    let order = |trial: &TrialRecord| match trial.verdict {
+        None => 0,
+        Some(Verdict::Valid) => 1,
+        Some(_) => 2,
+    };
+    let mut order_of: Vec<&TrialRecord> = trials
+        .filter(|trial| !shortest.contains(&trial.id))
+        .collect();
+    order_of.sort_by_key(|trial| (order(trial), trial.started));
+    order_of
+}
+
+/// Reads all trials of a results folder, also while a campaign has the ledger open.
+pub fn read(results: &Path) -> anyhow::Result<Vec<TrialRecord>> {
+    let ledger = ledger_below(results, FOLDER);
+    let stored = match ledger.exists() {
+        true => Ledger::look(&ledger),
+        false => Ok(BTreeMap::new()),
+    };
+    let mut trials = stored.unwrap_or_else(|error| {
+        let why = with_causes(&error);
+        warn(format_args!(
+            "{why}; trials whose folders were removed are missing here"
+        ));
+        BTreeMap::new()
+    });
+    for trial in read_folders(results, &trials)? {
+        trials.insert(trial.id.clone(), trial);
+    }
+    Ok(trials.into_values().collect())
+}
+
+pub fn of_system<'a>(
+    trials: impl Iterator<Item = &'a TrialRecord>,
+    system: SystemName,
+) -> impl Iterator<Item = &'a TrialRecord> {
+    let system = system.to_string();
+    trials.filter(move |trial| trial.system == system)
+}
+
+/// The judged runs that are not known, or have a record of an earlier version without circumstances.
+fn read_folders(
+    results: &Path,
+    known: &BTreeMap<String, TrialRecord>,
+) -> anyhow::Result<Vec<TrialRecord>> {
+    let runs = Runs::at(results)
+        .folders()
+        .context("failed to look for runs")?;
+    let mut new = Vec::new();
+    let is_complete = |run: &&RunFolder| {
+        let known = known.get(run.id());
+        known.is_some_and(|known| known.names_causes() || !run.has_data())
+    };
+    for folder in runs.iter().filter(|run| !is_complete(run)) {
+        match read_trial(folder) {
+            Ok(trial) => new.extend(trial),
+            Err(error) => warn(format_args!(
+                "{} is left out: {}",
+                folder.id(),
+                with_causes(&error)
+            )),
+        }
+    }
+    Ok(new)
+}

@@ -1,0 +1,231 @@
+//! One verdict on a gate that many machines have run.
+
+use std::path::Path;
+
+use keyquake_judge::Verdict;
+use keyquake_runner::with_causes;
+use keyquake_trials::progress::warn;
+use keyquake_trials::work_dir::WorkDir;
+
+use super::report::{GateReport, Problem, ProblemKind};
+use super::result::{GateResult, RANDOM};
+use super::session::GateSession;
+use crate::campaign::file::GateRules;
+use crate::campaign::named::Untried;
+use crate::findings::known::KnownFindings;
+use crate::share::fetch::fetch_run;
+use crate::share::place::SharedPlace;
+use crate::share::planned::{PlannedShards, different_programs, read_job};
+use crate::share::session::ShardWork;
+
+/// Returns the report of a job, and downloads the runs that it links to into `results`.
+pub fn merge(
+    place: &SharedPlace,
+    job: &str,
+    known: &KnownFindings,
+    results: &Path,
+) -> anyhow::Result<GateReport> {
+    let found = read_job(place, job)?;
+    let mut report = whole_report(&found.sessions, known);
+    for object in found.damaged {
+        let text = format!("it can't be read: {object}");
+        report.add(Problem::new(ProblemKind::Shard, "share", text, None));
+    }
+    let work_dir = WorkDir::open(results, ".gate", "gate or merge")?;
+    for session in &found.sessions {
+        for id in session.work.runs() {
+            let object = |part| session.run_object(part, id);
+            // The verdict does not depend on the download, because the session has the trial's record.
+            if let Err(error) = fetch_run(place, object, id, &work_dir, results) {
+                warn(format_args!("run {id} is missing: {}", with_causes(&error)));
+            }
+        }
+    }
+    work_dir.end();
+    Ok(report)
+}
+
+/// Returns the report for the sessions of one job, oldest first. The latest session defines the gate.
+fn whole_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport {
+    let PlannedShards { job, last, lacks } = PlannedShards::of(sessions);
+    let outline = &job.latest().work.outline;
+    let done = last.iter().flat_map(|one| one.work.done.clone());
+    let mut done: Vec<GateResult> = done.collect();
+    // A violation counts, whatever a repetition showed.
+    let is_violated = |result: &&GateResult| result.trial.verdict == Some(Verdict::Violated);
+    let all = job.sessions.iter().flat_map(|one| &one.work.done);
+    for result in all.filter(is_violated) {
+        if !done.iter().any(|one| one.trial.id == result.trial.id) {
+            done.push(result.clone());
+        }
+    }
+    // What a session had before it that was ended early is no problem of the plans.
+    let ended = last.iter().filter(|one| one.is_done);
+    let missing = ended.flat_map(|one| one.work.missing.clone());
+    let missing: Vec<(String, String)> = missing.collect();
+
+    let was_run = |name: &str| {
+        let missing = missing.iter().map(|(name, _)| name);
+        let mut all = done.iter().map(|one| &one.name).chain(missing);
+        all.any(|one| one == name)
+    };
+    let mut baseline = outline.baseline.clone();
+    // The shard that lacks it is a problem of its own.
+    baseline
+        .plans
+        .retain(|name, _| was_run(name) || !outline.names(name));
+    let rules = GateRules {
+        slower: outline.slower,
+        inconclusive: outline.inconclusive.clone(),
+        ..GateRules::default()
+    };
+    let are_all_there = lacks.is_empty();
+    let untried = match are_all_there && outline.random > 0 {
+        true => Untried::of_all((last.iter()).map(|one| (&outline.words, &one.work.untried))),
+        false => Untried::default(),
+    };
+    let began = job.began();
+    let mut report = GateReport::of(&done, &missing, &rules, &baseline, known, &untried, began);
+    report.ended = job.seen();
+
+    for text in lacks {
+        report.add(Problem::new(ProblemKind::Shard, "shards", text, None));
+    }
+    if are_all_there {
+        let plans = outline.plans.iter().map(|(name, _)| name.as_str());
+        for name in plans.filter(|name| !was_run(name)) {
+            let text = "no shard has run it";
+            report.add(Problem::new(ProblemKind::Missing, name, text, None));
+        }
+        let names = done.iter().map(|one| &one.name);
+        let names = names.chain(missing.iter().map(|(name, _)| name));
+        let random = names.filter(|name| *name == RANDOM).count();
+        if random < outline.random {
+            let text = format!("{random} of {} random trials were run", outline.random);
+            report.add(Problem::new(ProblemKind::Missing, RANDOM, text, None));
+        }
+    }
+    let builds = done.iter().flat_map(|result| &result.trial.builds);
+    for (release, text) in different_programs(builds) {
+        let name = format!("release {release}");
+        report.add(Problem::new(ProblemKind::Shard, &name, text, None));
+    }
+    report
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::{Timestamp, ToSpan};
+    use keyquake_trials::JobShard;
+
+    use super::*;
+    use crate::findings::tracked::tests::trial;
+    use crate::gate::baseline::Baseline;
+    use crate::gate::session::{GateOutline, GateWork};
+
+    fn result(plan: &str, id: &str, verdict: Verdict) -> GateResult {
+        let found: &[&str] = match verdict {
+            Verdict::Violated => &["lost"],
+            _ => &[],
+        };
+        let mut trial = trial(id, found);
+        trial.verdict = Some(verdict);
+        trial.builds = vec!["6a+6b sha256:1".to_owned()];
+        GateResult {
+            name: plan.to_owned(),
+            plan: plan.to_owned(),
+            trial,
+            speed: None,
+        }
+    }
+
+    fn session(shard: &str, began: i64, done: &[GateResult]) -> GateSession {
+        let start: Timestamp = "2026-12-01T22:00:00Z".parse().unwrap();
+        let plans = ["a", "b", "c"].map(|name| (name.to_owned(), name.to_owned()));
+        let part = JobShard {
+            job: "release".to_owned(),
+            shard: shard.parse().unwrap(),
+        };
+        let outline = GateOutline {
+            plans: plans.to_vec(),
+            random: 0,
+            seed: 1,
+            programs: Vec::new(),
+            words: Untried::default(),
+            slower: 2.0,
+            inconclusive: Vec::new(),
+            baseline: Baseline::default(),
+        };
+        let work = GateWork {
+            gate: "gate".to_owned(),
+            outline,
+            done: done.to_vec(),
+            missing: Vec::new(),
+            untried: Untried::default(),
+        };
+        GateSession {
+            began: start + began.minutes(),
+            seen: start + (began + 5).minutes(),
+            is_done: true,
+            ..GateSession::new(part, work)
+        }
+    }
+
+    fn judged(sessions: &[GateSession]) -> (Verdict, String) {
+        let report = whole_report(sessions, &KnownFindings::default());
+        let problems = report.problems.iter();
+        let problems = problems.map(|one| format!("{}: {}", one.name, one.text));
+        (report.verdict, problems.collect::<Vec<_>>().join("\n"))
+    }
+
+    #[test]
+    fn a_gate_passes_only_if_all_shards_are_done_and_no_plan_is_left_out() {
+        use Verdict::{Inconclusive, Valid, Violated};
+        let [a, b, c] = ["a", "b", "c"].map(|name| result(name, name, Valid));
+        let first = session("1/2", 0, &[a.clone(), b.clone()]);
+        let second = session("2/2", 1, std::slice::from_ref(&c));
+        assert_eq!(
+            judged(&[first.clone(), second.clone()]),
+            (Valid, String::new())
+        );
+        let (verdict, why) = judged(std::slice::from_ref(&first));
+        assert_eq!(verdict, Inconclusive);
+        assert!(why.contains("1 of 2 shards never began (2)"), "{why}");
+
+        let died = GateSession {
+            is_done: false,
+            ..second.clone()
+        };
+        let (verdict, why) = judged(&[first.clone(), died.clone()]);
+        assert_eq!(verdict, Inconclusive);
+        assert!(why.contains("did not come to their end"), "{why}");
+        // It ran again.
+        let again = session("2/2", 9, std::slice::from_ref(&c));
+        assert_eq!(judged(&[first.clone(), died, again]).0, Valid);
+
+        let forgetful = session("2/2", 1, &[]);
+        assert_eq!(judged(&[first.clone(), forgetful]).0, Violated);
+        let mut of_another_build = c.clone();
+        of_another_build.trial.builds = vec!["6b sha256:2".to_owned()];
+        let (verdict, why) = judged(&[first, session("2/2", 1, &[of_another_build])]);
+        assert_eq!(verdict, Inconclusive);
+        assert!(why.contains("release 6b"), "{why}");
+    }
+
+    #[test]
+    fn a_violation_outlasts_a_repetition_and_another_gate_does_not_count() {
+        use Verdict::{Inconclusive, Valid, Violated};
+        let [a, b, c] = ["a", "b", "c"].map(|name| result(name, name, Valid));
+        let first = session("1/2", 0, &[a, b]);
+        let broken = session("2/2", 1, &[result("c", "old", Violated)]);
+        let second = session("2/2", 2, &[c]);
+        let (verdict, why) = judged(&[first.clone(), broken, second.clone()]);
+        assert_eq!(verdict, Violated);
+        assert!(why.contains("lost"), "{why}");
+        let mut of_before = first;
+        of_before.work.outline.seed = 2;
+        let (verdict, why) = judged(&[of_before, second]);
+        assert_eq!(verdict, Inconclusive);
+        assert!(why.contains("with other options or files"), "{why}");
+    }
+}

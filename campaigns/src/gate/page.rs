@@ -1,0 +1,261 @@
+//! The report of a gate: Markdown, HTML, JUnit XML, and annotations of GitHub Actions.
+
+use std::collections::BTreeMap;
+use std::fs::{self, OpenOptions};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::Context;
+use keyquake_judge::Verdict;
+use keyquake_results::junit_of_checks;
+use keyquake_trials::progress::note;
+use maud::html;
+
+use super::report::{AcceptedFinding, GateReport, Problem, ProblemKind};
+use super::result::RANDOM;
+use super::speed::Speed;
+use crate::campaign::section::{LinkedText, Section, page};
+
+/// The folder of the last report, below the results.
+const FOLDER: &str = "gate";
+/// Characters of a problem in a table.
+const SHOWN: usize = 400;
+
+fn headline(report: &GateReport) -> String {
+    let problems = report.problems.len();
+    if let Some(part) = report.part.as_ref().filter(|_| problems == 0) {
+        let shard = part.shard;
+        return format!(
+            "shard {shard} has nothing against a release; `keyquake merge` has the verdict on all of them"
+        );
+    }
+    match report.verdict {
+        Verdict::Valid => "this build may be released".to_owned(),
+        _ if problems == 1 => "1 problem stands against a release".to_owned(),
+        _ => format!("{problems} problems stand against a release"),
+    }
+}
+
+fn sections(report: &GateReport) -> [Section; 3] {
+    let problem = |problem: &Problem| {
+        let text: String = problem.text.chars().take(SHOWN).collect();
+        let run = problem.run.as_ref();
+        let run = run.map_or_else(|| "".into(), LinkedText::run);
+        vec![problem.name.as_str().into(), LinkedText::from(text), run]
+    };
+    let accepted = |one: &AcceptedFinding| {
+        let until = one.until.map_or("–".to_owned(), |until| until.to_string());
+        vec![one.id.clone(), one.what.clone(), one.because.clone(), until]
+    };
+    let speed = |speed: Option<Speed>| {
+        speed.map_or("–".to_owned(), |speed| {
+            format!(
+                "{:.0}/s, {:.0} ms, {:.0} ms, {:.1} s",
+                speed.operations_per_s, speed.median_ms, speed.p99_ms, speed.recovery_s
+            )
+        })
+    };
+    let trials = report.trials.iter().map(|line| {
+        let verdict = line.verdict.map_or("none", Verdict::as_str);
+        let verdict = match line.accepted.as_slice() {
+            [] => verdict.to_owned(),
+            accepted => format!("{verdict}, as accepted ({})", accepted.join(", ")),
+        };
+        let (now, before) = (speed(line.speed), speed(line.before));
+        let before = match line.is_other_machine {
+            true => "on another kind of machine".to_owned(),
+            false => before,
+        };
+        vec![
+            line.name.as_str().into(),
+            verdict.into(),
+            match line.verdict {
+                Some(_) => LinkedText::run(&line.run),
+                None => line.run.as_str().into(),
+            },
+            format!("{:.0} s", line.took_s).into(),
+            now.into(),
+            before.into(),
+        ]
+    });
+    let heads = &[
+        "plan",
+        "verdict",
+        "run",
+        "took",
+        "operations, median, 99 %, recovery",
+        "last release",
+    ];
+    let problems = report.problems.iter().map(problem);
+    let accepted = report.accepted_because.iter().map(accepted);
+    let heads_of_accepted = &["finding", "breaks", "because", "until"];
+    [
+        Section::new("Problems", &["what", "why", "run"], problems),
+        Section::new("Trials", heads, trials),
+        Section::new(
+            "Accepted findings that were seen",
+            heads_of_accepted,
+            accepted,
+        ),
+    ]
+}
+
+pub fn markdown(report: &GateReport) -> String {
+    let mut text = format!("# {}: {}\n", report.verdict, headline(report));
+    for section in sections(report) {
+        text += &section.markdown();
+    }
+    text
+}
+
+fn html(report: &GateReport) -> String {
+    let headline = headline(report);
+    let lines = html! {
+        p { (headline) }
+        p { (report.ended.strftime("%Y-%m-%d %H:%M UTC")) ", on" }
+        @for build in &report.builds { p class="wrap" { code { (build) } } }
+        p { code { (report.command) } }
+    };
+    let titles = (&*headline, "keyquake gate");
+    page(titles, report.verdict, &lines, &sections(report))
+}
+
+/// JUnit XML: a case for each plan and random trial, and one for each finding.
+pub fn junit(report: &GateReport) -> String {
+    let mut random = 0;
+    // Plans that were not run have no line in the report.
+    let mut cases: BTreeMap<String, (Option<(Verdict, String)>, Duration)> = BTreeMap::new();
+    let told = |problem: &Problem| (problem.kind.verdict(), problem.text.clone());
+    for line in &report.trials {
+        let name = match line.name.as_str() {
+            RANDOM => {
+                random += 1;
+                format!("{RANDOM} {random}")
+            }
+            name => name.to_owned(),
+        };
+        let mut problems = report.problems.iter();
+        let problem = problems.find(|problem| {
+            problem.kind != ProblemKind::Finding && problem.run.as_ref() == Some(&line.run)
+        });
+        let took = Duration::try_from_secs_f64(line.took_s).unwrap_or_default();
+        cases.insert(name, (problem.map(told), took));
+    }
+    for problem in &report.problems {
+        if problem.kind == ProblemKind::Finding || problem.run.is_none() {
+            let case = (Some(told(problem)), Duration::ZERO);
+            cases.insert(problem.name.clone(), case);
+        }
+    }
+    let cases = cases.iter().map(|(name, (problem, took))| {
+        let problem = problem.as_ref();
+        let problem = problem.map(|(verdict, text)| (*verdict, text.as_str()));
+        (name.as_str(), problem, *took)
+    });
+    junit_of_checks("keyquake.gate", cases)
+}
+
+/// Lines that GitHub Actions shows as errors of a job.
+pub fn annotations(report: &GateReport) -> String {
+    let escape = |text: &str, more: &[(char, &str)]| {
+        let always = [('%', "%25"), ('\r', "%0D"), ('\n', "%0A")];
+        let replace = |text: String, (letter, code): &(char, &str)| text.replace(*letter, code);
+        always.iter().chain(more).fold(text.to_owned(), replace)
+    };
+    let line = |problem: &Problem| {
+        let title = escape(&problem.name, &[(':', "%3A"), (',', "%2C")]);
+        format!("::error title={title}::{}\n", escape(&problem.text, &[]))
+    };
+    report.problems.iter().map(line).collect()
+}
+
+/// Writes the reports below the results, and the summary and annotations of GitHub Actions where this runs there. Gives
+/// the HTML page.
+pub fn write(results: &Path, report: &GateReport) -> anyhow::Result<PathBuf> {
+    let folder = &results.join(FOLDER);
+    for (name, text) in [
+        ("gate.html", html(report)),
+        ("gate.md", markdown(report)),
+        ("junit.xml", junit(report)),
+    ] {
+        let path = folder.join(name);
+        let written = fs::create_dir_all(folder).and_then(|()| fs::write(&path, text));
+        written.with_context(|| format!("failed to write {}", path.display()))?;
+    }
+    if std::env::var_os("GITHUB_ACTIONS").is_some() {
+        annotations(report).lines().for_each(note);
+    }
+    if let Some(path) = std::env::var_os("GITHUB_STEP_SUMMARY") {
+        let summary = OpenOptions::new().append(true).create(true).open(&path);
+        let written = summary.and_then(|mut file| file.write_all(markdown(report).as_bytes()));
+        written.with_context(|| format!("failed to write {}", Path::new(&path).display()))?;
+    }
+    Ok(folder.join("gate.html"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use jiff::Timestamp;
+
+    use super::super::report::GateLine;
+    use super::*;
+
+    fn report() -> GateReport {
+        let problem = |kind, name: &str, run: Option<&str>| Problem {
+            kind,
+            name: name.to_owned(),
+            text: "100 %\nslower".to_owned(),
+            run: run.map(str::to_owned),
+        };
+        let line = |name: &str, run: &str| GateLine {
+            name: name.to_owned(),
+            run: run.to_owned(),
+            verdict: Some(Verdict::Valid),
+            accepted: Vec::new(),
+            took_s: 12.5,
+            speed: None,
+            before: None,
+            machine: None,
+            is_other_machine: false,
+        };
+        GateReport {
+            verdict: Verdict::Violated,
+            began: Timestamp::UNIX_EPOCH,
+            ended: Timestamp::UNIX_EPOCH,
+            command: String::new(),
+            part: None,
+            builds: BTreeSet::new(),
+            problems: vec![
+                problem(ProblemKind::Slower, "a.toml", Some("1")),
+                problem(ProblemKind::Missing, "b.toml", None),
+                problem(ProblemKind::Finding, "F-3k9q", Some("3")),
+            ],
+            accepted: Vec::new(),
+            accepted_because: Vec::new(),
+            trials: vec![line("a.toml", "1"), line(RANDOM, "2"), line(RANDOM, "3")],
+        }
+    }
+
+    #[test]
+    fn every_problem_is_a_failing_case_of_its_own() {
+        let xml = junit(&report());
+        assert!(xml.contains("tests=\"5\" failures=\"3\""), "{xml}");
+        for name in ["a.toml", "b.toml", "F-3k9q", "random 1", "random 2"] {
+            assert!(xml.contains(&format!("name=\"{name}\"")), "{xml}");
+        }
+        assert!(xml.contains("time=\"12.500\""), "{xml}");
+    }
+
+    #[test]
+    fn annotations_stay_on_their_line() {
+        let lines = annotations(&report());
+        assert_eq!(lines.lines().count(), 3);
+        assert!(
+            lines.starts_with("::error title=a.toml::100 %25%0Aslower\n"),
+            "{lines}"
+        );
+    }
+}

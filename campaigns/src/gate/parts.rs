@@ -1,0 +1,97 @@
+//! The parts of a gate that many machines run: each trial is left to one shard, and all shards take about the same time.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use keyquake_trials::Shard;
+use keyquake_trials::engine::Trial;
+
+use super::baseline::Baseline;
+use super::queue::GateTrial;
+use super::result::{GateResult, RANDOM, digest};
+use crate::campaign::nightly::AROUND;
+
+/// The trials that are left to a shard. Random ones count with the time `random`: each machine may draw other ones, and
+/// all machines must come to the same owners.
+pub fn of_shard(
+    trials: Vec<Trial<GateTrial>>,
+    shard: Shard,
+    random: Duration,
+) -> Vec<Trial<GateTrial>> {
+    let times = trials.iter().map(|trial| match trial.about.name.as_str() {
+        RANDOM => random,
+        _ => trial.plan.time,
+    });
+    let owners = owners(&times.collect::<Vec<_>>(), shard.total());
+    let trials = trials.into_iter().zip(owners);
+    let own = trials.filter(|(_, owner)| *owner == shard.number());
+    own.map(|(trial, _)| trial).collect()
+}
+
+/// The number of the shard that each trial is left to: the longest go first, always to the shard with least to do.
+fn owners(times: &[Duration], shards: u32) -> Vec<u32> {
+    // More shards than trials have nothing to do.
+    let mut work = vec![Duration::ZERO; times.len().min(shards as usize)];
+    let mut longest_first: Vec<usize> = (0..times.len()).collect();
+    longest_first.sort_by_key(|at| Reverse(times[*at]));
+    let mut owners = vec![0; times.len()];
+    for at in longest_first {
+        let least = (0..work.len()).min_by_key(|shard| work[*shard]);
+        let least = least.expect("there is a shard for the first trial");
+        work[least] += times[at] + AROUND;
+        owners[at] = least as u32 + 1;
+    }
+    owners
+}
+
+/// Takes out the trials that earlier sessions of a shard have settled, and gives their results. What proved nothing or
+/// was slow runs again.
+pub fn take_settled(
+    trials: &mut Vec<Trial<GateTrial>>,
+    earlier: Vec<GateResult>,
+    baseline: &Baseline,
+    slower: f64,
+) -> anyhow::Result<Vec<(GateTrial, GateResult)>> {
+    let mut settled = Vec::new();
+    for result in earlier {
+        if !result.trial.is_decided() || baseline.is_slower(&result, slower) {
+            continue;
+        }
+        for at in 0..trials.len() {
+            let Trial { plan, about } = &trials[at];
+            if about.name == result.name && digest(plan)? == result.plan {
+                settled.push((trials.remove(at).about, result));
+                break;
+            }
+        }
+    }
+    Ok(settled)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_trial_has_one_owner_and_all_shards_take_the_same_time() {
+        let times: Vec<Duration> = (1..=40).map(|n| Duration::from_secs(n * 5)).collect();
+        let owners = owners(&times, 8);
+        let work = |shard: u32| -> u64 {
+            let own = times.iter().zip(&owners);
+            let own = own.filter(|(_, owner)| **owner == shard);
+            own.map(|(time, _)| (*time + AROUND).as_secs()).sum()
+        };
+        let work: Vec<u64> = (1..=8).map(work).collect();
+        let all: Duration = times.iter().map(|time| *time + AROUND).sum();
+        assert_eq!(work.iter().sum::<u64>(), all.as_secs());
+        let most = *work.iter().max().unwrap() as f64;
+        assert!(most < 1.05 * all.as_secs_f64() / 8.0, "{work:?}");
+    }
+
+    #[test]
+    fn more_shards_than_trials_have_nothing_to_do() {
+        let times = [Duration::from_secs(5), Duration::from_secs(9)];
+        assert_eq!(owners(&times, u32::MAX), [2, 1]);
+        assert!(owners(&[], 3).is_empty());
+    }
+}

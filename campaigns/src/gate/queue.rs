@@ -1,0 +1,295 @@
+//! The trials of a gate: each plan once, then random ones. A trial that a busy machine may have spoilt or slowed down
+//! is repeated alone.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Instant;
+
+use keyquake_check::History;
+use keyquake_findings::Sighting;
+use keyquake_judge::Verdict;
+use keyquake_plan::Plan;
+use keyquake_trials::engine::{EndedTrial, NextTrial, Trial, TrialQueue};
+use keyquake_trials::examine::{ExaminedTrial, examine};
+use keyquake_trials::plan_features::features;
+use keyquake_trials::planned::PlannedTrials;
+use keyquake_trials::progress::say;
+use keyquake_trials::title::title;
+use keyquake_trials::work_dir::keep;
+use keyquake_trials::{JobShard, TrialNote, TrialRecord, clock, may_be_spoilt};
+
+use super::baseline::Baseline;
+use super::result::{GateResult, RANDOM, digest};
+use super::session::GateWork;
+use super::speed::Speed;
+use crate::campaign::chooser::DrawnPlan;
+use crate::campaign::file::CampaignFile;
+use crate::campaign::named::{Named, Untried};
+use crate::campaign::nightly::AROUND;
+use crate::findings::known::KnownFile;
+use crate::share::uploads::Uploads;
+
+/// A plan of the gate, or a random one.
+pub struct GateTrial {
+    /// The plan's file, as the gate file names it, or [`RANDOM`].
+    pub name: String,
+    /// The words of the gate file that a random trial was drawn for.
+    pub named: BTreeSet<Named>,
+    /// The job of many machines that it is a part of.
+    pub part: Option<JobShard>,
+    /// The result of a trial that is repeated alone.
+    first: Option<GateResult>,
+}
+
+/// The trials of a gate and their results.
+pub struct GateQueue<'a> {
+    pub trials: PlannedTrials<GateTrial>,
+    pub baseline: &'a Baseline,
+    /// A build that is slower than the baseline by this factor does not pass.
+    pub slower: f64,
+    pub until: Instant,
+    pub results: &'a Path,
+    pub known: KnownFile,
+    /// The words of the gate file that no random trial has tried.
+    pub untried: Untried,
+    pub done: Vec<GateResult>,
+    /// Trials without a result, and why.
+    pub missing: Vec<(String, String)>,
+    /// Where the results of all shards meet.
+    pub share: Option<Uploads<GateWork>>,
+}
+
+/// The plans of a gate file, by their names in it.
+pub fn plans(file: &CampaignFile, path: &Path) -> anyhow::Result<Vec<Trial<GateTrial>>> {
+    let folder = path.parent().unwrap_or(Path::new(""));
+    let plans = file.plans.iter().map(|fixed| {
+        let name = fixed.file.strip_prefix(folder).unwrap_or(&fixed.file);
+        let (plan, named) = (Plan::read(&fixed.file)?, BTreeSet::new());
+        Ok(trial(name.display().to_string(), DrawnPlan { plan, named }))
+    });
+    plans.collect()
+}
+
+/// A trial of a plan with its name in the gate file.
+pub fn trial(name: String, DrawnPlan { plan, named }: DrawnPlan) -> Trial<GateTrial> {
+    let about = GateTrial {
+        name,
+        named,
+        part: None,
+        first: None,
+    };
+    Trial { plan, about }
+}
+
+impl GateQueue<'_> {
+    /// Records the reason for every trial that was not run. The first result of a trial that waits for its repetition
+    /// does not count.
+    pub fn give_up(&mut self, why: &str) {
+        let trials = self.trials.drain();
+        let missing = trials.map(|trial| (trial.about.name, why.to_owned()));
+        self.missing.extend(missing);
+    }
+
+    fn count(&mut self, result: GateResult) {
+        if let Some(share) = &mut self.share {
+            share.update(Some(&result.trial), |work| work.done.push(result.clone()));
+        }
+        self.done.push(result);
+    }
+
+    /// Whether a busy machine can explain everything that a trial shows and that is not accepted.
+    fn may_be_spoilt(&mut self, trial: &TrialRecord) -> bool {
+        let today = clock::local().date();
+        let known = self.known.read();
+        let is_open = |one: &&Sighting| !known.accepts(one, today);
+        let open: Vec<&str> = (trial.sightings.iter().filter(is_open))
+            .map(|one| one.anomaly.as_str())
+            .collect();
+        let is_accepted = open.is_empty() && !trial.sightings.is_empty();
+        !is_accepted && may_be_spoilt(trial.verdict, open.into_iter())
+    }
+}
+
+impl TrialQueue for GateQueue<'_> {
+    type About = GateTrial;
+    type Result = (ExaminedTrial, Option<Speed>);
+
+    fn next(&mut self) -> anyhow::Result<NextTrial<GateTrial>> {
+        let next = self.trials.first();
+        if next.is_some_and(|next| clock::now() + next.plan.time + AROUND > self.until) {
+            self.give_up("there was no time left for it: raise `limit`");
+        }
+        Ok(self.trials.pop())
+    }
+
+    fn take_back(&mut self, trial: Trial<GateTrial>) {
+        self.trials.repeat(trial);
+    }
+
+    fn examine(trial: &Trial<GateTrial>, ended: EndedTrial) -> Self::Result {
+        let GateTrial {
+            name, part, first, ..
+        } = &trial.about;
+        let note = TrialNote {
+            repeats: first.as_ref().map(|first| first.trial.id.clone()),
+            plan: (name != RANDOM).then(|| name.clone()),
+            part: part.clone(),
+            ..TrialNote::default()
+        };
+        let examined = examine(ended, note);
+        let folder = examined.as_ref().ok().and_then(Option::as_ref);
+        let history =
+            folder.and_then(|(_, folder)| History::read(&folder.join("history.kqh")).ok());
+        let speed = history.and_then(|history| Speed::of(&history.events));
+        (examined, speed)
+    }
+
+    fn name(trial: &Trial<GateTrial>) -> String {
+        match trial.about.name.as_str() {
+            RANDOM => format!("{RANDOM}: {}", title(&features(&trial.plan))),
+            name => name.to_owned(),
+        }
+    }
+
+    fn results(&self) -> String {
+        format!("{} done, {} to come", self.done.len(), self.trials.left())
+    }
+
+    fn done(
+        &mut self,
+        Trial { plan, about: trial }: Trial<GateTrial>,
+        (examined, speed): Self::Result,
+    ) -> anyhow::Result<()> {
+        let (record, folder) = match examined {
+            Ok(Some(examined)) => examined,
+            Ok(None) => {
+                self.missing.push((trial.name, "it was stopped".to_owned()));
+                return Ok(());
+            }
+            Err(reason) => {
+                say(format_args!("{} could not be run: {reason}", trial.name));
+                self.missing.push((trial.name, reason));
+                return Ok(());
+            }
+        };
+        let mut result = GateResult {
+            name: trial.name.clone(),
+            plan: digest(&plan)?,
+            trial: record,
+            speed,
+        };
+        let was_beside = result.trial.note.side_by_side > 1;
+        let is_spoilt = was_beside && self.may_be_spoilt(&result.trial);
+        let verdict = result.trial.verdict;
+        let is_slow =
+            verdict == Some(Verdict::Valid) && self.baseline.is_slower(&result, self.slower);
+        let is_repeated = trial.first.is_none() && (is_spoilt || is_slow);
+        let verdict = verdict.map_or("has no verdict".to_owned(), |verdict| {
+            format!("is {verdict}")
+        });
+        // All random trials have one name.
+        let name = match trial.name.as_str() {
+            RANDOM => format!("{RANDOM} trial {}", result.trial.id),
+            name => name.to_owned(),
+        };
+        if is_repeated {
+            say(format_args!("{name} {verdict}; it is repeated alone"));
+            result.trial.note.counts = false;
+            result.trial.note.write(&folder)?;
+        } else {
+            say(format_args!("{name} {verdict}"));
+        }
+        if let Some(tried) = result.trial.tried() {
+            self.untried.note(&trial.named, tried);
+        }
+        keep(&folder, self.results)?;
+        match trial.first {
+            None if is_repeated => {
+                let first = Some(result);
+                let about = GateTrial { first, ..trial };
+                self.trials.repeat(Trial { plan, about });
+            }
+            None => self.count(result),
+            Some(first) => {
+                let both = result.speed.zip(first.speed);
+                result.speed = both.map(|(one, other)| one.best(other)).or(result.speed);
+                self.count(result);
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::time::Duration;
+
+    use super::*;
+    use crate::findings::tracked::tests::{signature, trial};
+
+    fn queue(baseline: &Baseline, trial: Option<Trial<GateTrial>>) -> GateQueue<'_> {
+        GateQueue {
+            trials: PlannedTrials::new(trial),
+            baseline,
+            slower: 2.0,
+            until: Instant::now() + Duration::from_secs(3600),
+            results: Path::new(""),
+            known: KnownFile::default(),
+            untried: Untried::default(),
+            done: Vec::new(),
+            missing: Vec::new(),
+            share: None,
+        }
+    }
+
+    #[test]
+    fn what_a_busy_machine_may_have_added_to_an_accepted_finding_is_looked_at_again() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("known.toml");
+        let id = signature("CONV row-missing").id();
+        let text = format!("format = 1\n[[finding]]\nid = \"{id}\"\nbecause = \"x\"\n");
+        fs::write(&path, text).unwrap();
+        let baseline = Baseline::default();
+        let mut queue = queue(&baseline, None);
+        queue.known = KnownFile::open(Some(path)).unwrap();
+        let mut is_spoilt = |found: &[&str]| queue.may_be_spoilt(&trial("1", found));
+        assert!(!is_spoilt(&["CONV row-missing"]));
+        assert!(is_spoilt(&["CONV row-missing", "unavailable"]));
+        assert!(!is_spoilt(&[
+            "CONV row-missing",
+            "unavailable",
+            "DUR lost-write"
+        ]));
+        assert!(is_spoilt(&["unavailable"]));
+    }
+
+    #[test]
+    fn a_trial_without_a_result_that_counts_is_missing() {
+        let text = "format = 1\nseed = 1\ntime = \"9s\"\n[cluster]\nsystem = \"reference\"\nnodes = 3\n\
+                    [[workloads]]\nname = \"register\"\n";
+        let plan = Plan::parse(text).unwrap();
+        let planned = |name: &str| {
+            let (plan, named) = (plan.clone(), BTreeSet::new());
+            super::trial(name.to_owned(), DrawnPlan { plan, named })
+        };
+        let baseline = Baseline::default();
+        let mut queue = queue(&baseline, Some(planned("stopped")));
+        let Ok(NextTrial::Beside(stopped)) = queue.next() else {
+            panic!("there is a trial");
+        };
+        queue.done(stopped, (Ok(None), None)).unwrap();
+        let mut spoilt = planned("spoilt");
+        spoilt.about.first = Some(GateResult {
+            name: "spoilt".to_owned(),
+            plan: String::new(),
+            trial: trial("1", &["unavailable"]),
+            speed: None,
+        });
+        queue.take_back(spoilt);
+        queue.give_up("the gate was ended before");
+        let missing = queue.missing.iter().map(|(name, _)| name);
+        assert_eq!(missing.collect::<Vec<_>>(), ["stopped", "spoilt"]);
+        assert!(queue.done.is_empty());
+    }
+}

@@ -1,0 +1,28 @@
+//! The result of one trial of a gate.
+
+use keyquake_findings::stable_hash;
+use keyquake_plan::Plan;
+use keyquake_trials::TrialRecord;
+use serde::{Deserialize, Serialize};
+
+use super::speed::Speed;
+
+/// The name of random trials.
+pub const RANDOM: &str = "random";
+
+/// The result of a trial.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GateResult {
+    /// The plan's file, as the gate file names it, or [`RANDOM`].
+    pub name: String,
+    /// The digest of its plan, which tells random trials from each other.
+    pub plan: String,
+    pub trial: TrialRecord,
+    pub speed: Option<Speed>,
+}
+
+/// A digest that is the same on all machines.
+pub fn digest(plan: &Plan) -> anyhow::Result<String> {
+    let digest = stable_hash(plan.to_toml()?.as_bytes());
+    Ok(format!("{digest:016x}"))
+}

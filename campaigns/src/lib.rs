@@ -1,0 +1,15 @@
+//! The commands that make many runs, without their options.
+//!
+//! [`campaign`], [`gate`], [`repeat`], [`matrix`] and [`crash_points`] each provide a queue of trials for
+//! `keyquake-trials`. [`findings`] tracks findings across trials, and [`share`] distributes a job over several hosts.
+
+#[macro_use]
+extern crate keyquake_terminal;
+
+pub mod campaign;
+pub mod crash_points;
+pub mod findings;
+pub mod gate;
+pub mod matrix;
+pub mod repeat;
+pub mod share;

@@ -1,0 +1,155 @@
+//! The cells of the matrix: each is a run of a plan with a seeded bug, or without one.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use anyhow::ensure;
+use keyquake_node::bugs;
+use keyquake_plan::{Plan, names};
+use keyquake_trials::engine::Trial;
+
+use super::table::Table;
+
+/// A plan with its name in the matrix.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NamedPlan {
+    pub name: String,
+    pub path: PathBuf,
+}
+
+impl NamedPlan {
+    fn new(folder: &Path, path: &Path) -> NamedPlan {
+        let below = path.strip_prefix(folder).unwrap_or(path);
+        let name = below.with_extension("").display().to_string();
+        let path = path.to_owned();
+        NamedPlan { name, path }
+    }
+}
+
+/// A bug under a plan, or a plan without one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Row {
+    /// `None`: the clean store, which must be valid.
+    pub bug: Option<SeededBug>,
+    pub plan: NamedPlan,
+}
+
+/// A seeded bug, and the invariant that it breaks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SeededBug {
+    pub name: &'static str,
+    pub breaks: &'static str,
+}
+
+/// One run of a row.
+#[derive(Clone, Debug)]
+pub struct Cell {
+    pub row: Row,
+    pub number: u32,
+}
+
+impl Cell {
+    /// Its name in the ledger, and that of its folder.
+    pub fn key(&self) -> String {
+        let bug = self.row.bug.as_ref().map_or("clean", |bug| bug.name);
+        let plan = self.row.plan.name.replace(['/', '\\'], ".");
+        format!("{plan}@{bug}@{}", self.number)
+    }
+}
+
+impl fmt::Display for Cell {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (plan, number) = (&self.row.plan.name, self.number + 1);
+        match &self.row.bug {
+            Some(bug) => write!(f, "{} under {plan}, run {number}", bug.name),
+            None => write!(f, "{plan} clean, run {number}"),
+        }
+    }
+}
+
+/// The part of the table to run.
+pub struct RowSelection<'a> {
+    /// The table's file. Its plans are relative to that directory.
+    pub table: &'a Path,
+    /// The bugs to run. An empty list selects all bugs.
+    pub bugs: &'a [String],
+    /// The plans to run. An empty list selects the plans in the table.
+    pub plans: &'a [PathBuf],
+    /// Whether each plan also runs without a bug.
+    pub clean: bool,
+}
+
+/// Returns the selected rows: bugs in the catalogue's order, then plans without a bug.
+pub fn rows(table: &Table, selection: &RowSelection<'_>) -> anyhow::Result<Vec<Row>> {
+    for bug in selection.bugs {
+        let entry = table.bugs.get(bug).ok_or_else(|| {
+            let known: Vec<_> = table.bugs.keys().map(String::as_str).collect();
+            let error = format!("there is no bug {bug}; `keyquake bugs` lists them");
+            names::unknown(error, bug, &known)
+        })?;
+        if let Some(why) = entry
+            .unreachable
+            .as_ref()
+            .filter(|_| selection.plans.is_empty())
+        {
+            anyhow::bail!("no plan shows {bug}: {why}");
+        }
+    }
+    let folder = selection.table.parent().unwrap_or(Path::new(""));
+    let given = selection.plans.iter();
+    let given: Vec<_> = given.map(|plan| NamedPlan::new(folder, plan)).collect();
+    let mut rows = Vec::new();
+    for info in bugs::catalogue() {
+        let named = selection.bugs.iter().any(|bug| bug == info.name);
+        if !named && !selection.bugs.is_empty() {
+            continue;
+        }
+        // A table names every bug of the catalogue.
+        let own = table.bugs[info.name].plans.iter();
+        let own = own.map(|plan| NamedPlan::new(folder, &folder.join(plan)));
+        let own: Vec<_> = own.collect();
+        let plans = match (named, given.is_empty()) {
+            (_, true) => own,
+            (true, false) => given.clone(),
+            (false, false) => own.into_iter().filter(|p| given.contains(p)).collect(),
+        };
+        let (name, breaks) = (info.name, info.breaks);
+        let bug = Some(SeededBug { name, breaks });
+        rows.extend(plans.into_iter().map(|plan| Row { bug, plan }));
+    }
+    if selection.clean {
+        let plans: BTreeSet<NamedPlan> = rows.iter().map(|row| row.plan.clone()).collect();
+        let plans = plans.into_iter().chain(given).collect::<BTreeSet<_>>();
+        rows.extend(plans.into_iter().map(|plan| Row { bug: None, plan }));
+    }
+    ensure!(
+        !rows.is_empty(),
+        "the table names no bug for these plans: name one with --bug, or ask for --clean"
+    );
+    Ok(rows)
+}
+
+/// Every run of these rows: the first run of each row comes first, so that early results cover all rows.
+pub fn cells(rows: &[Row], runs: u32) -> anyhow::Result<Vec<Trial<Cell>>> {
+    let mut cells = Vec::new();
+    for number in 0..runs {
+        for row in rows {
+            let mut plan = Plan::read(&row.plan.path)?;
+            ensure!(
+                plan.cluster.bugs.is_empty(),
+                "the plan {} has a bug in it: leave `bugs` out, the matrix puts them in",
+                row.plan.path.display()
+            );
+            plan.cluster.bugs = row.bug.iter().map(|bug| bug.name.to_owned()).collect();
+            // The runs of a row differ by their seeds.
+            plan.seed += u64::from(number);
+            let row = row.clone();
+            cells.push(Trial {
+                plan,
+                about: Cell { row, number },
+            });
+        }
+    }
+    Ok(cells)
+}

@@ -1,0 +1,118 @@
+//! The result of one run of a cell.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use keyquake_check::JudgedRun;
+use keyquake_findings::FindingContext;
+use keyquake_judge::Verdict;
+use keyquake_runner::RunErrorKind;
+use keyquake_trials::engine::{EndedTrial, Trial};
+use keyquake_trials::may_be_spoilt;
+use serde::{Deserialize, Serialize};
+
+use super::cells::Cell;
+use super::time_to_detection::seconds;
+
+/// The result of a run.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CellResult {
+    /// `None`: the suite failed, or refused the plan.
+    pub verdict: Option<Verdict>,
+    /// The violated invariants.
+    pub broken: Vec<String>,
+    /// Seconds until the invariant of the seeded bug was violated.
+    pub found_after_s: Option<f64>,
+    /// The reason for an unexpected result; empty for the expected one.
+    pub reason: String,
+}
+
+/// A run that has ended.
+pub struct CellRun {
+    /// `None` if it was stopped before its time.
+    pub result: Option<CellResult>,
+    pub folder: Option<PathBuf>,
+    /// Whether the runs beside it may have kept it from the expected result.
+    pub is_doubtful: bool,
+}
+
+impl CellRun {
+    pub fn of(trial: &Trial<Cell>, ended: EndedTrial) -> CellRun {
+        let took_s = ended.took.as_secs_f64();
+        match ended.run {
+            // A run that has lost its majority ends early as well, and shows why.
+            Ok(run) => {
+                let result = (!ended.was_stopped).then(|| CellResult::of(trial, &run, took_s));
+                let is_unexpected = result.as_ref().is_some_and(|one| !one.reason.is_empty());
+                let judgement = &run.judgement;
+                let anomalies = judgement.causes.iter().map(|cause| &*cause.anomaly);
+                CellRun {
+                    is_doubtful: ended.side_by_side > 1
+                        && is_unexpected
+                        && may_be_spoilt(Some(judgement.verdict), anomalies),
+                    result,
+                    folder: Some(run.folder.path().to_owned()),
+                }
+            }
+            Err(error) => CellRun {
+                result: (error.kind != RunErrorKind::Stopped).then(|| CellResult {
+                    verdict: None,
+                    broken: Vec::new(),
+                    found_after_s: None,
+                    reason: error.to_string(),
+                }),
+                folder: error.folder,
+                is_doubtful: false,
+            },
+        }
+    }
+}
+
+impl CellResult {
+    pub fn is_decided(&self) -> bool {
+        matches!(self.verdict, Some(Verdict::Valid | Verdict::Violated))
+    }
+
+    fn of(trial: &Trial<Cell>, run: &JudgedRun, took_s: f64) -> CellResult {
+        let (verdict, invariants) = (run.judgement.verdict, &run.judgement.invariants);
+        let broken = invariants
+            .iter()
+            .filter(|one| one.verdict == Verdict::Violated);
+        let bug = trial.about.row.bug.as_ref();
+        let own = bug.and_then(|bug| broken.clone().find(|one| one.id == bug.breaks));
+        let found_after_s = own.map(|own| {
+            let context = FindingContext::read(&run.folder.history(), &run.judgement);
+            let evidence = context.and_then(|context| seconds(&context, own));
+            evidence.unwrap_or(took_s)
+        });
+        let is_expected = match bug {
+            Some(_) => found_after_s.is_some(),
+            None => verdict == Verdict::Valid,
+        };
+        let reasons = invariants
+            .iter()
+            .filter(|one| one.verdict != Verdict::Valid);
+        let reasons: Vec<_> = reasons.map(ToString::to_string).collect();
+        CellResult {
+            verdict: Some(verdict),
+            broken: broken.map(|one| one.id.clone()).collect(),
+            found_after_s,
+            reason: match reasons.is_empty() {
+                _ if is_expected => String::new(),
+                true => format!("it ended {verdict}"),
+                false => reasons.join("\n"),
+            },
+        }
+    }
+}
+
+impl fmt::Display for CellResult {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.found_after_s, self.verdict) {
+            (Some(seconds), _) => write!(f, "found after {seconds:.1} s"),
+            (None, None) => f.write_str("failed"),
+            (None, Some(Verdict::Violated)) => write!(f, "violated: {}", self.broken.join(", ")),
+            (None, Some(verdict)) => verdict.fmt(f),
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Brings a finding back in an emulated machine, where a seed then shows it each time.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use keyquake_plan::Plan;
+use keyquake_results::{ExactRun, ExactSeed, Runs};
+use keyquake_runner::ExactRuns;
+use keyquake_trials::progress::say;
+use keyquake_trials::read::read_trial;
+
+use super::rate::Tally;
+use super::session::Session;
+use super::trials::PlanRunner;
+
+/// A finding that an exact run shows.
+pub struct ExactFinding {
+    pub run: ExactRun,
+    /// When the run shows it, if that has a time.
+    pub at: Option<Duration>,
+}
+
+/// Runs plans with up to `most` seeds, the same number for each, until one shows the finding, and then that again. `None`
+/// if none does.
+pub fn bring_back(
+    session: &mut Session,
+    plans: &[&Plan],
+    most: u32,
+) -> anyhow::Result<Option<ExactFinding>> {
+    use_seeds(session, (1..).map(ExactSeed::from))?;
+    let each = most.div_ceil(plans.len() as u32);
+    for plan in plans {
+        session.trials.left = each;
+        let needs_more =
+            |tally: Tally, under_way| tally.shown == 0 && tally.trials + under_way < each;
+        let plan = std::slice::from_ref(*plan);
+        if session.trials.run(plan, &needs_more)?[0].shown > 0 {
+            return prove(session, &plan[0]).map(Some);
+        }
+    }
+    Ok(None)
+}
+
+/// Runs the plan with a seed that has shown the finding before. `None` if it does not any more.
+pub fn show_again(
+    session: &mut Session,
+    plan: &Plan,
+    seed: ExactSeed,
+) -> anyhow::Result<Option<ExactFinding>> {
+    use_seeds(session, std::iter::once(seed))?;
+    session.trials.left = 1;
+    match session.trials.run_times(plan, 1)?.shown {
+        0 => Ok(None),
+        _ => prove(session, plan).map(Some),
+    }
+}
+
+/// Makes the run that has shown the finding again, and compares all that both left.
+fn prove(session: &mut Session, plan: &Plan) -> anyhow::Result<ExactFinding> {
+    let first = shown(session)?;
+    let seed = first.run.seed;
+    say(format_args!("seed {seed} shows it: running that again"));
+    use_seeds(session, std::iter::once(seed))?;
+    session.trials.left = 1;
+    session.trials.run_times(plan, 1)?;
+    let second = shown(session)?;
+    ensure!(
+        first.run == second.run,
+        "two runs with the seed {seed} are not the same, so the emulated machine does not work as it must on this \
+         computer; `keyquake replay` without --exact does without it"
+    );
+    Ok(second)
+}
+
+/// Lets the next trials take these seeds.
+pub fn use_seeds(
+    session: &mut Session,
+    seeds: impl Iterator<Item = ExactSeed> + Send + 'static,
+) -> anyhow::Result<()> {
+    session.trials.options.elsewhere = Some(Arc::new(ExactRuns::new(seeds)?));
+    Ok(())
+}
+
+/// The last run that has shown the finding.
+fn shown(session: &Session) -> anyhow::Result<ExactFinding> {
+    let path: &PathBuf = session
+        .trials
+        .shown
+        .as_ref()
+        .context("no run shows the finding")?;
+    let run = Runs::at(path).find(&path.to_string_lossy())?;
+    let record = read_trial(&run)?;
+    let sighting = record
+        .as_ref()
+        .and_then(|record| record.find(&session.subject.id));
+    let at = sighting
+        .and_then(|one| one.time_ns)
+        .map(Duration::from_nanos);
+    let run = run
+        .read_run()?
+        .exact
+        .context("the run was not made in an emulated machine")?;
+    Ok(ExactFinding { run, at })
+}

@@ -1,0 +1,68 @@
+//! How often replays of a plan showed a finding: `findings pin` writes it into the plan that it keeps.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::Context;
+use keyquake_plan::{Frequency, Plan};
+use keyquake_trials::ledger::Ledger;
+use keyquake_trials::work_dir::ledger_below;
+
+/// The work folder of replay, shrink and bisect.
+pub const FOLDER: &str = ".repeat";
+
+/// What comes between a plan and the job that ran it. No plan has such a line.
+const JOB: &str = "\njob ";
+
+/// The finding and the plan, without its `[must]`.
+fn key(finding: &str, plan: &Plan) -> anyhow::Result<String> {
+    let plan = Plan {
+        must: None,
+        ..plan.clone()
+    };
+    Ok(format!("{finding}\n{}", plan.to_toml()?))
+}
+
+/// Adds trials of a plan on the store that has the bug.
+pub fn add(ledger: &Path, finding: &str, plan: &Plan, more: Frequency) -> anyhow::Result<()> {
+    let ledger = Ledger::<Frequency>::open(ledger)?;
+    let key = key(finding, plan)?;
+    let before = ledger.all()?.get(&key).copied();
+    let (shown, trials) = before.map_or((0, 0), |before| (before.shown(), before.trials()));
+    let all = Frequency::new(shown + more.shown(), trials + more.trials());
+    ledger.put(&key, &all.unwrap_or(more))
+}
+
+/// Stores the trials of a job of many machines, in place of what was known of the same job.
+pub fn put_job(
+    results: &Path,
+    job: &str,
+    finding: &str,
+    plan: &Plan,
+    all: Frequency,
+) -> anyhow::Result<()> {
+    let path = ledger_below(results, FOLDER);
+    let folder = path.parent().unwrap_or(results);
+    fs::create_dir_all(folder).with_context(|| format!("failed to make {}", folder.display()))?;
+    let key = key(finding, plan)? + JOB + job;
+    Ledger::<Frequency>::open(&path)?.put(&key, &all)
+}
+
+/// The sum of all replays of a plan with these results.
+pub fn of(results: &Path, finding: &str, plan: &Plan) -> anyhow::Result<Option<Frequency>> {
+    let path = ledger_below(results, FOLDER);
+    if !path.is_file() {
+        return Ok(None);
+    }
+    let key = key(finding, plan)?;
+    let all = Ledger::<Frequency>::open(&path)?.all()?;
+    let is_of_plan = |entry: &&String| {
+        let rest = entry.strip_prefix(&key);
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(JOB))
+    };
+    let of_plan = all.iter().filter(|(entry, _)| is_of_plan(entry));
+    let (shown, trials) = of_plan.fold((0, 0), |(shown, trials), (_, one)| {
+        (shown + one.shown(), trials + one.trials())
+    });
+    Ok(Frequency::new(shown, trials))
+}

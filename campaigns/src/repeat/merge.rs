@@ -1,0 +1,47 @@
+//! Combines the shards of a replay into one reproduction rate.
+
+use std::path::Path;
+
+use keyquake_plan::Plan;
+use keyquake_runner::with_causes;
+use keyquake_trials::progress::warn;
+
+use super::answer::ReplayAnswer;
+use super::frequencies;
+use super::shard::ReplayWork;
+use super::subject::Subject;
+use crate::share::place::SharedPlace;
+use crate::share::planned::{PlannedShards, different_programs, read_job};
+
+/// Returns the result that one host would report for all trials of a job. Stores the rate of a complete job in
+/// `results`, for `keyquake findings pin`.
+pub fn merge(place: &SharedPlace, job: &str, results: &Path) -> anyhow::Result<ReplayAnswer> {
+    let found = read_job::<ReplayWork>(place, job)?;
+    let shards = PlannedShards::of(&found.sessions);
+    // The latest session defines the plan and the subject.
+    let mut all = shards.job.latest().work.clone();
+    for session in &shards.job.sessions {
+        all.take_over(&session.work);
+    }
+    let tally = all.tally();
+
+    let plan = Plan::parse(&all.outline.plan)?;
+    let mut subject = Subject::of_kept(all.subject.clone(), plan.clone())?;
+    subject.side_by_side = all.subject_side_by_side;
+    let mut answer = ReplayAnswer::new(&subject, &plan, tally, all.side_by_side)?;
+    answer.lacks = shards.lacks;
+    for (release, text) in different_programs(all.builds.iter()) {
+        answer.lacks.push(format!("release {release}: {text}"));
+    }
+    for object in &found.damaged {
+        answer.lacks.push(format!("can't be read: {object}"));
+    }
+    if all.is_unchanged
+        && answer.lacks.is_empty()
+        && let Some(frequency) = tally.frequency()
+        && let Err(error) = frequencies::put_job(results, job, &subject.id, &plan, frequency)
+    {
+        warn(with_causes(&error));
+    }
+    Ok(answer)
+}

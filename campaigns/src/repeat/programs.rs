@@ -1,0 +1,45 @@
+//! The programs of a stored run, so that its plan can be run on the same store again.
+
+use std::path::Path;
+
+use anyhow::ensure;
+use keyquake_docker::ImageSource;
+use keyquake_plan::{ClusterPlan, Programs, RuntimeName};
+use keyquake_results::{RunInfo, digest_file};
+use keyquake_trials::progress::warn;
+
+/// The programs and images of a run; an error if a program has changed.
+pub fn programs_of(run: &RunInfo, cluster: &ClusterPlan) -> anyhow::Result<Programs> {
+    let mut programs = Programs::default();
+    let is_built_in = keyquake_systems::system(cluster.system).is_built_in();
+    for binary in &run.binaries {
+        let path = Path::new(&binary.path);
+        let is_same = digest_file(path).is_ok_and(|digest| digest == binary.digest);
+        let releases = binary.releases.join(", ");
+        if is_built_in {
+            if !is_same {
+                warn(
+                    "the reference store is part of keyquake, and the run was made by another build of it",
+                );
+            }
+            continue;
+        }
+        ensure!(
+            is_same,
+            "the program of release {releases} is no longer at {} as it was (sha256 {}); give it with \
+             --binary {}=PATH",
+            path.display(),
+            binary.digest,
+            binary.releases.first().map_or("RELEASE", String::as_str)
+        );
+        for release in &binary.releases {
+            programs.add(Some(release), ImageSource::Program(path.to_owned()));
+        }
+    }
+    let has_images = cluster.runtime == RuntimeName::Docker && !is_built_in;
+    for image in run.images.iter().filter(|_| has_images) {
+        // An image that was made of a program is made of it again.
+        programs.add(Some(&image.release), ImageSource::Named(image.id.clone()));
+    }
+    Ok(programs)
+}

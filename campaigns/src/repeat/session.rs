@@ -1,0 +1,105 @@
+//! A session of replay, shrink or bisect: the finding, its trials, and their programs.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use keyquake_cluster::NetworkMode;
+use keyquake_plan::{Plan, Programs};
+use keyquake_results::ExactSeed;
+use keyquake_runner::{ExactRuns, with_causes};
+use keyquake_trials::clock;
+use keyquake_trials::progress::warn;
+use keyquake_trials::setup::TrialSetup;
+use keyquake_trials::width::Width;
+use keyquake_trials::work_dir::{WorkDir, keep};
+
+use super::frequencies::{self, FOLDER};
+use super::rate::Tally;
+use super::subject::Subject;
+use super::trials::Trials;
+
+/// Longer than any session.
+pub const NO_LIMIT: Duration = Duration::from_secs(365 * 24 * 3600);
+
+pub struct Session {
+    pub subject: Subject,
+    pub trials: Trials,
+    pub work_dir: WorkDir,
+    pub results: PathBuf,
+}
+
+impl Session {
+    /// Prepares at most `trials` trials, which must start within `time`. `exact` runs them in emulated machines.
+    pub fn open(
+        subject: Subject,
+        results: PathBuf,
+        exact: bool,
+        side_by_side: Option<u32>,
+        trials: u32,
+        time: Duration,
+    ) -> anyhow::Result<Session> {
+        let folder = (FOLDER, "replay, shrink or bisect");
+        // Emulated machines have networks and disks of their own.
+        let network = match exact {
+            true => NetworkMode::Loopback,
+            false => subject.plan.cluster.network,
+        };
+        let mut setup = TrialSetup::open(&results, folder, network, Programs::default())?;
+        let mounts_disks = subject.plan.mounts_disks() && !exact;
+        setup.begin(mounts_disks, "ending early, with what is known by now")?;
+        // A busy machine is slow as well: such a finding needs the machine for itself.
+        let alone = (subject.is_about_time && !exact).then_some(1);
+        // An emulated machine needs a whole processor.
+        let processors = thread::available_parallelism().map_or(1, |all| all.get() as u32);
+        let alone = alone.or(exact.then_some(processors));
+        if exact {
+            let seeds = (1..).map(ExactSeed::from);
+            setup.options.elsewhere = Some(Arc::new(ExactRuns::new(seeds)?));
+        }
+        let trials = Trials {
+            wanted: subject.id.clone(),
+            side_by_side: Width::fixed(side_by_side.or(alone)).now as u32,
+            options: setup.options,
+            progress: Arc::new(setup.progress),
+            until_found: false,
+            until: clock::now() + time,
+            left: trials,
+            done: 0,
+            found: 0,
+            shown: None,
+            share: None,
+        };
+        Ok(Session {
+            subject,
+            trials,
+            work_dir: setup.work_dir,
+            results,
+        })
+    }
+
+    /// Stores how often a plan showed the finding on the store that has the bug. A failure is only a warning.
+    pub fn remember(&self, plan: &Plan, tally: Tally) {
+        let Some(frequency) = tally.frequency() else {
+            return;
+        };
+        let added = frequencies::add(&self.work_dir.ledger(), &self.subject.id, plan, frequency);
+        if let Err(error) = added {
+            warn(with_causes(&error));
+        }
+    }
+
+    /// A folder for temporary files.
+    pub fn scratch(&self) -> PathBuf {
+        self.work_dir.results().join("programs")
+    }
+
+    /// Removes all runs, but for the last one that showed the finding if `keeps_last` is set.
+    pub fn close(self, keeps_last: bool) -> anyhow::Result<Option<PathBuf>> {
+        let last = self.trials.shown.filter(|_| keeps_last);
+        let kept = last.map(|run| keep(&run, &self.results)).transpose()?;
+        self.work_dir.end();
+        Ok(kept.map(|run| run.path().to_owned()))
+    }
+}

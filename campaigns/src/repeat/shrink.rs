@@ -1,0 +1,299 @@
+//! The smallest plan that still shows a finding.
+//!
+//! Each cut is first tried by a single trial, all of them side by side. Those that leave the finding there are made
+//! together, if a sequential test agrees; else by halves. A long schedule is first cut by quarters, because each trial
+//! of it takes long.
+
+use std::time::Duration;
+
+use keyquake_plan::Plan;
+
+use super::cuts::{Cut, cuts, faster, quarters, until, without, without_end};
+use super::rate::{ERROR, StillShown, Tally, UsefulRate};
+use super::trials::PlanRunner;
+
+/// Trials that measure the rate of the finding in the whole plan.
+const FIRST: u32 = 6;
+/// Seeds with which a smaller plan is tried.
+const SEEDS: u32 = 4;
+/// Seeds with which the whole plan is tried.
+const FIRST_SEEDS: u32 = 20;
+
+/// A search for the smallest plan.
+pub struct Shrinking<'a> {
+    pub trials: &'a mut dyn PlanRunner,
+    /// The smallest plan so far.
+    pub plan: Plan,
+    /// The trials that chose the plan. Their rate is too high, as luck chose too.
+    pub tally: Tally,
+    pub seen_at: Option<Duration>,
+    /// Whether each trial has a seed that repeats it.
+    pub is_exact: bool,
+    /// Called with each smaller plan.
+    pub tell: &'a dyn Fn(&Plan),
+}
+
+impl Shrinking<'_> {
+    /// Cuts until nothing more can be left out, or trials are used up. False if the finding does not come back at all.
+    pub fn shrink(&mut self) -> anyhow::Result<bool> {
+        // The plan's rest after the finding seldom matters, and all further trials are shorter without it.
+        let whole = self.plan.clone();
+        let short = self.seen_at.and_then(|seen_at| until(&whole, seen_at));
+        let short = short.or_else(|| without_end(&whole));
+        match self.is_exact {
+            true => self.find_seed(short, whole)?,
+            false => self.find_rate(short, whole)?,
+        }
+        let first = self.tally;
+        if first.shown == 0 {
+            return Ok(false);
+        }
+        let test = match self.is_exact {
+            true => StillShown::Once(SEEDS),
+            false => StillShown::Often(UsefulRate::beside(first)),
+        };
+        while self.cut(quarters(&self.plan), test)? {
+            self.try_plan(faster, test)?;
+        }
+        while self.try_plan(faster, test)? {}
+        // A rare finding may be missed by each single trial: then there is another round.
+        let rounds = (ERROR.ln() / (1.0 - first.rate()).ln()).ceil() as u32;
+        let mut in_vain = 0;
+        while in_vain < rounds && !self.trials.are_over() {
+            let single = cuts(&self.plan).into_iter().map(|cut| vec![cut]);
+            match self.cut(single.collect(), test)? {
+                true => in_vain = 0,
+                false => in_vain += 1,
+            }
+        }
+        while self.try_plan(faster, test)? {}
+        Ok(true)
+    }
+
+    /// Takes the short plan if it shows the finding often, or else the whole one.
+    fn find_rate(&mut self, short: Option<Plan>, whole: Plan) -> anyhow::Result<()> {
+        if let Some(short) = short {
+            self.plan = short;
+            self.measure(FIRST)?;
+        }
+        if 2 * self.tally.shown < FIRST {
+            (self.plan, self.tally) = (whole, Tally::default());
+            return self.measure(FIRST);
+        }
+        (self.tell)(&self.plan);
+        Ok(())
+    }
+
+    /// Takes the short plan if a seed shows the finding there, or else the whole one.
+    fn find_seed(&mut self, short: Option<Plan>, whole: Plan) -> anyhow::Result<()> {
+        let short = short.map(|plan| (plan, SEEDS));
+        for (plan, most) in short.into_iter().chain([(whole, FIRST_SEEDS)]) {
+            let needs_more =
+                |tally: Tally, under_way| tally.shown == 0 && tally.trials + under_way < most;
+            self.tally = self.trials.run(std::slice::from_ref(&plan), &needs_more)?[0];
+            self.plan = plan;
+            if self.tally.shown > 0 {
+                (self.tell)(&self.plan);
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs the plan until it has this many trials.
+    fn measure(&mut self, trials: u32) -> anyhow::Result<()> {
+        let missing = trials.saturating_sub(self.tally.trials);
+        self.tally += self.trials.run_times(&self.plan, missing)?;
+        Ok(())
+    }
+
+    /// Tries each group of cuts in one trial, and makes those that still showed the finding. False if the plan stays as
+    /// it is.
+    fn cut(&mut self, groups: Vec<Vec<Cut>>, test: StillShown) -> anyhow::Result<bool> {
+        let whole = self.plan.clone();
+        let possible = groups
+            .into_iter()
+            .filter_map(|group| without(&whole, &group).map(|plan| (group, plan)));
+        let (groups, plans): (Vec<_>, Vec<_>) = possible.unzip();
+        let once = |tally: Tally, under_way| tally.trials + under_way == 0;
+        let tallies = self.trials.run(&plans, &once)?;
+        let likely = groups.into_iter().zip(tallies);
+        let likely: Vec<Vec<Cut>> = likely
+            .filter(|(_, tally)| tally.shown > 0)
+            .map(|(group, _)| group)
+            .collect();
+        self.cut_most(&whole, &mut Vec::new(), &likely, test)?;
+        Ok(self.plan != whole)
+    }
+
+    /// Makes as many of these groups of cuts as possible without losing the finding.
+    fn cut_most(
+        &mut self,
+        whole: &Plan,
+        made: &mut Vec<Cut>,
+        more: &[Vec<Cut>],
+        test: StillShown,
+    ) -> anyhow::Result<()> {
+        if more.is_empty() || self.trials.are_over() {
+            return Ok(());
+        }
+        let all = [&made[..], &more.concat()].concat();
+        if let Some(plan) = without(whole, &all)
+            && self.take(plan, test)?
+        {
+            *made = all;
+            return Ok(());
+        }
+        if more.len() > 1 {
+            let (some, others) = more.split_at(more.len() / 2);
+            self.cut_most(whole, made, some, test)?;
+            self.cut_most(whole, made, others, test)?;
+        }
+        Ok(())
+    }
+
+    fn try_plan(
+        &mut self,
+        change: fn(&Plan) -> Option<Plan>,
+        test: StillShown,
+    ) -> anyhow::Result<bool> {
+        match change(&self.plan) {
+            Some(plan) => self.take(plan, test),
+            None => Ok(false),
+        }
+    }
+
+    /// Takes this plan if it shows the finding at a useful rate.
+    fn take(&mut self, plan: Plan, test: StillShown) -> anyhow::Result<bool> {
+        let needs_more = |tally: Tally, under_way: u32| {
+            // Running trials may decide the test.
+            let ended = Tally {
+                shown: tally.shown + under_way,
+                trials: tally.trials + under_way,
+                ..tally
+            };
+            test.decide(tally).is_none() && test.decide(ended) != Some(true)
+        };
+        let tally = self.trials.run(std::slice::from_ref(&plan), &needs_more)?[0];
+        let is_taken = test.decide(tally) == Some(true);
+        if is_taken {
+            (self.plan, self.tally) = (plan, tally);
+            (self.tell)(&self.plan);
+        }
+        Ok(is_taken)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::trials::NeedsMore;
+    use keyquake_nemesis::Dice;
+
+    use super::*;
+
+    /// A store with a bug that needs some of the faults, and shows in a part of the trials.
+    struct Simulated {
+        needs: Vec<Duration>,
+        percent: u64,
+        dice: Dice,
+        done: u32,
+    }
+
+    impl PlanRunner for Simulated {
+        fn run(&mut self, plans: &[Plan], needs_more: &NeedsMore) -> anyhow::Result<Vec<Tally>> {
+            let mut trial = |plan: &Plan| {
+                self.done += 1;
+                // Faults are told apart by how long they are held.
+                let has = |hold: &Duration| plan.faults.iter().any(|fault| fault.hold == *hold);
+                let comes = self.dice.below(100) < self.percent;
+                self.needs.iter().all(has) && comes
+            };
+            let tally = |plan: &Plan| {
+                let mut tally = Tally::default();
+                while needs_more(tally, 0) {
+                    tally += Tally {
+                        shown: u32::from(trial(plan)),
+                        valid: 0,
+                        trials: 1,
+                    };
+                }
+                tally
+            };
+            Ok(plans.iter().map(tally).collect())
+        }
+
+        fn are_over(&self) -> bool {
+            self.done > 2_000
+        }
+    }
+
+    #[test]
+    fn a_seed_that_shows_the_finding_is_measured_no_further() {
+        let text = "format = 1\nseed = 1\ntime = \"4s\"\n[cluster]\nsystem = \"reference\"\nnodes = 3\n\
+                    [[workloads]]\nname = \"register\"\n";
+        let trials = [true, false].map(|is_exact| {
+            let mut store = Simulated {
+                needs: Vec::new(),
+                percent: 100,
+                dice: Dice::new(*b"keyquake test of the small plans", 1),
+                done: 0,
+            };
+            let mut shrinking = Shrinking {
+                plan: Plan::parse(text).unwrap(),
+                tally: Tally::default(),
+                seen_at: None,
+                is_exact,
+                trials: &mut store,
+                tell: &|_| {},
+            };
+            assert!(shrinking.shrink().unwrap());
+            store.done
+        });
+        assert!(trials[0] + FIRST - 1 <= trials[1], "{trials:?}");
+    }
+
+    #[test]
+    fn a_bug_that_needs_two_of_twenty_faults_shrinks_to_those_two() {
+        let fault = |number: usize| {
+            let at = 1 + 4 * number;
+            format!(
+                "{{ at = \"{at}s\", for = \"{}ms\", fault = \"kill\", target = \"n1\" }},",
+                900 - number
+            )
+        };
+        let faults: String = (0..20).map(fault).collect();
+        let text = format!(
+            "format = 1\nseed = 1\ntime = \"90s\"\nfaults = [{faults}]\n[cluster]\nsystem = \"reference\"\n\
+             nodes = 3\n[[workloads]]\nname = \"register\"\n[[workloads]]\nname = \"append\"\n"
+        );
+        let (mut right, mut trials) = (0, 0);
+        for seed in 0..60 {
+            let held = |number: u64| Duration::from_millis(900 - number);
+            let needs = vec![held(seed % 20), held((seed * 7 + 3) % 20)];
+            let percent = [100, 70, 40][seed as usize % 3];
+            let mut store = Simulated {
+                needs: needs.clone(),
+                percent,
+                dice: Dice::new(*b"keyquake test of the small plans", seed),
+                done: 0,
+            };
+            let mut shrinking = Shrinking {
+                plan: Plan::parse(&text).unwrap(),
+                tally: Tally::default(),
+                seen_at: None,
+                is_exact: false,
+                trials: &mut store,
+                tell: &|_| {},
+            };
+            if shrinking.shrink().unwrap() {
+                let left = shrinking.plan.faults.iter();
+                let left: Vec<_> = left.map(|fault| fault.hold).collect();
+                let is_small = left.len() <= needs.len() && shrinking.plan.workloads.len() == 1;
+                right += u32::from(is_small && left.iter().all(|hold| needs.contains(hold)));
+            }
+            trials += store.done;
+        }
+        assert!(right >= 54, "{right} of 60");
+        assert!(trials < 60 * 200, "{} trials each", trials / 60);
+    }
+}

@@ -1,0 +1,32 @@
+//! A plan by its file, or by the run that it was executed in.
+
+use std::path::Path;
+
+use anyhow::Context;
+use keyquake_plan::Plan;
+use keyquake_results::{RunInfo, Runs};
+
+pub struct StoredPlan {
+    pub plan: Plan,
+    /// `None` for a plan from a file.
+    pub run: Option<RunInfo>,
+}
+
+impl StoredPlan {
+    /// `name` is a file or a run: id, prefix, `latest` or folder.
+    pub fn read(results: &Path, name: &Path) -> anyhow::Result<StoredPlan> {
+        let is_file_name = name.extension().is_some_and(|ending| ending == "toml");
+        if is_file_name || name.is_file() {
+            let plan = Plan::read(name)?;
+            return Ok(StoredPlan { plan, run: None });
+        }
+        let run = Runs::at(results).find(&name.to_string_lossy());
+        let run = run.with_context(|| format!("{} is neither a plan nor a run", name.display()))?;
+        let plan = Plan::parse(&run.read_plan()?)
+            .with_context(|| format!("the plan of run {} can't be used", run.id()))?;
+        Ok(StoredPlan {
+            plan,
+            run: Some(run.read_run()?),
+        })
+    }
+}

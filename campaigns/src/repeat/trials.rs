@@ -1,0 +1,190 @@
+//! Runs plans side by side, and counts the trials that show a finding.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Instant;
+
+use anyhow::bail;
+use keyquake_judge::Verdict;
+use keyquake_plan::Plan;
+use keyquake_runner::{RunOptions, with_causes};
+use keyquake_trials::engine::{EndedTrial, NextTrial, Trial, TrialQueue, run_all};
+use keyquake_trials::plan_features::features;
+use keyquake_trials::progress::{TrialProgress, log, say};
+use keyquake_trials::read::read_ended;
+use keyquake_trials::title::title;
+use keyquake_trials::width::Width;
+use keyquake_trials::work_dir::remove;
+use keyquake_trials::{TrialRecord, clock};
+
+use super::rate::Tally;
+use super::shard::ReplayWork;
+use crate::share::uploads::Uploads;
+
+/// After this many trials in a row without a verdict all are given up.
+const FAILURES: usize = 3;
+
+/// Whether a plan with this tally and this number of running trials needs another one.
+pub type NeedsMore<'a> = dyn Fn(Tally, u32) -> bool + 'a;
+
+/// Runs plans, and counts the trials that show the finding.
+pub trait PlanRunner {
+    /// Runs each plan as long as it needs more trials; those with the fewest come first.
+    fn run(&mut self, plans: &[Plan], needs_more: &NeedsMore) -> anyhow::Result<Vec<Tally>>;
+
+    fn run_times(&mut self, plan: &Plan, times: u32) -> anyhow::Result<Tally> {
+        let needs_more = |tally: Tally, under_way| tally.trials + under_way < times;
+        Ok(self.run(std::slice::from_ref(plan), &needs_more)?[0])
+    }
+
+    /// Whether time or trials are used up.
+    fn are_over(&self) -> bool;
+}
+
+/// The trials of one command.
+pub struct Trials {
+    /// The id of the finding.
+    pub wanted: String,
+    pub side_by_side: u32,
+    pub options: RunOptions,
+    pub progress: Arc<TrialProgress>,
+    /// Whether the first trial that shows the finding ends all others.
+    pub until_found: bool,
+    /// No trial begins after this.
+    pub until: Instant,
+    /// Trials that may still be made.
+    pub left: u32,
+    /// Trials that were made.
+    pub done: u32,
+    /// Those of them that showed the finding.
+    pub found: u32,
+    /// The last run that showed the finding.
+    pub shown: Option<PathBuf>,
+    /// Where the results of all shards meet.
+    pub share: Option<Uploads<ReplayWork>>,
+}
+
+impl PlanRunner for Trials {
+    fn are_over(&self) -> bool {
+        self.options.stop.is_stopped() || self.left == 0 || clock::now() >= self.until
+    }
+
+    fn run(&mut self, plans: &[Plan], needs_more: &NeedsMore) -> anyhow::Result<Vec<Tally>> {
+        let (options, progress) = (self.options.clone(), self.progress.clone());
+        let width = Width::fixed(Some(self.side_by_side));
+        let mut round = Round {
+            plans,
+            tallies: vec![(Tally::default(), 0); plans.len()],
+            needs_more,
+            failures: 0,
+            trials: self,
+        };
+        run_all(&mut round, width, &options, &progress)?;
+        Ok(round.tallies.into_iter().map(|(tally, _)| tally).collect())
+    }
+}
+
+/// Plans, each with its tally and the number of its running trials.
+struct Round<'a> {
+    plans: &'a [Plan],
+    tallies: Vec<(Tally, u32)>,
+    needs_more: &'a NeedsMore<'a>,
+    failures: usize,
+    trials: &'a mut Trials,
+}
+
+impl TrialQueue for Round<'_> {
+    /// The plan's place.
+    type About = usize;
+    /// `None` if the trial was stopped.
+    type Result = Result<Option<(TrialRecord, PathBuf)>, String>;
+
+    fn next(&mut self) -> anyhow::Result<NextTrial<usize>> {
+        if self.trials.are_over() {
+            return Ok(NextTrial::Nothing);
+        }
+        let open = self.tallies.iter().enumerate();
+        let open = open.filter(|(_, (tally, under_way))| (self.needs_more)(*tally, *under_way));
+        let next = open.min_by_key(|(_, (tally, under_way))| tally.trials + under_way);
+        let Some(at) = next.map(|(at, _)| at) else {
+            return Ok(NextTrial::Nothing);
+        };
+        self.tallies[at].1 += 1;
+        self.trials.left -= 1;
+        let plan = self.plans[at].clone();
+        Ok(NextTrial::Beside(Trial { plan, about: at }))
+    }
+
+    fn examine(_: &Trial<usize>, ended: EndedTrial) -> Self::Result {
+        let Some(run) = ended.finished() else {
+            return Ok(None);
+        };
+        let run = run.map_err(|error| error.to_string())?;
+        let folder = run.folder.path().to_owned();
+        let record = read_ended(&folder);
+        let record = record.map_err(|error| with_causes(&error))?;
+        Ok(Some((record, folder)))
+    }
+
+    fn name(trial: &Trial<usize>) -> String {
+        title(&features(&trial.plan))
+    }
+
+    fn results(&self) -> String {
+        let Trials {
+            done, found, left, ..
+        } = &*self.trials;
+        format!("{done} done, {found} of them with the finding, {left} to come at most")
+    }
+
+    fn done(&mut self, trial: Trial<usize>, result: Self::Result) -> anyhow::Result<()> {
+        let (tally, under_way) = &mut self.tallies[trial.about];
+        *under_way -= 1;
+        let (record, folder) = match result {
+            Ok(None) => return Ok(()),
+            Ok(Some(ended)) => ended,
+            Err(reason) => {
+                say(format_args!("a trial has no verdict: {reason}"));
+                self.failures += 1;
+                if self.failures == FAILURES {
+                    bail!("{FAILURES} trials had no verdict, the last one because: {reason}");
+                }
+                return Ok(());
+            }
+        };
+        self.failures = 0;
+        if self.trials.until_found && self.trials.found > 0 {
+            // It ended at the same moment as the one that has shown the finding.
+            return remove(&folder);
+        }
+        let shows = record.find(&self.trials.wanted).is_some();
+        let one = Tally {
+            shown: u32::from(shows),
+            valid: u32::from(record.verdict == Some(Verdict::Valid)),
+            trials: 1,
+        };
+        *tally += one;
+        if let Some(share) = &mut self.trials.share {
+            // A replay uploads only its tallies, because it deletes its runs.
+            share.update(None, |work| {
+                work.builds.extend(record.builds.iter().cloned());
+                work.done.insert(record.id.clone(), one);
+            });
+        }
+        self.trials.done += 1;
+        self.trials.found += u32::from(shows);
+        let what = if shows { "shows" } else { "does not show" };
+        log(format_args!(
+            "trial {} {what} the finding",
+            self.trials.done
+        ));
+        if shows && self.trials.until_found {
+            self.trials.options.stop.stop("the finding came back");
+        }
+        let old = match shows {
+            true => self.trials.shown.replace(folder),
+            false => Some(folder),
+        };
+        old.as_deref().map_or(Ok(()), remove)
+    }
+}

@@ -1,0 +1,38 @@
+//! Fetches runs from the share into the local results.
+
+use std::path::Path;
+
+use anyhow::Context;
+use keyquake_results::{RunFolder, Runs};
+use keyquake_trials::work_dir::{WorkDir, keep};
+
+use super::archive::{RunPart, unpack};
+use super::place::SharedPlace;
+
+/// The run, if something of it is new here. `object` names the object with a part of it.
+pub fn fetch_run(
+    place: &SharedPlace,
+    object: impl Fn(RunPart) -> String,
+    id: &str,
+    work_dir: &WorkDir,
+    results: &Path,
+) -> anyhow::Result<Option<RunFolder>> {
+    let folder = results.join(id);
+    let mut is_new = false;
+    if !folder.join("run.json").is_file() {
+        let archive = place.get(&object(RunPart::Results))?;
+        let archive = archive.context("it is not in the share")?;
+        let unpacked = work_dir.results().join(id);
+        unpack(&*archive, &unpacked)?;
+        keep(&unpacked, results)?;
+        is_new = true;
+    }
+    let run = Runs::at(results).find(id)?;
+    if !run.has_data()
+        && let Some(archive) = place.get(&object(RunPart::Data))?
+    {
+        unpack(&*archive, &folder)?;
+        is_new = true;
+    }
+    Ok(is_new.then_some(run))
+}

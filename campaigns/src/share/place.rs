@@ -1,0 +1,261 @@
+//! A place where machines leave their results for each other: a folder, or a bucket of S3.
+
+use std::future::Future;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{env, fs};
+
+use anyhow::{Context, bail, ensure};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use hyper::body::Bytes;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::buffered::BufWriter;
+use object_store::local::LocalFileSystem;
+use object_store::path::Path as Key;
+use object_store::{ObjectStore, ObjectStoreExt, RetryConfig};
+use tokio::io::AsyncWriteExt;
+use tokio::runtime::Runtime;
+
+use super::https::BucketConnector;
+
+/// How long one object may take. A session counts as dead only after a longer silence.
+const OBJECT: Duration = Duration::from_secs(120);
+/// Objects that are read at the same time.
+const SIDE_BY_SIDE: usize = 16;
+/// How often a request to a bucket is repeated.
+const RETRIES: usize = 3;
+
+/// Its objects have names with slashes, from the place itself.
+pub struct SharedPlace {
+    /// As the user wrote it.
+    name: String,
+    store: Arc<dyn ObjectStore>,
+    /// What comes before each name in a bucket.
+    prefix: Key,
+    runtime: Runtime,
+}
+
+/// An object in the list of a place.
+pub struct ListedObject {
+    pub name: String,
+    pub bytes: u64,
+}
+
+impl SharedPlace {
+    /// Opens `s3://BUCKET/PREFIX`, or a folder, which is made if only its last part is missing. Starts threads.
+    pub fn open(name: &str) -> anyhow::Result<SharedPlace> {
+        let (store, prefix) = match name.split_once("://") {
+            None => (folder(Path::new(name))?, ""),
+            Some(("s3", path)) => bucket(path)?,
+            Some(_) => bail!("the share {name} is neither a folder nor s3://BUCKET/PREFIX"),
+        };
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build();
+        Ok(SharedPlace {
+            name: name.to_owned(),
+            store,
+            prefix: Key::parse(prefix)
+                .with_context(|| format!("the share {name} has a wrong prefix"))?,
+            runtime: runtime.context("failed to start the async runtime")?,
+        })
+    }
+
+    /// Opens a place that something must have been left in.
+    pub fn existing(name: &str) -> anyhow::Result<SharedPlace> {
+        ensure!(
+            name.contains("://") || Path::new(name).is_dir(),
+            "there is no folder {name}, nor is it s3://BUCKET/PREFIX"
+        );
+        SharedPlace::open(name)
+    }
+
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Writes an object, whole or not at all.
+    pub fn put(&self, name: &str, content: Vec<u8>) -> anyhow::Result<()> {
+        let key = self.key(name);
+        let put = self.store.put(&key, content.into());
+        self.wait("write", name, async { put.await.map(drop) })
+    }
+
+    /// Writes the content of a file, in parts if it is long.
+    pub fn put_file(&self, name: &str, file: &Path) -> anyhow::Result<()> {
+        self.wait("write", name, async {
+            let mut content = tokio::fs::File::open(file).await?;
+            let mut object = BufWriter::new(self.store.clone(), self.key(name));
+            tokio::io::copy(&mut content, &mut object).await?;
+            object.shutdown().await
+        })
+    }
+
+    /// The content of an object; `None` if the place has no such object.
+    pub fn get(&self, name: &str) -> anyhow::Result<Option<Bytes>> {
+        self.wait("read", name, read(&*self.store, self.key(name)))
+    }
+
+    /// The contents of many objects, in their order. What can't be read is an error of its own.
+    pub fn get_all(&self, names: &[String]) -> Vec<anyhow::Result<Bytes>> {
+        let contents = names.iter().map(|name| async {
+            let content = read(&*self.store, self.key(name)).await;
+            content?.context("it was removed")
+        });
+        let contents = stream::iter(contents).buffered(SIDE_BY_SIDE);
+        self.runtime.block_on(contents.collect())
+    }
+
+    /// All objects below a name.
+    pub fn list(&self, below: &str) -> anyhow::Result<Vec<ListedObject>> {
+        let prefix = self.key(below);
+        let listed = self.store.list(Some(&prefix)).map_ok(|object| {
+            let own = object.location.prefix_match(&self.prefix);
+            let parts: Vec<String> = own
+                .into_iter()
+                .flatten()
+                .map(|part| part.as_ref().to_owned())
+                .collect();
+            ListedObject {
+                name: parts.join("/"),
+                bytes: object.size,
+            }
+        });
+        let mut listed = self.wait("list", below, listed.try_collect::<Vec<_>>())?;
+        listed.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(listed)
+    }
+
+    /// Removes an object, if there is one.
+    pub fn remove(&self, name: &str) -> anyhow::Result<()> {
+        let key = self.key(name);
+        self.wait("remove", name, async {
+            match self.store.delete(&key).await {
+                Err(object_store::Error::NotFound { .. }) => Ok(()),
+                removed => removed,
+            }
+        })
+    }
+
+    fn key(&self, name: &str) -> Key {
+        let parts = name.split('/').filter(|part| !part.is_empty());
+        parts.fold(self.prefix.clone(), |key, part| key.join(part))
+    }
+
+    fn wait<T, E: Into<anyhow::Error>>(
+        &self,
+        what: &str,
+        name: &str,
+        done: impl Future<Output = Result<T, E>>,
+    ) -> anyhow::Result<T> {
+        let limited = async { tokio::time::timeout(OBJECT, done).await };
+        let done = match self.runtime.block_on(limited) {
+            Ok(done) => done.map_err(Into::into),
+            Err(_) => Err(anyhow::anyhow!("it took more than {} s", OBJECT.as_secs())),
+        };
+        done.with_context(|| format!("failed to {what} {name} in the share {}", self.name))
+    }
+}
+
+async fn read(store: &dyn ObjectStore, key: Key) -> anyhow::Result<Option<Bytes>> {
+    match store.get(&key).await {
+        Err(object_store::Error::NotFound { .. }) => Ok(None),
+        found => Ok(Some(found?.bytes().await?)),
+    }
+}
+
+fn folder(path: &Path) -> anyhow::Result<Arc<dyn ObjectStore>> {
+    // A whole path that is missing is rather a disk that was not mounted.
+    match fs::create_dir(path) {
+        Err(error) if !path.is_dir() => Err(error).with_context(|| {
+            format!(
+                "there is no folder {} for the share, and it can't be made",
+                path.display()
+            )
+        })?,
+        _ => {}
+    }
+    Ok(Arc::new(LocalFileSystem::new_with_prefix(path)?))
+}
+
+/// The bucket at `BUCKET/PREFIX`, with its prefix. Address and credentials stand in the variables that all clients of S3
+/// read.
+fn bucket(path: &str) -> anyhow::Result<(Arc<dyn ObjectStore>, &str)> {
+    let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
+    ensure!(!bucket.is_empty(), "the share s3://{path} names no bucket");
+    let is_set = |name: &str| env::var_os(name).is_some_and(|value| !value.is_empty());
+    let has_credentials = [
+        "AWS_ACCESS_KEY_ID",
+        "AWS_WEB_IDENTITY_TOKEN_FILE",
+        "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+        "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+    ];
+    let asks_machine = env::var("AWS_EC2_METADATA_DISABLED").is_ok_and(|value| value == "true");
+    ensure!(
+        !asks_machine || has_credentials.into_iter().any(is_set),
+        "there are no credentials for the share s3://{path}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+    );
+    let builder = AmazonS3Builder::from_env().with_bucket_name(bucket);
+    let address = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
+    let mut address = address
+        .iter()
+        .filter_map(|key| builder.get_config_value(key));
+    let is_plain = address
+        .next()
+        .is_some_and(|address| address.starts_with("http://"));
+    let retries = RetryConfig {
+        max_retries: RETRIES,
+        ..RetryConfig::default()
+    };
+    let builder = builder
+        .with_http_connector(BucketConnector { is_plain })
+        .with_retry(retries);
+    let store = builder.build();
+    Ok((
+        Arc::new(store.with_context(|| format!("the share s3://{path} can't be used"))?),
+        prefix,
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn objects_in_a_folder_are_whole_files() {
+        let folder = tempfile::tempdir().unwrap();
+        let place = SharedPlace::open(folder.path().join("new").to_str().unwrap()).unwrap();
+        place.put("jobs/a b/1", b"one".to_vec()).unwrap();
+        place.put("jobs/a b/1", b"two".to_vec()).unwrap();
+        let file = folder.path().join("file");
+        fs::write(&file, vec![7; 100_000]).unwrap();
+        place.put_file("data/x", &file).unwrap();
+        let names = |below: &str| -> Vec<(String, u64)> {
+            let listed = place.list(below).unwrap().into_iter();
+            listed.map(|one| (one.name, one.bytes)).collect()
+        };
+        assert_eq!(names("jobs"), [("jobs/a b/1".to_owned(), 3)]);
+        assert_eq!(names("data"), [("data/x".to_owned(), 100_000)]);
+        assert_eq!(place.get("jobs/a b/1").unwrap().unwrap(), "two");
+        assert_eq!(place.get("jobs/2").unwrap(), None);
+        let all = place.get_all(&["jobs/a b/1".to_owned(), "jobs/2".to_owned()]);
+        assert!(all[0].is_ok() && all[1].is_err());
+        place.remove("data/x").unwrap();
+        place.remove("data/x").unwrap();
+        assert_eq!(names("data"), []);
+    }
+
+    #[test]
+    fn a_place_that_can_t_be_is_refused_in_words() {
+        for (name, why) in [
+            ("gs://bucket/x", "neither a folder nor s3://"),
+            ("s3:///x", "names no bucket"),
+            ("/none/such/folder", "there is no folder"),
+        ] {
+            let error = SharedPlace::open(name).err().expect("no such place");
+            assert!(format!("{error:#}").contains(why), "{error:#}");
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! Jobs with a fixed set of trials, which are gates and replays: resumes a shard, and determines what a job is missing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Instant;
+
+use anyhow::ensure;
+use keyquake_trials::progress::warn;
+use keyquake_trials::work_dir::WorkDir;
+
+use super::job::SharedJob;
+use super::jobs::Job;
+use super::kind::JobKind;
+use super::place::SharedPlace;
+use super::results::SharedResults;
+use super::session::{ShardSession, ShardWork};
+use super::uploads::{Uploader, Uploads};
+
+/// Starts a session. Also returns the work of the shard's earlier sessions, oldest first, which need not be repeated.
+///
+/// # Errors
+/// If the share is unreachable. Without it, the job cannot reach a verdict.
+pub fn resume<W: ShardWork>(
+    job: SharedJob,
+    place: SharedPlace,
+    work: W,
+    results: &Path,
+    work_dir: &WorkDir,
+) -> anyhow::Result<(Uploads<W>, Vec<W>)> {
+    let began = Instant::now();
+    let session = ShardSession::new(job.part.clone(), work);
+    let mut found = SharedResults::<W>::read(&place, Some(&job.part.job), |trials| trials)?;
+    for object in found.damaged {
+        warn(format_args!("skipping {object}"));
+    }
+    found.sessions.retain(|other| {
+        job.is_one_of_its_kind && other.part == job.part && other.is_compatible(&session)
+    });
+    let earlier: Vec<W> = found.sessions.into_iter().map(|other| other.work).collect();
+    job.tell(
+        BTreeSet::from_iter(earlier.iter().flat_map(W::runs)).len(),
+        began,
+    );
+    let mut uploader = Uploader::new(place, session, results, work_dir);
+    uploader.upload_records()?;
+    Ok((uploader.start(job), earlier))
+}
+
+/// Returns the names of all gates or replays in a share, ordered by the start of their latest session.
+pub fn job_names(place: &SharedPlace, kind: JobKind) -> anyhow::Result<Vec<String>> {
+    let mut latest: BTreeMap<String, String> = BTreeMap::new();
+    for object in place.list(kind.folder())? {
+        // The name contains the start time (see `ShardSession::prefix`), so no object has to be downloaded.
+        let parts: Vec<&str> = object.name.split('/').collect();
+        if let &[_, job, file] = parts.as_slice()
+            && let Some(began) = file.split('-').nth(1)
+        {
+            let known = latest.entry(job.to_owned()).or_default();
+            *known = began.to_owned().max(std::mem::take(known));
+        }
+    }
+    let mut jobs: Vec<String> = latest.keys().cloned().collect();
+    jobs.sort_by_key(|job| &latest[job]);
+    Ok(jobs)
+}
+
+/// Reads a job for merging.
+///
+/// # Errors
+/// If the share is unreachable, or the job has no readable session.
+pub fn read_job<W: ShardWork>(place: &SharedPlace, job: &str) -> anyhow::Result<SharedResults<W>> {
+    let found = SharedResults::read(place, Some(job), |trials| trials)?;
+    ensure!(
+        !found.sessions.is_empty(),
+        "no result of the {} {job} can be read: {}",
+        W::KIND,
+        Vec::from_iter(found.damaged.iter().map(ToString::to_string)).join("; ")
+    );
+    Ok(found)
+}
+
+/// The sessions that count towards the result of a job.
+pub struct PlannedShards<'a, W> {
+    /// The sessions that are compatible with the latest session.
+    pub job: Job<'a, W>,
+    /// The most advanced session of each shard that started. It includes the results of the shard's earlier sessions.
+    pub last: Vec<&'a ShardSession<W>>,
+    /// Messages about unfinished shards. The list is empty if the job is complete.
+    pub lacks: Vec<String>,
+}
+
+impl<'a, W: ShardWork> PlannedShards<'a, W> {
+    /// Selects from the sessions of one job, oldest first.
+    ///
+    /// # Panics
+    /// If `all` is empty.
+    pub fn of(all: &'a [ShardSession<W>]) -> Self {
+        let latest = all.last().expect("a job has a session");
+        let (sessions, others): (Vec<_>, Vec<_>) = all
+            .iter()
+            .partition(|session| session.is_compatible(latest));
+        let name = &latest.part.job;
+        let job = Job { name, sessions };
+        let mut last = Vec::new();
+        let (mut unstarted, mut unfinished, mut incompatible) =
+            (Vec::new(), Vec::new(), Vec::new());
+        for (number, sessions) in job.shards() {
+            let session = sessions
+                .into_iter()
+                .max_by_key(|one| (one.is_done, one.began));
+            match session {
+                Some(session) if session.is_done => {}
+                Some(_) => unfinished.push(number),
+                None if others
+                    .iter()
+                    .any(|other| other.part.shard.number() == number) =>
+                {
+                    incompatible.push(number)
+                }
+                None => unstarted.push(number),
+            }
+            last.extend(session);
+        }
+        let states = [
+            (unstarted, "never began"),
+            (
+                unfinished,
+                "did not come to their end: they died or are still at work",
+            ),
+            (
+                incompatible,
+                "were started with other options or files than the latest one",
+            ),
+        ];
+        let lacks = states
+            .iter()
+            .filter_map(|(numbers, state)| job.describe_shards(numbers, state))
+            .map(|shards| format!("{shards}; run them as parts of the job {name}"))
+            .collect();
+        PlannedShards { job, last, lacks }
+    }
+}
+
+/// Releases that had several programs in one job, in words: then its results are about no single build. Builds are
+/// releases with `+` between them, a space, and the digest of their program.
+pub fn different_programs<'a>(builds: impl Iterator<Item = &'a String>) -> Vec<(&'a str, String)> {
+    let mut digests: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for (releases, digest) in builds.filter_map(|build| build.split_once(' ')) {
+        for release in releases.split('+') {
+            digests.entry(release).or_default().insert(digest);
+        }
+    }
+    let several = digests.into_iter().filter(|(_, digests)| digests.len() > 1);
+    let several = several.map(|(release, digests)| {
+        let digests: Vec<&str> = digests.into_iter().collect();
+        let text = format!(
+            "the shards had different programs of it, so this is no verdict on one build: {}",
+            digests.join(", ")
+        );
+        (release, text)
+    });
+    several.collect()
+}

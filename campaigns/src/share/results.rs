@@ -1,0 +1,135 @@
+//! Reads the sessions and trial records that shards have uploaded.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use anyhow::bail;
+use keyquake_runner::with_causes;
+use keyquake_trials::{Segment, TrialRecord};
+use rayon::prelude::*;
+
+use super::kind::JobKind;
+use super::place::SharedPlace;
+use super::session::{ShardSession, ShardWork, is_segment};
+
+/// Objects that are read at once, so that not all records have to be in memory whole.
+const AT_ONCE: usize = 64;
+
+/// The content of a share. Only campaigns store trial records outside their sessions.
+pub struct SharedResults<W> {
+    /// The sessions, oldest first.
+    pub sessions: Vec<ShardSession<W>>,
+    /// By id, so that a record that came twice counts once.
+    pub trials: BTreeMap<String, TrialRecord>,
+    /// The trials with a run folder in the share.
+    pub stored: BTreeSet<String>,
+    /// The number of records by the prefix of their session.
+    pub records: BTreeMap<String, usize>,
+    /// Objects that can't be used, and why.
+    pub damaged: Vec<DamagedObject>,
+}
+
+pub struct DamagedObject {
+    pub name: String,
+    pub why: String,
+    /// Whether it is named as keyquake's: then results are missing.
+    pub is_ours: bool,
+}
+
+impl DamagedObject {
+    /// The job that it belongs to.
+    pub fn job(&self) -> Option<&str> {
+        self.name.split('/').nth(1)
+    }
+}
+
+impl fmt::Display for DamagedObject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.name, self.why)
+    }
+}
+
+enum Content<W> {
+    Session(Box<ShardSession<W>>),
+    Segment(Segment),
+}
+
+impl<W> Default for SharedResults<W> {
+    fn default() -> Self {
+        SharedResults {
+            sessions: Vec::new(),
+            trials: BTreeMap::new(),
+            stored: BTreeSet::new(),
+            records: BTreeMap::new(),
+            damaged: Vec::new(),
+        }
+    }
+}
+
+impl<W: ShardWork> SharedResults<W> {
+    /// Reads one job, or all jobs of this kind if `job` is `None`. `kept` receives the records of each object, and
+    /// returns those that stay in memory.
+    pub fn read(
+        place: &SharedPlace,
+        job: Option<&str>,
+        mut kept: impl FnMut(Vec<TrialRecord>) -> Vec<TrialRecord>,
+    ) -> anyhow::Result<Self> {
+        let prefix = [W::KIND.folder()].into_iter().chain(job);
+        let objects = place.list(&Vec::from_iter(prefix).join("/"))?;
+        let mut names: Vec<String> = objects.into_iter().map(|object| object.name).collect();
+        // Gates store their runs next to their sessions.
+        names.retain(|name| W::KIND == JobKind::Campaign || is_session::<W>(name));
+        let mut results = Self::default();
+        for names in names.chunks(AT_ONCE) {
+            let contents = place.get_all(names);
+            let read = names.par_iter().zip(contents).map(|(name, content)| {
+                let content = content.and_then(|bytes| read_object(name, &bytes));
+                (name, content)
+            });
+            for (name, content) in read.collect::<Vec<_>>() {
+                results.add(name, content, &mut kept);
+            }
+        }
+        results
+            .sessions
+            .sort_by_key(|session| (session.began, session.mark.clone()));
+        Ok(results)
+    }
+
+    fn add(
+        &mut self,
+        name: &str,
+        content: anyhow::Result<Content<W>>,
+        kept: &mut impl FnMut(Vec<TrialRecord>) -> Vec<TrialRecord>,
+    ) {
+        match content {
+            Ok(Content::Session(session)) => self.sessions.push(*session),
+            Ok(Content::Segment(segment)) => {
+                let folder = name.rsplit_once('/').map_or("", |(folder, _)| folder);
+                let records = self.records.entry(folder.to_owned()).or_default();
+                *records += segment.trials.len();
+                self.stored.extend(segment.stored);
+                let trials = kept(segment.trials).into_iter();
+                let trials = trials.map(|trial| (trial.id.clone(), trial));
+                self.trials.extend(trials);
+            }
+            Err(error) => self.damaged.push(DamagedObject {
+                why: with_causes(&error),
+                is_ours: is_session::<W>(name) || is_segment(name),
+                name: name.to_owned(),
+            }),
+        }
+    }
+}
+
+fn is_session<W: ShardWork>(name: &str) -> bool {
+    name.ends_with(W::KIND.session_suffix())
+}
+
+fn read_object<W: ShardWork>(name: &str, bytes: &[u8]) -> anyhow::Result<Content<W>> {
+    Ok(match name {
+        name if is_session::<W>(name) => Content::Session(Box::new(ShardSession::read(bytes)?)),
+        name if is_segment(name) => Content::Segment(Segment::read(bytes)?),
+        _ => bail!("it is not keyquake's"),
+    })
+}

@@ -1,0 +1,127 @@
+//! The state that one process of a shard stores in the share. A shard that runs again starts a new session.
+
+use anyhow::{Context, ensure};
+use jiff::{SignedDuration, Timestamp};
+use keyquake_findings::stable_hash;
+use keyquake_trials::{JobShard, clock};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::archive::RunPart;
+use super::kind::JobKind;
+
+const FORMAT: u32 = 1;
+/// A running session rewrites its object at least this often.
+pub const HEARTBEAT: SignedDuration = SignedDuration::from_secs(60);
+/// A session without a heartbeat for this long is considered dead.
+const HEARTBEAT_TIMEOUT: SignedDuration = SignedDuration::from_secs(5 * 60);
+
+/// The part of a session that is specific to campaigns, gates or replays.
+pub trait ShardWork: Clone + Send + Serialize + DeserializeOwned + 'static {
+    const KIND: JobKind;
+
+    /// Returns the definition of the job. Sessions with different outlines cannot be merged.
+    fn outline(&self) -> &impl Serialize {
+        &()
+    }
+
+    /// Returns the IDs of the runs whose results are stored in the session itself.
+    fn runs(&self) -> impl Iterator<Item = &str> {
+        std::iter::empty()
+    }
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ShardSession<W> {
+    pub format: u32,
+    /// A random suffix of the session's run IDs, which makes them unique across hosts.
+    pub mark: String,
+    #[serde(flatten)]
+    pub part: JobShard,
+    pub began: Timestamp,
+    /// The time of the last upload.
+    pub seen: Timestamp,
+    /// Whether the shard finished its trials and uploaded all results.
+    #[serde(default)]
+    pub is_done: bool,
+    #[serde(flatten)]
+    pub work: W,
+}
+
+impl<W: ShardWork> ShardSession<W> {
+    /// Returns a session that starts at the current time.
+    pub fn new(part: JobShard, work: W) -> Self {
+        let now = clock::timestamp();
+        ShardSession {
+            format: FORMAT,
+            mark: format!("{:05x}", rand::random::<u32>() >> 12),
+            part,
+            began: now,
+            seen: now,
+            is_done: false,
+            work,
+        }
+    }
+
+    /// Returns the common prefix of the session's object names.
+    pub fn prefix(&self) -> String {
+        let JobShard { job, shard } = &self.part;
+        let (kind, number) = (W::KIND.folder(), shard.number());
+        let began = self.began.strftime("%Y%m%dT%H%M%SZ");
+        format!("{kind}/{job}/{number:04}-{began}-{}", self.mark)
+    }
+
+    /// Returns the name of the object that stores the session.
+    pub fn object(&self) -> String {
+        self.prefix() + W::KIND.session_suffix()
+    }
+
+    /// Returns the name of the session's nth object of trial records.
+    pub fn segment(&self, number: usize) -> String {
+        format!("{}/trials-{number:04}.json.zst", self.prefix())
+    }
+
+    /// Returns the name of the object that stores a part of a run.
+    pub fn run_object(&self, part: RunPart, run: &str) -> String {
+        match W::KIND {
+            // All campaigns in a share have one set of findings and one storage limit.
+            JobKind::Campaign => part.object(run),
+            kind => format!("{}/{}/{}", kind.folder(), self.part.job, part.object(run)),
+        }
+    }
+
+    /// Returns whether both sessions split the same trials of one job into the same number of shards.
+    pub fn is_compatible(&self, other: &Self) -> bool {
+        let definition = |session: &Self| {
+            let outline = serde_json::to_vec(session.work.outline()).unwrap_or_default();
+            (session.part.shard.total(), stable_hash(&outline))
+        };
+        self.part.job == other.part.job && definition(self) == definition(other)
+    }
+
+    /// Returns whether the session may still be running.
+    pub fn is_alive(&self, now: Timestamp) -> bool {
+        !self.is_done && now.duration_since(self.seen) < HEARTBEAT_TIMEOUT
+    }
+
+    pub fn read(bytes: &[u8]) -> anyhow::Result<Self> {
+        let session: Self = serde_json::from_slice(bytes).context("it is damaged")?;
+        ensure!(
+            session.format <= FORMAT,
+            "it has format {}, this keyquake knows up to {FORMAT}",
+            session.format
+        );
+        // A run ID becomes the name of a local directory.
+        ensure!(
+            !session.work.runs().any(|id| id.contains('/')),
+            "it is damaged"
+        );
+        Ok(session)
+    }
+}
+
+/// Returns whether an object name denotes trial records.
+pub fn is_segment(object: &str) -> bool {
+    let name = object.rsplit('/').next().unwrap_or_default();
+    name.starts_with("trials-") && name.ends_with(".json.zst")
+}

@@ -1,0 +1,302 @@
+//! Uploads a session and its runs in the background. Results that cannot be uploaded remain in the local results.
+
+use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use keyquake_judge::Verdict;
+use keyquake_results::{RunFolder, Runs, counted};
+use keyquake_runner::with_causes;
+use keyquake_trials::progress::say;
+use keyquake_trials::work_dir::WorkDir;
+use keyquake_trials::{Segment, TrialRecord, clock};
+
+use super::archive::{RunPart, pack};
+use super::job::SharedJob;
+use super::place::SharedPlace;
+use super::room::SharedRoom;
+use super::session::{HEARTBEAT, ShardSession, ShardWork};
+
+/// The maximum number of records in one object. The last object is rewritten after each trial.
+const SEGMENT: usize = 250;
+/// The number of attempts at each upload after the last trial, and the delay between them.
+const ATTEMPTS: usize = 3;
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// A handle to the upload thread.
+pub struct Uploads<W> {
+    job: SharedJob,
+    /// The suffix that the session's run IDs must have.
+    pub mark: String,
+    work: W,
+    inbox: Sender<Message<W>>,
+    worker: JoinHandle<anyhow::Result<()>>,
+}
+
+enum Message<W> {
+    Update(W, Option<Box<TrialRecord>>),
+    End { is_done: bool },
+}
+
+/// The state of the upload thread.
+pub struct Uploader<W> {
+    place: SharedPlace,
+    session: ShardSession<W>,
+    /// The directory of the local runs.
+    results: PathBuf,
+    /// The temporary file for the archive of a run.
+    packed: PathBuf,
+    /// `None` for gates and replays, which have few enough trials to store them in the session.
+    ledger: Option<SharedLedger>,
+    /// Whether the session or the records changed since their last upload.
+    is_changed: bool,
+    /// The trials whose runs are not uploaded yet.
+    runs: VecDeque<TrialRecord>,
+    /// Whether the last upload failed.
+    is_unreachable: bool,
+}
+
+/// The trial records of a campaign's session, and the storage limit for its runs.
+struct SharedLedger {
+    /// The segments that may differ from the share. New records go into the last segment, which always exists.
+    segments: VecDeque<Segment>,
+    /// The number of the first segment in `segments`.
+    first: usize,
+    room: SharedRoom,
+}
+
+impl<W: ShardWork> Uploads<W> {
+    /// Changes the session and schedules its upload, followed by the run of `trial` from the local results.
+    pub fn update(&mut self, trial: Option<&TrialRecord>, change: impl FnOnce(&mut W)) {
+        change(&mut self.work);
+        let trial = trial.cloned().map(Box::new);
+        // If the thread has panicked, `end` reports it.
+        let _ = self.inbox.send(Message::Update(self.work.clone(), trial));
+    }
+
+    /// Waits for the remaining uploads. `is_done` is false if the shard was interrupted.
+    ///
+    /// # Errors
+    /// If the shard must run again, because it was interrupted or the share is unreachable.
+    pub fn end(self, is_done: bool) -> anyhow::Result<()> {
+        let _ = self.inbox.send(Message::End { is_done });
+        let joined = self.worker.join();
+        let uploaded =
+            joined.unwrap_or_else(|_| bail!("the last results may be missing in the share"));
+        self.job.check_end(uploaded, is_done)
+    }
+}
+
+impl<W: ShardWork> Uploader<W> {
+    pub fn new(
+        place: SharedPlace,
+        session: ShardSession<W>,
+        results: &Path,
+        work_dir: &WorkDir,
+    ) -> Self {
+        Uploader {
+            place,
+            session,
+            results: results.to_owned(),
+            packed: work_dir.results().join("packed"),
+            ledger: None,
+            is_changed: true,
+            runs: VecDeque::new(),
+            is_unreachable: false,
+        }
+    }
+
+    /// Also uploads the record of each trial, and limits the data of runs to `room`.
+    pub fn with_ledger(mut self, room: SharedRoom) -> Self {
+        self.ledger = Some(SharedLedger {
+            segments: [Segment::default()].into(),
+            first: 1,
+            room,
+        });
+        self
+    }
+
+    /// Starts the upload thread.
+    pub fn start(self, job: SharedJob) -> Uploads<W> {
+        let (inbox, messages) = mpsc::channel();
+        Uploads {
+            job,
+            mark: self.session.mark.clone(),
+            work: self.session.work.clone(),
+            inbox,
+            worker: thread::spawn(move || self.run(&messages)),
+        }
+    }
+
+    fn run(mut self, messages: &Receiver<Message<W>>) -> anyhow::Result<()> {
+        let is_done = loop {
+            let has_work = self.has_work();
+            let timeout = match has_work && !self.is_unreachable {
+                true => Duration::ZERO,
+                false => HEARTBEAT.unsigned_abs(),
+            };
+            match messages.recv_timeout(timeout) {
+                Ok(Message::End { is_done }) => break is_done,
+                Ok(Message::Update(work, trial)) => {
+                    (self.session.work, self.is_changed) = (work, true);
+                    if let Some(trial) = trial {
+                        self.enqueue(*trial);
+                    }
+                }
+                Err(RecvTimeoutError::Timeout) => {
+                    // An idle session is rewritten as a heartbeat.
+                    self.is_changed |= !has_work;
+                    // A failed upload stays queued, and is retried later.
+                    let _ = self.step();
+                }
+                Err(RecvTimeoutError::Disconnected) => return Ok(()),
+            }
+        };
+        if !self.runs.is_empty() {
+            let runs = counted(self.runs.len() as u64, "run");
+            say(format_args!(
+                "uploading {runs} to the share {}",
+                self.place.name()
+            ));
+        }
+        self.flush()?;
+        // This flag is uploaded last. A campaign that is rerun after a finished session gets its full time again.
+        (self.session.is_done, self.is_changed) = (is_done, true);
+        self.flush()
+    }
+
+    fn flush(&mut self) -> anyhow::Result<()> {
+        while self.has_work() {
+            let mut uploaded = self.step();
+            for _ in 1..ATTEMPTS {
+                if uploaded.is_err() {
+                    clock::sleep(RETRY_DELAY);
+                    uploaded = self.step();
+                }
+            }
+            uploaded.with_context(|| self.describe_pending())?;
+        }
+        Ok(())
+    }
+
+    fn has_work(&self) -> bool {
+        self.is_changed || !self.runs.is_empty()
+    }
+
+    fn describe_pending(&self) -> String {
+        if self.ledger.is_none() {
+            return "not all of its results are in the share".to_owned();
+        }
+        let what = match self.runs.len() as u64 {
+            0 => "the last results are".to_owned(),
+            1 => "1 trial is".to_owned(),
+            left => format!("{} are", counted(left, "trial")),
+        };
+        format!(
+            "{what} not in the share {}; the next campaign will upload them from {}",
+            self.place.name(),
+            self.results.display()
+        )
+    }
+
+    fn enqueue(&mut self, trial: TrialRecord) {
+        if let Some(SharedLedger { segments, .. }) = &mut self.ledger {
+            if segments
+                .back()
+                .is_none_or(|last| last.trials.len() >= SEGMENT)
+            {
+                segments.push_back(Segment::default());
+            }
+            let segment = segments.back_mut().expect("a segment exists");
+            segment.trials.push(trial.clone());
+        }
+        self.runs.push_back(trial);
+    }
+
+    /// Uploads the records if they changed, and otherwise the next run. Records come first because the verdict needs
+    /// only them: a trial counts even if the process is killed before its run is uploaded.
+    fn step(&mut self) -> anyhow::Result<()> {
+        let uploaded = match self.is_changed {
+            true => self.upload_records(),
+            false => self.upload_next_run(),
+        };
+        if let Err(error) = &uploaded
+            && !self.is_unreachable
+        {
+            let error = with_causes(error);
+            say(format_args!("warning: {error}; the upload will be retried"));
+        }
+        self.is_unreachable = uploaded.is_err();
+        uploaded
+    }
+
+    /// Uploads the trial records and the session, without retries.
+    pub fn upload_records(&mut self) -> anyhow::Result<()> {
+        let Uploader { place, session, .. } = self;
+        while let Some(ledger) = &mut self.ledger {
+            let segment = &ledger.segments[0];
+            if !segment.trials.is_empty() || !segment.stored.is_empty() {
+                place.put(&session.segment(ledger.first), segment.to_bytes()?)?;
+            }
+            if ledger.segments.len() == 1 {
+                break;
+            }
+            ledger.segments.pop_front();
+            ledger.first += 1;
+        }
+        session.seen = clock::timestamp();
+        place.put(&session.object(), serde_json::to_vec_pretty(session)?)?;
+        self.is_changed = false;
+        Ok(())
+    }
+
+    fn upload_next_run(&mut self) -> anyhow::Result<()> {
+        let Some(trial) = self.runs.front().cloned() else {
+            return Ok(());
+        };
+        // A run may have been deleted.
+        if let Ok(run) = Runs::at(&self.results).find(&trial.id) {
+            self.upload_part(&run, RunPart::Results)?;
+            let needs_data = match &self.ledger {
+                Some(ledger) => run.has_data() && ledger.room.wants(&trial),
+                None => trial.verdict != Some(Verdict::Valid),
+            };
+            if needs_data
+                && let Some(bytes) = self.upload_part(&run, RunPart::Data)?
+                && let Some(ledger) = &mut self.ledger
+            {
+                for id in ledger.room.add(&trial, bytes) {
+                    self.place.remove(&RunPart::Data.object(&id))?;
+                }
+            }
+            if let Some(segment) = self
+                .ledger
+                .as_mut()
+                .and_then(|ledger| ledger.segments.back_mut())
+            {
+                segment.stored.insert(trial.id);
+                self.is_changed = true;
+            }
+        }
+        self.runs.pop_front();
+        Ok(())
+    }
+
+    /// Returns the size of the uploaded archive, or `None` if the run could not be archived.
+    fn upload_part(&self, run: &RunFolder, part: RunPart) -> anyhow::Result<Option<u64>> {
+        if let Err(error) = pack(run, part, &self.packed) {
+            // A campaign may delete the data concurrently to free disk space.
+            if part == RunPart::Results || run.has_data() {
+                say(format_args!("warning: {}", with_causes(&error)));
+            }
+            return Ok(None);
+        }
+        let bytes = self.packed.metadata()?.len();
+        self.place
+            .put_file(&self.session.run_object(part, run.id()), &self.packed)?;
+        Ok(Some(bytes))
+    }
+}

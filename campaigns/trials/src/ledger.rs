@@ -1,0 +1,234 @@
+//! Results of trials in an embedded database. Each entry is synced, so that a killed process loses none.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::ErrorKind;
+use std::marker::PhantomData;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use keyquake_plan::Frequency;
+use rayon::prelude::*;
+use redb::backends::InMemoryBackend;
+use redb::{
+    Builder, Database, DatabaseError, ReadableDatabase, ReadableTable, StorageBackend,
+    StorageError, TableDefinition, TableError,
+};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::progress::warn;
+use crate::TrialRecord;
+
+/// Entries as JSON by key. Another format has to get another name; its entries are made anew.
+const ENTRIES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("entries 1");
+/// Entries that are read side by side.
+const AT_ONCE: usize = 10_000;
+/// Copies that are tried: one that is taken while the owner writes may be torn.
+const COPIES: usize = 3;
+
+/// What a ledger holds.
+pub trait LedgerEntry: Serialize + DeserializeOwned + Send {
+    /// `None` if this version can't read it.
+    fn read(json: &[u8]) -> Option<Self> {
+        serde_json::from_slice(json).ok()
+    }
+
+    fn to_json(&self) -> serde_json::Result<Vec<u8>> {
+        serde_json::to_vec(self)
+    }
+}
+
+impl LedgerEntry for Frequency {}
+
+impl LedgerEntry for TrialRecord {
+    fn read(json: &[u8]) -> Option<TrialRecord> {
+        TrialRecord::read(json)
+    }
+
+    fn to_json(&self) -> serde_json::Result<Vec<u8>> {
+        TrialRecord::to_json(self)
+    }
+}
+
+pub struct Ledger<E> {
+    path: PathBuf,
+    database: Database,
+    _entries: PhantomData<E>,
+}
+
+impl<E: LedgerEntry> Ledger<E> {
+    /// Opens or makes the database in a file. A damaged one is put aside, as all entries can be made again.
+    pub fn open(path: &Path) -> anyhow::Result<Ledger<E>> {
+        let database = match Database::create(path) {
+            Err(error) if is_damage(&error) && path.is_file() => {
+                let aside = free_name(path);
+                fs::rename(path, &aside)
+                    .with_context(|| format!("failed to put {} aside", path.display()))?;
+                warn(format_args!(
+                    "the ledger {} is damaged ({error}); it is kept as {}, and a new one is made",
+                    path.display(),
+                    aside.display()
+                ));
+                Database::create(path)
+            }
+            opened => opened,
+        };
+        let database =
+            database.with_context(|| format!("failed to open the ledger {}", path.display()))?;
+        Ok(Ledger {
+            path: path.to_owned(),
+            database,
+            _entries: PhantomData,
+        })
+    }
+
+    /// Reads a ledger that another process may be writing to: nothing is locked or changed.
+    pub fn look(path: &Path) -> anyhow::Result<BTreeMap<String, E>> {
+        let read = || -> anyhow::Result<BTreeMap<String, E>> {
+            let copy = InMemoryBackend::new();
+            let bytes = fs::read(path)?;
+            copy.set_len(bytes.len() as u64)?;
+            copy.write(0, &bytes)?;
+            drop(bytes);
+            entries(&Builder::new().create_with_backend(copy)?)
+        };
+        let mut copies = (0..COPIES).map(|_| read());
+        let first = copies.find(Result::is_ok).unwrap_or_else(read);
+        first.with_context(|| format!("failed to read the ledger {}", path.display()))
+    }
+
+    /// All entries, without those that this version can't read.
+    pub fn all(&self) -> anyhow::Result<BTreeMap<String, E>> {
+        entries(&self.database).with_context(|| self.failed("read"))
+    }
+
+    /// Adds or replaces an entry; synced to the disk.
+    pub fn put(&self, key: &str, entry: &E) -> anyhow::Result<()> {
+        self.put_all(std::iter::once((key, entry)))
+    }
+
+    /// Adds or replaces entries, all of them or none; synced to the disk.
+    pub fn put_all<'a>(&self, entries: impl Iterator<Item = (&'a str, &'a E)>) -> anyhow::Result<()>
+    where
+        E: 'a,
+    {
+        let write = || -> anyhow::Result<()> {
+            let writing = self.database.begin_write()?;
+            let mut table = writing.open_table(ENTRIES)?;
+            for (key, entry) in entries {
+                table.insert(key, entry.to_json()?.as_slice())?;
+            }
+            drop(table);
+            Ok(writing.commit()?)
+        };
+        write().with_context(|| self.failed("write"))
+    }
+
+    fn failed(&self, what: &str) -> String {
+        format!("failed to {what} the ledger {}", self.path.display())
+    }
+}
+
+fn entries<E: LedgerEntry>(database: &Database) -> anyhow::Result<BTreeMap<String, E>> {
+    let table = match database.begin_read()?.open_table(ENTRIES) {
+        Err(TableError::TableDoesNotExist(_)) => return Ok(BTreeMap::new()),
+        table => table?,
+    };
+    let mut all = BTreeMap::new();
+    let mut table = table.iter()?;
+    loop {
+        let texts = table.by_ref().take(AT_ONCE).map(|entry| {
+            let (key, value) = entry?;
+            Ok((key.value().to_owned(), value.value().to_owned()))
+        });
+        let texts: Vec<(String, Vec<u8>)> = texts.collect::<Result<_, StorageError>>()?;
+        if texts.is_empty() {
+            return Ok(all);
+        }
+        let entries = texts.into_par_iter();
+        let entries = entries.filter_map(|(key, text)| Some((key, E::read(&text)?)));
+        all.extend(entries.collect::<Vec<_>>());
+    }
+}
+
+/// Whether the file itself is damaged. A missing right, a full disk or too many open files are no damage.
+fn is_damage(error: &DatabaseError) -> bool {
+    match error {
+        DatabaseError::Storage(StorageError::Corrupted(_)) | DatabaseError::UpgradeRequired(_) => {
+            true
+        }
+        // The error of redb for a file that is no database.
+        DatabaseError::Storage(StorageError::Io(error)) => error.kind() == ErrorKind::InvalidData,
+        _ => false,
+    }
+}
+
+/// An unused name for a damaged file.
+fn free_name(path: &Path) -> PathBuf {
+    let numbered = (2..).map(|number| path.with_extension(format!("damaged-{number}")));
+    let mut names = std::iter::once(path.with_extension("damaged")).chain(numbered);
+    let free = names.find(|name| !name.exists());
+    free.unwrap_or_else(|| path.with_extension("damaged"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl LedgerEntry for u32 {}
+
+    #[test]
+    fn entries_outlast_the_process_and_damage_costs_no_more_than_them() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("ledger.redb");
+        let open = || Ledger::<u32>::open(&path).unwrap();
+        open().put("a", &1).unwrap();
+        open().put("b", &2).unwrap();
+        open().put("a", &3).unwrap();
+        let expected = BTreeMap::from([("a".to_owned(), 3), ("b".to_owned(), 2)]);
+        assert_eq!(open().all().unwrap(), expected);
+        let ledger = open();
+        let error = Ledger::<u32>::open(&path).err().expect("one at a time");
+        assert!(format!("{error:#}").contains("ledger.redb"), "{error:#}");
+        drop(ledger);
+        for content in ["no database", "nor this"] {
+            fs::write(&path, content).unwrap();
+            assert_eq!(open().all().unwrap(), BTreeMap::new());
+        }
+        let aside = |name: &str| fs::read_to_string(folder.path().join(name)).unwrap();
+        assert_eq!(aside("ledger.damaged"), "no database");
+        assert_eq!(aside("ledger.damaged-2"), "nor this");
+    }
+
+    #[test]
+    fn a_ledger_in_use_can_be_read_and_stays_as_it_is() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("ledger.redb");
+        let ledger = Ledger::<u32>::open(&path).unwrap();
+        ledger.put("a", &1).unwrap();
+        let before = fs::read(&path).unwrap();
+        let expected = BTreeMap::from([("a".to_owned(), 1)]);
+        assert_eq!(Ledger::<u32>::look(&path).unwrap(), expected);
+        assert_eq!(fs::read(&path).unwrap(), before);
+        assert!(Ledger::<u32>::look(&folder.path().join("none")).is_err());
+    }
+
+    #[test]
+    fn only_damage_puts_a_ledger_aside() {
+        let io = |kind: ErrorKind| DatabaseError::Storage(StorageError::Io(kind.into()));
+        for kind in [
+            ErrorKind::PermissionDenied,
+            ErrorKind::StorageFull,
+            ErrorKind::ReadOnlyFilesystem,
+            ErrorKind::Other,
+        ] {
+            assert!(!is_damage(&io(kind)), "{kind}");
+        }
+        let too_many_files = std::io::Error::from_raw_os_error(24);
+        assert!(!is_damage(&DatabaseError::Storage(too_many_files.into())));
+        assert!(!is_damage(&DatabaseError::DatabaseAlreadyOpen));
+        let corrupted = StorageError::Corrupted("a page".to_owned());
+        assert!(is_damage(&DatabaseError::Storage(corrupted)));
+    }
+}

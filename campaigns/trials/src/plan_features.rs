@@ -1,0 +1,149 @@
+//! The features of a plan: a word for each release, fault, workload and setting, and for what it brings about. Expected
+//! outcomes of steps have a colon: there are too many to combine each with all other features.
+
+use std::collections::BTreeSet;
+
+use keyquake_nemesis::Trigger;
+use keyquake_plan::Plan;
+use keyquake_plan::draw::{expected_events, expected_outcomes};
+use keyquake_workloads::Load;
+
+use crate::Features;
+
+/// From these numbers on, a plan brings about some events of a kind, or many.
+const SOME: f64 = 0.5;
+const MANY: f64 = 3.0;
+
+/// Seeded bugs are no features: a campaign has to find them.
+pub fn features(plan: &Plan) -> Features {
+    let cluster = &plan.cluster;
+    let mut all = BTreeSet::new();
+    let mut add = |kind: &str, what: &str| {
+        all.insert(format!("{kind} {what}"));
+    };
+    let mut releases: BTreeSet<&str> = cluster.releases.values().map(String::as_str).collect();
+    if releases.len() < usize::from(cluster.nodes) {
+        releases.insert(&cluster.release);
+    }
+    let releases: Vec<_> = releases.into_iter().collect();
+    add("release", &releases.join("+"));
+    add("encryption", &cluster.encryption.to_string());
+    add("runtime", &cluster.runtime.to_string());
+    add("nodes", &cluster.nodes.to_string());
+    if cluster.groups > 1 {
+        add("groups", &cluster.groups.to_string());
+        add("leaders", &cluster.leaders.to_string());
+    }
+    let snapshots = cluster.snapshot_every;
+    let snapshots = snapshots.map_or("by default".to_owned(), |entries| entries.to_string());
+    add("snapshots", &snapshots);
+    for workload in &plan.workloads {
+        add(
+            "workload",
+            &format!("{} over {}", workload.name, workload.protocol),
+        );
+        add("clients at", &workload.target.to_string());
+        if workload.large_values {
+            add("values", "large");
+        }
+        if workload.load != Load::Steady {
+            add("load", &format!("{:?}", workload.load).to_lowercase());
+        }
+    }
+    for fault in &plan.faults {
+        let kind = if fault.kind.step { "step" } else { "fault" };
+        // For a step that sends a call, the call tells more than the name.
+        let call = fault.details.get("call").and_then(|call| call.as_str());
+        add(kind, call.unwrap_or(fault.kind.name));
+        if let Some(when) = &fault.when {
+            add("trigger", &trigger(&when.trigger));
+        }
+    }
+    for (event, count) in expected_events(plan).counts() {
+        if count >= MANY {
+            add("brings", &format!("many {event}"));
+        } else if count >= SOME {
+            add("brings", event);
+        }
+    }
+    all.extend(expected_outcomes(plan));
+    all.into_iter().collect()
+}
+
+/// The features that a run has tried; `effective` are the entries of its plan that took effect.
+pub fn tried(plan: &Plan, effective: &BTreeSet<u32>) -> Features {
+    let mut done = plan.clone();
+    let mut entry = 0..;
+    done.faults
+        .retain(|_| entry.next().is_some_and(|entry| effective.contains(&entry)));
+    let done = features(&done);
+    let is_of_entry = |feature: &str| {
+        let kinds = ["brings ", "fault ", "step ", "trigger "];
+        kinds.iter().any(|kind| feature.starts_with(kind))
+    };
+    let all = features(plan);
+    let tried = all
+        .iter()
+        .filter(|feature| !is_of_entry(feature) || done.contains(feature));
+    tried.collect()
+}
+
+fn trigger(trigger: &Trigger) -> String {
+    match trigger {
+        Trigger::During(call) => format!("during {call}"),
+        Trigger::Between { call, .. } => format!("between {call}"),
+        Trigger::Operations(_) => "operations".to_owned(),
+        Trigger::Log { .. } => "log".to_owned(),
+        Trigger::File { .. } => "file".to_owned(),
+        Trigger::Answer { question, .. } => format!("answer {question}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plan_says_what_it_combines() {
+        let plan = "format = 1\nseed = 1\ntime = \"9s\"\n\
+            faults = [\n\
+              { at = \"1s\", for = \"1s\", fault = \"kill\", target = \"n1\" },\n\
+              { at = \"3s\", fault = \"admin\", call = \"rotate-storage\" },\n\
+              { when = { during = \"rotate-storage\" }, for = \"1s\", fault = \"pause\", target = \"n2\" },\n\
+            ]\n\
+            [cluster]\nsystem = \"reference\"\nnodes = 3\nencryption = \"raft\"\nreleases = { n1 = \"6e\" }\n\
+            [[workloads]]\nname = \"register\"\n";
+        let plan = Plan::parse(plan).unwrap();
+        let expected = [
+            "brings catch-ups",
+            "brings elections",
+            "brings restarts with keys",
+            "brings steps in faults",
+            "clients at each",
+            "encryption raft",
+            "fault kill",
+            "fault pause",
+            "nodes 3",
+            "release 6e+6f",
+            "rotate-storage: accepted, encryption raft",
+            "runtime process",
+            "snapshots by default",
+            "step rotate-storage",
+            "trigger during rotate-storage",
+            "workload register over resp",
+        ];
+        assert_eq!(features(&plan), expected.into_iter().collect());
+        let all = features(&plan);
+        assert_eq!(tried(&plan, &[0, 1, 2].into()), all);
+        let tried = tried(&plan, &[0, 1].into());
+        let missing = all.iter().filter(|feature| !tried.contains(feature));
+        let missing: Vec<&str> = missing.collect();
+        let expected = [
+            "brings elections",
+            "brings steps in faults",
+            "fault pause",
+            "trigger during rotate-storage",
+        ];
+        assert_eq!(missing, expected);
+    }
+}

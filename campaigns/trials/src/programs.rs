@@ -1,0 +1,62 @@
+//! Parses and identifies the binaries and images that trials run.
+
+use anyhow::ensure;
+use keyquake_docker::ImageSource;
+use keyquake_plan::Programs;
+use keyquake_results::digest_file;
+
+/// Splits `RELEASE=WHAT`; a word without a release is all `WHAT`. An `=` after a `/` belongs to the path or image.
+pub fn split_release(word: &str) -> (Option<&str>, &str) {
+    let named = word.split_once('=');
+    let named = named.filter(|(release, _)| !release.contains('/'));
+    named.map_or((None, word), |(release, what)| (Some(release), what))
+}
+
+/// Parses binaries and images. `RELEASE=WHAT` applies to one release, and `WHAT` to all other releases.
+pub fn parse(binaries: &[String], images: &[String]) -> anyhow::Result<Programs> {
+    let mut programs = Programs::default();
+    for word in binaries {
+        let program = |path: &str| ImageSource::Program(path.into());
+        add(&mut programs, "--binary", word, program)?;
+    }
+    for word in images {
+        let image = |name: &str| ImageSource::Named(name.to_owned());
+        add(&mut programs, "--image", word, image)?;
+    }
+    Ok(programs)
+}
+
+fn add(
+    programs: &mut Programs,
+    option: &str,
+    word: &str,
+    source: impl Fn(&str) -> ImageSource,
+) -> anyhow::Result<()> {
+    let (release, what) = split_release(word);
+    ensure!(
+        !what.is_empty() && release != Some(""),
+        "{option} {word} can't be used: write RELEASE=…, or … for all others"
+    );
+    let is_new = programs.add(release, source(what));
+    let releases = release.map_or("all other releases".to_owned(), |one| {
+        format!("release {one}")
+    });
+    ensure!(
+        is_new,
+        "{option} {word} can't be used: two options both say what runs {releases}; \
+         give each release one (RELEASE=…), or all others one"
+    );
+    Ok(())
+}
+
+/// Returns `RELEASE=DIGEST` for each binary, and `RELEASE=NAME` for each image.
+pub fn digests(programs: &Programs) -> anyhow::Result<Vec<String>> {
+    let digests = programs.all().map(|(release, source)| {
+        let source = match source {
+            ImageSource::Program(path) => digest_file(path)?,
+            ImageSource::Named(name) => name.clone(),
+        };
+        Ok(format!("{}={source}", release.unwrap_or_default()))
+    });
+    digests.collect()
+}

@@ -1,0 +1,97 @@
+//! Reads the record of a trial from its folder.
+
+use std::path::Path;
+
+use anyhow::Context;
+use keyquake_findings::{FindingContext, Sighting, Signature, defects};
+use keyquake_judge::{Judgement, Verdict};
+use keyquake_plan::Plan;
+use keyquake_results::{RunFolder, Runs};
+use keyquake_systems::SystemName;
+
+use super::plan_features::{features, tried};
+use crate::{TrialNote, TrialRecord};
+
+/// Reads the record of a trial that has just ended.
+pub fn read_ended(folder: &Path) -> anyhow::Result<TrialRecord> {
+    let run = Runs::at("").find(&folder.to_string_lossy())?;
+    read_trial(&run)?.context("it has no verdict")
+}
+
+/// Reads the record from a run's folder. `None` for a run that was cut off.
+pub fn read_trial(folder: &RunFolder) -> anyhow::Result<Option<TrialRecord>> {
+    let note = TrialNote::read(folder.path()).unwrap_or_default();
+    let judgement = folder.read_verdict().ok();
+    if judgement.is_none() && note.failed.is_none() {
+        return Ok(None);
+    }
+    let run = folder.read_run()?;
+    let plan = Plan::parse(&folder.read_plan()?)?;
+    let phases = run.phases.into_iter().map(|one| (one.name, one.ms));
+    let programs = run.binaries.iter();
+    let programs = programs.map(|one| format!("{} {}", one.releases.join("+"), one.digest));
+    let images = run.images.iter();
+    let images = images.map(|one| format!("{} {}", one.release, one.id));
+    let judged = judgement.as_ref();
+    let context = judged.and_then(|judgement| FindingContext::read(&folder.history(), judgement));
+    let context = context.as_ref();
+    Ok(Some(TrialRecord {
+        id: folder.id().to_owned(),
+        started: run.started,
+        machine: run.host.kind(),
+        system: run.system,
+        builds: programs.chain(images).collect(),
+        verdict: judged.map(|judgement| judgement.verdict),
+        lacks: judged.and_then(lacks),
+        features: features(&plan),
+        tried: context.map(|context| tried(&plan, &context.timeline.effective())),
+        sightings: judged.map_or(Vec::new(), |judgement| {
+            of_store(plan.cluster.system, defects(judgement, context))
+        }),
+        plan_s: plan.time.as_secs_f64(),
+        entries: plan.faults.len(),
+        phases: phases.collect(),
+        data_bytes: folder.has_data().then(|| folder.disk_bytes()),
+        note,
+    }))
+}
+
+/// Bugs of two stores are never the same one, so their names begin with that of the store. Only stores that an operator
+/// changes are built alike, and share them.
+fn of_store(system: SystemName, sightings: Vec<Sighting>) -> Vec<Sighting> {
+    if keyquake_systems::system(system).has_rollout() {
+        return sightings;
+    }
+    let named = |one: Sighting| Sighting {
+        signature: Signature::new(format!("{system}, {}", one.signature)),
+        behind: of_store(system, one.behind),
+        ..one
+    };
+    sightings.into_iter().map(named).collect()
+}
+
+fn lacks(judgement: &Judgement) -> Option<String> {
+    let undecided = judgement.verdict == Verdict::Inconclusive;
+    let mut invariants = judgement.invariants.iter().filter(|_| undecided);
+    let first = invariants.find(|one| one.verdict == Verdict::Inconclusive)?;
+    Some(format!("{}: {}", first.id, first.reason))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stores_have_bugs_of_their_own() {
+        let lost = Sighting {
+            signature: Signature::new("clients: lost"),
+            ..Sighting::default()
+        };
+        let id = |system: &str| {
+            let named = of_store(system.parse().unwrap(), vec![lost.clone()]);
+            named[0].signature.id()
+        };
+        assert_eq!(id("reference"), lost.signature.id());
+        assert_ne!(id("etcd"), id("redis"));
+    }
+}

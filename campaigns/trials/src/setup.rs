@@ -1,0 +1,53 @@
+//! What all trials of a command share: a work folder, the network, a token that stops them, and the line that shows them.
+
+use std::path::Path;
+
+use keyquake_cluster::{NetworkMode, allow_own_networks, enter_own_mounts};
+use keyquake_plan::Programs;
+use keyquake_runner::RunOptions;
+use keyquake_terminal as terminal;
+
+use super::progress::TrialProgress;
+use super::runner;
+use super::work_dir::WorkDir;
+
+pub struct TrialSetup {
+    pub work_dir: WorkDir,
+    pub options: RunOptions,
+    pub progress: TrialProgress,
+}
+
+impl TrialSetup {
+    /// Takes the work folder `name` below the results for the command `command`. No thread may have been started.
+    pub fn open(
+        results: &Path,
+        (name, command): (&str, &str),
+        network: NetworkMode,
+        programs: Programs,
+    ) -> anyhow::Result<TrialSetup> {
+        terminal::outlive_terminal()?;
+        let work_dir = WorkDir::open(results, name, command)?;
+        let options = RunOptions {
+            network: allow_own_networks(network)?,
+            programs,
+            elsewhere: runner::installed(),
+            ..RunOptions::new(work_dir.results())
+        };
+        Ok(TrialSetup {
+            work_dir,
+            options,
+            progress: TrialProgress::default(),
+        })
+    }
+
+    /// Lets this process mount disks, if trials need them, and makes Ctrl-C end the trials: `then` is printed. Threads
+    /// may be started afterwards.
+    pub fn begin(&mut self, mounts_disks: bool, then: &'static str) -> anyhow::Result<()> {
+        if mounts_disks {
+            enter_own_mounts()?;
+        }
+        self.options.stop = terminal::stop_token(then)?;
+        self.progress.start();
+        Ok(())
+    }
+}

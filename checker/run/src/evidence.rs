@@ -1,0 +1,177 @@
+//! The evidence of a run for the auditor: what was collected, and what plan and history say of changes of
+//! keys and of tampering.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use elle_rs::history::FaultStep;
+use keyquake_audit::{CallKind, EvidenceIndex, KeyCall, RunEvidence};
+use keyquake_cluster::node_name;
+use keyquake_nemesis::{POWER_LOSS, PlannedFault};
+use keyquake_operator::{Call, CallRequest, Member, MemberChange, Outcome, Roll, Send, Tamper};
+use keyquake_plan::Plan;
+use keyquake_record::{FaultInterval, Timeline};
+use keyquake_results::{RunFolder, RunInfo};
+
+/// The evidence of a run. `raft_id` gives a node's id in its Raft group by its name.
+pub fn of_run(
+    run: &RunFolder,
+    mut index: EvidenceIndex,
+    plan: &Plan,
+    timeline: &Timeline,
+    raft_id: impl Fn(&str) -> String,
+) -> RunEvidence {
+    for node in index.node_names() {
+        *node = raft_id(node);
+    }
+    if may_not_serve(timeline) {
+        let replicas = index.settled.iter_mut().flat_map(|one| &mut one.nodes);
+        replicas.for_each(|replica| replica.service = None);
+    }
+    if !index.complete {
+        let cut_off = "the run was cut off while it collected";
+        index.lost.push(cut_off.to_owned());
+    }
+    let info = run.read_run().ok();
+    let at_start = info.iter().flat_map(before_the_workloads);
+    RunEvidence {
+        folder: run.path().to_owned(),
+        index,
+        calls: at_start.chain(calls(plan, timeline)).collect(),
+        tampered: tampered(plan, timeline, &raft_id),
+        power_losses: power_losses(plan, timeline, &raft_id),
+    }
+}
+
+/// Whether members may still be unable to serve at the end: a fault could not be healed, or an outage is by design.
+fn may_not_serve(timeline: &Timeline) -> bool {
+    let mut faults = timeline.faults.values();
+    timeline.ends_in_outage || faults.any(|fault| fault.at(FaultStep::HealFailed).is_some())
+}
+
+/// Returns the entries of the plan that started, in the order in which they did.
+pub fn started<'a>(
+    plan: &'a Plan,
+    timeline: &'a Timeline,
+) -> Vec<(u32, &'a PlannedFault, &'a FaultInterval)> {
+    let entries = (0..).zip(&plan.faults);
+    let entries = entries
+        .filter_map(|(number, planned)| Some((number, planned, timeline.faults.get(&number)?)));
+    let mut entries = Vec::from_iter(entries);
+    entries.sort_by_key(|(_, _, fault)| fault.start_ns());
+    entries
+}
+
+/// The nodes that a plan tampers with, and since when.
+fn tampered(
+    plan: &Plan,
+    timeline: &Timeline,
+    name: &impl Fn(&str) -> String,
+) -> BTreeMap<String, u64> {
+    let mut since = BTreeMap::new();
+    let mut removed = BTreeSet::<u16>::new();
+    for (_, planned, fault) in started(plan, timeline) {
+        let change = Member::of(planned).map(|member| member.change);
+        if change == Some(MemberChange::Remove) {
+            removed.extend(&fault.nodes);
+        }
+        // A member that is replaced, or was removed and is added again, gets an empty disk.
+        let was_removed = fault.nodes.iter().any(|node| removed.contains(node));
+        let wipes = |change: MemberChange| {
+            change == MemberChange::Replace || (change.adds() && was_removed)
+        };
+        let changes = |roll: Roll| roll.tampers.iter().any(|one| *one != Tamper::Undone);
+        if change.is_some_and(wipes) || Roll::of(planned).is_some_and(changes) {
+            for node in &fault.nodes {
+                since
+                    .entry(name(&node_name(*node)))
+                    .or_insert(fault.start_ns());
+            }
+        }
+    }
+    since
+}
+
+/// When each node lost its power.
+fn power_losses(
+    plan: &Plan,
+    timeline: &Timeline,
+    name: &impl Fn(&str) -> String,
+) -> BTreeMap<String, Vec<(u64, u64)>> {
+    let mut losses = BTreeMap::<String, Vec<(u64, u64)>>::new();
+    let entries = started(plan, timeline).into_iter();
+    for (_, _, fault) in entries.filter(|(_, planned, _)| *planned.kind == POWER_LOSS) {
+        // The second event follows the injection. Without it, the loss may have happened at any later time.
+        let until_ns = fault.events.get(1).map_or(u64::MAX, |event| event.time_ns);
+        for node in &fault.nodes {
+            losses
+                .entry(name(&node_name(*node)))
+                .or_default()
+                .push((fault.start_ns(), until_ns));
+        }
+    }
+    losses
+}
+
+/// The changes of keys that a run made before its workloads.
+fn before_the_workloads(info: &RunInfo) -> Vec<KeyCall> {
+    let steps = info.encryption.iter().flat_map(|about| &about.steps);
+    let made = steps.filter_map(|step| {
+        Some(KeyCall {
+            kind: kind(step.change.parse().ok()?)?,
+            time_ns: 0,
+            accepted: true,
+            must_change: true,
+            entries_max: 1,
+            index: Some(step.applied_index),
+        })
+    });
+    made.collect()
+}
+
+fn calls(plan: &Plan, timeline: &Timeline) -> Vec<KeyCall> {
+    let mut calls = Vec::new();
+    for (number, planned) in (0..).zip(&plan.faults) {
+        let Some(request) = CallRequest::of(planned) else {
+            continue;
+        };
+        let Some(kind) = kind(request.call) else {
+            continue;
+        };
+        let sends = match request.send {
+            Send::Twice | Send::Concurrent => 2,
+            _ => 1,
+        };
+        if !timeline.faults.contains_key(&number) {
+            continue;
+        }
+        let answer = timeline.response(number);
+        let observed = answer.and_then(|answer| answer.observed.clone());
+        let accepted = observed == Some(Outcome::Accepted);
+        calls.push(KeyCall {
+            kind,
+            time_ns: answer.map_or(0, |answer| answer.event.time_ns),
+            accepted,
+            must_change: matches!(kind, CallKind::RotateStorage | CallKind::RotateRaft)
+                && request.send != Send::Late,
+            entries_max: match observed {
+                Some(Outcome::Refused(_)) if sends == 1 => 0,
+                _ => sends,
+            },
+            index: answer
+                .filter(|_| accepted)
+                .and_then(|answer| answer.facts.log_index),
+        });
+    }
+    calls
+}
+
+fn kind(call: Call) -> Option<CallKind> {
+    Some(match call {
+        Call::Bootstrap => CallKind::Bootstrap,
+        Call::EnableStorageEnvelope => CallKind::EnableStorage,
+        Call::EnableRaftEnvelope => CallKind::EnableRaft,
+        Call::RotateStorage => CallKind::RotateStorage,
+        Call::RotateRaft => CallKind::RotateRaft,
+        Call::RegisterWriter | Call::Resync => return None,
+    })
+}

@@ -1,0 +1,112 @@
+//! Derives from a plan what the checker needs to know about its run.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use elle_rs::history::FaultStep;
+use keyquake_judge::{
+    EndingFaults, Expectations, FaultEffect, KeyGroups, MemberChange, ObjectHistory, WrongClock,
+};
+use keyquake_nemesis::{FAULTS, FaultKind, planned_clock_change};
+use keyquake_operator::{Member, MemberChange as Change};
+use keyquake_plan::Plan;
+use keyquake_record::{RecordedRun, Timeline};
+use keyquake_results::RunFolder;
+use keyquake_workloads::{HISTORIES, OPENING_BALANCE, object_history};
+
+/// What any history has to amount to.
+pub fn general_expectations() -> Expectations {
+    let mut ending = EndingFaults::default();
+    for kind in FAULTS.iter().filter(|kind| kind.may_end_nodes()) {
+        let names = if kind.ends_nodes {
+            &mut ending.always
+        } else {
+            &mut ending.sometimes
+        };
+        names.push(kind.name);
+    }
+    let effects = FAULTS.iter().map(|kind| (kind.name, effect(kind)));
+    Expectations {
+        fault_effects: effects.collect(),
+        ..Expectations::new(ending)
+    }
+}
+
+fn effect(kind: &FaultKind) -> FaultEffect {
+    match kind.isolates {
+        _ if kind.needs_links => FaultEffect::CutsLinks,
+        Some(_) => FaultEffect::TakesAway,
+        None => FaultEffect::Hampers,
+    }
+}
+
+/// What the plan's steps do to the membership, by their position.
+fn member_changes(plan: &Plan) -> BTreeMap<u32, MemberChange> {
+    let steps = (0..).zip(&plan.faults);
+    let changes = steps.filter_map(|(step, planned)| {
+        let change = Member::of(planned)?.change;
+        let node = *planned.target.named().first()?;
+        let votes = !matches!(change, Change::AddLearner | Change::Remove);
+        Some((step, MemberChange { node, votes }))
+    });
+    changes.collect()
+}
+
+/// Returns the expectations for a run of this plan.
+pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
+    let observed = run.observations.clone();
+    let system = keyquake_systems::system(plan.cluster.system);
+    Expectations {
+        recovery_bound_ns: system.recovery_bound().as_nanos() as u64,
+        max_backoff_ns: system.max_backoff().as_nanos() as u64,
+        members: Some(plan.cluster.nodes),
+        member_changes: member_changes(plan),
+        planned_faults: Some(plan.faults.len() as u32),
+        untried: plan.untried_message(),
+        changes_at_leader_only: system.changes_at_leader_only(),
+        former_leaders_answer: system.reads_late_at_former_leaders(),
+        key_groups: KeyGroups(plan.cluster.sharding().slots.to_vec()),
+        has_objects: plan.workloads.iter().any(|one| one.name.model.is_some()),
+        leaders: observed.leaders,
+        leaders_apart: observed.leaders_apart,
+        starved: observed.starved,
+        busy: observed.busy,
+        wrong_clocks: wrong_clocks(plan, &run.timeline),
+        facts: run.facts.clone(),
+        ..general_expectations()
+    }
+}
+
+/// Returns one entry for each clock fault that started. A fault that was not healed lasts until the history ends.
+fn wrong_clocks(plan: &Plan, timeline: &Timeline) -> Vec<WrongClock> {
+    let faults = timeline.faults.iter().filter_map(|(position, fault)| {
+        let change = planned_clock_change(plan.faults.get(*position as usize)?)?;
+        let from_ns = fault.start_ns();
+        let until_ns = fault.time_of(FaultStep::Healed).unwrap_or(timeline.end_ns);
+        let errors = change.errors_within(Duration::from_nanos(until_ns.saturating_sub(from_ns)));
+        Some(WrongClock {
+            from_ns,
+            until_ns,
+            ahead_ns: errors.end().unsigned_abs(),
+            behind_ns: errors.start().unsigned_abs(),
+        })
+    });
+    faults.collect()
+}
+
+/// The histories of a run's workloads that have their own.
+pub fn object_histories(folder: &RunFolder, plan: &Plan) -> Vec<ObjectHistory> {
+    let workloads = (0..).zip(&plan.workloads);
+    let of_objects = workloads.filter_map(|(position, options)| {
+        let model = options.name.model?;
+        let name = format!("{HISTORIES}/{}", object_history(position));
+        Some(ObjectHistory {
+            workload: options.name.name,
+            path: folder.path().join(&name),
+            name,
+            model: model.to_owned(),
+            total: (model == "bank").then_some(i64::from(options.keys) * OPENING_BALANCE),
+        })
+    });
+    of_objects.collect()
+}

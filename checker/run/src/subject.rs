@@ -1,0 +1,144 @@
+//! Prepares a run for the auditor of disks.
+
+use elle_rs::history::{FaultStep, Op};
+use keyquake_audit::{Answered, Canaries, Canary, ClearAllowed, EvidenceIndex, NodePaths, Subject};
+use keyquake_cluster::node_name;
+use keyquake_nemesis::may_be_hit;
+use keyquake_operator::{Call, CallRequest, Outcome};
+use keyquake_plan::{Encryption, Plan};
+use keyquake_record::node_position;
+use keyquake_results::RunFolder;
+use keyquake_systems::{KeyFiles, colliding_id};
+
+use super::{History, StoredRun, evidence};
+
+impl StoredRun {
+    /// The run's disks, and every value that it may have written.
+    pub fn subject(&self) -> anyhow::Result<Subject> {
+        let StoredRun {
+            folder: run,
+            plan,
+            history,
+        } = self;
+        let files = KeyFiles::of_run(run.path());
+        // The suite makes the keys of a store that it can read.
+        let has_known_keys = plan.needs_keys() && run.read_run()?.encryption.is_some();
+        let encrypts_itself = plan.needs_keys() && !has_known_keys;
+        let cluster = &plan.cluster;
+        let node = |index: u16| {
+            let id = node_name(index);
+            // Data directories and nonces use the id in the Raft group.
+            let name = match cluster.collide && index == cluster.nodes {
+                true => colliding_id(&node_name(0), &id),
+                false => id.clone(),
+            };
+            let log = run.logs().join(format!("{id}.log"));
+            NodePaths {
+                data_dir: run.nodes().join(&name),
+                sidecar: (!encrypts_itself).then(|| files.sidecar(&id)),
+                logs: Vec::from_iter(Some(log).filter(|path| path.exists())),
+                name,
+            }
+        };
+        let canary = Canary::of_seed(plan.seed);
+        let evidence = run.read_evidence()?;
+        let is_missing = evidence.is_none() && plan.needs_keys();
+        let evidence = evidence.unwrap_or_else(|| EvidenceIndex {
+            lost: Vec::from_iter(is_missing.then(|| {
+                let folder = run.path().join("evidence");
+                format!(
+                    "what was collected on the way: {} has no evidence.json",
+                    folder.display()
+                )
+            })),
+            complete: true,
+            ..EvidenceIndex::default()
+        });
+        // A spare that was never started has no disk. All other nodes had one, even if it is missing.
+        let had_disk = |index: &u16| {
+            let id = node_name(*index);
+            let started = evidence.loads.iter().any(|load| load.node == id);
+            *index < cluster.nodes || started || node(*index).data_dir.exists()
+        };
+        let nodes = (0..plan.all_nodes()).filter(had_disk).map(node).collect();
+        let raft_id = |name: &str| match node_position(name) {
+            Some(index) => node(index).name,
+            None => name.to_owned(),
+        };
+        let evidence = evidence::of_run(run, evidence, plan, &history.timeline, raft_id);
+        Ok(Subject {
+            kek: has_known_keys.then(|| files.kek()),
+            nodes,
+            former_members: Vec::new(),
+            answered: answered(run)?,
+            canaries: Some(match encrypts_itself {
+                true => canaries(canary, history, Encryption::Raft, (0, 0))?,
+                false => planted(canary, history, plan)?,
+            }),
+            encrypts_itself,
+            evidence: Some(evidence),
+        })
+    }
+}
+
+/// The indexes that the store answered for cutovers before the workloads.
+fn answered(run: &RunFolder) -> anyhow::Result<Answered> {
+    let encryption = run.read_run()?.encryption;
+    let index = |change: Call| {
+        let steps = encryption.iter().flat_map(|encryption| &encryption.steps);
+        let mut steps = steps.filter(|step| step.change == change.to_string());
+        steps.next().map(|step| step.applied_index)
+    };
+    Ok(Answered {
+        storage: index(Call::EnableStorageEnvelope),
+        raft: index(Call::EnableRaftEnvelope),
+    })
+}
+
+/// The values in a run's history, and where they may lie in the clear.
+fn planted(canary: Canary, history: &History, plan: &Plan) -> anyhow::Result<Canaries> {
+    let timeline = &history.timeline;
+    let cutover = |call| {
+        let entries = evidence::started(plan, timeline).into_iter();
+        let effective = entries.filter_map(|(number, planned, fault)| {
+            // A rejection may be the expected outcome, and then the step was effective too.
+            let response = timeline.response(number);
+            let is_accepted = response.is_none_or(|one| one.observed == Some(Outcome::Accepted));
+            // A call that a fault hit in flight may not have taken effect.
+            let is_cutover = CallRequest::of(planned).is_some_and(|request| request.call == call)
+                && !may_be_hit(&plan.faults, number as usize)
+                && is_accepted;
+            fault.at(FaultStep::Effective).filter(|_| is_cutover)
+        });
+        effective.map(|event| event.index).min().unwrap_or(u64::MAX)
+    };
+    let storage = cutover(Call::EnableStorageEnvelope);
+    let raft = cutover(Call::EnableRaftEnvelope);
+    canaries(canary, history, plan.cluster.encryption, (storage, raft))
+}
+
+/// The values of a history. Those that were requested once a place was encrypted are not allowed there in the
+/// clear: by the `level` at the beginning, or since the cutovers for rows and log at these indexes.
+pub fn canaries(
+    canary: Canary,
+    history: &History,
+    level: Encryption,
+    (rows, log): (u64, u64),
+) -> anyhow::Result<Canaries> {
+    let clear_allowed = |op: &Op| {
+        let sealed_rows = op.index > rows || level >= Encryption::Storage;
+        let sealed_log = op.index > log || level >= Encryption::Raft;
+        match (sealed_rows, sealed_log) {
+            (true, true) => ClearAllowed::Nowhere,
+            (true, false) => ClearAllowed::InLog,
+            // Phase 2 may come before phase 1, and then values are in the tables.
+            (false, _) => ClearAllowed::Anywhere,
+        }
+    };
+    let mut canaries = match history.is_whole {
+        true => Canaries::new(canary),
+        false => Canaries::only_restricted(canary),
+    };
+    history.each(|event| canaries.event(event, clear_allowed))?;
+    Ok(canaries)
+}

@@ -1,0 +1,225 @@
+//! A process with all its threads held still by ptrace.
+//!
+//! All is done by one thread, as the kernel demands. When it ends, by whatever cause, the process goes on.
+
+use std::mem::zeroed;
+use std::ptr::null_mut;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use libc::user_regs_struct as Registers;
+use nix::errno::Errno;
+use nix::sys::ptrace::{self, Options};
+use nix::unistd::Pid;
+
+use crate::ClockError;
+
+/// How long the threads of a process may take to stop.
+const STOPS_WITHIN: Duration = Duration::from_secs(1);
+const LOOK_AGAIN: Duration = Duration::from_micros(50);
+/// The status of a thread that was stopped by its tracer rather than by a signal.
+const EVENT_STOP: i32 = libc::PTRACE_EVENT_STOP;
+/// The status of a thread that enters or leaves the kernel.
+const SYSCALL_STOP: i32 = libc::SIGTRAP | 0x80;
+
+pub struct StoppedProcess {
+    id: i32,
+    threads: Vec<Thread>,
+}
+
+struct Thread {
+    id: i32,
+    /// The signal that it was about to get, and gets when it goes on.
+    signal: i32,
+}
+
+impl StoppedProcess {
+    pub fn stop(id: i32) -> Result<StoppedProcess, ClockError> {
+        let mut process = StoppedProcess {
+            id,
+            threads: Vec::new(),
+        };
+        let deadline = Instant::now() + STOPS_WITHIN;
+        // A thread may start another one before it stops.
+        while process.stop_more(deadline)? {}
+        match process.threads.is_empty() {
+            true => Err(ClockError::NotHeld(id, Errno::ESRCH)),
+            false => Ok(process),
+        }
+    }
+
+    /// Stops the threads that run; `false` if there are none.
+    fn stop_more(&mut self, deadline: Instant) -> Result<bool, ClockError> {
+        let ended = |_| ClockError::NotHeld(self.id, Errno::ESRCH);
+        let entries = fs::read_dir(format!("/proc/{}/task", self.id)).map_err(ended)?;
+        let ids = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+        let ids: Vec<i32> = ids.collect();
+        let stopped = self.threads.len();
+        for id in ids {
+            if self.threads.iter().any(|thread| thread.id == id) || has_ended(self.id, id) {
+                continue;
+            }
+            let thread = Pid::from_raw(id);
+            match ptrace::seize(thread, Options::PTRACE_O_TRACESYSGOOD) {
+                Ok(()) => {}
+                Err(Errno::ESRCH) => continue,
+                Err(errno) => return Err(ClockError::NotTraced(self.id, errno)),
+            }
+            // From here on the thread is let go with the others.
+            self.threads.push(Thread { id, signal: 0 });
+            let _ = ptrace::interrupt(thread);
+        }
+        let are_more = self.threads.len() > stopped;
+        for place in (stopped..self.threads.len()).rev() {
+            match wait_for_stop(self.id, self.threads[place].id, deadline) {
+                Ok(Some(status)) => self.threads[place].signal = pending_signal(status),
+                Ok(None) => drop(self.threads.remove(place)),
+                Err(errno) => return Err(ClockError::NotHeld(self.id, errno)),
+            }
+        }
+        Ok(are_more)
+    }
+
+    /// The registers of each thread.
+    pub fn registers(&self) -> Result<Vec<Registers>, ClockError> {
+        let registers = |thread: &Thread| ptrace::getregs(Pid::from_raw(thread.id));
+        let all = self.threads.iter().map(registers).collect::<Result<_, _>>();
+        all.map_err(|errno| ClockError::NotHeld(self.id, errno))
+    }
+
+    /// Lets a thread make a system call, by the instruction `syscall` at this address.
+    pub fn call(
+        &mut self,
+        instruction: u64,
+        number: i64,
+        arguments: [u64; 6],
+    ) -> Result<u64, ClockError> {
+        let deadline = Instant::now() + STOPS_WITHIN;
+        let process = self.id;
+        let failed = |errno| ClockError::NotHeld(process, errno);
+        let registers = self.registers()?;
+        // A thread that waits in the kernel is in no code that must not be interrupted.
+        let may_call = |place: &usize| self.threads[*place].signal == 0;
+        let waits = |place: &usize| may_call(place) && registers[*place].orig_rax as i64 >= 0;
+        let places = 0..self.threads.len();
+        let place = places.clone().find(waits).or(places.clone().find(may_call));
+        let place = place.ok_or(ClockError::Busy(process))?;
+        let thread = Pid::from_raw(self.threads[place].id);
+        let [rdi, rsi, rdx, r10, r8, r9] = arguments;
+        let call = Registers {
+            rip: instruction,
+            rax: number as u64,
+            // The kernel repeats no interrupted call then.
+            orig_rax: u64::MAX,
+            rdi,
+            rsi,
+            rdx,
+            r10,
+            r8,
+            r9,
+            ..registers[place]
+        };
+        let mask = signal_mask(thread, libc::PTRACE_GETSIGMASK, 0).map_err(failed)?;
+        signal_mask(thread, libc::PTRACE_SETSIGMASK, u64::MAX).map_err(failed)?;
+        let called = (|| {
+            ptrace::setregs(thread, call)?;
+            // To its beginning, then to its end.
+            for _ in 0..2 {
+                ptrace::syscall(thread, None)?;
+                match wait_for_stop(process, thread.as_raw(), deadline)? {
+                    Some(SYSCALL_STOP) => {}
+                    _ => return Err(Errno::EINTR),
+                }
+            }
+            ptrace::getregs(thread)
+        })();
+        let restored = ptrace::setregs(thread, registers[place]);
+        signal_mask(thread, libc::PTRACE_SETSIGMASK, mask).map_err(failed)?;
+        restored.map_err(failed)?;
+        // The thread was stopped where the kernel repeats interrupted calls, and must go on from there.
+        ptrace::interrupt(thread).map_err(failed)?;
+        ptrace::cont(thread, None).map_err(failed)?;
+        let status = wait_for_stop(process, thread.as_raw(), deadline).map_err(failed)?;
+        self.threads[place].signal = status.map_or(0, pending_signal);
+        let answer = called.map_err(failed)?.rax as i64;
+        match answer {
+            -4095..0 => Err(ClockError::NoMemory(
+                process,
+                Errno::from_raw(-answer as i32),
+            )),
+            _ => Ok(answer as u64),
+        }
+    }
+}
+
+impl Drop for StoppedProcess {
+    fn drop(&mut self) {
+        for thread in &self.threads {
+            let signal = thread.signal as usize as *mut libc::c_void;
+            // SAFETY: the request has no pointers. A thread that has ended needs none.
+            unsafe {
+                libc::ptrace(
+                    libc::PTRACE_DETACH,
+                    thread.id,
+                    null_mut::<libc::c_void>(),
+                    signal,
+                )
+            };
+        }
+    }
+}
+
+/// The signal that stopped a thread on its way to the program.
+fn pending_signal(status: i32) -> i32 {
+    if status >> 8 == EVENT_STOP {
+        0
+    } else {
+        status & 0x7F
+    }
+}
+
+/// Reads or writes the signals that a thread does not get.
+fn signal_mask(thread: Pid, request: libc::c_uint, mut mask: u64) -> Result<u64, Errno> {
+    let size = size_of::<u64>() as *mut libc::c_void;
+    // SAFETY: the kernel reads or writes a mask of that size.
+    let done = unsafe { libc::ptrace(request as _, thread.as_raw(), size, &raw mut mask) };
+    Errno::result(done).map(|_| mask)
+}
+
+/// Waits until a traced thread stops; `None` if it has ended.
+fn wait_for_stop(process: i32, thread: i32, deadline: Instant) -> Result<Option<i32>, Errno> {
+    // Without the flag for ended processes, as these are for others to wait for.
+    let flags = libc::WSTOPPED | libc::__WALL | libc::WNOHANG;
+    loop {
+        // SAFETY: all zeros are a valid value, and the kernel writes one value of this type.
+        let (waited, seen) = unsafe {
+            let mut seen: libc::siginfo_t = zeroed();
+            let waited = libc::waitid(libc::P_PID, thread as libc::id_t, &raw mut seen, flags);
+            (waited, seen)
+        };
+        match Errno::result(waited) {
+            // SAFETY: the kernel has written about a child, or nothing.
+            Ok(_) if unsafe { seen.si_pid() } == thread => {
+                // SAFETY: as above.
+                return Ok(Some(unsafe { seen.si_status() }));
+            }
+            Ok(_) | Err(Errno::EINTR) if has_ended(process, thread) => return Ok(None),
+            Ok(_) | Err(Errno::EINTR) => {}
+            Err(Errno::ECHILD) => return Ok(None),
+            Err(errno) => return Err(errno),
+        }
+        if Instant::now() > deadline {
+            return Err(Errno::ETIMEDOUT);
+        }
+        thread::sleep(LOOK_AGAIN);
+    }
+}
+
+fn has_ended(process: i32, thread: i32) -> bool {
+    let stat = fs::read_to_string(format!("/proc/{process}/task/{thread}/stat"));
+    let state = stat.ok().and_then(|stat| {
+        let (_, rest) = stat.rsplit_once(')')?;
+        rest.trim_start().chars().next()
+    });
+    state.is_none_or(|state| matches!(state, 'Z' | 'X'))
+}

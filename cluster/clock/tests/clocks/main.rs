@@ -1,0 +1,186 @@
+//! Changes the clocks of real programs.
+#![cfg(target_arch = "x86_64")]
+
+mod programs;
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use process_clock::{ClockChange, ClockError, change, check_possible, readings, restore};
+
+use programs::{Reader, read, usual};
+
+const SECOND: i64 = 1_000_000_000;
+const MOMENT: Duration = Duration::from_millis(40);
+
+#[test]
+fn the_wall_clock_is_off_until_it_is_restored() {
+    check_possible().unwrap();
+    let apart = read(0) - read(1);
+    for name in usual() {
+        let mut reader = Reader::start(name);
+        reader.ask().assert_ahead(0, 0);
+        let original = reader.functions();
+        assert_eq!(readings(reader.process()).unwrap(), None);
+        for offset in [-30 * SECOND, 86_400 * SECOND, 1, 0] {
+            let wanted = ClockChange {
+                offset,
+                ..ClockChange::default()
+            };
+            change(reader.process(), &wanted, Duration::ZERO).unwrap();
+            let answer = reader.ask();
+            answer.assert_ahead(offset, offset);
+            assert_eq!(answer.errors, 0, "{name}");
+            let seen = readings(reader.process()).unwrap().unwrap();
+            assert!(seen.wall.times > 0, "{name}: {seen:?}");
+            assert_eq!(
+                (seen.wall.ahead, seen.monotonic.ahead),
+                (offset, 0),
+                "{name}"
+            );
+        }
+        assert_ne!(reader.functions(), original);
+        assert_eq!(restore(reader.process()).unwrap(), Duration::ZERO);
+        assert!(
+            reader.functions() == original,
+            "{name} has changed functions"
+        );
+        let answer = reader.ask();
+        answer.assert_ahead(0, 0);
+        assert_eq!(answer.errors, 0, "{name}");
+    }
+    let moved = (read(0) - read(1) - apart).abs();
+    assert!(
+        moved < SECOND / 10,
+        "this machine's clock has moved by {moved} ns"
+    );
+}
+
+#[test]
+fn the_wall_clock_drifts_leaps_and_swings() {
+    let mut reader = Reader::start("dynamic");
+    let process = reader.process();
+    let drift = ClockChange {
+        drift: -0.5,
+        ..ClockChange::default()
+    };
+    // As if it had begun ten seconds ago.
+    let begun = read(1) - 10 * SECOND;
+    change(process, &drift, Duration::from_secs(10)).unwrap();
+    let changed = read(1) - 10 * SECOND;
+    let answer = reader.ask();
+    let [before, after] = answer.monotonic_between;
+    answer.assert_ahead(-(after - begun) / 2 - 1, -(before - changed) / 2);
+
+    // The third leap, and the turn in which it is behind.
+    let leaps = ClockChange {
+        jump: 5 * SECOND,
+        swing: SECOND,
+        every: Duration::from_secs(1000),
+        ..ClockChange::default()
+    };
+    for (age, ahead) in [(0, 6), (1000, 9), (2000, 16)] {
+        change(process, &leaps, Duration::from_secs(age)).unwrap();
+        reader.ask().assert_ahead(ahead * SECOND, ahead * SECOND);
+    }
+    assert_eq!(reader.ask().errors, 0);
+}
+
+#[test]
+fn the_monotonic_clock_changes_its_speed_and_never_goes_backwards() {
+    let programs = usual();
+    let last = programs[programs.len() - 1];
+    for (name, drift) in [("static", -0.5), ("static", 0.5), (last, 0.5)] {
+        let mut reader = Reader::start(name);
+        let process = reader.process();
+        let wanted = ClockChange {
+            monotonic_drift: drift,
+            ..ClockChange::default()
+        };
+        change(process, &wanted, Duration::ZERO).unwrap();
+        let mut last = reader.ask();
+        for _ in 0..3 {
+            sleep(MOMENT);
+            let now = reader.ask();
+            let shortest = now.monotonic_between[0] - last.monotonic_between[1];
+            let longest = now.monotonic_between[1] - last.monotonic_between[0];
+            let [least, most] =
+                [shortest, longest].map(|time| (time as f64 * (1.0 + drift)) as i64);
+            let passed = now.monotonic - last.monotonic;
+            assert!(
+                (least - 1..=most + 1).contains(&passed),
+                "{passed} of {least}..{most}"
+            );
+            now.assert_ahead(0, 0);
+            last = now;
+        }
+        // A fast clock first has to go slower.
+        let left = restore(process).unwrap();
+        assert_eq!(left.is_zero(), drift < 0.0);
+        while !restore(process).unwrap().is_zero() {
+            sleep(MOMENT);
+        }
+        assert_eq!(readings(process).unwrap(), None);
+        let now = reader.ask();
+        let [before, after] = now.monotonic_between;
+        assert!((before..=after).contains(&now.monotonic), "{now:?}");
+        assert_eq!(now.errors, 0, "the monotonic clock went backwards");
+    }
+}
+
+#[test]
+fn threads_and_signals_don_t_mind_many_changes() {
+    let mut reader = Reader::start("dynamic");
+    assert_eq!(reader.ask().errors, 0);
+    let (process, original) = (reader.process(), reader.functions());
+    for round in 0..100 {
+        let wanted = ClockChange {
+            offset: round * SECOND,
+            monotonic_drift: -0.01,
+            ..ClockChange::default()
+        };
+        change(process, &wanted, Duration::ZERO).unwrap();
+        reader.ask().assert_ahead(round * SECOND, round * SECOND);
+        assert_eq!(restore(process).unwrap(), Duration::ZERO);
+    }
+    assert_eq!(reader.ask().errors, 0);
+    assert!(reader.functions() == original);
+}
+
+#[test]
+fn old_addresses_on_a_stack_do_not_keep_clocks_from_changing() {
+    let mut reader = Reader::start("stale");
+    reader.ask().assert_ahead(0, 0);
+    let wanted = ClockChange {
+        offset: SECOND,
+        ..ClockChange::default()
+    };
+    change(reader.process(), &wanted, Duration::ZERO).unwrap();
+    reader.ask().assert_ahead(SECOND, SECOND);
+    assert_eq!(restore(reader.process()).unwrap(), Duration::ZERO);
+    reader.ask().assert_ahead(0, 0);
+}
+
+#[test]
+fn a_program_that_asks_the_kernel_itself_is_noticed() {
+    let mut reader = Reader::start("raw");
+    let wanted = ClockChange {
+        offset: SECOND,
+        ..ClockChange::default()
+    };
+    change(reader.process(), &wanted, Duration::ZERO).unwrap();
+    let answer = reader.ask();
+    let [before, after] = answer.wall_between;
+    assert!((before..=after).contains(&answer.wall[0]), "{answer:?}");
+    let seen = readings(reader.process()).unwrap().unwrap();
+    assert_eq!((seen.wall.times, seen.monotonic.times), (0, 0));
+}
+
+#[test]
+fn a_process_that_has_ended_has_no_clocks() {
+    let reader = Reader::start("dynamic");
+    let process = reader.process();
+    drop(reader);
+    let error = change(process, &ClockChange::default(), Duration::ZERO).unwrap_err();
+    assert!(matches!(error, ClockError::NotHeld(..)), "{error}");
+}

@@ -1,0 +1,217 @@
+//! The campaigns of a results folder, from the summaries that they leave there: data, or Markdown of earlier versions.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+use keyquake_campaigns::campaign::page::{SUMMARIES, circumstances};
+use keyquake_campaigns::campaign::section::Section;
+use keyquake_campaigns::campaign::stored::StoredSummary;
+use keyquake_campaigns::campaign::summary::CampaignSummary;
+use keyquake_judge::Verdict;
+
+/// A campaign as its own summary tells it.
+pub struct StoredCampaign {
+    pub began: Timestamp,
+    /// The job of many machines that it is.
+    pub job: Option<String>,
+    /// The job that it is a part of.
+    of_job: Option<String>,
+    /// When its summary was written last.
+    pub ended: Timestamp,
+    pub verdict: Verdict,
+    /// The verdict with its reason, and the numbers of trials.
+    pub headline: Vec<String>,
+    /// All tables but those of findings.
+    pub tables: Vec<StoredTable>,
+}
+
+pub struct StoredTable {
+    pub title: String,
+    pub heads: Vec<String>,
+    pub rows: Vec<Vec<String>>,
+}
+
+/// The latest comes first.
+pub fn read(results: &Path) -> Vec<StoredCampaign> {
+    let files = fs::read_dir(results.join(SUMMARIES)).into_iter().flatten();
+    let files = files.flatten().filter(|file| {
+        // A link may lead out of the folder.
+        file.file_type().is_ok_and(|kind| kind.is_file())
+    });
+    let paths = files.map(|file| file.path().with_extension(""));
+    let names: BTreeSet<PathBuf> = paths.collect();
+    let campaign = |name: &PathBuf| {
+        let stored = StoredSummary::read(&name.with_extension("json"));
+        match stored {
+            Ok(stored) => Some(of_data(stored)),
+            Err(_) => of_markdown(&name.with_extension("md")),
+        }
+    };
+    let mut campaigns: Vec<StoredCampaign> = names.iter().filter_map(campaign).collect();
+    // A machine's own part is in the summary of the whole job.
+    let jobs = campaigns.iter().filter_map(|campaign| campaign.job.clone());
+    let jobs: BTreeSet<String> = jobs.collect();
+    campaigns.retain(|one| one.of_job.as_ref().is_none_or(|job| !jobs.contains(job)));
+    campaigns.sort_by_key(|campaign| std::cmp::Reverse(campaign.began));
+    let mut next = Timestamp::MAX;
+    for campaign in campaigns
+        .iter_mut()
+        .filter(|campaign| campaign.job.is_none())
+    {
+        // Files that were copied are younger than the next campaign.
+        campaign.ended = campaign.ended.min(next);
+        next = campaign.began;
+    }
+    campaigns
+}
+
+fn of_data(stored: StoredSummary<CampaignSummary>) -> StoredCampaign {
+    let table = |section: Section| StoredTable {
+        title: section.title.to_owned(),
+        heads: section.heads.iter().map(ToString::to_string).collect(),
+        rows: (section.rows.into_iter())
+            .map(|row| row.into_iter().map(|cell| cell.text).collect())
+            .collect(),
+    };
+    let tables = circumstances(&stored.summary).into_iter().map(table);
+    StoredCampaign {
+        began: stored.summary.began,
+        job: stored.summary.job,
+        of_job: stored.summary.part.map(|part| part.job),
+        ended: stored.summary.ended,
+        verdict: stored.summary.verdict,
+        headline: stored.headline,
+        tables: tables.filter(|table| !table.rows.is_empty()).collect(),
+    }
+}
+
+/// Reads the summary of a version that stored only Markdown. No other code in `serve` takes facts from prose.
+fn of_markdown(path: &Path) -> Option<StoredCampaign> {
+    let name = path.file_name()?.to_str()?.strip_suffix(".md")?;
+    let began = DateTime::strptime("%Y%m%dT%H%M%SZ", name).ok()?;
+    let began = TimeZone::UTC.to_timestamp(began).ok()?;
+    let written = fs::metadata(path).and_then(|data| data.modified()).ok()?;
+    let text = fs::read_to_string(path).ok()?;
+    let (head, sections) = text.split_once("\n## ").unwrap_or((&text, ""));
+    let lines = head
+        .lines()
+        .filter(|line| !line.starts_with('#') && !line.is_empty());
+    let headline: Vec<String> = lines.map(|line| line.replace("**", "")).collect();
+    let verdict = [Verdict::Valid, Verdict::Violated]
+        .into_iter()
+        .find(|verdict| {
+            headline
+                .first()
+                .is_some_and(|line| line.starts_with(verdict.as_str()))
+        });
+    let tables = sections.split("\n## ").filter_map(table);
+    Some(StoredCampaign {
+        began,
+        job: None,
+        of_job: None,
+        ended: Timestamp::try_from(written).ok()?,
+        verdict: verdict.unwrap_or(Verdict::Inconclusive),
+        headline,
+        tables: tables
+            .filter(|table| table.heads.first().is_none_or(|head| head != "finding"))
+            .collect(),
+    })
+}
+
+fn table(section: &str) -> Option<StoredTable> {
+    let (title, rest) = section.split_once('\n')?;
+    let mut lines = rest.lines().filter(|line| line.starts_with('|'));
+    Some(StoredTable {
+        title: title.to_owned(),
+        heads: cells(lines.next()?),
+        rows: lines.skip(1).map(cells).collect(),
+    })
+}
+
+/// `| a | b \| c |`
+fn cells(line: &str) -> Vec<String> {
+    let line = line.trim_start_matches("| ").trim_end_matches(" |");
+    let cells = line.split(" | ").map(|cell| cell.replace("\\|", "|"));
+    cells.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use keyquake_trials::Coverage;
+
+    use super::*;
+    use keyquake_campaigns::campaign::lacks::CampaignNotes;
+    use keyquake_campaigns::campaign::page;
+    use keyquake_campaigns::findings::known::KnownFindings;
+
+    #[test]
+    fn the_summary_of_a_campaign_is_read_back() {
+        let folder = tempfile::tempdir().unwrap();
+        let campaigns = folder.path().join(SUMMARIES);
+        fs::create_dir(&campaigns).unwrap();
+        let text = "# Campaign of 2026-12-01 22:04 UTC\n\n**inconclusive: a \\| b**\n\n3 trials\n\n\
+            ## What this campaign does not prove\n\n| why |\n|---|\n| 1 \\| 2 |\n\n\
+            ## Findings\n\n| finding | breaks |\n|---|---|\n| F-1 | LIN |\n";
+        for (name, text) in [
+            ("20261201T220400Z.md", text),
+            ("20261202T220400Z.md", "torn"),
+            ("notes.md", "x"),
+        ] {
+            fs::write(campaigns.join(name), text).unwrap();
+        }
+        let read = read(folder.path());
+        let began: Vec<String> = read.iter().map(|one| one.began.to_string()).collect();
+        assert_eq!(began, ["2026-12-02T22:04:00Z", "2026-12-01T22:04:00Z"]);
+        assert_eq!(read[0].headline, ["torn"]);
+        assert_eq!(read[1].ended, read[0].began);
+        assert_eq!(read[1].headline[1], "3 trials");
+        assert_eq!(read[1].tables.len(), 1);
+        assert_eq!(read[1].tables[0].rows, [["1 | 2"]]);
+    }
+
+    #[test]
+    fn the_verdict_is_parsed_only_from_markdown() {
+        let folder = tempfile::tempdir().unwrap();
+        let began = "2026-12-01T22:04:00Z".parse().unwrap();
+        let (notes, known) = (CampaignNotes::default(), KnownFindings::default());
+        let coverage = Coverage::default().summary();
+        let mut summary = CampaignSummary::of(&[], &[], began, &notes, &known, coverage);
+        summary.verdict = Verdict::Violated;
+        let json = page::write(folder.path(), &summary)
+            .unwrap()
+            .with_extension("json");
+        let reworded = StoredSummary::new(["valid".to_owned(), String::new()], &summary);
+        fs::write(&json, serde_json::to_string(&reworded).unwrap()).unwrap();
+        assert_eq!(read(folder.path())[0].verdict, Verdict::Violated);
+        fs::remove_file(&json).unwrap();
+        assert_eq!(read(folder.path())[0].verdict, Verdict::Violated);
+    }
+
+    #[test]
+    fn the_data_of_a_campaign_comes_before_its_markdown() {
+        let folder = tempfile::tempdir().unwrap();
+        let began = "2026-12-01T22:04:00Z".parse().unwrap();
+        let (notes, known) = (CampaignNotes::default(), KnownFindings::default());
+        let coverage = Coverage::default().summary();
+        let summary = CampaignSummary::of(&[], &[], began, &notes, &known, coverage);
+        page::write(folder.path(), &summary).unwrap();
+        let file = |ending| {
+            folder
+                .path()
+                .join("campaigns/20261201T220400Z")
+                .with_extension(ending)
+        };
+        fs::write(file("md"), "torn").unwrap();
+        let campaign = &read(folder.path())[0];
+        assert_eq!(campaign.ended, summary.ended);
+        assert_eq!(campaign.headline[0], "inconclusive: no trial was run");
+        assert_eq!(campaign.tables[0].rows, [["no trial was run"]]);
+        // A later version's data is left alone.
+        fs::write(file("json"), "{\"format\": 2}").unwrap();
+        assert_eq!(read(folder.path())[0].headline, ["torn"]);
+    }
+}

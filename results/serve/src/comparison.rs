@@ -1,0 +1,139 @@
+//! Two runs side by side: verdicts, operations, speed and errors.
+
+use elle_rs::history::Kind;
+use keyquake_campaigns::gate::speed::percentile_ms;
+use keyquake_judge::Judgement;
+use keyquake_results::{Completion, RunInfo};
+use maud::{Markup, html};
+use serde::Serialize;
+
+use super::recording::Recording;
+use super::site::OpenRun;
+
+/// A line of the comparison for one run.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Fact {
+    pub group: &'static str,
+    pub name: String,
+    pub value: String,
+}
+
+/// What two runs say in the same place.
+pub struct ComparedLine<'a> {
+    pub name: &'a str,
+    pub values: [&'a str; 2],
+}
+
+/// All that is compared of a run. Speed and errors are missing if its data was removed.
+pub fn facts(open: &OpenRun) -> Vec<Fact> {
+    let info = open.run.info.as_ref();
+    facts_of(info, open.judgement.as_ref(), &open.recording)
+}
+
+/// The same of a run that no site has opened.
+pub fn facts_of(
+    info: Option<&RunInfo>,
+    judgement: Option<&Judgement>,
+    recording: &Recording,
+) -> Vec<Fact> {
+    let mut facts = Vec::new();
+    let mut add = |group, name: &str, value: String| {
+        facts.push(Fact {
+            group,
+            name: name.to_owned(),
+            value,
+        });
+    };
+    if let Some(info) = info {
+        add(
+            "Run",
+            "store",
+            format!("{} {}", info.system, info.releases()),
+        );
+        add("Run", "began", super::layout::minute(info.started));
+    }
+    if let Some(judgement) = judgement {
+        add("Verdicts", "all", judgement.verdict.to_string());
+        for one in &judgement.invariants {
+            add("Verdicts", &one.id, one.verdict.to_string());
+        }
+        for (workload, stats) in &judgement.stats.workloads {
+            let counts = format!("{} ok, {} fail, {} info", stats.ok, stats.fail, stats.info);
+            add("Operations", workload, counts);
+        }
+    }
+    for (workload, operations) in &recording.workloads {
+        if let Some(speed) = speed(recording, operations) {
+            add("Speed", workload, speed);
+        }
+    }
+    for (error, count) in &recording.errors {
+        add("Errors", error, count.to_string());
+    }
+    facts
+}
+
+/// Successful operations until the keys were read back.
+fn speed(run: &Recording, operations: &[Completion]) -> Option<String> {
+    let collected = &run.collected;
+    let until = collected.events.final_ns.unwrap_or(collected.end_ns);
+    let from = collected.events.main_ns.unwrap_or(0);
+    let mut waits: Vec<u64> = (operations.iter())
+        .filter(|one| one.outcome == Kind::Ok && one.began_ns >= from && one.ended_ns <= until)
+        .map(|one| one.ended_ns - one.began_ns)
+        .collect();
+    waits.sort_unstable();
+    let seconds = until.saturating_sub(from).max(1) as f64 / 1e9;
+    Some(format!(
+        "{:.0} a second, median {:.1} ms, 99 % below {:.1} ms",
+        waits.len() as f64 / seconds,
+        percentile_ms(&waits, 50)?,
+        percentile_ms(&waits, 99)?
+    ))
+}
+
+/// The lines of both runs, by group. What one of them lacks is a dash.
+pub fn side_by_side<'a>(
+    one: &'a [Fact],
+    other: &'a [Fact],
+) -> Vec<(&'static str, Vec<ComparedLine<'a>>)> {
+    let value = |of: &'a [Fact], line: &Fact| {
+        let mut of = of.iter();
+        let same = of.find(|fact| fact.group == line.group && fact.name == line.name);
+        same.map_or("–", |fact| fact.value.as_str())
+    };
+    let mut groups: Vec<(&'static str, Vec<ComparedLine<'a>>)> = Vec::new();
+    for fact in one.iter().chain(other) {
+        let known = groups.iter().position(|(group, _)| *group == fact.group);
+        let at = known.unwrap_or_else(|| {
+            groups.push((fact.group, Vec::new()));
+            groups.len() - 1
+        });
+        let lines = &mut groups[at].1;
+        if lines.iter().all(|known| known.name != fact.name) {
+            let values = [value(one, fact), value(other, fact)];
+            let name = &fact.name;
+            lines.push(ComparedLine { name, values });
+        }
+    }
+    groups
+}
+
+pub fn table(one: &[Fact], other: &[Fact]) -> Markup {
+    html! {
+        @for (group, lines) in side_by_side(one, other) {
+            h2 { (group) }
+            table.sides {
+                thead { tr { th scope="col" { "" } th scope="col" { "First" } th scope="col" { "Second" } } }
+                tbody {
+                    @for ComparedLine { name, values } in &lines {
+                        tr class=[(values[0] != values[1]).then_some("differs")] {
+                            th scope="row" { (name) }
+                            @for value in values { td { (value) } }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}

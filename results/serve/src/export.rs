@@ -1,0 +1,67 @@
+//! Writes the pages as files, for a bucket or the artefacts of CI.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::Context;
+use keyquake_runner::with_causes;
+use rayon::prelude::*;
+
+use super::comparison::{Fact, facts};
+use super::index::IndexedRun;
+use super::layout::{Medium, Page};
+use super::pages;
+use super::site::Site;
+
+/// Writes all pages into a folder, which may hold earlier ones, and gives the path of the first.
+pub fn write(site: &Arc<Site>, folder: &Path) -> anyhow::Result<PathBuf> {
+    site.read();
+    let (overview, _) = site.overview().context("the runs can't be read")?;
+    let write = |address: &[&str]| -> anyhow::Result<()> {
+        let page = pages::page(site, &overview, address, &[], Medium::Files)?;
+        page.map_or(Ok(()), |page| store(folder, address, &page))
+    };
+    write(&["index.html"])?;
+    for finding in &overview.findings {
+        let file = format!("{}.html", finding.id());
+        write(&["findings", &file])?;
+    }
+    let facts = overview.runs.par_iter().map(|run| {
+        let written = write(&["runs", run.id(), "index.html"]);
+        let written = written.and_then(|()| copy_files(site, run, folder));
+        let facts = written.and_then(|()| Ok(facts(&site.open_run(run)?)));
+        let facts = facts.unwrap_or_else(|error| {
+            eprintln!("warning: {} has no page: {}", run.id(), with_causes(&error));
+            Vec::new()
+        });
+        (run.id(), facts)
+    });
+    let facts: Vec<(&str, Vec<Fact>)> = facts.collect();
+    let runs = pages::all_in_one(&overview, &facts)?;
+    store(folder, &["runs.html"], &runs)?;
+    Ok(folder.join("index.html"))
+}
+
+fn store(folder: &Path, address: &[&str], page: &Page) -> anyhow::Result<()> {
+    let path = address
+        .iter()
+        .fold(folder.to_owned(), |path, part| path.join(part));
+    let parent = path.parent().unwrap_or(folder);
+    let written = fs::create_dir_all(parent).and_then(|()| fs::write(&path, page.html()));
+    written.with_context(|| format!("failed to write {}", path.display()))
+}
+
+/// The files that the page of a run links to.
+fn copy_files(site: &Site, run: &IndexedRun, folder: &Path) -> anyhow::Result<()> {
+    for (name, _) in pages::FILES {
+        let Ok(mut file) = site.results.open_file(run.id(), Path::new(name)) else {
+            continue;
+        };
+        let path = folder.join("runs").join(run.id()).join(name);
+        let copied = File::create(&path).and_then(|mut copy| io::copy(&mut file, &mut copy));
+        copied.with_context(|| format!("failed to write {}", path.display()))?;
+    }
+    Ok(())
+}

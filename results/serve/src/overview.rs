@@ -1,0 +1,199 @@
+//! What all runs come to together: the findings with their history over the campaigns, and the values to filter by.
+
+use std::collections::{BTreeMap, HashMap};
+use std::path::Path;
+use std::sync::Arc;
+
+use jiff::{Timestamp, ZonedDateTime};
+use keyquake_campaigns::campaign::summary::ListedFinding;
+use keyquake_campaigns::findings::known::KnownFindings;
+use keyquake_runner::with_causes;
+use keyquake_trials::TrialRecord;
+
+use super::campaigns::{self, StoredCampaign};
+use super::facet::{Facet, FacetCounts};
+use super::index::{IndexedRun, RunIndex};
+
+/// All that pages need of more than one run.
+#[derive(Default)]
+pub struct Overview {
+    /// The latest comes first.
+    pub runs: Vec<Arc<IndexedRun>>,
+    /// The latest comes first.
+    pub campaigns: Vec<CampaignTrials>,
+    /// The most frequent comes first.
+    pub findings: Vec<FindingHistory>,
+    pub facets: FacetCounts,
+    /// Runs that the findings don't know.
+    pub unread: usize,
+    /// Why the accepted findings are not known.
+    pub trouble: Option<String>,
+}
+
+pub struct CampaignTrials {
+    pub campaign: StoredCampaign,
+    /// Trials with a verdict that counts.
+    pub decided: usize,
+}
+
+/// A finding, with the number of trials that show it in each campaign.
+pub struct FindingHistory {
+    pub listed: ListedFinding,
+    /// In the order of [`Overview::campaigns`].
+    pub shown: Vec<usize>,
+    /// Trials that show it and all that count, by release.
+    pub releases: BTreeMap<String, (usize, usize)>,
+}
+
+impl FindingHistory {
+    pub fn id(&self) -> &str {
+        &self.listed.finding.id
+    }
+
+    /// The number of trials that show it in the latest campaign, or in an earlier one.
+    pub fn in_campaign(&self, at: usize) -> usize {
+        self.shown.get(at).copied().unwrap_or_default()
+    }
+}
+
+impl Overview {
+    pub fn of(index: &RunIndex, results: &Path, known: &Path) -> Overview {
+        let runs: Vec<Arc<IndexedRun>> = index.runs().rev().cloned().collect();
+        let of_runs = runs.iter().filter_map(|run| run.trial.as_ref());
+        let mut trials: Vec<&TrialRecord> = of_runs.chain(index.removed()).collect();
+        trials.sort_by(|one, other| one.id.cmp(&other.id));
+        let (known, trouble) = match KnownFindings::read(known) {
+            Ok(known) => (known, None),
+            Err(error) => (KnownFindings::default(), Some(with_causes(&error))),
+        };
+        let campaigns = campaigns::read(results);
+        let trials = Trials::new(&trials, &campaigns);
+        Overview {
+            findings: trials.findings(&known),
+            campaigns: campaigns
+                .into_iter()
+                .zip(&trials.decided)
+                .map(|(campaign, decided)| CampaignTrials {
+                    campaign,
+                    decided: *decided,
+                })
+                .collect(),
+            facets: facets(&runs),
+            runs,
+            unread: index.incomplete(),
+            trouble,
+        }
+    }
+
+    pub fn run(&self, id: &str) -> Option<&Arc<IndexedRun>> {
+        // The runs are sorted by their ids, the last one first.
+        let at = self.runs.binary_search_by(|run| id.cmp(run.id()));
+        at.ok().map(|at| &self.runs[at])
+    }
+}
+
+fn facets(runs: &[Arc<IndexedRun>]) -> FacetCounts {
+    let mut counts = FacetCounts::new();
+    for facet in Facet::ALL {
+        let of_facet = counts.entry(facet).or_default();
+        for value in runs.iter().flat_map(|run| run.values(facet)) {
+            match of_facet.get_mut(value) {
+                Some(count) => *count += 1,
+                None => _ = of_facet.insert(value.to_owned(), 1),
+            }
+        }
+    }
+    counts
+}
+
+/// All trials, each with the position of its campaign.
+struct Trials<'a> {
+    trials: &'a [&'a TrialRecord],
+    by_id: HashMap<&'a str, (&'a TrialRecord, Option<usize>)>,
+    /// By campaign.
+    decided: Vec<usize>,
+    /// When the latest campaign began.
+    latest: Timestamp,
+}
+
+impl<'a> Trials<'a> {
+    fn new(trials: &'a [&'a TrialRecord], campaigns: &[StoredCampaign]) -> Trials<'a> {
+        let mut decided = vec![0; campaigns.len()];
+        let mut by_id = HashMap::new();
+        let jobs = campaigns.iter().enumerate();
+        let jobs = jobs.filter_map(|(at, one)| Some((one.job.as_deref()?, at)));
+        let jobs: HashMap<&str, usize> = jobs.collect();
+        for trial in trials {
+            let is_of = |one: &StoredCampaign| {
+                one.job.is_none() && (one.began..=one.ended).contains(&trial.started)
+            };
+            let part = trial.note.part.as_ref();
+            let job = part.and_then(|part| jobs.get(part.job.as_str()).copied());
+            let campaign = job.or_else(|| campaigns.iter().position(is_of));
+            if let Some(campaign) = campaign.filter(|_| trial.tried().is_some()) {
+                decided[campaign] += 1;
+            }
+            by_id.insert(trial.id.as_str(), (*trial, campaign));
+        }
+        Trials {
+            trials,
+            by_id,
+            decided,
+            latest: campaigns.first().map_or(Timestamp::MAX, |one| one.began),
+        }
+    }
+
+    fn findings(&self, known: &KnownFindings) -> Vec<FindingHistory> {
+        let today = ZonedDateTime::now().date();
+        let all = self.releases(self.trials.iter().copied());
+        let found = known.findings(self.trials.iter().copied());
+        let history = |(finding, entry): (
+            keyquake_campaigns::findings::tracked::TrackedFinding,
+            Option<_>,
+        )| {
+            let entry: Option<&keyquake_campaigns::findings::known::KnownFinding> = entry;
+            let of_it = finding.trials.iter();
+            let of_it: Vec<_> = of_it.filter_map(|id| self.by_id.get(id.as_str())).collect();
+            let mut shown = vec![0; self.decided.len()];
+            for campaign in of_it.iter().filter_map(|(_, campaign)| *campaign) {
+                shown[campaign] += 1;
+            }
+            let releases = self.releases(of_it.iter().map(|(trial, _)| *trial));
+            let of_all = |release: String, count| {
+                let all = all.get(&release).copied().unwrap_or(count);
+                (release, (count, all))
+            };
+            let releases = releases.into_iter();
+            FindingHistory {
+                releases: releases
+                    .map(|(release, count)| of_all(release, count))
+                    .collect(),
+                listed: ListedFinding {
+                    is_new: finding.first >= self.latest,
+                    tonight: shown.first().copied().unwrap_or_default(),
+                    is_over: entry.is_some_and(|entry| entry.is_over(today)),
+                    accepted: entry.cloned(),
+                    finding,
+                },
+                shown,
+            }
+        };
+        found.into_iter().map(history).collect()
+    }
+
+    /// The number of trials that count, by the releases of their clusters.
+    fn releases<'t>(
+        &self,
+        trials: impl Iterator<Item = &'t TrialRecord>,
+    ) -> BTreeMap<String, usize> {
+        let mut counts = BTreeMap::new();
+        for trial in trials.filter(|trial| trial.note.counts) {
+            let features = trial.features.iter();
+            let mut releases = features.filter_map(|feature| feature.strip_prefix("release "));
+            if let Some(release) = releases.next() {
+                *counts.entry(release.to_owned()).or_default() += 1;
+            }
+        }
+        counts
+    }
+}

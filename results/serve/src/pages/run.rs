@@ -1,0 +1,292 @@
+//! A run: its timeline, verdicts, counterexamples, faults, and the disks that were kept as evidence.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use keyquake_audit::EvidenceIndex;
+use keyquake_judge::{Finding, InvariantVerdict, Verdict};
+use keyquake_record::FaultInterval;
+use keyquake_results::{chart, fault_status, invariant_cells, node_name, seconds, shell_word};
+use keyquake_runner::with_causes;
+use maud::{Markup, html};
+
+use super::super::index::IndexedRun;
+use super::super::layout::{Medium, Page, command, minute, segment};
+use super::super::overview::Overview;
+use super::super::picture::{self, Window};
+use super::super::site::{OpenRun, Site};
+use super::{Query, finding_link, refusal};
+
+const DEPTH: usize = 2;
+/// Counterexamples of an invariant. The report has more, and all operations.
+const FINDINGS: usize = 5;
+/// Faults, copies of disks, and states of sidecars in a table.
+const ROWS: usize = 60;
+/// The files that a page links to.
+pub const FILES: [(&str, &str); 5] = [
+    ("report.html", "Full report"),
+    ("plan.toml", "Plan"),
+    ("verdict.json", "Verdict as JSON"),
+    ("run.json", "Run as JSON"),
+    ("junit.xml", "JUnit"),
+];
+
+pub fn page(
+    site: &Site,
+    overview: &Overview,
+    run: &Arc<IndexedRun>,
+    query: &Query,
+    medium: Medium,
+) -> Page {
+    let open = match site.open_run(run) {
+        Ok(open) => open,
+        Err(error) => return refusal(&format!("Run {}", run.id()), &with_causes(&error), DEPTH),
+    };
+    let invariants = open
+        .judgement
+        .iter()
+        .flat_map(|judgement| &judgement.invariants);
+    let invariants: Vec<&InvariantVerdict> = invariants.collect();
+    let body = html! {
+        (header(overview, &open))
+        main {
+            (timeline(&open, &invariants, query, medium))
+            (counterexamples(&open, &invariants))
+            (verdicts(&invariants))
+            (faults(&open))
+            (evidence(&open, medium))
+        }
+    };
+    let word = run.verdict.map_or("no verdict", Verdict::as_str);
+    Page::new(format!("{word}, run {}", run.id()), DEPTH, body)
+}
+
+fn header(overview: &Overview, open: &OpenRun) -> Markup {
+    let run = &open.run;
+    let word = run.verdict.map_or("no verdict", Verdict::as_str);
+    let class = run.verdict.unwrap_or(Verdict::Inconclusive).as_str();
+    let causes = open
+        .judgement
+        .iter()
+        .flat_map(|judgement| &judgement.causes);
+    let is_of_run = |ids: &[String]| ids.iter().any(|id| id == run.id());
+    let findings = overview.findings.iter();
+    let findings = findings.filter(|one| is_of_run(&one.listed.finding.trials));
+    let files = FILES
+        .iter()
+        .filter(|(file, _)| run.folder.path().join(file).is_file());
+    html! {
+        header {
+            h1 { "Run " (run.id()) }
+            div.banner.(class) {
+                p.word { (word) }
+                @for cause in causes.take(FINDINGS) {
+                    p { strong { (cause.invariant) " " (cause.anomaly) } ": " (cause.explanation) }
+                }
+                @if run.verdict.is_none() { p { "The run goes on, or was cut off. This judges it:" } (command(&format!("keyquake check {}", shell_word(run.id().as_ref())))) }
+                @if let Some(trouble) = &run.trouble { p { (trouble) } }
+                @if !run.has_data { p.soft { "Its history and disks were removed, or are not there." } }
+            }
+            nav aria-label="Files" {
+                @for (file, name) in files { a href=(file) { (name) } }
+                @for finding in findings { span { "Finding " (finding_link(finding.id(), DEPTH)) } }
+            }
+            @if let Some(info) = &run.info {
+                dl.facts {
+                    dt { "Store" } dd { (info.system) " " (info.releases()) @if let Some(bugs) = info.seeded_bugs() { ", " (bugs) } }
+                    dt { "Began" } dd { (minute(info.started)) }
+                    @if let Some(early) = &info.ended_early { dt { "Ended early" } dd { (early) } }
+                }
+                (command(&info.command))
+            }
+        }
+    }
+}
+
+/// The operations of findings are marked.
+fn timeline(
+    open: &OpenRun,
+    invariants: &[&InvariantVerdict],
+    query: &Query,
+    medium: Medium,
+) -> Markup {
+    let recording = &open.recording;
+    let findings = invariants
+        .iter()
+        .flat_map(|one| one.findings.iter().take(FINDINGS));
+    let moments: Vec<u64> = findings.filter_map(|one| moment(open, one)).collect();
+    let is_linked = medium == Medium::Server;
+    let window = match is_linked {
+        true => Window::of_query(query, recording.collected.end_ns),
+        false => Window::whole(recording.collected.end_ns),
+    };
+    html! {
+        h2 id="time" { "Over time" }
+        @for trouble in &recording.trouble { p.soft { (trouble) } }
+        @if recording.collected.end_ns == 0 { p { "There is no history to draw." } } @else {
+            @if is_linked { (picture::links(window, recording.collected.end_ns)) }
+            (picture::picture(open.run.info.as_ref(), recording, window, &moments, is_linked))
+            ul.legend {
+                li.ok { "■ ok" } li.fail { "■ fail" } li.info { "■ unknown effect" }
+                @if !moments.is_empty() { li { "red line: an operation of a counterexample" } }
+            }
+        }
+    }
+}
+
+/// When a finding was seen.
+fn moment(open: &OpenRun, finding: &Finding) -> Option<u64> {
+    open.recording
+        .last_operation_ns(finding)
+        .or(finding.time_ns)
+}
+
+fn counterexamples(open: &OpenRun, invariants: &[&InvariantVerdict]) -> Markup {
+    let broken = invariants.iter().filter(|one| !one.findings.is_empty());
+    html! {
+        @for one in broken {
+            h2 { (one.id) " is broken" }
+            @for finding in one.findings.iter().take(FINDINGS) { (counterexample(open, finding)) }
+            @if let Some(more @ 1..) = one.findings.len().checked_sub(FINDINGS) {
+                p {
+                    "And " (more) " more"
+                    @if open.run.folder.report_html().is_file() { " in the " a href="report.html" { "full report" } }
+                    "."
+                }
+            }
+        }
+    }
+}
+
+fn counterexample(open: &OpenRun, finding: &Finding) -> Markup {
+    let (info, collected) = (open.run.info.as_ref(), &open.recording.collected);
+    let operations = finding.ops.iter().take(FINDINGS);
+    let operations: Vec<_> = operations
+        .filter_map(|op| Some((op, collected.operation(finding, *op)?)))
+        .collect();
+    let time = |ns: u64| format!("{:.3} s", seconds(ns));
+    html! {
+        article.finding {
+            h3 {
+                span.anomaly { (finding.anomaly) }
+                @if let Some(key) = &finding.key { " " span.tag { "key " (key) } }
+                @if let Some(node) = &finding.location.node { " " span.tag { "on " (node) } }
+            }
+            p.explanation { (finding.explanation) }
+            @if let Some(said) = &finding.said { pre { (said) } }
+            (keyquake_results::counterexample(info, &collected.counterexample(finding)))
+            @if !operations.is_empty() {
+                ol {
+                    @for (op, one) in operations {
+                        li {
+                            "operation " (op) ": " (time(one.began_ns)) " to "
+                            (one.ending.as_ref().map_or("no answer".to_owned(), |ending| time(ending.time_ns)))
+                            @if let Some(node) = one.node { " on " (node_name(info, node)) }
+                        }
+                    }
+                }
+            }
+            @if let Some(moment) = moment(open, finding) {
+                a href=(Window::around(moment, collected.end_ns).link()) { "Around " (time(moment)) }
+            }
+        }
+    }
+}
+
+fn verdicts(invariants: &[&InvariantVerdict]) -> Markup {
+    html! {
+        @if !invariants.is_empty() {
+            h2 { "Verdicts" }
+            table.rows {
+                thead { tr { th scope="col" { "Invariant" } th scope="col" { "Verdict" } th scope="col" { "What it rests on" } } }
+                tbody { @for one in invariants { tr { (invariant_cells(one)) } } }
+            }
+        }
+    }
+}
+
+fn faults(open: &OpenRun) -> Markup {
+    let recording = &open.recording;
+    html! {
+        @if !recording.collected.events.faults.is_empty() {
+            h2 { "Faults and steps" }
+            table.rows {
+                thead { tr { th scope="col" { "Fault" } th scope="col" { "Outcome" } th scope="col" { "From" } th scope="col" { "Until" } } }
+                tbody {
+                    @for fault in recording.collected.faults().take(ROWS) {
+                        tr {
+                            th scope="row" { (fault_name(open, fault)) }
+                            td { (fault_status(fault)) }
+                            td.nowrap data-name="From" { a href=(Window::around(fault.start_ns(), recording.collected.end_ns).link()) { (clock(fault.start_ns())) } }
+                            td.nowrap data-name="Until" { (fault.end_ns().map(clock).unwrap_or_default()) }
+                        }
+                    }
+                }
+            }
+            @if let Some(more @ 1..) = recording.collected.faults().len().checked_sub(ROWS) { p.soft { "And " (more) " more." } }
+        }
+    }
+}
+
+/// Returns the name of a fault with its nodes: "kill n1, n2".
+fn fault_name(open: &OpenRun, fault: &FaultInterval) -> String {
+    let name = |node: &u16| node_name(open.run.info.as_ref(), *node);
+    let nodes: Vec<String> = fault.nodes.iter().map(name).collect();
+    format!("{} {}", fault.title, nodes.join(", "))
+        .trim_end()
+        .to_owned()
+}
+
+fn clock(ns: u64) -> String {
+    chart::clock(seconds(ns))
+}
+
+/// A file of the run, or a folder with more of them. Pages in files don't have these beside them.
+fn file(path: &str, medium: Medium) -> Markup {
+    let is_folder = Path::new(path).extension().is_none();
+    let segments: Vec<String> = path.split('/').map(segment).collect();
+    let address = segments.join("/") + if is_folder { "/" } else { "" };
+    html! {
+        @match medium {
+            Medium::Server => a href=(address) { (path) },
+            Medium::Files => (path),
+        }
+    }
+}
+
+fn evidence(open: &OpenRun, medium: Medium) -> Markup {
+    let evidence = open.run.folder.read_evidence().ok().flatten();
+    let EvidenceIndex {
+        collections,
+        sidecars,
+        lost,
+        ..
+    } = evidence.unwrap_or_default();
+    html! {
+        @if !collections.is_empty() || !sidecars.is_empty() || !lost.is_empty() {
+            h2 { "Evidence" }
+            p.soft { "Files of the run's folder, " code { (open.run.folder.path().display()) } }
+            @for text in &lost { p { "Lost: " (text) } }
+            details open {
+                summary { "Copies of disks: " (collections.len()) }
+                ul {
+                    @for copy in collections.iter().take(ROWS) {
+                        li { (clock(copy.time_ns)) ", " (copy.why) ": " (file(&copy.folder, medium)) }
+                    }
+                }
+            }
+            details {
+                summary { "States of sidecars: " (sidecars.len()) }
+                ul {
+                    @for state in sidecars.iter().take(ROWS) {
+                        li {
+                            (clock(state.time_ns)) ", " (state.node) ": "
+                            @match &state.file { Some(path) => (file(path, medium)), None => "no sidecar" }
+                        }
+                    }
+                }
+            }
+        }
+        @if medium == Medium::Server && open.run.folder.logs().is_dir() { p { "Logs of the nodes: " (file("logs", medium)) } }
+    }
+}

@@ -1,0 +1,91 @@
+//! The histories of one run, as the report reads them, with the details that zooming and comparisons need.
+
+use std::collections::BTreeMap;
+
+use elle_rs::history::file::Reader;
+use keyquake_check::object_histories;
+use keyquake_judge::{Finding, Judgement};
+use keyquake_plan::Plan;
+use keyquake_results::{Collected, Completion, RunFolder};
+
+/// Different texts of errors that are kept: a store may put a number into each.
+const ERRORS: usize = 100;
+/// Characters of such a text.
+const ERROR: usize = 160;
+
+#[derive(Default)]
+pub struct Recording {
+    /// The faults, the phases, and the operations that findings name.
+    pub collected: Collected,
+    /// Operations that were answered.
+    pub workloads: BTreeMap<&'static str, Vec<Completion>>,
+    /// Since when each leader was known.
+    pub leaders: Vec<(u64, String)>,
+    /// The number of operations that ended with each text.
+    pub errors: BTreeMap<String, u64>,
+    /// What could not be read.
+    pub trouble: Vec<String>,
+}
+
+impl Recording {
+    /// Parts that can't be read are missing, and named.
+    pub fn read(run: &RunFolder, judgement: Option<&Judgement>) -> Recording {
+        let mut all = Recording::default();
+        if run.has_data() {
+            all.read_histories(run, judgement);
+        }
+        match run.read_evidence() {
+            Ok(evidence) => {
+                let leaders = evidence.into_iter().flat_map(|evidence| evidence.leaders);
+                all.leaders = leaders.map(|one| (one.time_ns, one.node)).collect();
+            }
+            Err(error) => all.trouble.push(error.to_string()),
+        }
+        all
+    }
+
+    /// Returns the time at which the last operation of a finding completed, or else started.
+    pub fn last_operation_ns(&self, finding: &Finding) -> Option<u64> {
+        let operation = self.collected.operation(finding, *finding.ops.last()?)?;
+        let ending = operation.ending.as_ref();
+        Some(ending.map_or(operation.began_ns, |ending| ending.time_ns))
+    }
+
+    fn read_histories(&mut self, run: &RunFolder, judgement: Option<&Judgement>) {
+        let mut report_error = |error: &dyn ToString| self.trouble.push(error.to_string());
+        let reader = Reader::open(&run.history()).inspect_err(|error| report_error(error));
+        let events = (reader.into_iter().flatten())
+            .map_while(|event| event.inspect_err(|error| report_error(error)).ok());
+        let plan = run
+            .read_plan()
+            .ok()
+            .and_then(|text| Plan::parse(&text).ok());
+        let objects = plan.as_ref().map(|plan| object_histories(run, plan));
+        let wanted = (judgement.iter())
+            .flat_map(|judgement| &judgement.invariants)
+            .flat_map(|invariant| &invariant.findings)
+            .flat_map(|finding| finding.ops.iter().map(move |index| (finding, *index)));
+        self.collected = Collected::read(
+            events,
+            &objects.unwrap_or_default(),
+            wanted,
+            Some(&mut |workload, completion, error| {
+                self.workloads
+                    .entry(workload.name())
+                    .or_default()
+                    .push(completion);
+                if let Some(error) = error {
+                    let text: String = error.chars().take(ERROR).collect();
+                    if self.errors.len() < ERRORS || self.errors.contains_key(&text) {
+                        *self.errors.entry(text).or_default() += 1;
+                    }
+                }
+            }),
+        );
+        if plan.is_none() {
+            let text = "the plan can't be read, so only registers and lists are shown";
+            self.trouble.push(text.to_owned());
+        }
+        self.trouble.append(&mut self.collected.unread);
+    }
+}

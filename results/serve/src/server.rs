@@ -1,0 +1,299 @@
+//! The server. It listens on this machine only, and answers nothing that another site has a browser ask for.
+
+use std::convert::Infallible;
+use std::fs::{self, File};
+use std::io;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use axum::Router;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::header::{
+    ALLOW, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderName,
+    ORIGIN, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use futures_util::stream;
+use hyper::server::conn::http1;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use keyquake_runner::with_causes;
+use maud::html;
+use percent_encoding::percent_decode_str;
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpListener;
+
+use super::layout::{Medium, POLICY, Page, segment, up};
+use super::pages;
+use super::site::Site;
+
+/// The names that this machine has for itself. A page of another site may reach this server by a name of its own.
+const HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
+/// No other page may embed an answer.
+const NOT_EMBEDDED: &str = "frame-ancestors 'none'";
+/// Files of a run may have styles of their own, and nothing else.
+const FILE_POLICY: &str =
+    "default-src 'none'; style-src 'unsafe-inline'; sandbox; frame-ancestors 'none'";
+/// Bytes of a file that are read at once.
+const PIECE: usize = 64 * 1024;
+/// Without a free file descriptor no connection can be accepted.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Answers requests until the process ends. `ready` is told the address.
+pub fn serve(site: &Arc<Site>, port: u16, ready: impl FnOnce(&str)) -> anyhow::Result<Infallible> {
+    let runtime = tokio::runtime::Runtime::new().context("failed to start the server")?;
+    runtime.block_on(async {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
+        let listener = listener.with_context(|| {
+            format!("failed to listen on port {port}; --port names another one")
+        })?;
+        let port = listener
+            .local_addr()
+            .context("the port is not known")?
+            .port();
+        ready(&format!("http://127.0.0.1:{port}/"));
+        // There are no routes, because `pages` resolves addresses for both the server and the export.
+        let app = Router::new()
+            .fallback(handle)
+            .with_state((site.clone(), port));
+        // `axum::serve` sets no timer, so it would never close a connection that sends no complete request.
+        loop {
+            let Ok((connection, _)) = listener.accept().await else {
+                tokio::time::sleep(PAUSE).await;
+                continue;
+            };
+            let connection = http1::Builder::new()
+                .timer(TokioTimer::new())
+                .serve_connection(
+                    TokioIo::new(connection),
+                    TowerToHyperService::new(app.clone()),
+                );
+            // A browser that closes its connection is no error.
+            tokio::spawn(connection);
+        }
+    })
+}
+
+async fn handle(
+    State((site, port)): State<(Arc<Site>, u16)>,
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
+    if let Err(why) = check_origin(&uri, &headers, port) {
+        return refused(StatusCode::FORBIDDEN, why);
+    }
+    if ![Method::GET, Method::HEAD].contains(&method) {
+        let page = refused(StatusCode::METHOD_NOT_ALLOWED, "Pages can only be read.");
+        return ([(ALLOW, "GET, HEAD")], page).into_response();
+    }
+    let failed = |why: &str| refused(StatusCode::INTERNAL_SERVER_ERROR, why);
+    match tokio::task::spawn_blocking(move || respond(&site, &uri)).await {
+        Ok(Ok(response)) => response,
+        Ok(Err(error)) => failed(&with_causes(&error)),
+        Err(_) => failed("This page can't be made; the terminal says why."),
+    }
+}
+
+/// Refuses requests that came by a foreign name, or from a page of another site.
+fn check_origin(uri: &Uri, headers: &HeaderMap, port: u16) -> Result<(), &'static str> {
+    let is_own = |host: &str| {
+        let own = HOSTS.iter().find_map(|name| host.strip_prefix(name));
+        own == Some(&format!(":{port}")) || (port == 80 && own == Some(""))
+    };
+    let mut hosts = headers.get_all(HOST).iter();
+    let host = hosts.next().and_then(|host| host.to_str().ok());
+    let authority = uri
+        .authority()
+        .is_none_or(|authority| is_own(authority.as_str()));
+    if !host.is_some_and(is_own) || hosts.next().is_some() || !authority {
+        return Err("This server is only reached as 127.0.0.1 or localhost, with its port.");
+    }
+    let is_foreign = |origin: &HeaderValue| {
+        let origin = origin.to_str().ok();
+        let host = origin.and_then(|origin| origin.strip_prefix("http://"));
+        !host.is_some_and(is_own)
+    };
+    match headers.get_all(ORIGIN).iter().any(is_foreign) {
+        true => Err("A page of another site asked for this."),
+        false => Ok(()),
+    }
+}
+
+fn respond(site: &Arc<Site>, uri: &Uri) -> anyhow::Result<Response> {
+    let path = uri.path().trim_start_matches('/').split('/');
+    let address: Result<Vec<_>, _> = path
+        .map(|part| percent_decode_str(part).decode_utf8())
+        .collect();
+    let Ok(address) = address else {
+        return Ok(refused(
+            StatusCode::BAD_REQUEST,
+            "The address is not UTF-8.",
+        ));
+    };
+    let address: Vec<&str> = address.iter().map(AsRef::as_ref).collect();
+    let Some((overview, is_old)) = site.overview() else {
+        return Ok(page_response(StatusCode::OK, &pages::reading()));
+    };
+    let query = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+    let query: Vec<(String, String)> = query.into_owned().collect();
+    if let Some(page) = pages::page(site, &overview, &address, &query, Medium::Server)? {
+        let page = Page { is_old, ..page };
+        return Ok(page_response(StatusCode::OK, &page));
+    }
+    let nothing = || {
+        refused(
+            StatusCode::NOT_FOUND,
+            "There is no such page, or the run was removed.",
+        )
+    };
+    let ["runs", run, path @ ..] = address.as_slice() else {
+        return Ok(nothing());
+    };
+    let path: PathBuf = path.iter().collect();
+    let Ok(file) = site.results.open_file(run, &path) else {
+        return Ok(nothing());
+    };
+    Ok(match file.metadata()? {
+        data if data.is_dir() => {
+            let folder = site.results.path().join(run).join(&path);
+            page_response(StatusCode::OK, &listing(&folder, &address)?)
+        }
+        data if data.is_file() => file_response(&path, file, data.len()),
+        // Reading a pipe would not end.
+        _ => nothing(),
+    })
+}
+
+/// The files of a folder that was opened before.
+fn listing(folder: &Path, address: &[&str]) -> anyhow::Result<Page> {
+    let entries = fs::read_dir(folder)?.flatten();
+    let mut names: Vec<String> = entries
+        .map(|entry| {
+            let is_folder = entry.file_type().is_ok_and(|kind| kind.is_dir());
+            let name = entry.file_name().to_string_lossy().into_owned();
+            name + if is_folder { "/" } else { "" }
+        })
+        .collect();
+    names.sort_unstable();
+    let depth = address.len() - 1;
+    let address: Vec<&str> = address
+        .iter()
+        .copied()
+        .filter(|part| !part.is_empty())
+        .collect();
+    let base: Vec<String> = address.iter().map(|part| segment(part)).collect();
+    let base = format!("{}{}/", up(depth), base.join("/"));
+    let link = |name: &str| {
+        let plain = name.trim_end_matches('/');
+        format!("{base}{}{}", segment(plain), &name[plain.len()..])
+    };
+    let title = address[1..].join("/");
+    let body = html! {
+        h1 { (title) }
+        ul { @for name in &names { li { a href=(link(name)) { (name) } } } }
+        @if names.is_empty() { p { "This folder is empty." } }
+    };
+    Ok(Page::new(title, depth, body))
+}
+
+fn refused(status: StatusCode, why: &str) -> Response {
+    let title = status.canonical_reason().unwrap_or("Refused");
+    page_response(status, &pages::refusal(title, why, 0))
+}
+
+fn page_response(status: StatusCode, page: &Page) -> Response {
+    let policy = format!("{}; {NOT_EMBEDDED}", *POLICY);
+    response(
+        status,
+        "text/html; charset=utf-8",
+        &policy,
+        page.html().into(),
+    )
+}
+
+fn file_response(path: &Path, file: File, length: u64) -> Response {
+    let ending = path.extension().and_then(|ending| ending.to_str());
+    let kind = match ending.unwrap_or_default() {
+        "html" => "text/html; charset=utf-8",
+        "json" | "jsonl" | "log" | "toml" | "txt" | "xml" => "text/plain; charset=utf-8",
+        _ => "application/octet-stream",
+    };
+    let pieces = stream::try_unfold(tokio::fs::File::from_std(file), async |mut file| {
+        let mut piece = vec![0; PIECE];
+        let read = file.read(&mut piece).await?;
+        piece.truncate(read);
+        io::Result::Ok((read > 0).then_some((piece, file)))
+    });
+    let body = Body::from_stream(pieces);
+    let mut response = response(StatusCode::OK, kind, FILE_POLICY, body);
+    // A log may grow while it is sent.
+    if ending != Some("log") {
+        response.headers_mut().insert(CONTENT_LENGTH, length.into());
+    }
+    response
+}
+
+fn response(status: StatusCode, kind: &str, policy: &str, body: Body) -> Response {
+    let headers = [
+        (CONTENT_TYPE, kind),
+        (CONTENT_SECURITY_POLICY, policy),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (REFERRER_POLICY, "no-referrer"),
+        (CACHE_CONTROL, "no-store"),
+        (
+            HeaderName::from_static("cross-origin-resource-policy"),
+            "same-origin",
+        ),
+    ];
+    (status, headers, body).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_this_machine_s_own_names_and_pages_are_answered() {
+        let check = |headers: &[(HeaderName, &str)], uri: &'static str| {
+            let headers = headers
+                .iter()
+                .map(|(name, value)| (name.clone(), value.parse().unwrap()));
+            let mut all = HeaderMap::new();
+            headers.for_each(|(name, value)| _ = all.append(name, value));
+            check_origin(&Uri::from_static(uri), &all, 8077).is_ok()
+        };
+        for host in ["localhost:8077", "127.0.0.1:8077", "[::1]:8077"] {
+            assert!(check(&[(HOST, host)], "/"), "{host}");
+            let origin = format!("http://{host}");
+            assert!(check(&[(HOST, host), (ORIGIN, &origin)], "/"), "{origin}");
+        }
+        let own = (HOST, "localhost:8077");
+        for host in [
+            "localhost",
+            "localhost:80770",
+            "localhost:80",
+            "example.org:8077",
+            "localhost.example.org:8077",
+            "",
+        ] {
+            assert!(!check(&[(HOST, host)], "/"), "{host}");
+        }
+        for origin in [
+            "http://example.org",
+            "null",
+            "https://localhost:8077",
+            "http://localhost:1",
+        ] {
+            assert!(!check(&[own.clone(), (ORIGIN, origin)], "/"), "{origin}");
+        }
+        assert!(!check(&[], "/"));
+        assert!(!check(&[own.clone(), own.clone()], "/"));
+        assert!(!check(&[own], "http://example.org:8077/"));
+    }
+}

@@ -1,0 +1,226 @@
+//! Text for people at a terminal: it fits the width, and verdicts have colours. Pipes and files get plain text,
+//! which programs may read.
+
+mod markdown;
+mod table;
+
+use std::io::{self, IsTerminal};
+
+use anstream::{AutoStream, ColorChoice};
+use console::Term;
+use keyquake_judge::Verdict;
+use textwrap::core::display_width;
+
+pub use self::markdown::print_markdown;
+use crate::lines::wrapped;
+use crate::{painted, visible};
+
+/// Characters in a line where the width is not known, and the most in any line.
+const USUAL: usize = 100;
+const WIDEST: usize = 130;
+/// Prose in fewer characters can't be read.
+const NARROWEST: usize = 24;
+/// Between two columns.
+const GAP: usize = 2;
+
+/// How a text stands out.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Tone {
+    #[default]
+    Plain,
+    Bold,
+    Faint,
+    Verdict(Verdict),
+}
+
+/// A text with one tone.
+#[derive(Clone, Debug, Default)]
+pub struct TonedText {
+    text: String,
+    tone: Tone,
+}
+
+/// A text for the terminal, made line by line.
+pub struct Screen {
+    width: usize,
+    has_colours: bool,
+    text: String,
+}
+
+impl Tone {
+    /// That of a text which begins with a verdict.
+    fn of(text: &str) -> Tone {
+        let verdicts = [Verdict::Valid, Verdict::Violated, Verdict::Inconclusive];
+        let mut verdicts = verdicts.into_iter();
+        let found = verdicts.find(|verdict| text.starts_with(verdict.as_str()));
+        found.map_or(Tone::Plain, Tone::Verdict)
+    }
+
+    /// The parameters of the terminal's order for it.
+    fn code(self) -> Option<&'static str> {
+        match self {
+            Tone::Plain => None,
+            Tone::Bold => Some("1"),
+            Tone::Faint => Some("2"),
+            Tone::Verdict(Verdict::Valid) => Some("1;32"),
+            Tone::Verdict(Verdict::Violated) => Some("1;31"),
+            Tone::Verdict(Verdict::Inconclusive) => Some("1;33"),
+        }
+    }
+}
+
+impl TonedText {
+    pub fn new(text: impl Into<String>, tone: Tone) -> TonedText {
+        // Texts of stores and files may hold orders to the terminal.
+        let text = visible(&text.into()).replace(['\n', '\t'], " ");
+        TonedText { text, tone }
+    }
+
+    fn width(&self) -> usize {
+        display_width(&self.text)
+    }
+}
+
+impl<T: Into<String>> From<T> for TonedText {
+    fn from(text: T) -> TonedText {
+        TonedText::new(text, Tone::Plain)
+    }
+}
+
+impl Screen {
+    /// For standard output; `None` where that is no terminal. `CLICOLOR_FORCE` makes any reader count as one.
+    pub fn of_output() -> Option<Screen> {
+        let output = io::stdout();
+        let has_colours = AutoStream::choice(&output) != ColorChoice::Never;
+        let size = Term::stdout().size_checked();
+        let named = || std::env::var("COLUMNS").ok()?.parse().ok();
+        let width = size.map(|(_, columns)| usize::from(columns)).or_else(named);
+        (output.is_terminal() || has_colours).then(|| Screen {
+            width: width.unwrap_or(USUAL).min(WIDEST),
+            has_colours,
+            text: String::new(),
+        })
+    }
+
+    pub fn print(self) {
+        painted(&self.text);
+    }
+
+    pub fn blank(&mut self) {
+        self.text.push('\n');
+    }
+
+    /// Words in lines of the whole width.
+    pub fn prose(&mut self, text: impl Into<TonedText>) {
+        self.hanging(0, &[], text);
+    }
+
+    /// Short texts, and beside them a long one that is broken between words.
+    pub fn hanging(&mut self, indent: usize, labels: &[TonedText], text: impl Into<TonedText>) {
+        let text = text.into();
+        let labels_width: usize = labels.iter().map(|label| label.width() + GAP).sum();
+        let from = indent + labels_width;
+        let left = self.width.saturating_sub(from).max(NARROWEST);
+        for (at, line) in lines_of(&text, left).iter().enumerate() {
+            match at {
+                0 => {
+                    self.spaces(indent);
+                    for label in labels {
+                        self.paint(label);
+                        self.spaces(GAP);
+                    }
+                }
+                _ => self.spaces(from),
+            }
+            self.paint(line);
+            self.blank();
+        }
+    }
+
+    /// A command or a path, never broken, so that it can be copied.
+    pub fn whole(&mut self, indent: usize, label: &str, text: &str) {
+        self.spaces(indent);
+        self.paint(&TonedText::new(label, Tone::Faint));
+        self.spaces(GAP);
+        self.paint(&TonedText::from(text));
+        self.blank();
+    }
+
+    fn spaces(&mut self, count: usize) {
+        self.text.extend(std::iter::repeat_n(' ', count));
+    }
+
+    fn paint(&mut self, cell: &TonedText) {
+        match cell.tone.code().filter(|_| self.has_colours) {
+            Some(code) => self.text += &format!("\x1b[{code}m{}\x1b[0m", cell.text),
+            None => self.text += &cell.text,
+        }
+    }
+}
+
+/// The lines of a cell that has so many characters in a line.
+fn lines_of(cell: &TonedText, width: usize) -> Vec<TonedText> {
+    let lines = wrapped(&cell.text, width).into_iter();
+    let tone = cell.tone;
+    lines.map(|text| TonedText { text, tone }).collect()
+}
+
+/// A path as it is reached from the working directory.
+pub fn from_here(text: &str) -> String {
+    let here = std::env::current_dir().ok();
+    let here = here.and_then(|here| here.to_str().map(|here| format!("{here}/")));
+    match here.filter(|here| here.len() > 1) {
+        Some(here) => text.replace(&here, ""),
+        None => text.to_owned(),
+    }
+}
+
+#[cfg(test)]
+pub mod tests {
+    use super::*;
+
+    /// A screen without colours.
+    pub fn screen(width: usize) -> Screen {
+        Screen {
+            width,
+            has_colours: false,
+            text: String::new(),
+        }
+    }
+
+    pub fn shown(screen: &Screen) -> &str {
+        &screen.text
+    }
+
+    #[test]
+    fn long_texts_are_broken_between_words_and_commands_never() {
+        let mut screen = screen(40);
+        let labels = ["LIN".into()];
+        screen.hanging(
+            2,
+            &labels,
+            "a read of 3 began after a write of 9 had completed",
+        );
+        screen.whole(
+            2,
+            "repeat",
+            "keyquake run --plan results/runs/some-long-name/plan.toml",
+        );
+        let expected = "  LIN  a read of 3 began after a write\n       of 9 had completed\n  \
+                        repeat  keyquake run --plan results/runs/some-long-name/plan.toml\n";
+        assert_eq!(shown(&screen), expected);
+    }
+
+    #[test]
+    fn only_colours_of_this_program_reach_the_terminal() {
+        let mut screen = Screen {
+            has_colours: true,
+            ..screen(80)
+        };
+        screen.prose(TonedText::new(
+            "valid\x1b[2J",
+            Tone::Verdict(Verdict::Valid),
+        ));
+        assert_eq!(shown(&screen), "\x1b[1;32mvalid\\u001b[2J\x1b[0m\n");
+    }
+}

@@ -1,0 +1,157 @@
+//! Checks a plan against what the store and the workloads can do, before a run creates anything.
+
+use anyhow::{Context, anyhow, ensure};
+use keyquake_cluster::node_name;
+use keyquake_nemesis::PlannedFault;
+use keyquake_operator::{Call, FlagChange, ROLL, ROTATE_KEY, Release, Roll, Setup, check_step};
+
+use crate::{Encryption, Plan, names};
+
+impl Plan {
+    /// Refuses a plan that no machine could run.
+    ///
+    /// # Errors
+    /// The first mistake in the plan, and how to correct it.
+    pub fn check(&self) -> anyhow::Result<()> {
+        self.validate()?;
+        let system = keyquake_systems::system(self.cluster.system);
+        for workload in &self.workloads {
+            workload.check_against(system.capabilities(workload.protocol))?;
+        }
+        let level = self.cluster.encryption;
+        ensure!(
+            system.has_rollout() || [Encryption::Off, Encryption::Storage].contains(&level),
+            "{} encrypts its disk or not, and has no encryption `{level}`: use `storage`",
+            self.cluster.system
+        );
+        let maintenance = system.maintenance(&[]);
+        for (number, step) in self.faults.iter().enumerate() {
+            let refused = || place(number, step);
+            let checked = check_step(step, maintenance.as_deref());
+            checked
+                .map_err(|error| anyhow!(error))
+                .with_context(refused)?;
+            ensure!(
+                step.kind != &ROTATE_KEY || level != Encryption::Off,
+                "{}: there is no key to turn: add encryption = \"storage\" to [cluster]",
+                refused()
+            );
+        }
+        // Only the releases of the reference store are known here.
+        if system.is_built_in() {
+            for bug in &self.cluster.bugs {
+                let known = keyquake_node::bugs::catalogue().iter();
+                let known: Vec<_> = known.map(|info| info.name).collect();
+                let error = format!("there is no seeded bug `{bug}`; `keyquake bugs` lists them");
+                bug.parse::<keyquake_node::bugs::Bug>()
+                    .map_err(|_| names::unknown(error, bug, &known))?;
+            }
+            check_releases(self)?;
+        }
+        Ok(())
+    }
+}
+
+fn parse(word: &str) -> anyhow::Result<Release> {
+    let known = Release::ALL.map(Release::as_str);
+    let mut all = Release::ALL.into_iter();
+    let found = all.find(|release| release.as_str().eq_ignore_ascii_case(word));
+    found.ok_or_else(|| {
+        let error = format!("unknown release '{word}'; known: {}", known.join(", "));
+        names::unknown(error, word, &known)
+    })
+}
+
+/// The beginning of an error about a step: its place in the plan.
+pub fn place(number: usize, step: &PlannedFault) -> String {
+    let (number, title, begins) = (number + 1, step.title(), step.begins());
+    format!("fault {number} of the schedule (`{title}` {begins}) can't be")
+}
+
+pub fn rolls(plan: &Plan) -> impl Iterator<Item = (usize, &PlannedFault, Roll)> {
+    let steps = plan.faults.iter().enumerate();
+    let rolls = steps.filter(|(_, step)| step.kind == &ROLL);
+    rolls.filter_map(|(number, step)| Some((number, step, Roll::of(step)?)))
+}
+
+/// The release and flags of a node at one point of the plan.
+struct NodeState {
+    name: String,
+    release: Release,
+    setup: Setup,
+    /// Whether the plan sets flags one by one. That tests how a release treats them, so unknown flags are allowed.
+    one_by_one: bool,
+}
+
+/// Follows each node through the plan. It must never get flags that its release doesn't know.
+fn check_releases(plan: &Plan) -> anyhow::Result<()> {
+    let mut states = initial_states(plan)?;
+    for (number, step, roll) in rolls(plan) {
+        let refused = || place(number, step);
+        let release = roll.release.as_deref().map(parse).transpose();
+        let release = release.with_context(refused)?;
+        let named = step.target.named();
+        for (position, state) in (0..).zip(&mut states) {
+            // A role such as `leader` may turn out to be any node.
+            if !named.is_empty() && !named.contains(&position) {
+                continue;
+            }
+            let change = &roll.flags;
+            let all_at_once = change.encryption.is_some();
+            state.one_by_one = is_one_by_one(change) || (state.one_by_one && !all_at_once);
+            state.setup = state.setup.changed(change);
+            state.release = release.unwrap_or(state.release);
+            check_flags(state).with_context(refused)?;
+        }
+    }
+    Ok(())
+}
+
+fn is_one_by_one(change: &FlagChange) -> bool {
+    let all_at_once = FlagChange {
+        encryption: change.encryption,
+        ..FlagChange::default()
+    };
+    *change != all_at_once
+}
+
+fn check_flags(state: &NodeState) -> anyhow::Result<()> {
+    let (node, release) = (&state.name, state.release);
+    let (first, given) = (
+        Release::FIRST_WITH_KEYS,
+        state.setup != Setup::bare(state.setup.release),
+    );
+    ensure!(
+        !given || state.one_by_one || release >= first,
+        "{node} would have the flags of encryption on release {release}, which has them from \
+         {first} on; add encryption = \"off\", or name the flags one by one"
+    );
+    Ok(())
+}
+
+fn initial_states(plan: &Plan) -> anyhow::Result<Vec<NodeState>> {
+    let cluster = &plan.cluster;
+    let level = cluster.encryption;
+    let state = |node: u16| {
+        let name = node_name(node);
+        let release = parse(cluster.initial_release(node))?;
+        if let Some(needed) = level.changes().iter().copied().map(Call::needs).max() {
+            ensure!(
+                release >= needed,
+                "encryption {level} needs release {needed} or later on every node, and {name} has \
+                 {release}"
+            );
+        }
+        Ok(NodeState {
+            name,
+            release,
+            setup: match level {
+                Encryption::Off => Setup::bare(Release::NEWEST),
+                _ => Setup::full(Release::NEWEST),
+            },
+            one_by_one: false,
+        })
+    };
+    parse(&cluster.release)?;
+    (0..plan.all_nodes()).map(state).collect()
+}

@@ -1,0 +1,368 @@
+//! Generates the plan of a seed within the given options.
+
+mod clocks;
+mod events;
+mod groups;
+mod length;
+mod long_fault;
+mod next_key;
+mod operator;
+mod options;
+mod scenario;
+mod upkeep;
+mod variety;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::ensure;
+use keyquake_cluster::{Groups, NetworkKind, node_name};
+use keyquake_nemesis::{FAULTS, FaultKind, hits_clients};
+use keyquake_operator::{CATALOGUE, Scenario};
+use keyquake_workloads::{Load, REGISTER, Target, Workload, WorkloadOptions};
+
+use crate::names::unknown;
+use crate::untried::{self, NONE, OPERATOR};
+use crate::version::newest;
+use crate::{ClusterPlan, DiskSize, FORMAT, Plan, Programs, default_release};
+
+pub use self::events::expected_events;
+pub use self::length::plan;
+pub use self::options::PlanOptions;
+use self::upkeep::Upkeep;
+
+/// The schedules from which that of a run is chosen.
+const CANDIDATES: u64 = 8;
+/// The release of a program for which none was named.
+pub const UNNAMED_RELEASE: &str = "unnamed";
+
+/// The faults that a machine allows.
+#[derive(Clone, Copy)]
+pub struct Machine<'a> {
+    /// The network of its runs; `None` allows all faults.
+    pub network: Option<&'a NetworkKind>,
+    /// Whether processes can [lose their power](keyquake_cluster::can_lose_power).
+    pub power: bool,
+}
+
+/// Draws the plan of a seed, for a choice among plans of many seeds. `tried` counts the [outcomes](expected_outcomes) of an operator's steps in earlier
+/// plans; this plan prefers rare ones. If no faults are named, the machine's are drawn. `programs` has the releases
+/// of a store that is not built in.
+pub fn plan_beside(
+    shape: &PlanOptions,
+    programs: &Programs,
+    machine: Machine<'_>,
+    tried: &BTreeMap<String, u32>,
+) -> anyhow::Result<Plan> {
+    let seed = shape.seed.unwrap_or_else(random_seed);
+    let time = shape.time.unwrap_or(length::USUAL);
+    plan_that_takes(time, (seed, 1), shape, programs, machine, tried)
+}
+
+/// Returns the plan of a built-in scenario.
+pub fn scenario_plan(scenario: &Scenario, shape: &PlanOptions) -> anyhow::Result<Plan> {
+    let seed = shape.seed.unwrap_or_else(random_seed);
+    scenario::plan(scenario, seed, list("--bug", &shape.cluster.bugs)?, shape)
+}
+
+fn random_seed() -> u64 {
+    u64::from(rand::random::<u32>())
+}
+
+/// Draws the plan of a seed: of so many schedules the one that brings about most.
+fn plan_that_takes(
+    time: Duration,
+    (seed, candidates): (u64, u64),
+    shape: &PlanOptions,
+    programs: &Programs,
+    Machine { network, power }: Machine<'_>,
+    tried: &BTreeMap<String, u32>,
+) -> anyhow::Result<Plan> {
+    let cluster = &shape.cluster;
+    let links = network.is_none_or(|network| network.capabilities().links);
+    let groups = match network {
+        Some(NetworkKind::Namespace | NetworkKind::Loopback { .. }) => Groups::possible().is_ok(),
+        Some(NetworkKind::Container { .. }) | None => true,
+    };
+    let power = power && cluster.runtime.is_process();
+    let words = list("--faults", &shape.faults)?;
+    let (operator, named) = operator::split(&words)?;
+    let without = operator::without(&list("--without", &shape.without)?, operator)?;
+    let by_name = match named.as_slice() {
+        [] => Vec::new(),
+        named => kinds(named, cluster.nodes)?,
+    };
+    let enabled = match named.as_slice() {
+        [] if !operator => FAULTS
+            .into_iter()
+            .filter(|kind| !kind.only_by_name)
+            .filter(|kind| links || !kind.needs_links)
+            .filter(|kind| groups || !kind.needs_groups)
+            .filter(|kind| power || !kind.needs_power)
+            .collect(),
+        _ => by_name.concat(),
+    };
+    let (release, releases) = releases(&list("--release", &shape.release)?)?;
+    let system = cluster.system;
+    let store = keyquake_systems::system(system);
+    let release = release
+        .or_else(|| store.is_built_in().then(default_release))
+        .or_else(|| newest_of_all(&releases, cluster.nodes))
+        .unwrap_or_else(|| UNNAMED_RELEASE.to_owned());
+    let mut plan = Plan {
+        format: FORMAT,
+        seed,
+        time,
+        untried: Vec::new(),
+        cluster: ClusterPlan {
+            release,
+            snapshot_every: (cluster.snapshot_every).or(variety::snapshot_every(seed, system)),
+            disk: enabled
+                .iter()
+                .any(|kind| kind.needs_disks)
+                .then_some(DiskSize::DEFAULT),
+            bugs: list("--bug", &cluster.bugs)?,
+            releases,
+            ..cluster.clone()
+        },
+        workloads: workloads(shape, seed, time)?,
+        faults: Vec::new(),
+        must: None,
+    };
+    // The rules of the rollout are about other stores than those that a file describes.
+    let maintenance = store.maintenance(&[]);
+    let upkeep = maintenance.as_deref().filter(|_| operator);
+    let upkeep = upkeep.map(|store| Upkeep::of(&plan.cluster, store));
+    let upkeep = upkeep.transpose()?;
+    let has_groups = cluster.groups > 1;
+    let walks_rollout = operator && upkeep.is_none() && !has_groups;
+    if let Some(upkeep) = &upkeep {
+        plan.cluster.spares = upkeep.spares();
+    } else if walks_rollout {
+        plan.cluster.spares = operator::spares(cluster.nodes);
+        plan.cluster.collide = variety::collides(seed, plan.cluster.spares);
+    }
+    let may_lose_power = enabled.iter().any(|kind| kind.needs_power);
+    let longest = match operator {
+        true => Some(variety::LONGEST_COPIED),
+        false => may_lose_power.then_some(variety::LONGEST_SYNCED),
+    };
+    if let Some(longest) = longest {
+        let large = plan.workloads.iter_mut().filter(|one| one.large_values);
+        large.for_each(|one| one.longest_value = longest);
+    }
+    let initial_cluster = match walks_rollout {
+        true => Some(operator::initial_cluster(
+            &plan.cluster,
+            programs,
+            without.clone(),
+            tried,
+        )?),
+        false => None,
+    };
+    let has_long_fault = !operator && variety::has_long_fault(seed);
+    // The upper half of the seed is left to the candidates: what has to take turns follows the lower half.
+    let with_schedule = |candidate: u64| {
+        let seed = seed.wrapping_add(candidate << 32);
+        let mut faults = match &initial_cluster {
+            Some(beginning) => keyquake_operator::draw(seed, time, &by_name, beginning),
+            None => keyquake_nemesis::draw::draw(seed, time, cluster.nodes, &enabled),
+        };
+        if let Some(upkeep) = &upkeep {
+            faults = upkeep.between(faults, time, seed);
+        }
+        if has_groups {
+            groups::aim_at_groups(&mut faults, cluster.groups, seed);
+        }
+        if has_groups && operator {
+            faults = groups::with_steps(faults, &plan.cluster, &without, (seed, time));
+        }
+        let mut untried = untried::of(&words, &faults);
+        if has_long_fault && let Some(others) = long_fault::with_long_fault(&faults, time) {
+            let missing = untried::of(&words, &others);
+            if missing.len() <= untried.len() {
+                (untried, faults) = (missing, others);
+            }
+        }
+        if !operator {
+            clocks::over_next_faults(&mut faults);
+        }
+        if !plan.cluster.runtime.is_process() {
+            // Only links between containers can be impaired.
+            let of_clients = faults.iter_mut().filter(|planned| hits_clients(planned));
+            of_clients.for_each(|planned| drop(planned.details.remove("with")));
+        }
+        Plan {
+            untried,
+            faults,
+            ..plan.clone()
+        }
+    };
+    let chosen = events::most_eventful((0..candidates).map(with_schedule));
+    let mut plan = chosen.unwrap_or(plan);
+    if words.is_empty() && next_key::can_be_turned(&plan) {
+        next_key::turn_at_the_end(&mut plan);
+    }
+    Ok(plan)
+}
+
+/// The outcomes that the rollout's rules expect of the plan's steps; empty for unknown releases.
+pub fn expected_outcomes(plan: &Plan) -> BTreeSet<String> {
+    let beginning = operator::initial_cluster(
+        &plan.cluster,
+        &Programs::default(),
+        Vec::new(),
+        &BTreeMap::new(),
+    );
+    let outcomes = |beginning| keyquake_operator::expected_outcomes(&plan.faults, &beginning);
+    beginning.map(outcomes).unwrap_or_default()
+}
+
+/// The kinds of fault that each word means: several for a family such as `partition`, none for `none`.
+fn kinds(words: &[String], nodes: u16) -> anyhow::Result<Vec<Vec<&'static FaultKind>>> {
+    if words.iter().any(|word| word == NONE) {
+        ensure!(
+            words.len() == 1,
+            "--faults none can't be combined with other faults"
+        );
+        return Ok(Vec::new());
+    }
+    let mut names = Vec::new();
+    for word in words {
+        let all = CATALOGUE.family(word).map_err(|error| {
+            let known = CATALOGUE.names();
+            unknown(error, word, &[&known[..], &operator::OTHER_WORDS].concat())
+        })?;
+        let needed = all.iter().map(|kind| kind.nodes_min).min();
+        ensure!(
+            needed.is_none_or(|needed| nodes >= needed),
+            "`{word}` needs at least {} nodes, the cluster has {nodes}: give it more (--nodes), or leave `{word}` out",
+            needed.unwrap_or_default()
+        );
+        if let Some(name) = all.iter().find(|name| name.step) {
+            anyhow::bail!(
+                "`{name}` is a step and can't be drawn by itself: `{OPERATOR}` draws all steps, or write it into a \
+                 plan (docs/faults.md)"
+            );
+        }
+        names.push(all);
+    }
+    Ok(names)
+}
+
+/// Parses `RELEASE` and `n1=RELEASE,n2=OTHER` into the release of all nodes and those of single ones.
+fn releases(words: &[String]) -> anyhow::Result<(Option<String>, BTreeMap<String, String>)> {
+    let mut all = None;
+    let mut some = BTreeMap::new();
+    for word in words {
+        match word.split_once('=') {
+            Some((node, release)) => {
+                let (node, release) = (node.trim(), release.trim());
+                let before = some.insert(node.to_owned(), release.to_owned());
+                ensure!(before.is_none(), "--release names {node} twice");
+            }
+            None => ensure!(
+                all.replace(word.clone()).is_none(),
+                "--release gives two releases for all nodes"
+            ),
+        }
+    }
+    Ok((all, some))
+}
+
+/// The newest release, if each member's was named. Nodes that join later get it.
+fn newest_of_all(releases: &BTreeMap<String, String>, nodes: u16) -> Option<String> {
+    let mut members = (0..nodes).map(node_name);
+    let are_named = members.all(|node| releases.contains_key(&node));
+    let mut names = releases.values().map(String::as_str);
+    // Names without an order are no error here: they are refused where the order matters.
+    let newest = newest(names.clone()).unwrap_or_else(|_| names.next_back());
+    newest.filter(|_| are_named).map(str::to_owned)
+}
+
+fn workloads(
+    shape: &PlanOptions,
+    seed: u64,
+    time: Duration,
+) -> anyhow::Result<Vec<WorkloadOptions>> {
+    let store = keyquake_systems::system(shape.cluster.system);
+    let protocol = shape.protocol.as_deref().map(str::parse).transpose()?;
+    let named = list("--workload", &shape.workload)?;
+    let chosen = match named.is_empty() {
+        true => variety::workloads(seed, time, &*store, protocol),
+        false => named
+            .iter()
+            .map(|word| {
+                let name = word.parse();
+                let name = name.map_err(|error| unknown(error, word, &Workload::names()))?;
+                let mut options = WorkloadOptions::of(name);
+                options.protocol = protocol.unwrap_or(options.protocol);
+                Ok(options)
+            })
+            .collect::<anyhow::Result<_>>()?,
+    };
+    ensure!(
+        !chosen.is_empty(),
+        "{} does not speak `{}`: leave --protocol out, or name another one",
+        shape.cluster.system,
+        shape.protocol.as_deref().unwrap_or_default()
+    );
+    // With a ramp of megabyte values, any store would become slower.
+    let has_large = chosen.iter().any(|options| options.large_values);
+    let load = match variety::load(seed) {
+        Load::Ramp if has_large => Load::Steady,
+        load => load,
+    };
+    chosen
+        .into_iter()
+        .map(|mut options| {
+            options.rate = shape.rate.unwrap_or(options.rate);
+            options.clients = shape.clients.unwrap_or(options.clients);
+            if store.reads_late_at_followers() {
+                // Clients elsewhere would see older values by design.
+                options.target = Target::Leader;
+            } else {
+                options.readers = 1;
+                options.relays = options.clients.min(2);
+            }
+            if let Some(target) = &shape.target {
+                options.target = target.parse()?;
+            }
+            options.load = load;
+            options.quitters = variety::quitters(seed, &options);
+            let can_compare = store.capabilities(options.protocol).compare_and_set;
+            options.cas = options.name == &REGISTER && (shape.cas || can_compare);
+            options.check()?;
+            Ok(options)
+        })
+        .collect()
+}
+
+/// The names in a comma-separated option, trimmed. An empty option is an error: in a script, it is mostly an unset
+/// variable.
+fn list(option: &str, words: &[String]) -> anyhow::Result<Vec<String>> {
+    let names = words.iter().map(|word| word.trim());
+    let names: Vec<_> = names.filter(|name| !name.is_empty()).collect();
+    ensure!(
+        words.is_empty() || !names.is_empty(),
+        "{option} is empty: name something, or leave it out"
+    );
+    Ok(names.into_iter().map(str::to_owned).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn blanks_and_a_last_comma_are_fine_and_nothing_is_not() {
+        let list = |text: &str| {
+            let words: Vec<_> = text.split(',').map(str::to_owned).collect();
+            super::list("--faults", &words)
+        };
+        assert_eq!(list("kill, pause ,").expect("two"), ["kill", "pause"]);
+        for nothing in ["", " ", ",", " , "] {
+            let error = list(nothing).expect_err("nothing").to_string();
+            assert!(error.starts_with("--faults is empty"), "{error}");
+        }
+        assert!(super::list("--faults", &[]).expect("not given").is_empty());
+    }
+}

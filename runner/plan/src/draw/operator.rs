@@ -1,0 +1,102 @@
+//! The first state of the cluster, as the model of the rollout needs it to draw an operator's steps.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, ensure};
+use keyquake_operator::{Call, InitialCluster, Release, Setup};
+
+use crate::names::unknown;
+use crate::untried::{NONE, OPERATOR};
+use crate::{ClusterPlan, Encryption, Programs};
+
+/// The words of `--faults` that name no single fault.
+pub(super) const OTHER_WORDS: [&str; 4] = [OPERATOR, "partition", "network", NONE];
+
+/// Spares for the operator's changes of members: one, unless the cluster has nine nodes already.
+pub(super) fn spares(nodes: u16) -> u16 {
+    u16::from(nodes < 9)
+}
+
+/// The cluster before the first step. A store that is not built in can be rolled to the releases that have a
+/// program or image.
+pub(super) fn initial_cluster(
+    cluster: &ClusterPlan,
+    programs: &Programs,
+    without: Vec<Call>,
+    tried: &BTreeMap<String, u32>,
+) -> anyhow::Result<InitialCluster> {
+    let setup = |node: u16| {
+        let release = stage(cluster.initial_release(node))?;
+        Ok(match cluster.encryption {
+            Encryption::Off => Setup::bare(release),
+            _ => Setup::full(release),
+        })
+    };
+    let setups: anyhow::Result<Vec<_>> = (0..cluster.nodes).map(setup).collect();
+    let setups = setups?;
+    let store = keyquake_systems::system(cluster.system);
+    let releases = if store.is_built_in() {
+        Release::ALL.to_vec()
+    } else {
+        let given = programs.all().filter_map(|(release, _)| release);
+        let given = given.filter_map(|word| stage(&word.to_ascii_lowercase()).ok());
+        let mut releases: Vec<_> = given.collect();
+        releases.extend(setups.iter().map(|setup| setup.release));
+        releases.sort_unstable();
+        releases.dedup();
+        releases
+    };
+    Ok(InitialCluster {
+        setups,
+        spares: cluster.spares,
+        collides: cluster.collide,
+        calls: cluster.encryption.changes().to_vec(),
+        releases,
+        replaces_since: store.replaces_members_since(),
+        refuses_downgrades: store.refuses_downgrades(),
+        snapshot_every: cluster.snapshot_every,
+        without,
+        tried: tried.clone(),
+    })
+}
+
+/// Parses `--without`.
+pub(super) fn without(words: &[String], operator: bool) -> anyhow::Result<Vec<Call>> {
+    ensure!(
+        words.is_empty() || operator,
+        "--without leaves calls out of an operator's schedule, and none is drawn: add `{OPERATOR}` to --faults"
+    );
+    let names = Call::ALL.map(Call::as_str);
+    let call = |word: &String| {
+        let call = word.parse::<Call>();
+        call.map_err(|error| unknown(error, word, &names))
+    };
+    words.iter().map(call).collect()
+}
+
+/// Parses the name of a stage. The rules of the rollout say nothing about other names, such as `head`.
+fn stage(word: &str) -> anyhow::Result<Release> {
+    let release = word.parse::<Release>().ok();
+    let release = release.filter(|release| release.as_str() == word);
+    let stages = || Release::ALL.map(Release::as_str).join(", ");
+    release.with_context(|| {
+        format!(
+            "an operator's steps can't be drawn for release `{word}`: the rules of the \
+             rollout know only the stages {}; name the release after its stage (--release {} for the \
+             newest), or leave `{OPERATOR}` out",
+            stages(),
+            Release::NEWEST
+        )
+    })
+}
+
+/// Splits `--faults` into whether it has `operator`, and the other words.
+pub(super) fn split(words: &[String]) -> anyhow::Result<(bool, Vec<String>)> {
+    let (operator, others): (Vec<_>, Vec<_>) =
+        words.iter().cloned().partition(|word| word == OPERATOR);
+    ensure!(
+        operator.is_empty() || !others.iter().any(|word| word == NONE),
+        "--faults none can't be combined with other faults"
+    );
+    Ok((!operator.is_empty(), others))
+}

@@ -1,0 +1,34 @@
+//! The options that constrain a generated plan.
+
+use std::time::Duration;
+
+use crate::ClusterPlan;
+
+/// The constraints on a generated plan. The seed decides whatever is `None` or empty.
+///
+/// Lists contain names as the user wrote them; generation validates them.
+pub struct PlanOptions {
+    /// The seed; random by default.
+    pub seed: Option<u64>,
+    /// How long the workloads run.
+    pub time: Option<Duration>,
+    /// The cluster to start from. Generation sets its releases, spares and disks, and its snapshot interval if it has
+    /// none.
+    pub cluster: ClusterPlan,
+    /// The release of all nodes (`RELEASE`), or of single nodes (`n1=RELEASE`).
+    pub release: Vec<String>,
+    pub workload: Vec<String>,
+    /// Names of faults or of their families, `operator`, or `none`.
+    pub faults: Vec<String>,
+    /// The calls that an operator's steps must not include.
+    pub without: Vec<String>,
+    /// Operations per second of each workload.
+    pub rate: Option<f64>,
+    /// Concurrent clients of each workload.
+    pub clients: Option<u32>,
+    pub protocol: Option<String>,
+    /// The nodes that clients connect to.
+    pub target: Option<String>,
+    /// Whether the register workload must use compare-and-set.
+    pub cas: bool,
+}

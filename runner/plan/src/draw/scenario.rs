@@ -1,0 +1,61 @@
+//! Builds the plan of a built-in scenario.
+
+use anyhow::ensure;
+use humantime::format_duration;
+use keyquake_operator::Scenario;
+use keyquake_systems::SystemName;
+use keyquake_workloads::{APPEND, REGISTER, Workload, WorkloadOptions};
+
+use super::PlanOptions;
+use crate::{ClusterPlan, FORMAT, Plan};
+
+/// The workloads and their operations per second. The rates are below the defaults, so that a small host keeps up.
+static WORKLOADS: [(&Workload, f64); 2] = [(&REGISTER, 120.0), (&APPEND, 40.0)];
+
+/// Returns the plan of a scenario with these seeded bugs, using those options of `shape` that apply to scenarios.
+pub fn plan(
+    scenario: &Scenario,
+    seed: u64,
+    bugs: Vec<String>,
+    shape: &PlanOptions,
+) -> anyhow::Result<Plan> {
+    let cluster = &shape.cluster;
+    ensure!(
+        keyquake_systems::system(cluster.system).has_rollout(),
+        "scenario {} needs a store with the staged encryption rollout, which {} does not have; \
+         choose another --system, such as {}",
+        scenario.name,
+        cluster.system,
+        SystemName::Reference,
+    );
+    let time = shape.time.unwrap_or(scenario.time);
+    ensure!(
+        time >= scenario.time,
+        "scenario {} needs at least {}; --time can only extend it",
+        scenario.name,
+        format_duration(scenario.time),
+    );
+    let workloads = WORKLOADS.iter().map(|&(workload, rate)| WorkloadOptions {
+        rate,
+        ..WorkloadOptions::of(workload)
+    });
+    let plan = Plan {
+        format: FORMAT,
+        seed,
+        time,
+        untried: Vec::new(),
+        cluster: ClusterPlan {
+            runtime: cluster.runtime,
+            network: cluster.network,
+            release: Scenario::FIRST_RELEASE.to_string(),
+            first_port: cluster.first_port,
+            bugs,
+            ..ClusterPlan::new(cluster.system, Scenario::NODES)
+        },
+        workloads: workloads.collect(),
+        faults: scenario.schedule(seed, time),
+        must: None,
+    };
+    plan.check()?;
+    Ok(plan)
+}

@@ -1,0 +1,75 @@
+//! The programs and images of a store that is not built in.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use keyquake_docker::ImageSource;
+
+/// Programs or images: for single releases, and one for all others.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Programs(Vec<(Option<String>, ImageSource)>);
+
+impl Programs {
+    /// Adds the source of a release; `None` stands for all releases without an own one. False if the release has a
+    /// source already.
+    pub fn add(&mut self, release: Option<&str>, source: ImageSource) -> bool {
+        let is_new = self.position(release).is_none();
+        if is_new {
+            self.0.push((release.map(str::to_owned), source));
+        }
+        is_new
+    }
+
+    /// The source of a release.
+    pub fn of(&self, release: &str) -> Option<&ImageSource> {
+        let known = self.position(Some(release)).or(self.position(None));
+        known.map(|known| &self.0[known].1)
+    }
+
+    /// Whether a release has a source of its own.
+    pub fn names(&self, release: &str) -> bool {
+        self.position(Some(release)).is_some()
+    }
+
+    /// All sources in the order in which they were added.
+    pub fn all(&self) -> impl Iterator<Item = (Option<&str>, &ImageSource)> {
+        let all = self.0.iter();
+        all.map(|(release, source)| (release.as_deref(), source))
+    }
+
+    /// The programs, as the store's launcher takes them.
+    pub fn files(&self, images: bool) -> keyquake_systems::Programs {
+        let (by_release, other) = self.by_release(|source| match source {
+            ImageSource::Program(path) => Some(path.clone()),
+            ImageSource::Named(_) => None::<PathBuf>,
+        });
+        keyquake_systems::Programs {
+            by_release,
+            other,
+            images,
+        }
+    }
+
+    /// The sources of single releases, and that of all others.
+    pub fn by_release<T>(
+        &self,
+        convert: impl Fn(&ImageSource) -> Option<T>,
+    ) -> (BTreeMap<String, T>, Option<T>) {
+        let (mut by_release, mut other) = (BTreeMap::new(), None);
+        for (release, source) in &self.0 {
+            match (release, convert(source)) {
+                (Some(release), Some(one)) => drop(by_release.insert(release.clone(), one)),
+                (None, Some(one)) => other = Some(one),
+                (_, None) => {}
+            }
+        }
+        (by_release, other)
+    }
+
+    fn position(&self, release: Option<&str>) -> Option<usize> {
+        let release = release.map(str::to_ascii_lowercase);
+        let is_same =
+            |known: &Option<String>| known.as_deref().map(str::to_ascii_lowercase) == release;
+        self.0.iter().position(|(known, _)| is_same(known))
+    }
+}

@@ -1,0 +1,64 @@
+//! The releases that a plan runs, and whether each of them has a binary or image.
+
+use std::collections::BTreeSet;
+
+use anyhow::bail;
+use keyquake_cluster::node_name;
+use keyquake_operator::Roll;
+
+use crate::{ClusterPlan, Plan, Programs};
+
+impl ClusterPlan {
+    /// Returns the release that a node starts on.
+    pub fn initial_release(&self, node: u16) -> &str {
+        self.releases.get(&node_name(node)).unwrap_or(&self.release)
+    }
+}
+
+impl Plan {
+    /// Returns the releases that nodes start on or are rolled to, sorted by name.
+    fn releases(&self) -> BTreeSet<String> {
+        let initial =
+            (0..self.all_nodes()).map(|node| self.cluster.initial_release(node).to_owned());
+        let rolled = self
+            .faults
+            .iter()
+            .filter_map(|step| Roll::of(step)?.release);
+        initial
+            .chain(rolled)
+            .map(|release| release.to_ascii_lowercase())
+            .collect()
+    }
+
+    /// Returns the releases that need a binary or image and are not named in `programs`.
+    pub fn unnamed_releases(&self, programs: &Programs) -> Vec<String> {
+        if !keyquake_systems::system(self.cluster.system).needs_binaries() {
+            return Vec::new();
+        }
+        let releases = self.releases().into_iter();
+        releases.filter(|name| !programs.names(name)).collect()
+    }
+
+    /// Returns an error that names all `missing` releases and the options that provide them, if there are any.
+    pub fn reject_missing_releases(&self, missing: &[String]) -> anyhow::Result<()> {
+        let names = match missing {
+            [] => return Ok(()),
+            [only] => only.clone(),
+            [others @ .., last] => format!("{} or {last}", others.join(", ")),
+        };
+        let options: Vec<String> = missing
+            .iter()
+            .map(|release| format!("--binary {release}=PATH"))
+            .collect();
+        let alternative = if self.cluster.runtime.is_process() {
+            ""
+        } else {
+            ", or --image RELEASE=NAME for each"
+        };
+        bail!(
+            "no build of {} was given for release {names}; add {}{alternative}",
+            self.cluster.system,
+            options.join(" "),
+        )
+    }
+}

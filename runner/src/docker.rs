@@ -1,0 +1,129 @@
+//! A run's containers: the engine, the images, and all that is made of them.
+
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Instant;
+
+use anyhow::anyhow;
+use keyquake_cluster::journal::Journal;
+use keyquake_cluster::{ClockError, Network, NetworkKind, NodeSpec, Runtime, Wiring, check_clocks};
+use keyquake_docker::{Containers, DockerError, Engine, ImageSources, Images, RunSpec};
+use keyquake_operator::Release;
+use keyquake_plan::{Plan, Programs};
+use keyquake_results::ImageInfo;
+
+use super::error::RunError;
+
+/// An engine that fits, and all images of the plan.
+pub struct Docker {
+    engine: Engine,
+    images: Images,
+    subnet: Ipv4Addr,
+    run: Option<(RunSpec, Containers)>,
+}
+
+impl Docker {
+    /// Finds the engine and makes missing images.
+    pub async fn prepare(plan: &Plan, programs: &Programs) -> anyhow::Result<Docker> {
+        let engine = Engine::find().await?;
+        engine.check_fit(plan.needs_groups()).await?;
+        // Containers are traced by their agents, with the rights that this takes.
+        if let Err(error @ ClockError::Processor(_)) = check_clocks()
+            && plan.needs_clocks()
+        {
+            let cause =
+                anyhow!("the plan changes clocks of nodes: {error}; leave the fault clock out");
+            return Err(RunError::plan(cause).into());
+        }
+        if (plan.cluster.disk.is_some() || plan.needs_power()) && engine.holds_suite().await? {
+            let cause = anyhow!(
+                "disks of the nodes must be mounted where the engine sees them, and this suite runs in a container of it: \
+                 run it on the engine's machine, or leave `disk` and full-disk out of the plan"
+            );
+            return Err(RunError::plan(cause).into());
+        }
+        let images = Images::prepare(&engine, &wanted(plan, programs)).await?;
+        let subnet = engine.free_subnet().await?;
+        Ok(Docker {
+            engine,
+            images,
+            subnet,
+            run: None,
+        })
+    }
+
+    pub fn kind(&self) -> NetworkKind {
+        NetworkKind::Container {
+            subnet: self.subnet,
+        }
+    }
+
+    /// The image of each release that a node is started as.
+    pub fn images_of(&self, specs: &[NodeSpec]) -> Result<Vec<ImageInfo>, DockerError> {
+        let mut releases: Vec<_> = specs.iter().map(|spec| spec.release.as_str()).collect();
+        releases.sort_unstable();
+        releases.dedup();
+        let info = |release: &str| {
+            let image = self.images.of(release)?;
+            Ok(ImageInfo {
+                release: release.to_owned(),
+                name: image.name.clone(),
+                id: image.id.clone(),
+                digests: image.digests.clone(),
+            })
+        };
+        releases.into_iter().map(info).collect()
+    }
+
+    /// Gives the containers the run's name. Nothing is made.
+    pub fn begin(
+        &mut self,
+        id: &str,
+        folder: &Path,
+        nodes: &[NodeSpec],
+        wiring: Wiring,
+        journal: &Arc<Journal>,
+        begun: Instant,
+    ) {
+        let run = RunSpec {
+            id: id.to_owned(),
+            folder: folder.to_owned(),
+            nodes: nodes.len() as u16,
+            wiring,
+            subnet: self.subnet,
+            begun,
+        };
+        let containers = Containers::of(self.engine.clone(), &run, journal.clone());
+        self.run = Some((run, containers));
+    }
+
+    pub async fn make_network(&self) -> anyhow::Result<(Arc<dyn Runtime>, Arc<Network>)> {
+        let named = self.run.as_ref();
+        let (run, containers) = named.ok_or_else(|| anyhow!("the run has no name"))?;
+        let made = containers.start(self.images.clone(), run).await?;
+        Ok((made.runtime, made.network))
+    }
+
+    /// Removes all containers and networks of the run.
+    pub async fn clear(&self) -> Result<(), DockerError> {
+        match &self.run {
+            Some((_, containers)) => containers.clear().await,
+            None => Ok(()),
+        }
+    }
+}
+
+fn wanted(plan: &Plan, programs: &Programs) -> ImageSources {
+    let (by_release, other) = programs.by_release(|source| Some(source.clone()));
+    let built_in = if keyquake_systems::system(plan.cluster.system).is_built_in() {
+        Release::ALL.map(|release| release.to_string()).into()
+    } else {
+        Vec::new()
+    };
+    ImageSources {
+        by_release,
+        other,
+        built_in,
+    }
+}

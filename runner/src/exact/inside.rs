@@ -1,0 +1,70 @@
+//! keyquake in the emulated machine.
+
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use keyquake_cluster::{allow_own_networks, enter_own_mounts};
+use keyquake_docker::ImageSource;
+use keyquake_emulator::guest::{self, GuestJob};
+use keyquake_plan::Plan;
+use keyquake_results::{RunFolder, know_digest};
+
+use super::order::ExactJob;
+use super::packets;
+use crate::RunOptions;
+
+/// Where the run's folder is made.
+const RESULTS: &str = "/cluster/runs";
+
+/// The first process of the machine, the one that makes the run, or a command of the shell.
+pub fn main(mut words: impl Iterator<Item = OsString>) -> ExitCode {
+    let done = match words.next() {
+        None => return guest::first_process(),
+        Some(word) if word == "packets" => packets::print(),
+        Some(_) => make_run(),
+    };
+    match done {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("{error:#}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn make_run() -> anyhow::Result<()> {
+    let mut machine = GuestJob::receive()?;
+    let folder = record(&mut machine);
+    machine.finish(|result| {
+        let folder = folder?;
+        let mut archive = tar::Builder::new(result);
+        archive.follow_symlinks(false);
+        archive.append_dir_all(".", folder.path())?;
+        archive.finish()?;
+        Ok(())
+    })
+}
+
+fn record(machine: &mut GuestJob) -> anyhow::Result<RunFolder> {
+    let job: ExactJob = serde_json::from_slice(machine.order())?;
+    let plan = Plan::parse(&job.plan)?;
+    let mut options = RunOptions::new(RESULTS);
+    for (number, program) in job.programs.iter().enumerate() {
+        // Reading whole programs takes seconds here.
+        know_digest(&program.inside, &program.digest)?;
+        if number > 0 {
+            let source = ImageSource::Program(program.inside.clone());
+            options.programs.add(program.release.as_deref(), source);
+        }
+    }
+    options.network = allow_own_networks(plan.cluster.network)?;
+    if plan.mounts_disks() {
+        enter_own_mounts()?;
+    }
+    machine.begin()?;
+    let ended = crate::record(&plan, &options)?;
+    ended.folder.write_run(&ended.info)?;
+    // Stores fill their logs with zeros, which need not be copied.
+    let _ = keyquake_audit::dig_holes(&ended.folder.nodes());
+    Ok(ended.folder)
+}

@@ -1,0 +1,186 @@
+//! Exact runs: in an emulated machine, where a seed repeats them byte for byte.
+//!
+//! The machine makes the run ([`inside`]). Its folder comes out, and is judged here as any other.
+
+pub mod inside;
+mod machines;
+mod messages;
+mod order;
+mod packets;
+mod taken;
+mod tools;
+
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, anyhow};
+use keyquake_check::{JudgedRun, StoredRun};
+use keyquake_emulator::{Halt, Order, Screen};
+use keyquake_plan::Plan;
+use keyquake_results::{ExactRun, ExactSeed, digest};
+
+use self::machines::{Machines, programs};
+use self::order::Program;
+use crate::observer::RunState;
+use crate::{Elsewhere, RunError, RunOptions};
+
+/// A run has ended this long after its workloads, on its own clock.
+const AFTERWARDS: Duration = Duration::from_secs(300);
+/// A machine is stuck if its clock stands still for so long, on the clock of this one.
+const STANDSTILL: Duration = Duration::from_secs(60);
+
+/// Makes runs in emulated machines.
+pub struct ExactRuns {
+    machines: Machines,
+    /// Each run takes the next one.
+    seeds: Mutex<Box<dyn Iterator<Item = ExactSeed> + Send>>,
+}
+
+impl ExactRuns {
+    /// # Errors
+    /// Without a folder for the machines.
+    pub fn new(
+        seeds: impl Iterator<Item = ExactSeed> + Send + 'static,
+    ) -> anyhow::Result<ExactRuns> {
+        Ok(ExactRuns {
+            machines: Machines::new()?,
+            seeds: Mutex::new(Box::new(seeds)),
+        })
+    }
+
+    /// Makes a run again up to a moment, and opens a shell there on this process's terminal. `before` are commands for
+    /// the beginning of the shell.
+    ///
+    /// # Errors
+    /// If this machine can't make the run, or it ended before that moment.
+    pub fn look(
+        plan: &Plan,
+        run: &ExactRun,
+        at: Duration,
+        before: &str,
+        options: &RunOptions,
+    ) -> anyhow::Result<()> {
+        let programs = programs(plan, options)?;
+        let machines = Machines::new()?;
+        let machine = machines.open(&programs, options)?;
+        if machine.key() != run.machine {
+            options.observer.warn(&anyhow!(
+                "keyquake, the store, their libraries, the kernel or QEMU are not those that made the run, so this is \
+                 another one"
+            ));
+        }
+        let tools = tools::pack(before)?;
+        let job = order::text(plan, programs)?;
+        let order = Order {
+            seed: run.seed.first,
+            job: &job,
+            halt: Some((at, Halt::Shell(&tools))),
+        };
+        let mut keep_on = |_| !options.stop.is_stopped();
+        machine.run(&order, Screen::Terminal, &mut keep_on)?;
+        Ok(())
+    }
+}
+
+impl Elsewhere for ExactRuns {
+    /// Runs the plan with the next seed.
+    fn run(&self, plan: &Plan, options: &RunOptions) -> Result<JudgedRun, RunError> {
+        plan.check().map_err(RunError::plan)?;
+        let programs = programs(plan, options).map_err(RunError::plan)?;
+        let mut seeds = self.seeds.lock().unwrap_or_else(PoisonError::into_inner);
+        let seed = seeds.next().context("there is no further seed")?;
+        drop(seeds);
+        self.make(seed, plan, &programs, options)
+    }
+}
+
+impl ExactRuns {
+    /// Makes and judges a run.
+    fn make(
+        &self,
+        seed: ExactSeed,
+        plan: &Plan,
+        programs: &[Program],
+        options: &RunOptions,
+    ) -> Result<JudgedRun, RunError> {
+        let machine = self.machines.open(programs, options)?;
+        let job = order::text(plan, programs.to_vec())?;
+        let order = Order {
+            seed: seed.first,
+            job: &job,
+            halt: None,
+        };
+        let mut progress = Progress::begin(plan);
+        let mut watch = |elapsed: Duration| {
+            if progress.advance(elapsed) {
+                options.observer.progress(Some(&RunState::at(elapsed)));
+            }
+            !options.stop.is_stopped() && !progress.is_stuck()
+        };
+        let ended = match seed.then {
+            None => machine.run(&order, Screen::None, &mut watch),
+            Some((at, then)) => {
+                let later = self.machines.later(&machine, &order, at, &mut watch);
+                later.and_then(|later| later.branch(&order, then, &mut watch))
+            }
+        };
+        options.observer.progress(None);
+        let ended = match ended {
+            Err(_) if options.stop.is_stopped() => return Err(RunError::stopped()),
+            Err(_) if progress.is_stuck() => return Err(progress.error().into()),
+            ended => ended?,
+        };
+        let since = Instant::now();
+        let result = ended.result()?;
+        let exact = ExactRun {
+            seed,
+            machine: machine.key().to_owned(),
+            digest: digest(result).context("failed to read the run")?,
+        };
+        let (folder, info) = taken::take(result, plan, exact, programs, options)?;
+        let _in_use = folder.begin_use();
+        options.observer.judging();
+        let path = folder.path().to_owned();
+        let judge = || StoredRun::new(folder, plan.clone())?.judge_and_store(info, Some(since));
+        judge().map_err(|error| RunError::of(&path, error))
+    }
+}
+
+/// Notices a run that comes to no end.
+struct Progress {
+    /// Time of the run.
+    elapsed: Duration,
+    most: Duration,
+    /// When `elapsed` changed.
+    since: Instant,
+}
+
+impl Progress {
+    fn begin(plan: &Plan) -> Progress {
+        Progress {
+            elapsed: Duration::ZERO,
+            most: plan.time + AFTERWARDS,
+            since: Instant::now(),
+        }
+    }
+
+    /// Whether the run has gone on since it was looked at last.
+    fn advance(&mut self, elapsed: Duration) -> bool {
+        let has_advanced = elapsed != self.elapsed;
+        if has_advanced {
+            (self.elapsed, self.since) = (elapsed, Instant::now());
+        }
+        has_advanced
+    }
+
+    fn is_stuck(&self) -> bool {
+        self.elapsed > self.most || self.since.elapsed() > STANDSTILL
+    }
+
+    fn error(&self) -> anyhow::Error {
+        let elapsed = self.elapsed.as_secs_f64();
+        anyhow!(
+            "the run in the emulated machine came to no end: it was given up after {elapsed:.1} s of its own time"
+        )
+    }
+}

@@ -1,0 +1,40 @@
+//! Takes the folder of a run out of the emulated machine.
+
+use std::path::Path;
+
+use anyhow::Context;
+use jiff::Timestamp;
+use keyquake_plan::Plan;
+use keyquake_results::{ExactRun, RunFolder, RunInfo, Runs, repeat_command};
+
+use super::order::Program;
+use crate::{RunOptions, program_words};
+
+/// Unpacks a run into the results, under an id of its own: the machine's clock begins with the same second each time.
+pub fn take(
+    archive: &[u8],
+    plan: &Plan,
+    exact: ExactRun,
+    programs: &[Program],
+    options: &RunOptions,
+) -> anyhow::Result<(RunFolder, RunInfo)> {
+    let runs = Runs::at(&options.results);
+    let folder = runs.create(plan.seed, Timestamp::now(), options.mark.as_deref())?;
+    let unpacked = tar::Archive::new(archive).unpack(folder.path());
+    unpacked.with_context(|| format!("failed to write {}", folder.path().display()))?;
+    let mut info = folder.read_run()?;
+    info.id = folder.id().to_owned();
+    info.started = Timestamp::now();
+    let words = program_words(&options.programs);
+    let words = format!("{words} --exact {}", exact.seed);
+    info.command = repeat_command(&folder.plan(), words.trim_start());
+    for binary in &mut info.binaries {
+        let is_it = |program: &&Program| program.inside == Path::new(&binary.path);
+        if let Some(program) = programs.iter().find(is_it) {
+            binary.path = program.path.display().to_string();
+        }
+    }
+    info.exact = Some(exact);
+    folder.write_run(&info)?;
+    Ok((folder, info))
+}

@@ -1,0 +1,171 @@
+//! What `run.json` says about a run before it begins.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use jiff::Timestamp;
+use keyquake_cluster::{NetworkKind, NodeSpec};
+use keyquake_docker::ImageSource;
+use keyquake_plan::{Plan, Programs, RuntimeName};
+use keyquake_results::{
+    BinaryInfo, HostInfo, NetworkInfo, NodeInfo, RUN_FORMAT, RunFolder, RunInfo, digest_file,
+    shell_word,
+};
+
+/// Everything but programs and images.
+pub fn run_info(
+    plan: &Plan,
+    folder: &RunFolder,
+    specs: &[NodeSpec],
+    network: &NetworkKind,
+    programs: &Programs,
+) -> RunInfo {
+    let (kind, cost) = match network {
+        NetworkKind::Namespace => ("namespace", None),
+        NetworkKind::Container { .. } => ("container", None),
+        NetworkKind::Loopback { why } => ("loopback", Some(format!("no partitions: {why}"))),
+    };
+    RunInfo {
+        format: RUN_FORMAT,
+        id: folder.id().to_owned(),
+        seed: plan.seed,
+        command: repeat_command(folder, programs),
+        system: plan.cluster.system.to_string(),
+        bugs: plan.cluster.bugs.clone(),
+        groups: Some(plan.cluster.groups).filter(|groups| *groups > 1),
+        nodes: specs
+            .iter()
+            .map(|spec| NodeInfo {
+                id: spec.id.clone(),
+                release: spec.release.clone(),
+            })
+            .collect(),
+        runtime: plan.cluster.runtime.to_string(),
+        network: NetworkInfo {
+            kind: kind.to_owned(),
+            cost,
+        },
+        host: host(),
+        binaries: Vec::new(),
+        images: Vec::new(),
+        encryption: None,
+        started: Timestamp::now(),
+        phases: Vec::new(),
+        ended_early: None,
+        exact: None,
+        suite_version: env!("CARGO_PKG_VERSION").to_owned(),
+    }
+}
+
+/// The digest of each release's program or image, as `run.json` has them.
+pub fn known_releases(info: &RunInfo) -> BTreeMap<String, String> {
+    let programs = info.binaries.iter().flat_map(|binary| {
+        let releases = binary.releases.iter();
+        releases.map(|release| (release.clone(), binary.digest.clone()))
+    });
+    let images = info.images.iter();
+    let images = images.map(|image| (image.release.clone(), image.id.clone()));
+    programs.chain(images).collect()
+}
+
+/// Every program of the plan, with the releases that it is.
+pub fn binaries(
+    plan: &Plan,
+    all: &[NodeSpec],
+    given: &Programs,
+) -> anyhow::Result<Vec<BinaryInfo>> {
+    let (runtime, system) = (plan.cluster.runtime, plan.cluster.system);
+    let in_image =
+        runtime == RuntimeName::Docker && !keyquake_systems::system(system).is_built_in();
+    let mut programs: BTreeMap<PathBuf, BTreeSet<String>> = BTreeMap::new();
+    for spec in all {
+        let path = match given.of(&spec.release) {
+            _ if !in_image => &spec.launch.program,
+            // The program that an image was made of.
+            Some(ImageSource::Program(path)) => path,
+            _ => continue,
+        };
+        let releases = programs.entry(path.clone()).or_default();
+        releases.insert(spec.release.clone());
+    }
+    let info = |(path, releases): (PathBuf, BTreeSet<String>)| {
+        Ok(BinaryInfo {
+            path: path.display().to_string(),
+            digest: digest_file(&path)?,
+            releases: releases.into_iter().collect(),
+        })
+    };
+    programs.into_iter().map(info).collect()
+}
+
+/// The plan as executed and the programs are the whole input of a run.
+fn repeat_command(folder: &RunFolder, programs: &Programs) -> String {
+    keyquake_results::repeat_command(&folder.plan(), &program_words(programs))
+}
+
+/// The options that name these programs and images.
+pub fn program_words(programs: &Programs) -> String {
+    let words = programs.all().map(|(release, source)| {
+        let (option, mut word) = match source {
+            // An absolute path works from every folder.
+            ImageSource::Program(path) => {
+                let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());
+                ("--binary", path.into_os_string())
+            }
+            ImageSource::Named(name) => ("--image", name.into()),
+        };
+        if let Some(release) = release {
+            let mut named = OsString::from(format!("{release}="));
+            named.push(word);
+            word = named;
+        }
+        format!("{option} {}", shell_word(&word))
+    });
+    let words: Vec<_> = words.collect();
+    words.join(" ")
+}
+
+/// Facts of this machine; `unknown` for those that can't be read.
+pub fn host() -> HostInfo {
+    let uid = nix::unistd::geteuid();
+    HostInfo {
+        kernel: nix::sys::utsname::uname().map_or_else(
+            |error| format!("unknown ({error})"),
+            |name| name.release().to_string_lossy().into_owned(),
+        ),
+        processor: processor(),
+        cores: std::thread::available_parallelism().map_or(0, |cores| cores.get() as u32),
+        memory_bytes: memory_bytes().unwrap_or(0),
+        user: match nix::unistd::User::from_uid(uid) {
+            Ok(Some(user)) => format!("{} (uid {uid})", user.name),
+            _ => format!("uid {uid}"),
+        },
+    }
+}
+
+/// The model of the first processor, or the implementer and part of one that has no name.
+fn processor() -> Option<String> {
+    let text = std::fs::read_to_string("/proc/cpuinfo").ok()?;
+    let value = |name: &str| {
+        let mut lines = text.lines().filter_map(|line| line.split_once(':'));
+        let (_, value) = lines.find(|(key, _)| key.trim() == name)?;
+        Some(value.split_whitespace().collect::<Vec<_>>().join(" "))
+    };
+    let part = || {
+        Some(format!(
+            "processor {} {}",
+            value("CPU implementer")?,
+            value("CPU part")?
+        ))
+    };
+    value("model name").or_else(part)
+}
+
+fn memory_bytes() -> Option<u64> {
+    let text = std::fs::read_to_string("/proc/meminfo").ok()?;
+    let mut lines = text.lines();
+    let line = lines.find_map(|line| line.strip_prefix("MemTotal:"))?;
+    let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
+    Some(kib * 1024)
+}

@@ -1,0 +1,78 @@
+//! The keys of a run: made by the store's operator, and noted in `run.json`.
+
+use std::path::Path;
+
+use keyquake_operator::{Call, CallRequest, InFlight, Operator, Outcome};
+use keyquake_plan::Encryption;
+use keyquake_results::{EncryptionInfo, KeyStep};
+
+/// Makes the key files of a run in its folder.
+pub fn make(
+    operator: &dyn Operator,
+    run: &Path,
+    level: Encryption,
+) -> anyhow::Result<EncryptionInfo> {
+    let made = operator.make_keys();
+    let files =
+        made.map_err(|error| anyhow::anyhow!("failed to make the run's key files: {error}"))?;
+    // Relative paths stay true when the folder is moved.
+    let shown = |path: &Path| path.strip_prefix(run).unwrap_or(path).display().to_string();
+    Ok(EncryptionInfo {
+        level: level.to_string(),
+        kek: shown(&files.kek),
+        sidecars: files.of_nodes.iter().map(|file| shown(file)).collect(),
+        steps: Vec::new(),
+    })
+}
+
+/// Makes a change before the workloads, for `run.json`.
+pub async fn step(operator: &dyn Operator, change: Call) -> anyhow::Result<KeyStep> {
+    let request = CallRequest::once(change);
+    let answer = operator.call(&request, None, &InFlight::default()).await;
+    match (answer.outcome, answer.index) {
+        (Outcome::Accepted, Some(applied_index)) => Ok(KeyStep {
+            change: change.to_string(),
+            applied_index,
+        }),
+        _ => anyhow::bail!(
+            "the cluster could not be prepared: {change} failed; see the nodes' logs: {}",
+            answer.evidence
+        ),
+    }
+}
+
+/// The steps of a start in one line: `keys bootstrapped at index 5, storage cutover at 6`.
+pub fn summary(steps: &[KeyStep]) -> String {
+    let words = [
+        "keys bootstrapped at index",
+        "storage cutover at",
+        "raft cutover at",
+    ];
+    let step = |(words, step): (&str, &KeyStep)| format!("{words} {}", step.applied_index);
+    let parts: Vec<_> = words.into_iter().zip(steps).map(step).collect();
+    parts.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_start_is_told_in_one_line() {
+        let step = |(change, applied_index): (&str, u64)| KeyStep {
+            change: change.to_owned(),
+            applied_index,
+        };
+        let steps = [
+            ("bootstrap", 5),
+            ("enable-storage-envelope", 6),
+            ("enable-raft-envelope", 9),
+        ]
+        .map(step);
+        assert_eq!(
+            summary(&steps),
+            "keys bootstrapped at index 5, storage cutover at 6, raft cutover at 9"
+        );
+        assert_eq!(summary(&steps[..1]), "keys bootstrapped at index 5");
+    }
+}

@@ -1,0 +1,290 @@
+//! The cluster of a run while workloads and nemesis use it. The nemesis asks it, and records with it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use async_trait::async_trait;
+use elle_rs::history::{Event, FaultEvent, OutcomeEvent};
+use keyquake_cluster::{Cluster, NodeSpec};
+use keyquake_judge::NodeOutages;
+use keyquake_nemesis::{
+    ActiveFaults, FaultRecord, FaultSink, FaultStep, Health, LeaderFinder, NoOperator,
+    OutcomeRecord, Probes, Progress, Supervisor, Watcher,
+};
+use keyquake_operator::{LeaderKeeper, Maintained, Operator, Outcome, Rollout, Supervision};
+use keyquake_plan::Plan;
+use keyquake_record::{EventFacts, TimeApart};
+use keyquake_systems::{LeaderWatch, System};
+use keyquake_workloads::Recorder;
+use tokio::sync::watch;
+
+use super::environment::Environment;
+use super::evidence::Requests;
+use super::info::known_releases;
+use crate::observer::{Observer, StepChange, StepEvent};
+
+/// Everything that watches or changes the cluster works with this.
+pub struct RunningCluster {
+    pub plan: Plan,
+    pub specs: Vec<NodeSpec>,
+    pub cluster: Arc<Cluster>,
+    pub system: Arc<dyn System>,
+    /// `None` for a store without one: its nodes answer nothing.
+    pub operator: Option<Arc<dyn Operator>>,
+    pub recorder: Recorder,
+    pub observer: Arc<dyn Observer>,
+    pub leader: Arc<LeaderWatch>,
+    pub rollout: Rollout,
+    pub active: ActiveFaults,
+    /// `None` where no evidence is collected.
+    pub requests: Option<Requests>,
+    /// Digests of programs or images by release.
+    pub releases: BTreeMap<String, String>,
+    pub keeper: LeaderKeeper,
+    times_apart: Mutex<Vec<TimeApart>>,
+    outages: Mutex<NodeOutages>,
+}
+
+impl RunningCluster {
+    pub fn new(
+        environment: &Environment,
+        cluster: Arc<Cluster>,
+        requests: Option<Requests>,
+    ) -> RunningCluster {
+        let (system, specs) = (&environment.system, &environment.specs);
+        let max_backoff_ns = system.max_backoff().as_nanos() as u64;
+        RunningCluster {
+            plan: environment.plan.clone(),
+            specs: specs.clone(),
+            cluster,
+            leader: Arc::new(LeaderWatch::start(
+                system.clone(),
+                specs.clone(),
+                environment.first_leader,
+            )),
+            system: system.clone(),
+            operator: environment.operator.clone(),
+            recorder: environment.recorder.clone(),
+            observer: environment.observer.clone(),
+            rollout: rollout(environment),
+            active: ActiveFaults::default(),
+            requests,
+            releases: known_releases(&environment.info),
+            keeper: LeaderKeeper::default(),
+            times_apart: Mutex::default(),
+            outages: Mutex::new(NodeOutages::new(max_backoff_ns)),
+        }
+    }
+
+    /// Carries out the plan's faults and steps, until `ended` turns true.
+    pub async fn disturb(&self, ended: watch::Receiver<bool>) {
+        let operator = self.operator.as_deref();
+        let supervision = operator.map(|operator| Supervision {
+            operator,
+            rollout: &self.rollout,
+            releases: self,
+            keeper: &self.keeper,
+        });
+        let maintenance = self.system.maintenance(&self.specs);
+        let maintenance = maintenance.as_deref();
+        let maintained = maintenance.map(|maintenance| Maintained {
+            maintenance,
+            rollout: &self.rollout,
+        });
+        let probes = Probes {
+            leader: self,
+            health: self,
+            supervisor: match &supervision {
+                Some(supervision) => supervision as &dyn Supervisor,
+                None => match &maintained {
+                    Some(maintained) => maintained,
+                    None => &NoOperator,
+                },
+            },
+            watcher: self,
+        };
+        let (faults, cluster) = (&self.plan.faults, self.cluster.clone());
+        keyquake_nemesis::run(faults, cluster, probes, self, &self.active, ended).await;
+    }
+
+    /// When all members must have connected to each other again, on the history's clock.
+    pub fn reconnected_ns(&self) -> u64 {
+        self.outages().reconnected_ns()
+    }
+
+    /// When different nodes led the Raft groups.
+    pub fn times_apart(&self) -> MutexGuard<'_, Vec<TimeApart>> {
+        let times = self.times_apart.lock();
+        times.unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn outages(&self) -> MutexGuard<'_, NodeOutages> {
+        self.outages.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn notify(&self, fault: u32, nodes: &[u16], change: StepChange) {
+        self.observer.step(&StepEvent {
+            elapsed: self.recorder.elapsed(),
+            step: fault as usize,
+            nodes: nodes.to_vec(),
+            change,
+        });
+    }
+
+    fn ask(&self) -> Result<&dyn Operator, String> {
+        let operator = self.operator.as_deref();
+        operator.ok_or_else(|| "this store has no operator that could ask".to_owned())
+    }
+}
+
+/// The rollout when the workloads begin. A store with its own names for releases has no model: then only what the plan
+/// says of a step is expected.
+fn rollout(environment: &Environment) -> Rollout {
+    let setup = |spec| environment.operator.as_ref()?.setup(spec).ok();
+    let setups: Option<Vec<_>> = environment.members().iter().map(setup).collect();
+    let cluster = &environment.plan.cluster;
+    let Some(setups) = setups else {
+        return Rollout::unmodelled(cluster.nodes, cluster.spares);
+    };
+    let steps = environment.info.encryption.iter();
+    let steps = steps.flat_map(|encryption| &encryption.steps);
+    let indexes: Vec<u64> = steps.map(|step| step.applied_index).collect();
+    Rollout::modelled(&setups, cluster.spares, cluster.encryption.changes()).began_at(&indexes)
+}
+
+#[async_trait]
+impl LeaderFinder for RunningCluster {
+    async fn leader(&self) -> Option<u16> {
+        self.system.leader(&self.specs).await
+    }
+
+    async fn leader_of(&self, group: u16) -> Option<u16> {
+        match self.several_groups() {
+            Some(groups) => groups.leader(group).await,
+            None => self.leader().await,
+        }
+    }
+}
+
+#[async_trait]
+impl Health for RunningCluster {
+    async fn wait_ready(&self, node: u16, deadline: Instant) -> Result<(), String> {
+        let Some(spec) = self.specs.get(usize::from(node)) else {
+            return Err(format!("there is no node at position {node}"));
+        };
+        // Of a store that a file describes, a learner answers no clients.
+        let is_learner = self.operator.is_none() && self.rollout.is_outside(node);
+        if is_learner && self.cluster.status(node).is_up() {
+            return Ok(());
+        }
+        let ready = self.system.ready(spec, deadline.into()).await;
+        ready.map_err(|error| error.to_string())
+    }
+}
+
+#[async_trait]
+impl Watcher for RunningCluster {
+    fn operations_done(&self) -> u64 {
+        self.recorder.completed()
+    }
+
+    async fn answer(&self, node: u16, question: &str) -> Result<String, String> {
+        self.ask()?.answer(node, question).await
+    }
+
+    async fn progress(&self, node: u16) -> Result<Progress, String> {
+        self.ask()?.progress(node).await
+    }
+}
+
+/// Puts faults and steps into the history, and requests evidence after each fault and each unexpected outcome. A
+/// recorder that can't write has stopped the run already.
+impl FaultSink for RunningCluster {
+    fn record(&self, record: FaultRecord) {
+        let now_ns = self.recorder.elapsed().as_nanos() as u64;
+        match record.state {
+            FaultStep::Armed => self.outages().begin(&record.nodes, now_ns),
+            _ => self.outages().go_on(&record.nodes, now_ns),
+        }
+        let name = record.name.clone();
+        let change = step_change(&record);
+        let event = |index, time_ns| {
+            Event::Fault(FaultEvent {
+                index,
+                time_ns,
+                fault: record.fault,
+                name: record.name,
+                nodes: record.nodes.clone(),
+                step: record.state,
+                evidence: record.evidence,
+            })
+        };
+        let _ = self
+            .recorder
+            .record_with_facts(EventFacts::Fault(record.facts), event);
+        if let Some(change) = change {
+            self.notify(record.fault, &record.nodes, change);
+        }
+        let is_over = matches!(record.state, FaultStep::Healed | FaultStep::HealFailed);
+        if let Some(requests) = self.requests.as_ref().filter(|_| is_over) {
+            requests.after_fault(record.fault, name);
+        }
+    }
+
+    fn outcome(&self, record: OutcomeRecord) {
+        let mut finding = None;
+        if let Ok(outcome) = record.observed.parse() {
+            finding = (!is_expected(&record, &outcome)).then(|| record.facts.subject.key.clone());
+            let change = StepChange::Outcome {
+                node: record.node,
+                outcome,
+                is_expected: finding.is_none(),
+            };
+            self.notify(record.fault, &[], change);
+        }
+        let subject = record.facts.subject.key.clone();
+        let event = |index, time_ns| {
+            Event::Outcome(OutcomeEvent {
+                index,
+                time_ns,
+                fault: record.fault,
+                invariant: record.invariant.into(),
+                subject,
+                node: record.node,
+                expected: record.expected,
+                because: record.because,
+                observed: record.observed,
+                evidence: record.evidence,
+            })
+        };
+        let _ = self
+            .recorder
+            .record_with_facts(EventFacts::Outcome(record.facts), event);
+        if let Some((requests, what)) = self.requests.as_ref().zip(finding) {
+            requests.finding(what);
+        }
+    }
+
+    fn outage(&self, begins: bool, reason: String) {
+        let _ = self.recorder.record_outage(begins, reason);
+    }
+}
+
+fn step_change(record: &FaultRecord) -> Option<StepChange> {
+    let reason = || record.evidence.clone();
+    match record.state {
+        FaultStep::Armed => None,
+        FaultStep::Effective => Some(StepChange::Applied {
+            after_trigger: record.after_trigger,
+        }),
+        FaultStep::Ineffective => Some(StepChange::Ineffective { reason: reason() }),
+        FaultStep::Healed => Some(StepChange::Healed),
+        FaultStep::HealFailed => Some(StepChange::HealFailed { reason: reason() }),
+    }
+}
+
+fn is_expected(record: &OutcomeRecord, observed: &Outcome) -> bool {
+    let expected = record.expected.iter().map(|word| word.parse::<Outcome>());
+    expected.flatten().any(|may| may.allows(observed))
+}
