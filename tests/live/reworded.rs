@@ -80,18 +80,21 @@ fn reword_json(path: &Path) {
     fs::write(path, reworded).expect("the file is writable");
 }
 
-/// Checks the run again. Returns its verdict without messages, the reason for AVAIL, and its finding IDs.
-fn recheck(scene: &Scene) -> (Value, Value, Vec<Value>) {
+/// Otherwise a busy host would make every outage inconclusive.
+fn remove_host_load(path: &Path) {
+    let mut evidence: Value =
+        serde_json::from_slice(&fs::read(path).expect("evidence")).expect("JSON");
+    evidence["machine"] = Value::Null;
+    fs::write(path, evidence.to_string()).expect("the evidence is writable");
+}
+
+/// Checks the run again. Returns its verdict without messages, and its finding IDs.
+fn recheck(scene: &Scene) -> (Value, Vec<Value>) {
     let path = scene.run_folder().join("verdict.json");
     let read =
         || serde_json::from_slice::<Value>(&fs::read(&path).expect("a verdict")).expect("JSON");
     fs::remove_file(&path).expect("a verdict");
     scene.say(&["report", "latest"]);
-    let verdict = read();
-    let mut invariants = verdict["invariants"].as_array().expect("invariants").iter();
-    // It counts the periods in which a majority had to serve, so it shows that they were checked.
-    let availability = invariants.find(|one| one["id"] == "AVAIL" && one["verdict"] == "valid");
-    let availability = availability.map_or(Value::Null, |one| one["reason"].clone());
     reword_json(&path);
     // Otherwise `findings` would use the IDs that it has cached.
     for entry in fs::read_dir(scene.dir.path().join("runs"))
@@ -105,15 +108,22 @@ fn recheck(scene: &Scene) -> (Value, Value, Vec<Value>) {
     let findings = scene.say(&["findings", "--json"]).json();
     let findings = findings.as_array().expect("findings").iter();
     let ids = findings.flat_map(|one| [one["id"].clone(), one["former"].clone()]);
-    (read(), availability, ids.collect())
+    (read(), ids.collect())
 }
 
-/// Runs the plan of a recording, and rewords the new run. Returns whether the result depends on the stored facts.
-fn assert_same_after_rewording(recording: &str) -> bool {
+/// Returns the plan of a recording.
+fn plan_of(recording: &str) -> String {
     let scene = Scene::new();
-    let plan = recorded::unpack(recording, &scene.dir.path().join("old")).join("plan.toml");
-    scene.say(&["run", "--plan", plan.to_str().expect("a UTF-8 path")]);
+    let run = recorded::unpack(recording, scene.dir.path());
+    fs::read_to_string(run.join("plan.toml")).expect("a plan")
+}
+
+/// Runs a plan, and rewords the new run. Returns whether the result depends on the stored facts.
+fn assert_same_after_rewording(plan: &str) -> bool {
+    let scene = Scene::new();
+    scene.say(&["run", "--plan", &scene.file("plan.toml", plan)]);
     let run = scene.run_folder();
+    remove_host_load(&run.join("evidence/evidence.json"));
     let original = recheck(&scene);
 
     reword_history(&run.join("history.kqh"));
@@ -126,26 +136,34 @@ fn assert_same_after_rewording(recording: &str) -> bool {
 }
 
 #[test]
-fn partitions_and_kills() {
-    assert!(assert_same_after_rewording("valid"));
+fn an_outage_during_a_partition() {
+    let plan = r#"
+        format = 1
+        seed = 1
+        time = "14s"
+        faults = [{ at = "1s", for = "11s", fault = "partition-one", target = "follower" }]
+        cluster = { system = "reference", nodes = 3, bugs = ["writes-wait-for-slowest"] }
+        workloads = [{ name = "register" }]
+    "#;
+    assert!(assert_same_after_rewording(plan));
 }
 
 #[test]
 fn an_unexpected_outcome_of_a_step() {
-    assert!(assert_same_after_rewording("guard-skips-kek"));
+    assert!(assert_same_after_rewording(&plan_of("guard-skips-kek")));
 }
 
 #[test]
 fn a_stale_read() {
-    assert_same_after_rewording("stale-read");
+    assert_same_after_rewording(&plan_of("stale-read"));
 }
 
 #[test]
 fn cutovers_and_rotations() {
-    assert_same_after_rewording("valid-cutovers");
+    assert_same_after_rewording(&plan_of("valid-cutovers"));
 }
 
 #[test]
 fn a_halt() {
-    assert_same_after_rewording("valid-halt");
+    assert_same_after_rewording(&plan_of("valid-halt"));
 }

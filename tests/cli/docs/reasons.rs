@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::root;
 
-const FOLDERS: [&str; 3] = ["src", "checker", "nemesis"];
+const FOLDERS: [&str; 5] = ["src", "campaigns", "checker", "nemesis", "runner"];
 
 /// All sources in a folder as one text, with the lines of each string joined.
 fn sources(folder: &Path, text: &mut String) {
