@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use elle_rs::history::{Event, FaultStep, OutcomeEvent, words};
+use elle_rs::history::{Event, FaultStep, words};
 use keyquake_record::Timeline;
 use keyquake_rollout::Outcome;
 
@@ -38,27 +38,21 @@ pub(crate) fn between(run: &Run<'_>, last_ns: u64, until_ns: u64) -> Option<Caus
 /// exits, and these over the members that the call halted.
 fn first_exit(timeline: &Timeline, period: &RangeInclusive<u64>) -> Option<Cause> {
     let halt = |is_call: bool| {
-        let OutcomeEvent {
-            fault,
-            subject,
-            observed,
-            evidence,
-            time_ns,
-            ..
-        } = &timeline
-            .outcomes
-            .iter()
-            .find(|outcome| {
-                matches!(outcome.observed, Some(Outcome::Halts(_)))
-                    && outcome.event.node.is_none() == is_call
-                    && period.contains(&outcome.event.time_ns)
-            })?
-            .event;
-        let (at, evidence) = (words::time(*time_ns), shorten(evidence));
+        let halt = timeline.outcomes.iter().find(|outcome| {
+            matches!(outcome.observed, Some(Outcome::Halts(_)))
+                && outcome.event.node.is_none() == is_call
+                && period.contains(&outcome.event.time_ns)
+        });
+        let event = &halt?.event;
         Some(Cause {
-            fault: Some(*fault),
+            fault: Some(event.fault),
             words: format!(
-                "{subject} (step {fault} of the plan) came to `{observed}`, known at {at}: {evidence}"
+                "{} (step {} of the plan) came to `{}`, known at {}: {}",
+                event.subject,
+                event.fault,
+                event.observed,
+                words::time(event.time_ns),
+                shorten(&event.evidence)
             ),
         })
     };

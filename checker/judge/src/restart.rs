@@ -3,7 +3,7 @@
 
 use elle_rs::history::{ExitEvent, FaultEvent, FaultStep, words};
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::ExitFacts;
+use keyquake_record::{ExitFacts, StepOutcome};
 
 use crate::expectations::EndingFaults;
 use crate::finding::Finding;
@@ -30,14 +30,14 @@ pub(crate) fn judge(run: &Run<'_>, ending_faults: &EndingFaults) -> Option<Invar
     for (number, fault) in &timeline.faults {
         let kind = fault.facts.kind.as_str();
         // A node that is expected to halt or to be rejected after the fault counts as healed, but does not serve.
-        let stays_down = timeline.outcomes.iter().any(|outcome| {
+        let stays_down = |outcome: &StepOutcome| {
             outcome.event.fault == *number
                 && outcome.event.node.is_some()
                 && outcome.is_halt_or_rejection()
-        });
+        };
         if fault.at(FaultStep::Healed).is_some()
             && ending_faults.always.contains(&kind)
-            && !stays_down
+            && !timeline.outcomes.iter().any(stays_down)
         {
             // A power loss may stop all nodes.
             restarts += fault.nodes.len().max(1);

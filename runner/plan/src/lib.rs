@@ -1,7 +1,9 @@
 //! The plan: everything that a run does, in one file that people can read and change (`docs/command-line.md`).
 
+#[doc(hidden)]
 pub mod checks;
 mod disk;
+#[doc(hidden)]
 pub mod draw;
 mod encryption;
 mod groups;
