@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use keyquake_judge::Verdict;
@@ -22,8 +22,9 @@ use super::session::{HEARTBEAT, ShardSession, ShardWork};
 
 /// The maximum number of records in one object. The last object is rewritten after each trial.
 const SEGMENT: usize = 250;
-/// The number of attempts at each upload after the last trial, and the delay between them.
+/// The number of attempts at each upload after the last trial.
 const ATTEMPTS: usize = 3;
+/// The delay after a failed upload.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// A handle to the upload thread.
@@ -55,8 +56,8 @@ pub struct Uploader<W> {
     is_changed: bool,
     /// The trials whose runs are not uploaded yet.
     runs: VecDeque<TrialRecord>,
-    /// Whether the last upload failed.
-    is_unreachable: bool,
+    /// When to retry, if the last upload failed.
+    retry_at: Option<Instant>,
 }
 
 /// The trial records of a campaign's session, and the storage limit for its runs.
@@ -105,7 +106,7 @@ impl<W: ShardWork> Uploader<W> {
             ledger: None,
             is_changed: true,
             runs: VecDeque::new(),
-            is_unreachable: false,
+            retry_at: None,
         }
     }
 
@@ -134,9 +135,11 @@ impl<W: ShardWork> Uploader<W> {
     fn run(mut self, messages: &Receiver<Message<W>>) -> anyhow::Result<()> {
         let is_done = loop {
             let has_work = self.has_work();
-            let timeout = match has_work && !self.is_unreachable {
-                true => Duration::ZERO,
-                false => HEARTBEAT.unsigned_abs(),
+            let timeout = match self.retry_at {
+                // A deadline, because a timeout would restart with every message and might never expire.
+                Some(retry_at) => retry_at.saturating_duration_since(Instant::now()),
+                None if has_work => Duration::ZERO,
+                None => HEARTBEAT.unsigned_abs(),
             };
             match messages.recv_timeout(timeout) {
                 Ok(Message::End { is_done }) => break is_done,
@@ -224,12 +227,12 @@ impl<W: ShardWork> Uploader<W> {
             false => self.upload_next_run(),
         };
         if let Err(error) = &uploaded
-            && !self.is_unreachable
+            && self.retry_at.is_none()
         {
             let error = with_causes(error);
             say(format_args!("warning: {error}; the upload will be retried"));
         }
-        self.is_unreachable = uploaded.is_err();
+        self.retry_at = uploaded.is_err().then(|| Instant::now() + RETRY_DELAY);
         uploaded
     }
 
@@ -298,5 +301,57 @@ impl<W: ShardWork> Uploader<W> {
         self.place
             .put_file(&self.session.run_object(part, run.id()), &self.packed)?;
         Ok(Some(bytes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use keyquake_trials::Shard;
+    use serde::{Deserialize, Serialize};
+
+    use super::*;
+    use crate::share::kind::JobKind;
+
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Work {}
+
+    impl ShardWork for Work {
+        const KIND: JobKind = JobKind::Gate;
+    }
+
+    #[test]
+    fn a_failed_upload_is_retried_while_results_keep_arriving() {
+        let dir = tempfile::tempdir().unwrap();
+        let share = dir.path().join("share");
+        let name = share.to_str().unwrap();
+        let job = SharedJob::new(
+            name,
+            Some(Shard::WHOLE),
+            Some("job"),
+            Path::new("gate.toml"),
+        )
+        .unwrap();
+        let session = ShardSession::new(job.part.clone(), Work {});
+        let object = share.join(session.object());
+        let work_dir = WorkDir::open(dir.path(), ".gate", "gate").unwrap();
+        let place = SharedPlace::open(name).unwrap();
+        let mut uploader = Uploader::new(place, session, dir.path(), &work_dir);
+
+        // A file in place of the directory makes the first upload fail.
+        let obstacle = share.join(Work::KIND.folder());
+        fs::write(&obstacle, "").unwrap();
+        assert!(uploader.step().is_err());
+        fs::remove_file(obstacle).unwrap();
+
+        let mut uploads = uploader.start(job);
+        let deadline = Instant::now() + Duration::from_secs(120);
+        while !object.exists() {
+            assert!(Instant::now() < deadline, "the upload was not retried");
+            uploads.update(None, |_| {});
+            thread::sleep(Duration::from_millis(100));
+        }
+        uploads.end(true).unwrap();
     }
 }
