@@ -48,7 +48,7 @@ fn seeds() -> impl Iterator<Item = u64> {
     let last = first + if is_slow() { 3000 } else { 60 };
     let known = REGRESSIONS.into_iter();
     known
-        .chain(first..last)
+        .chain((first..last).filter(|seed| !REGRESSIONS.contains(seed)))
         .take_while(move |_| begun.elapsed() < duration())
 }
 
