@@ -28,8 +28,12 @@ fn judged(speaks: &str, workloads: &[&str], lie: &str) -> Value {
 }
 
 fn assert_valid(speaks: &str, workloads: &[&str], invariants: &[&str]) {
+    assert_valid_despite("none", speaks, workloads, invariants);
+}
+
+fn assert_valid_despite(fault: &str, speaks: &str, workloads: &[&str], invariants: &[&str]) {
     let judgement = retry(ATTEMPTS, || {
-        let judgement = judged(speaks, workloads, "none");
+        let judgement = judged(speaks, workloads, fault);
         assert_ne!(judgement["verdict"], "violated");
         match invariants
             .iter()
@@ -95,6 +99,12 @@ mod slow {
     fn falsified_sqs_responses_are_violations() {
         assert_violated("sqs", QUEUE, "drop-SendMessage", "OBJ");
         assert_violated("sqs", QUEUE, "drop-DeleteMessage", "OBJ");
+    }
+
+    /// A busy host can delay a response beyond the visibility timeout of its messages.
+    #[test]
+    fn fifo_batches_that_expire_are_no_violation() {
+        assert_valid_despite("late-batches", "sqs", &[QUEUE], &["OBJ"]);
     }
 
     #[test]

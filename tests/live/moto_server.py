@@ -6,8 +6,10 @@ import json
 import re
 import sys
 import threading
+import time
 
 from moto.moto_server.werkzeug_app import DomainDispatcherApplication, create_backend_app
+from moto.sqs import models as sqs
 from werkzeug.serving import run_simple
 from werkzeug.wrappers import Request, Response
 
@@ -18,6 +20,28 @@ one_at_a_time = threading.Lock()
 turns = itertools.count(1)
 # moto knows a message only while it is in the queue; SQS does for five minutes.
 deduplicated = set()
+late_batches = itertools.count()
+moto_receive = sqs.SQSBackend.receive_message
+
+
+def receive_in_order(backend, queue_name, *args, **kwargs):
+    """Works around a bug in moto, which redelivers the last message of an expired FIFO batch first.
+
+    moto releases expired messages one by one during its scan, so the later ones still block the group of the first.
+    This releases all of them before the scan, and stops moto's clock so that none expires during it.
+    """
+    clock = sqs.unix_time_millis
+    now = clock()
+    sqs.unix_time_millis = lambda: now
+    try:
+        pending = backend.get_queue(queue_name).pending_messages
+        pending -= {message for message in pending if message.visible}
+        return moto_receive(backend, queue_name, *args, **kwargs)
+    finally:
+        sqs.unix_time_millis = clock
+
+
+sqs.SQSBackend.receive_message = receive_in_order
 
 
 def is_turn(kind):
@@ -49,7 +73,12 @@ def answer(request):
 @Request.application
 def proxy(request):
     with one_at_a_time:
-        return answer(request)
+        response = answer(request)
+    is_fifo_batch = b".fifo" in request.get_data() and response.get_data().count(b'"ReceiptHandle"') > 1
+    if lie == "late-batches" and is_fifo_batch and next(late_batches) < 3:
+        # Longer than the visibility timeout, and shorter than the client's timeout.
+        time.sleep(2.5)
+    return response
 
 
 run_simple(ip, int(port), proxy, threaded=True)
