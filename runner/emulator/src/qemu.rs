@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, bail, ensure};
 use nix::errno::Errno;
@@ -26,6 +26,8 @@ pub const MEMORY: u64 = 3 << 30;
 pub const PAUSE_PORT: u16 = 0x505;
 /// How often an emulated machine is looked at.
 const LOOK: Duration = Duration::from_millis(20);
+/// A machine is stuck if its clock stands still for this long.
+const STANDSTILL: Duration = Duration::from_secs(60);
 /// Lines of the console in an error.
 const LAST_LINES: usize = 8;
 
@@ -81,6 +83,14 @@ impl Files<'_> {
     }
 }
 
+/// Returns how long a thread has waited for a CPU in total, or `None` if the kernel does not report it.
+fn scheduling_delay(process: u32, thread: u64) -> Option<Duration> {
+    let fields = fs::read_to_string(format!("/proc/{process}/task/{thread}/schedstat")).ok()?;
+    Some(Duration::from_nanos(
+        fields.split(' ').nth(1)?.parse().ok()?,
+    ))
+}
+
 /// A running machine. It ends with this value.
 pub struct Qemu {
     child: Child,
@@ -91,6 +101,8 @@ pub struct Qemu {
     /// Whether the guest has paused the machine.
     is_paused: bool,
     texts: Texts,
+    /// The thread that emulates the CPU, once the machine runs.
+    cpu_thread: Option<u64>,
 }
 
 /// What the machine and QEMU write.
@@ -172,6 +184,7 @@ impl Qemu {
             line: String::new(),
             is_paused: false,
             texts,
+            cpu_thread: None,
         };
         qemu.control.get_ref().set_read_timeout(Some(LOOK))?;
         qemu.order("qmp_capabilities", &json!({}))?;
@@ -248,6 +261,39 @@ impl Qemu {
         }
     }
 
+    /// Like [`Qemu::wait`] for a machine that runs a job. `watch` receives the job's time, which `clock` reads.
+    ///
+    /// Fails if that time stands still, but not while QEMU only waits for a CPU of a busy host.
+    pub fn wait_for_job(
+        &mut self,
+        clock: &dyn Fn() -> Duration,
+        watch: &mut dyn FnMut(Duration) -> bool,
+    ) -> anyhow::Result<bool> {
+        let (process, thread) = (self.child.id(), self.cpu_thread);
+        let delay = || {
+            thread
+                .and_then(|thread| scheduling_delay(process, thread))
+                .unwrap_or_default()
+        };
+        let mut last = (clock(), Instant::now(), delay());
+        let mut is_stuck = false;
+        let result = self.wait(&mut || {
+            let (now, (before, since, delay_before)) = (clock(), last);
+            if now != before {
+                last = (now, Instant::now(), delay());
+            } else if since.elapsed() > STANDSTILL {
+                is_stuck = since.elapsed() > STANDSTILL + delay().saturating_sub(delay_before);
+            }
+            !is_stuck && watch(now)
+        });
+        let time = last.0.as_secs_f64();
+        ensure!(
+            !is_stuck,
+            "the emulated machine is stuck: its clock has stopped at {time:.1} s"
+        );
+        result
+    }
+
     /// Stores all but the memory in this file, and ends the machine.
     pub fn save(mut self, state: &Path) -> anyhow::Result<()> {
         let failed = || format!("failed to store a snapshot in {}", state.display());
@@ -283,6 +329,7 @@ impl Qemu {
         let thread = processors[0]["thread-id"]
             .as_u64()
             .context("QEMU names no thread")?;
+        self.cpu_thread = Some(thread);
         // SAFETY: plain numbers.
         let set = unsafe { libc::setpriority(libc::PRIO_PROCESS, thread as u32, 19) };
         Errno::result(set).context("failed to set the priority of a thread of QEMU")?;

@@ -163,7 +163,7 @@ impl Snapshot {
         let more = ["-incoming", "defer"];
         let mut machine = Qemu::start(&files, &more, screen == Screen::Terminal)?;
         machine.load(&self.state)?;
-        let is_paused = machine.wait(&mut || watch(mailbox.elapsed()))?;
+        let is_paused = machine.wait_for_job(&|| mailbox.elapsed(), watch)?;
         if is_paused || (screen == Screen::None && mailbox.result().is_none()) {
             bail!(
                 "the emulated machine came to no end; {}",
@@ -196,7 +196,7 @@ impl Snapshot {
         let mut machine = Qemu::start(&files, &["-incoming", "defer"], false)?;
         machine.load(&self.state)?;
         ensure!(
-            machine.wait(&mut || watch(mailbox.elapsed()))?,
+            machine.wait_for_job(&|| mailbox.elapsed(), watch)?,
             "the run ended before {}.{:03} s",
             at.as_secs(),
             at.subsec_millis()

@@ -26,8 +26,6 @@ use crate::{Elsewhere, RunError, RunOptions};
 
 /// A run has ended this long after its workloads, on its own clock.
 const AFTERWARDS: Duration = Duration::from_secs(300);
-/// A machine is stuck if its clock stands still for so long, on the clock of this one.
-const STANDSTILL: Duration = Duration::from_secs(60);
 
 /// Makes runs in emulated machines.
 pub struct ExactRuns {
@@ -110,12 +108,12 @@ impl ExactRuns {
             job: &job,
             halt: None,
         };
-        let mut progress = Progress::begin(plan);
+        let (mut last, limit) = (Duration::ZERO, plan.time + AFTERWARDS);
         let mut watch = |elapsed: Duration| {
-            if progress.advance(elapsed) {
+            if std::mem::replace(&mut last, elapsed) != elapsed {
                 options.observer.progress(Some(&RunState::at(elapsed)));
             }
-            !options.stop.is_stopped() && !progress.is_stuck()
+            !options.stop.is_stopped() && elapsed <= limit
         };
         let ended = match seed.then {
             None => machine.run(&order, Screen::None, &mut watch),
@@ -127,7 +125,10 @@ impl ExactRuns {
         options.observer.progress(None);
         let ended = match ended {
             Err(_) if options.stop.is_stopped() => return Err(RunError::stopped()),
-            Err(_) if progress.is_stuck() => return Err(progress.error().into()),
+            Err(_) if last > limit => {
+                let seconds = limit.as_secs();
+                return Err(anyhow!("the run in the emulated machine did not finish within {seconds} s of its own time").into());
+            }
             ended => ended?,
         };
         let since = Instant::now();
@@ -143,44 +144,5 @@ impl ExactRuns {
         let path = folder.path().to_owned();
         let judge = || StoredRun::new(folder, plan.clone())?.judge_and_store(info, Some(since));
         judge().map_err(|error| RunError::of(&path, error))
-    }
-}
-
-/// Notices a run that comes to no end.
-struct Progress {
-    /// Time of the run.
-    elapsed: Duration,
-    most: Duration,
-    /// When `elapsed` changed.
-    since: Instant,
-}
-
-impl Progress {
-    fn begin(plan: &Plan) -> Progress {
-        Progress {
-            elapsed: Duration::ZERO,
-            most: plan.time + AFTERWARDS,
-            since: Instant::now(),
-        }
-    }
-
-    /// Whether the run has gone on since it was looked at last.
-    fn advance(&mut self, elapsed: Duration) -> bool {
-        let has_advanced = elapsed != self.elapsed;
-        if has_advanced {
-            (self.elapsed, self.since) = (elapsed, Instant::now());
-        }
-        has_advanced
-    }
-
-    fn is_stuck(&self) -> bool {
-        self.elapsed > self.most || self.since.elapsed() > STANDSTILL
-    }
-
-    fn error(&self) -> anyhow::Error {
-        let elapsed = self.elapsed.as_secs_f64();
-        anyhow!(
-            "the run in the emulated machine came to no end: it was given up after {elapsed:.1} s of its own time"
-        )
     }
 }
