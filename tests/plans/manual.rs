@@ -56,11 +56,14 @@ fn runnable(page: &str) -> Vec<Shown> {
 }
 
 fn assert_page_works(page: &str, commands: &[Shown]) {
+    // On a busy host a shortened run completes too few operations, so each retry gives that command more time.
+    let mut retried: Vec<String> = Vec::new();
     retry(ATTEMPTS, || {
-        let output = follow(page, commands);
+        let output = follow(page, commands, &retried);
         println!("{}{}", output.stdout, output.stderr);
         let last = output.stdout.lines().rfind(|line| line.starts_with("$ "));
         let last = last.unwrap_or_default();
+        retried.extend(last.strip_prefix("$ ").map(str::to_owned));
         match output.code {
             0 => Ok(()),
             INCONCLUSIVE => Err(format!("inconclusive: {last}")),
@@ -71,7 +74,7 @@ fn assert_page_works(page: &str, commands: &[Shown]) {
 }
 
 /// Runs the commands of a page, and stops at the first one with an unexpected exit code.
-fn follow(page: &str, commands: &[Shown]) -> CommandOutput {
+fn follow(page: &str, commands: &[Shown], retried: &[String]) -> CommandOutput {
     let scene = Scene::new();
     let dir = scene.dir.path();
     for name in ["docs", "examples", "scripts"] {
@@ -90,7 +93,7 @@ fn follow(page: &str, commands: &[Shown]) -> CommandOutput {
     let subnet = LoopbackSubnet::reserve();
     let mut shell = Command::new("sh");
     shell
-        .args(["-c", &script(commands, subnet.ip(0))])
+        .args(["-c", &script(commands, retried, subnet.ip(0))])
         .env("PATH", format!("{}:{path}", bin.display()))
         // Files that a page installs for its user are removed with the directory.
         .env("HOME", dir)
@@ -101,10 +104,11 @@ fn follow(page: &str, commands: &[Shown]) -> CommandOutput {
 }
 
 /// Returns a script that exits with `INCONCLUSIVE` or `MISSED_BUG` if the page may be retried, and with 1 if not.
-fn script(commands: &[Shown], host: Ipv4Addr) -> String {
+fn script(commands: &[Shown], retried: &[String], host: Ipv4Addr) -> String {
     // Nodes that a page leaves running are in its process group.
     let mut script = "trap 'trap : TERM; kill 0; wait' EXIT\n".to_owned();
     for Shown { text, code } in commands {
+        let retries = retried.iter().filter(|command| *command == text).count();
         let quoted = text.replace('\'', "'\\''");
         let if_valid = if text.contains("--bug") {
             MISSED_BUG
@@ -120,7 +124,7 @@ if [ $status != {code} ]; then
     echo \"exit code $status, expected {code}\"
     case $status in 0) exit {if_valid} ;; {INCONCLUSIVE}) exit {INCONCLUSIVE} ;; *) exit 1 ;; esac
 fi",
-            shortened(text, host)
+            shortened(text, retries, host)
         );
     }
     script
@@ -137,13 +141,10 @@ fn file_name(line: &str) -> Option<&str> {
 const SEED: &str = "1";
 
 /// Adapts a command to the test: a shorter run, the reference store instead of elastickv, and free ports.
-fn shortened(command: &str, host: Ipv4Addr) -> String {
+fn shortened(command: &str, retries: usize, host: Ipv4Addr) -> String {
     // An operator's steps take longer than faults.
-    let time = if command.contains("operator") {
-        "14s"
-    } else {
-        "6s"
-    };
+    let seconds = if command.contains("operator") { 14 } else { 6 };
+    let time = &*format!("{}s", seconds + 8 * retries);
     let mut words: Vec<&str> = command.split(' ').collect();
     let generates_plan = command.contains("keyquake run")
         && !command.contains("--plan")
