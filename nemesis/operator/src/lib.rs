@@ -14,6 +14,7 @@ mod draw;
 mod expected;
 mod groups;
 mod maintenance;
+mod membership;
 mod operator;
 #[cfg(test)]
 mod plan_tests;

@@ -12,6 +12,8 @@ use keyquake_record::{OutcomeFacts, StepSubject};
 use keyquake_rollout::{MemberChange, Outcome};
 
 use super::last_words;
+use crate::membership::{MemberProtocol, change_membership};
+use crate::operator::Answer;
 use crate::request::{Member, Roll};
 use crate::rollout::{Expect, Rollout};
 
@@ -99,28 +101,51 @@ pub(super) fn make<'a>(
     }))
 }
 
-impl ChangeMembers<'_> {
-    /// Carries out the change; gives what was seen.
-    async fn perform(&self, context: &Context<'_>) -> Result<String, String> {
-        match self.change {
-            MemberChange::Remove => self.remove(context).await,
-            MemberChange::Promote => self.promote(context).await,
-            MemberChange::AddLearner => self.add(context, MemberChange::AddLearner).await,
-            MemberChange::AddVoter => {
-                let learns_first = !self.members.has(MemberChange::AddVoter);
-                self.add_voter(context, learns_first).await
-            }
-            MemberChange::Replace => {
-                let removed = self.remove(context).await?;
-                let learns_first = AS_LEARNER.iter().all(|one| self.members.has(*one));
-                match self.add_voter(context, learns_first).await {
-                    Ok(added) => Ok(format!("{removed}; {added}")),
-                    Err(error) => Err(format!("{removed}; {error}")),
-                }
-            }
+/// Changes the membership with the requests of the store's file.
+struct FileProtocol<'a> {
+    step: &'a ChangeMembers<'a>,
+    context: &'a Context<'a>,
+}
+
+#[async_trait]
+impl MemberProtocol for FileProtocol<'_> {
+    fn joins_as_learner(&self) -> bool {
+        let members = self.step.members;
+        match self.step.change {
+            MemberChange::Replace => AS_LEARNER.iter().all(|one| members.has(*one)),
+            _ => !members.has(MemberChange::AddVoter),
         }
     }
 
+    async fn remove(&self) -> Answer {
+        response(self.step.remove(self.context).await)
+    }
+
+    async fn add(&self, role: MemberChange) -> Answer {
+        response(match self.step.add(self.context, role).await {
+            Ok(added) if role == MemberChange::AddVoter => {
+                self.step.serves(self.context, added).await
+            }
+            result => result,
+        })
+    }
+
+    async fn promote(&self) -> Answer {
+        response(self.step.promote(self.context).await)
+    }
+}
+
+fn response(result: Result<String, String>) -> Answer {
+    match result {
+        Ok(evidence) => Answer {
+            outcome: Outcome::Accepted,
+            ..Answer::failed(evidence)
+        },
+        Err(error) => Answer::failed(error),
+    }
+}
+
+impl ChangeMembers<'_> {
     /// Takes the node out of the members, and ends it.
     async fn remove(&self, context: &Context<'_>) -> Result<String, String> {
         let removed = self.ask(context, MemberChange::Remove).await?;
@@ -138,18 +163,6 @@ impl ChangeMembers<'_> {
         };
         let why = why.map_or_else(String::new, |why| format!(": {why}"));
         Ok(format!("{removed}, and the node {stopped}{why}"))
-    }
-
-    async fn add_voter(&self, context: &Context<'_>, learns_first: bool) -> Result<String, String> {
-        if !learns_first {
-            let added = self.add(context, MemberChange::AddVoter).await?;
-            return self.serves(context, added).await;
-        }
-        let added = self.add(context, MemberChange::AddLearner).await?;
-        match self.promote(context).await {
-            Ok(promoted) => Ok(format!("{added}; {promoted}")),
-            Err(error) => Err(format!("{added}; {error}")),
-        }
     }
 
     /// Adds the node to the members, and starts it: a store names its members before it lets one in.
@@ -331,7 +344,15 @@ impl Fault for ChangeMembers<'_> {
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         // What comes of the node is recorded here.
         let _judging = self.rollout.judging([self.node]);
-        self.perform(context).await
+        let protocol = FileProtocol {
+            step: self,
+            context,
+        };
+        let response = change_membership(&protocol, self.change).await;
+        match response.outcome {
+            Outcome::Accepted => Ok(response.evidence),
+            _ => Err(response.evidence),
+        }
     }
 
     async fn check(&mut self, _: &Context<'_>) -> Result<String, String> {

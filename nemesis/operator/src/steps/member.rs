@@ -17,6 +17,7 @@ use super::{
     ENCRYPTION, EXPECT, FLAG, KEK, RELEASE, ROTATE_ON_STARTUP, ResolvedEntry, SIDECAR, StepContext,
     Supervision,
 };
+use crate::membership::{MemberProtocol, change_membership};
 use crate::operator::Answer;
 use crate::request::{Member, Roll, read};
 use crate::rollout::{Expect, StepRule};
@@ -84,20 +85,69 @@ pub(super) fn make<'a>(
 impl MemberStep<'_> {
     /// Carries out the change; returns the answer to its last request.
     async fn perform(&self, context: &StepContext<'_>, node: u16, spec: &NodeSpec) -> Answer {
-        match self.change {
-            MemberChange::AddLearner | MemberChange::AddVoter => {
-                match context.operator.joining(spec, self.change) {
-                    Ok(joining) => match wipe_if_removed(context, node, spec) {
-                        Ok(()) => join(context, (node, joining), spec, self.change).await,
-                        Err(error) => Answer::failed(error),
-                    },
-                    Err(error) => Answer::failed(error),
-                }
+        // Checked first: a store that can't take the node back must not lose it.
+        let joining = if self.change.adds() {
+            context.operator.joining(spec, self.change)
+        } else {
+            Ok(spec.clone())
+        };
+        let joining = match joining {
+            Ok(joining) => joining,
+            Err(error) => return Answer::failed(error),
+        };
+        let protocol = OperatorProtocol {
+            context,
+            node,
+            spec,
+            joining,
+            change: self.change,
+        };
+        change_membership(&protocol, self.change).await
+    }
+}
+
+/// Changes the membership through the store's [`Operator`](crate::Operator).
+struct OperatorProtocol<'a> {
+    context: &'a StepContext<'a>,
+    node: u16,
+    spec: &'a NodeSpec,
+    /// The spec with which the node starts when it is added.
+    joining: NodeSpec,
+    change: MemberChange,
+}
+
+#[async_trait]
+impl MemberProtocol for OperatorProtocol<'_> {
+    fn joins_as_learner(&self) -> bool {
+        self.context
+            .operator
+            .joins_as_learner(self.spec, self.change)
+    }
+
+    async fn remove(&self) -> Answer {
+        remove(self.context, self.node, self.spec).await
+    }
+
+    async fn add(&self, role: MemberChange) -> Answer {
+        match wipe_if_removed(self.context, self.node, self.spec) {
+            Ok(()) => {
+                add(
+                    self.context,
+                    (self.node, self.joining.clone()),
+                    self.spec,
+                    role,
+                )
+                .await
             }
-            MemberChange::Promote => context.operator.member(self.change, spec).await,
-            MemberChange::Remove => remove(context, node, spec).await,
-            MemberChange::Replace => replace(context, node, spec).await,
+            Err(error) => Answer::failed(error),
         }
+    }
+
+    async fn promote(&self) -> Answer {
+        self.context
+            .operator
+            .member(MemberChange::Promote, self.spec)
+            .await
     }
 }
 
@@ -124,49 +174,6 @@ fn wipe_if_removed(context: &StepContext<'_>, node: u16, spec: &NodeSpec) -> Res
         context.rollout.ran_on_disk(node);
     }
     Ok(())
-}
-
-/// Removes a member, wipes its disk, and adds it again.
-async fn replace(context: &StepContext<'_>, node: u16, spec: &NodeSpec) -> Answer {
-    let change = MemberChange::Replace;
-    // Checked first: a store that can't take the node back must not lose it.
-    let joining = match context.operator.joining(spec, change) {
-        Ok(joining) => joining,
-        Err(error) => return Answer::failed(error),
-    };
-    let removed = remove(context, node, spec).await;
-    if removed.outcome != Outcome::Accepted {
-        return removed;
-    }
-    if let Err(error) = wipe_if_removed(context, node, spec) {
-        return Answer::failed(error);
-    }
-    let joined = join(context, (node, joining), spec, change).await;
-    Answer {
-        evidence: format!("removed {}; {}", removed.evidence, joined.evidence),
-        ..joined
-    }
-}
-
-/// Starts a node that is no member, and adds it, as a learner first where the store wants that.
-async fn join(
-    context: &StepContext<'_>,
-    joining: (u16, NodeSpec),
-    spec: &NodeSpec,
-    change: MemberChange,
-) -> Answer {
-    if change == MemberChange::AddLearner || !context.operator.joins_as_learner(spec, change) {
-        return add(context, joining, spec, change).await;
-    }
-    let learner = add(context, joining, spec, MemberChange::AddLearner).await;
-    if learner.outcome != Outcome::Accepted {
-        return learner;
-    }
-    let voter = context.operator.member(MemberChange::Promote, spec).await;
-    Answer {
-        evidence: format!("{}; then {}", learner.evidence, voter.evidence),
-        ..voter
-    }
 }
 
 /// Starts a node and asks for it to be a member.
