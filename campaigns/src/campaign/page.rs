@@ -180,10 +180,10 @@ fn finding_row(listed: &ListedFinding) -> Vec<LinkedText> {
     ]
 }
 
-/// The verdict with its reason, and the numbers of trials.
-fn headline(summary: &CampaignSummary) -> [String; 2] {
+/// The reason for the verdict.
+fn reason(summary: &CampaignSummary) -> String {
     let new = summary.open.iter().filter(|one| one.is_new).count();
-    let what = match (summary.verdict, summary.lacks.first()) {
+    match (summary.verdict, summary.lacks.first()) {
         (Verdict::Violated, _) => match summary.open.len() {
             1 => format!(
                 "1 open finding{}",
@@ -193,7 +193,12 @@ fn headline(summary: &CampaignSummary) -> [String; 2] {
         },
         (Verdict::Inconclusive, Some(why)) => why.clone(),
         _ => "no finding that is not accepted".to_owned(),
-    };
+    }
+}
+
+/// The verdict with its reason, and the numbers of trials.
+fn headline(summary: &CampaignSummary) -> [String; 2] {
+    let what = reason(summary);
     let so_far = if summary.under_way { " so far" } else { "" };
     let trials = &summary.trials;
     let counts = format!(
@@ -235,11 +240,8 @@ fn html(summary: &CampaignSummary, results: &Path) -> String {
         true => "Trials were under way when this was written",
         false => "It ended",
     };
-    let reason = verdict
-        .split_once(": ")
-        .map_or(&*verdict, |(_, reason)| reason);
     let lines = html! {
-        p { (reason) }
+        p { (reason(summary)) }
         p { (counts) }
         p { (ended) ", " (minute(summary.ended)) "." }
         p { code { (summary.command) } }

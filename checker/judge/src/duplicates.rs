@@ -9,14 +9,13 @@ use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
 use keyquake_invariants::Anomaly;
+use keyquake_record::legacy;
 use serde_json::Value;
 
 use crate::finding::Finding;
 
-/// The first word of a client's note on such an answer.
+/// The class of a client's note on such a response, followed by the element: `duplicate-elements 5: …`.
 const ANOMALY: Anomaly = Anomaly::DuplicateElements;
-/// The words of the note before the element.
-const UNNAMED: &str = "corrupt-value: an element is there several times";
 
 /// The findings on answers in which an element is there several times: one for each element.
 #[derive(Default)]
@@ -27,10 +26,12 @@ pub(crate) struct Duplicates {
 impl Duplicates {
     /// Takes a client's note on the answer to an operation; `false` if it is about something else.
     pub fn take(&mut self, key: Option<u64>, note: &str, operation: u64) -> bool {
-        let what = match note.strip_prefix(ANOMALY.as_str()) {
-            Some(what) => what.trim_start_matches(": "),
-            None if note == UNNAMED => "an element is there several times",
-            None => return false,
+        let tagged = note.split_once(": ").and_then(|(class, what)| {
+            let element = class.strip_prefix(ANOMALY.as_str())?.strip_prefix(' ')?;
+            Some((element, what))
+        });
+        let Some((element, what)) = tagged.or_else(|| legacy::duplicate_element(note)) else {
+            return false;
         };
         let new = || Finding {
             anomaly: ANOMALY.into(),
@@ -39,11 +40,6 @@ impl Duplicates {
             explanation: what.to_owned(),
             ..Finding::default()
         };
-        // The first number is the element. Its count may differ between responses.
-        let mut numbers = what.split(|c: char| !c.is_ascii_digit());
-        let element = numbers
-            .find(|number| !number.is_empty())
-            .unwrap_or_default();
         self.found
             .entry((key, element.to_owned()))
             .or_insert_with(new);

@@ -1,5 +1,5 @@
 //! Answers that hold no value of a client. Clients record a number for them that no workload writes, with a
-//! note on what came back. A finding names the bytes that came back in place of that number.
+//! note on what came back. A finding quotes that note instead of the number.
 
 use elle_rs::Finding;
 use elle_rs::history::Value;
@@ -17,11 +17,11 @@ pub(crate) fn name(run: &Run<'_>, finding: Finding) -> Finding {
     let is_named = |op: u64| finding.ops.contains(&op);
     let mut named = run.operations().filter(|one| is_named(one.asked.index));
     let note = named.find_map(|one| one.answer?.error.as_deref());
-    let bytes = note.and_then(|note| {
-        let bytes = note.strip_prefix("corrupt-value: read back ")?;
-        bytes.strip_suffix(", which was never written")
-    });
-    name_as(bytes.unwrap_or("what is no value"), finding)
+    let mut finding = name_as("what is no value", finding.clone());
+    if let Some((_, message)) = note.and_then(|note| note.split_once(": ")) {
+        finding.explanation += &format!("; the client {message}");
+    }
+    finding
 }
 
 /// Names such a finding where the notes of the clients are not known.

@@ -95,6 +95,17 @@ pub fn finding(about: &str) -> Option<FindingFacts> {
     Some(FindingFacts::StaleRead { role, during_fault })
 }
 
+/// Parses `duplicate-elements: element 5 is there 2 times`. Returns the element and the message.
+pub fn duplicate_element(note: &str) -> Option<(&str, &str)> {
+    match note.split_once(": ")? {
+        ("duplicate-elements", message) => {
+            Some((message.split(' ').nth(1).unwrap_or_default(), message))
+        }
+        ("corrupt-value", message @ "an element is there several times") => Some(("", message)),
+        _ => None,
+    }
+}
+
 /// Whether the explanation of a finding without a `history` field refers to this workload.
 pub fn names_workload(explanation: &str, workload: &str) -> bool {
     explanation.contains(&format!(" of the {workload} workload"))

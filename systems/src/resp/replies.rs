@@ -331,9 +331,9 @@ impl<'a> Replies<'a> {
     }
 }
 
-/// A note on an element that a client added once.
+/// A note on an element that a client added once. The element in its class is data for the checker.
 fn several_times(element: Element, count: i64) -> String {
-    format!("duplicate-elements: element {element} is there {count} times")
+    format!("duplicate-elements {element}: element {element} is there {count} times")
 }
 
 /// The number in a string; `absent` for a missing string.
@@ -505,7 +505,7 @@ mod tests {
         let swapped = completion(&elements(Hash, None), swapped);
         for (outcome, note) in [
             (unsorted, "not sorted"),
-            (twice, "duplicate-elements: element 5 is there 2 times"),
+            (twice, "duplicate-elements 5: element 5 is there 2 times"),
             (swapped, "has the value of 6"),
         ] {
             match outcome {

@@ -288,7 +288,7 @@ fn an_answer_that_is_no_value_is_told_by_its_bytes() {
     answer.error = Some(note.to_owned());
     let told = told(&history);
     assert!(
-        told.contains("saw \"QUEUED\" (6 bytes), which no operation"),
+        told.ends_with("the client read back \"QUEUED\" (6 bytes), which was never written"),
         "{told}"
     );
 }

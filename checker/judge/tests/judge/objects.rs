@@ -103,8 +103,9 @@ fn an_element_that_is_there_twice_explains_the_lengths_and_nothing_else() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("2.jsonl");
     let add = |element| ("add", element, "ok", r#""value":null"#);
+    // The first note has the format of released versions.
     let twice = r#""value":[1,2],"error":"duplicate-elements: element 2 is there 2 times""#;
-    let more = r#""value":[1,2],"error":"duplicate-elements: element 2 is there 3 times""#;
+    let more = r#""value":[1,2],"error":"duplicate-elements 2: any message""#;
     let length = ("size", "null", "ok", r#""value":3"#);
     let known = [
         add("1"),

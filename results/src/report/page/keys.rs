@@ -2,7 +2,6 @@
 //! refused or halted at, below the faults, on one time axis.
 
 use keyquake_audit::{EvidenceIndex, NodeCopy, ProcessLoad, SidecarCopy};
-use keyquake_rollout::Outcome;
 use maud::{Markup, html};
 
 use super::View;
@@ -233,12 +232,12 @@ fn happened(view: &View, evidence: &EvidenceIndex) -> Vec<NodeEvent> {
             );
         }
     }
-    for outcome in view.collected.events.outcomes.iter().map(|one| &one.event) {
-        let stops = matches!(
-            outcome.observed.parse(),
-            Ok(Outcome::Refused(_) | Outcome::Halts(_))
-        );
-        let Some(node) = outcome.node.filter(|_| stops) else {
+    let outcomes = view.collected.events.outcomes.iter();
+    for outcome in outcomes
+        .filter(|one| one.is_halt_or_rejection())
+        .map(|one| &one.event)
+    {
+        let Some(node) = outcome.node else {
             continue;
         };
         let what = format!("{}: {}", outcome.observed, outcome.evidence);
