@@ -122,7 +122,7 @@ mod tests {
             is_whole: true,
             ..RecordedRun::default()
         };
-        seconds(&FindingContext::of(run, &broken.findings)?, &broken)
+        seconds(&FindingContext::of(&run, &broken.findings)?, &broken)
     }
 
     #[test]

@@ -33,11 +33,11 @@ impl FindingContext {
     /// Returns `None` if the history can't be read. It may have been deleted.
     pub fn read(history: &Path, judgement: &Judgement) -> Option<FindingContext> {
         let findings = judgement.invariants.iter().flat_map(|one| &one.findings);
-        Self::of(RecordedRun::read_timeline(history).ok()?, findings)
+        Self::of(&RecordedRun::read_timeline(history).ok()?, findings)
     }
 
     pub fn of<'a>(
-        run: RecordedRun,
+        run: &RecordedRun,
         findings: impl IntoIterator<Item = &'a Finding>,
     ) -> Option<FindingContext> {
         let mut wanted: BTreeMap<Option<String>, BTreeSet<u64>> = BTreeMap::new();
@@ -62,8 +62,8 @@ impl FindingContext {
         let mut faults = Vec::from_iter(run.timeline.faults.values().filter_map(ActiveFault::of));
         faults.sort_by_key(|fault| fault.from_ns);
         Some(FindingContext {
-            timeline: run.timeline,
-            leaders: run.observations.leaders,
+            timeline: run.timeline.clone(),
+            leaders: run.observations.leaders.clone(),
             faults,
             operations,
         })

@@ -8,9 +8,8 @@ mod steps;
 
 use std::collections::BTreeMap;
 
-use keyquake_judge::{Finding, InvariantVerdict, Judgement, RootCause};
+use keyquake_judge::{Finding, InvariantVerdict, Judgement};
 
-use crate::causes::root_causes;
 use crate::context::FindingContext;
 use crate::former_name::former_name;
 use crate::sighting::Sighting;
@@ -43,55 +42,67 @@ enum Kind {
 }
 
 /// A finding with the name of the defect that it shows.
-struct Defect<'a> {
+#[derive(Clone)]
+pub(crate) struct Defect<'a> {
     kind: Kind,
     name: String,
-    finding: &'a Finding,
-    /// The finding as a cause of its own.
-    cause: RootCause,
+    pub invariant: &'a str,
+    pub finding: &'a Finding,
 }
 
 impl<'a> Defect<'a> {
     fn of(
-        invariant: &InvariantVerdict,
+        invariant: &'a InvariantVerdict,
         finding: &'a Finding,
         context: Option<&FindingContext>,
-    ) -> Option<Defect<'a>> {
-        let alone = InvariantVerdict {
-            findings: vec![finding.clone()],
-            ..invariant.clone()
-        };
-        let cause = root_causes(&[alone]).pop()?;
-        let id = invariant.id.as_str();
-        let named = steps::name(id, finding, context)
-            .or_else(|| clients::name(id, finding, context))
-            .unwrap_or_else(|| disks::name(id, finding));
-        let (kind, name) = named;
-        Some(Defect {
+    ) -> Defect<'a> {
+        let invariant = invariant.id.as_str();
+        let (kind, name) = steps::name(invariant, finding, context)
+            .or_else(|| clients::name(invariant, finding, context))
+            .unwrap_or_else(|| disks::name(invariant, finding));
+        Defect {
             kind,
             name,
+            invariant,
             finding,
-            cause,
-        })
+        }
     }
 
     fn time_ns(&self) -> u64 {
         self.finding.time_ns.unwrap_or(u64::MAX)
     }
 
-    fn node(&self) -> Option<&str> {
+    /// Returns the key that distinguishes it from other findings of the same anomaly.
+    pub fn about(&self) -> Option<String> {
+        let file = self.finding.location.file.as_deref();
+        let of_file = || file.map(|file| disks::kind_of_file(file).to_owned());
+        self.finding.about.clone().or_else(of_file)
+    }
+
+    fn former_name(&self) -> Signature {
+        let Finding { anomaly, said, .. } = self.finding;
+        former_name(
+            self.invariant,
+            anomaly,
+            self.about().as_deref(),
+            said.as_deref(),
+        )
+    }
+
+    pub fn node(&self) -> Option<&str> {
         self.finding.location.node.as_deref()
     }
 }
 
 /// Findings with one name. The first one stands for them.
-struct Group<'a> {
-    first: Defect<'a>,
+#[derive(Clone)]
+pub(crate) struct Group<'a> {
+    pub first: Defect<'a>,
     others: Vec<Defect<'a>>,
 }
 
 impl Group<'_> {
-    fn all(&self) -> impl Iterator<Item = &Defect<'_>> {
+    pub fn all(&self) -> impl Iterator<Item = &Defect<'_>> {
         std::iter::once(&self.first).chain(&self.others)
     }
 
@@ -103,25 +114,43 @@ impl Group<'_> {
     }
 
     fn sighting(&self) -> Sighting {
-        let Defect { name, cause, .. } = &self.first;
-        let mut former: Vec<Signature> = self.all().map(|one| former_name(&one.cause)).collect();
+        let first = &self.first;
+        let mut former: Vec<Signature> = self.all().map(Defect::former_name).collect();
         former.sort();
         former.dedup();
-        let said = self.all().find_map(|one| one.cause.said.clone());
+        let said = self.all().find_map(|one| one.finding.said.clone());
         Sighting {
-            signature: Signature::new(name.clone()),
+            signature: Signature::new(first.name.clone()),
             former: Some(former),
             said,
-            ..Sighting::of(cause)
+            ..Sighting::of(first.invariant, first.finding)
         }
     }
 }
 
+/// A defect that no other one explains, with those that follow from it.
+pub(crate) struct Cause<'a> {
+    pub root: Group<'a>,
+    pub consequences: Vec<Group<'a>>,
+}
+
 /// The defects of a run, first cause first.
 pub fn defects(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<Sighting> {
+    let sighting = |cause: &Cause<'_>| Sighting {
+        behind: cause.consequences.iter().map(Group::sighting).collect(),
+        ..cause.root.sighting()
+    };
+    causes(judgement, context).iter().map(sighting).collect()
+}
+
+/// Groups the findings of a run by cause. Verdicts, reports, the ledger and the gate all use this grouping.
+pub(crate) fn causes<'a>(
+    judgement: &'a Judgement,
+    context: Option<&FindingContext>,
+) -> Vec<Cause<'a>> {
     let findings = (judgement.invariants.iter())
         .flat_map(|invariant| invariant.findings.iter().map(move |one| (invariant, one)));
-    let defects = findings.filter_map(|(invariant, one)| Defect::of(invariant, one, context));
+    let defects = findings.map(|(invariant, one)| Defect::of(invariant, one, context));
     let mut defects: Vec<Defect<'_>> = defects.collect();
     clients::unify(&mut defects);
     disks::unify(&mut defects);
@@ -146,7 +175,7 @@ pub fn defects(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<S
         others.find(|other| follows(at, *other) && (*other < at || !follows(*other, at)))
     };
     let cause_of: Vec<Option<usize>> = (0..groups.len()).map(cause_of).collect();
-    let mut causes: BTreeMap<usize, Vec<Sighting>> = BTreeMap::new();
+    let mut causes: BTreeMap<usize, Vec<Group<'_>>> = BTreeMap::new();
     for (at, group) in groups.iter().enumerate() {
         let mut path = vec![at];
         while let Some(cause) = cause_of[path[path.len() - 1]] {
@@ -160,12 +189,12 @@ pub fn defects(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<S
         let first = path[path.len() - 1];
         let behind = causes.entry(first).or_default();
         if first != at {
-            behind.push(group.sighting());
+            behind.push(group.clone());
         }
     }
-    let with = |(cause, behind): (usize, Vec<Sighting>)| Sighting {
-        behind,
-        ..groups[cause].sighting()
+    let with = |(root, consequences): (usize, Vec<Group<'a>>)| Cause {
+        root: groups[root].clone(),
+        consequences,
     };
     causes.into_iter().map(with).collect()
 }

@@ -2,7 +2,6 @@
 //! ledgers have them.
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_judge::RootCause;
 
 use crate::lasting_words::lasting_words;
 use crate::signature::Signature;
@@ -28,13 +27,17 @@ const WITH_LAST_WORDS: [Anomaly; 5] = [
 ];
 
 /// The name that versions before this one gave to a finding.
-pub fn former_name(cause: &RootCause) -> Signature {
-    let anomaly = cause.anomaly.as_str();
+pub fn former_name(
+    invariant: &str,
+    anomaly: &str,
+    about: Option<&str>,
+    said: Option<&str>,
+) -> Signature {
     let symptom = || {
         let symptom = SYMPTOMS.iter().find(|(part, _)| anomaly.contains(part));
         symptom.map_or("out of order", |(_, symptom)| symptom)
     };
-    match (Invariant::parse(&cause.invariant), &cause.about) {
+    match (Invariant::parse(invariant), about) {
         (Some(id), _) if Invariant::OF_CLIENTS.contains(&id) => {
             return Signature::new(format!("clients: {}", symptom()));
         }
@@ -43,11 +46,11 @@ pub fn former_name(cause: &RootCause) -> Signature {
         }
         _ => {}
     }
-    let mut text = format!("{} {anomaly}", cause.invariant);
-    if let Some(about) = &cause.about {
+    let mut text = format!("{invariant} {anomaly}");
+    if let Some(about) = about {
         text += &format!(": {}", lasting_words(about));
     }
-    let said = cause.said.as_deref().map(lasting_words);
+    let said = said.map(lasting_words);
     let counts = |said: &String| !said.is_empty() && Anomaly::is_among(anomaly, &WITH_LAST_WORDS);
     if let Some(said) = said.filter(counts) {
         text += &format!("; {said}");
@@ -57,21 +60,7 @@ pub fn former_name(cause: &RootCause) -> Signature {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-
-    fn cause(invariant: &str, anomaly: &str, about: Option<&str>, said: Option<&str>) -> Signature {
-        former_name(&RootCause {
-            invariant: invariant.to_owned(),
-            anomaly: anomaly.to_owned(),
-            explanation: "at 3.2 s on n2".to_owned(),
-            count: 7,
-            nodes: vec!["n2".to_owned()],
-            time_ns: Some(1),
-            said: said.map(str::to_owned),
-            about: about.map(str::to_owned),
-            consequences: Vec::new(),
-        })
-    }
+    use super::former_name as cause;
 
     #[test]
     fn what_differs_from_run_to_run_does_not_count() {

@@ -1,7 +1,7 @@
 //! A defect that a trial shows.
 
 use keyquake_invariants::Anomaly;
-use keyquake_judge::RootCause;
+use keyquake_judge::Finding;
 use serde::{Deserialize, Serialize};
 
 use crate::signature::Signature;
@@ -47,13 +47,13 @@ pub struct Sighting {
 
 impl Sighting {
     /// A sighting without a name.
-    pub fn of(cause: &RootCause) -> Sighting {
+    pub(crate) fn of(invariant: &str, finding: &Finding) -> Sighting {
         Sighting {
-            invariant: cause.invariant.clone(),
-            anomaly: cause.anomaly.clone(),
-            explanation: cause.explanation.chars().take(EXPLANATION).collect(),
-            time_ns: cause.time_ns,
-            said: cause.said.clone(),
+            invariant: invariant.to_owned(),
+            anomaly: finding.anomaly.clone(),
+            explanation: finding.explanation.chars().take(EXPLANATION).collect(),
+            time_ns: finding.time_ns,
+            said: finding.said.clone(),
             ..Sighting::default()
         }
     }

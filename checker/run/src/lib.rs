@@ -20,7 +20,7 @@ use elle_rs::certificate::Certificate;
 use elle_rs::history::stream;
 use elle_rs::verify::verify;
 use keyquake_audit::Audit;
-use keyquake_findings::root_causes;
+use keyquake_findings::{FindingContext, root_causes};
 use keyquake_judge::{Judged, Judgement, Verdict};
 use keyquake_results::{PhaseTiming, RunFolder, RunInfo, Summary};
 
@@ -80,7 +80,13 @@ impl StoredRun {
         let objects = object_histories(&self.folder, &self.plan);
         let expectations = expectations::of_run(&self.plan, &self.history);
         let mut judged = keyquake_judge::check(&self.history, &objects, disks, &expectations)?;
-        judged.judgement.causes = root_causes(&judged.judgement.invariants);
+        let findings = judged
+            .judgement
+            .invariants
+            .iter()
+            .flat_map(|one| &one.findings);
+        let context = FindingContext::of(&self.history, findings);
+        judged.judgement.causes = root_causes(&judged.judgement, context.as_ref());
         Ok((judged, audit))
     }
 

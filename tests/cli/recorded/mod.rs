@@ -117,7 +117,7 @@ fn unavailability_is_a_violation_unless_the_host_was_busy() {
 fn check_recording(name: &str) {
     let scene = Scene::new();
     let run = unpack(&scene, name);
-    let mut stored_verdict = facts::of_verdict(&read_verdict(&run));
+    let mut stored_verdict = without_causes(&read_verdict(&run));
     if name == "valid-cutovers" {
         // The recording version skipped rotations whose log entries had been compacted.
         stored_verdict = stored_verdict.replace("ENC-RETIRE ", "ENC-ROTATE valid\nENC-RETIRE ");
@@ -129,9 +129,13 @@ fn check_recording(name: &str) {
 
     result.assert_facts(name);
     // Updating the snapshots cannot hide a difference from the version that recorded the run.
-    assert_eq!(facts::of_verdict(&result.verdict), stored_verdict);
+    assert_eq!(without_causes(&result.verdict), stored_verdict);
     assert_eq!(facts::of_findings(&result.findings), stored_findings);
     assert_eq!(result.certificates, stored_certificates);
+    assert_eq!(
+        items(&result.verdict["causes"]).len(),
+        items(&result.findings).len()
+    );
 
     result.assert_messages(&scene, name);
     if WITH_PAGES.contains(&name) {
@@ -140,6 +144,13 @@ fn check_recording(name: &str) {
         let pages = site_text(&scene, &run, &result.findings);
         assert_text(&scene, &format!("{name}.pages.txt"), &pages);
     }
+}
+
+/// Returns the facts of a verdict without its causes, which the recording version grouped differently from findings.
+fn without_causes(verdict: &Value) -> String {
+    let mut verdict = verdict.clone();
+    verdict["causes"] = Value::Array(Vec::new());
+    facts::of_verdict(&verdict)
 }
 
 /// What the binary under test derives from a run.

@@ -4,8 +4,14 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Finding;
 
 use super::{Defect, Kind};
-use crate::causes::{WITHOUT_KEYS, kind_of_file};
 
+/// Anomalies of a node that lacks its keys: whatever else is wrong there comes of that.
+const WITHOUT_KEYS: [Anomaly; 4] = [
+    Anomaly::KeyMissingHere,
+    Anomaly::SidecarGone,
+    Anomaly::SidecarNotWhole,
+    Anomaly::KeyDoesNotUnwrap,
+];
 /// Anomalies that show the same defect, with its name.
 const SAME: [(Anomaly, &str); 8] = [
     (Anomaly::CanaryInTheClear, "values in the clear"),
@@ -57,6 +63,24 @@ pub fn unify(defects: &mut [Defect<'_>]) {
     for defect in defects.iter_mut().filter(|one| one.kind == Kind::Replicas) {
         defect.name.clone_from(&name);
     }
+}
+
+/// The purpose of a node's file, as far as its name tells: stores name files as they like.
+pub fn kind_of_file(path: &str) -> &'static str {
+    const KINDS: [(&str, &str); 9] = [
+        ("tmp", "temporary file"),
+        ("temp", "temporary file"),
+        ("deleted", "deleted file"),
+        ("sidecar", "sidecar"),
+        ("keys", "sidecar"),
+        ("snap", "snapshot"),
+        ("wal", "log"),
+        ("raft", "log"),
+        (".db", "database"),
+    ];
+    let path = path.to_lowercase();
+    let kind = KINDS.iter().find(|(part, _)| path.contains(part));
+    kind.map_or("other file", |(_, kind)| kind)
 }
 
 /// The purpose of a file, more exactly than the names of earlier versions have it.
