@@ -31,7 +31,10 @@ impl Rollout {
             true => *leads |= leader == Some(*at),
             false => *at = leader.unwrap_or(*at),
         }
-        *unreachable = away(*at);
+        let before = std::mem::replace(unreachable, away(*at));
+        // The plan's expectation assumes its faults. If one was healed during the call, only the model applies.
+        let has_healed = before.iter().any(|node| !unreachable.contains(node));
+        let plan = if has_healed { &Expect::default() } else { plan };
         // Also where nothing here has changed, a node may have been started since.
         let rule = self.rule(&now, plan)?;
         rule.allows(outcome).then_some((rule, now))
@@ -109,6 +112,25 @@ mod tests {
         let step = call(Call::EnableStorageEnvelope, 0, vec![2]);
         assert!(explained(&rollout, &step, &Outcome::Accepted, None, &[]));
         assert!(!explained(&rollout, &step, &Outcome::Accepted, None, &[2]));
+    }
+
+    #[test]
+    fn a_plan_cannot_expect_a_refusal_for_a_fault_that_was_healed_during_the_call() {
+        let rollout = Rollout::modelled(&[NEW; 3], 0, &[Call::Bootstrap]);
+        let step = call(Call::EnableStorageEnvelope, 0, vec![2]);
+        let refused = Outcome::Refused(Some("member-unreachable".to_owned()));
+        let plan = Expect {
+            outcomes: vec![refused],
+            ..Expect::default()
+        };
+        let is_explained = |away: &[u16]| {
+            let leader = (Some(0), false);
+            rollout
+                .rule_after_change(&step, &plan, &Outcome::Accepted, leader, |_| away.to_vec())
+                .is_some()
+        };
+        assert!(is_explained(&[]));
+        assert!(!is_explained(&[2]));
     }
 
     #[test]
