@@ -130,7 +130,9 @@ mod tests {
         assert_eq!(
             told(&causes),
             [
-                "key-missing-here 2976 [n4]: exit 1, clear-value 7000",
+                "key-missing-here 2976 [n4]: exit 1",
+                // Plaintext is never listed as a consequence.
+                "clear-value 7000 [n4]: ",
                 "G0 1 []: G1c 1"
             ]
         );

@@ -6,8 +6,13 @@ use std::path::Path;
 use elle_rs::history::FaultStep;
 use keyquake_judge::{Finding, Judgement};
 use keyquake_nemesis::FAULTS;
-use keyquake_record::{FaultInterval, Leadership, RecordedOperation, RecordedRun, Timeline};
+use keyquake_record::{
+    FaultInterval, Leadership, RecordedOperation, RecordedRun, StepOutcome, Timeline,
+};
 use keyquake_rollout::Outcome;
+
+/// The name of the membership step in plans.
+const MEMBER_STEP: &str = "member";
 
 /// The timeline of a run, and the operations that its findings refer to.
 #[derive(Debug, Default)]
@@ -79,9 +84,33 @@ impl FindingContext {
 
     /// Returns the first allowed outcome of the step that violated an invariant at this time.
     pub(crate) fn expected_at(&self, time_ns: u64) -> Option<&Outcome> {
+        self.violated_step(time_ns)?.expected.as_ref()?.first()
+    }
+
+    /// Describes the allowed outcomes of the step that a finding refers to.
+    pub(crate) fn expectation(&self, finding: &Finding) -> Option<String> {
+        let step = &self.violated_step(finding.time_ns?)?.event;
+        Some(format!(
+            "{}: {} ({})",
+            step.subject,
+            step.expected.join(" or "),
+            step.because
+        ))
+    }
+
+    fn violated_step(&self, time_ns: u64) -> Option<&StepOutcome> {
         let mut outcomes = self.timeline.outcomes.iter();
-        let outcome = outcomes.rfind(|one| one.event.time_ns == time_ns && one.is_violation())?;
-        outcome.expected.as_ref()?.first()
+        outcomes.rfind(|one| one.event.time_ns == time_ns && one.is_violation())
+    }
+
+    /// Whether a membership step was applied to a node before this time. Only a node that joined can have findings
+    /// afterwards.
+    pub(crate) fn has_joined(&self, node: u16, before_ns: u64) -> bool {
+        self.timeline.faults.values().any(|step| {
+            step.facts.kind == MEMBER_STEP
+                && step.nodes.contains(&node)
+                && step.start_ns() <= before_ns
+        })
     }
 
     /// Returns the latest fault that was active at some time in this period.

@@ -5,15 +5,21 @@ mod clients;
 mod disks;
 mod follows;
 mod steps;
+mod titles;
+mod violations;
 
 use std::collections::BTreeMap;
 
 use keyquake_judge::{Finding, InvariantVerdict, Judgement};
+use keyquake_record::FindingFacts;
+use keyquake_rollout::Outcome;
 
 use crate::context::FindingContext;
 use crate::former_name::former_name;
+use crate::severity::Severity;
 use crate::sighting::Sighting;
 use crate::signature::Signature;
+use crate::violation::Circumstances;
 use clients::Symptom;
 
 /// Where a defect shows itself. A defect follows at most from one of the same kind or of an earlier one.
@@ -48,6 +54,7 @@ pub(crate) struct Defect<'a> {
     name: String,
     pub invariant: &'a str,
     pub finding: &'a Finding,
+    circumstances: Circumstances,
 }
 
 impl<'a> Defect<'a> {
@@ -65,7 +72,22 @@ impl<'a> Defect<'a> {
             name,
             invariant,
             finding,
+            circumstances: Circumstances::new(),
         }
+    }
+
+    fn severity(&self) -> Severity {
+        let halts = matches!(
+            self.finding.circumstances(),
+            Some(FindingFacts::Step {
+                observed: Outcome::Halts(_),
+                ..
+            })
+        );
+        if halts || self.kind == Kind::Process {
+            return Severity::Availability;
+        }
+        Severity::of(self.invariant, &self.finding.anomaly)
     }
 
     fn time_ns(&self) -> u64 {
@@ -107,13 +129,18 @@ impl Group<'_> {
     }
 
     fn follows_from(&self, other: &Group<'_>) -> bool {
+        // Lost data and exposed secrets are findings of their own, unless the other group reports the same harm.
+        let severity = self.first.severity();
+        if severity.is_critical() && severity != other.first.severity() {
+            return false;
+        }
         let mut pairs = self
             .all()
             .flat_map(|one| other.all().map(move |cause| (one, cause)));
         pairs.any(|(one, cause)| follows::follows(one, cause))
     }
 
-    fn sighting(&self) -> Sighting {
+    fn sighting(&self, context: Option<&FindingContext>) -> Sighting {
         let first = &self.first;
         let mut former: Vec<Signature> = self.all().map(Defect::former_name).collect();
         former.sort();
@@ -123,6 +150,10 @@ impl Group<'_> {
             signature: Signature::new(first.name.clone()),
             former: Some(former),
             said,
+            severity: Some(first.severity()),
+            title: titles::title(first, context),
+            expected: context.and_then(|context| context.expectation(first.finding)),
+            violations: violations::violations(self.all()),
             ..Sighting::of(first.invariant, first.finding)
         }
     }
@@ -137,8 +168,12 @@ pub(crate) struct Cause<'a> {
 /// The defects of a run, first cause first.
 pub fn defects(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<Sighting> {
     let sighting = |cause: &Cause<'_>| Sighting {
-        behind: cause.consequences.iter().map(Group::sighting).collect(),
-        ..cause.root.sighting()
+        behind: cause
+            .consequences
+            .iter()
+            .map(|group| group.sighting(context))
+            .collect(),
+        ..cause.root.sighting(context)
     };
     causes(judgement, context).iter().map(sighting).collect()
 }
@@ -152,6 +187,9 @@ pub(crate) fn causes<'a>(
         .flat_map(|invariant| invariant.findings.iter().map(move |one| (invariant, one)));
     let defects = findings.map(|(invariant, one)| Defect::of(invariant, one, context));
     let mut defects: Vec<Defect<'_>> = defects.collect();
+    for at in 0..defects.len() {
+        defects[at].circumstances = violations::circumstances(&defects[at], &defects, context);
+    }
     clients::unify(&mut defects);
     disks::unify(&mut defects);
     defects.sort_by_key(|one| (one.kind, one.time_ns()));

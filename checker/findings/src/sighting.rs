@@ -1,10 +1,13 @@
 //! A defect that a trial shows.
 
-use keyquake_invariants::Anomaly;
+use keyquake_invariants::{Anomaly, meaning};
 use keyquake_judge::Finding;
 use serde::{Deserialize, Serialize};
 
+use crate::severity::Severity;
 use crate::signature::Signature;
+use crate::text::shortened;
+use crate::violation::{Circumstances, Violation};
 
 /// Characters kept of an explanation.
 const EXPLANATION: usize = 600;
@@ -31,6 +34,18 @@ pub struct Sighting {
     /// The names that earlier versions gave to its findings; `None` in their records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former: Option<Vec<Signature>>,
+    /// Empty in records of earlier versions; read it with [`Sighting::title`].
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub title: String,
+    /// `None` in records of earlier versions; read it with [`Sighting::severity`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub severity: Option<Severity>,
+    /// The allowed outcomes, if it is about an operator step.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected: Option<String>,
+    /// Empty in records of earlier versions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub violations: Vec<Violation>,
     pub invariant: String,
     pub anomaly: String,
     pub explanation: String,
@@ -51,11 +66,46 @@ impl Sighting {
         Sighting {
             invariant: invariant.to_owned(),
             anomaly: finding.anomaly.clone(),
-            explanation: finding.explanation.chars().take(EXPLANATION).collect(),
+            explanation: shortened(&finding.explanation, EXPLANATION),
             time_ns: finding.time_ns,
             said: finding.said.clone(),
             ..Sighting::default()
         }
+    }
+
+    /// Returns one line that could head a bug report.
+    pub fn title(&self) -> String {
+        if self.title.is_empty() {
+            format!("{} {}", self.invariant, self.anomaly)
+        } else {
+            self.title.clone()
+        }
+    }
+
+    pub fn severity(&self) -> Severity {
+        self.severity
+            .unwrap_or_else(|| Severity::of(&self.invariant, &self.anomaly))
+    }
+
+    /// Returns what should have happened, followed by the invariant's ID.
+    pub fn expectation(&self) -> String {
+        let expected = self.expected.as_deref().or(meaning(&self.invariant));
+        format!(
+            "{} [{}]",
+            expected.unwrap_or("the invariant holds"),
+            self.invariant
+        )
+    }
+
+    /// Returns the circumstances that all its violations share, or `None` if an earlier version recorded it.
+    pub fn circumstances(&self) -> Option<Circumstances> {
+        let all = self.violations.iter().map(|one| one.circumstances.clone());
+        all.reduce(|common, other| &common & &other)
+    }
+
+    /// Returns this defect and those that follow from it.
+    pub fn with_consequences(&self) -> impl Iterator<Item = &Sighting> {
+        std::iter::once(self).chain(&self.behind)
     }
 
     pub fn is_about_time(&self) -> bool {

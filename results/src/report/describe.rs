@@ -1,6 +1,7 @@
 //! Operations, times and numbers in a reader's words.
 
 use elle_rs::history::{Action, FaultStep, Kind, Op, Step, words};
+pub use keyquake_findings::shortened;
 use keyquake_judge::RootCause;
 use keyquake_record::FaultInterval;
 
@@ -130,14 +131,6 @@ fn times(count: u64) -> String {
     }
 }
 
-/// At most `max` characters of a text, with an ellipsis where it was cut.
-pub fn shortened(text: &str, max: usize) -> String {
-    match text.char_indices().nth(max) {
-        Some((cut, _)) => format!("{}…", &text[..cut]),
-        None => text.to_owned(),
-    }
-}
-
 /// Returns the position, the name and the nodes of a fault: "0 kill n1 n2".
 pub fn fault_title(run: Option<&RunInfo>, fault: &FaultInterval) -> String {
     let nodes = fault
@@ -182,6 +175,5 @@ mod tests {
         assert_eq!(duration_us(999), "999 µs");
         assert_eq!(duration_us(1_234_000), "1.23 s");
         assert_eq!(moment(1_002_999_999), "1.002 s");
-        assert_eq!(shortened("äöü", 2), "äö…");
     }
 }

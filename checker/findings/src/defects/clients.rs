@@ -140,6 +140,13 @@ fn old_answers(role: Option<Role>) -> String {
     format!("clients: old answers{by}")
 }
 
+/// Returns the role that a signature of stale responses stands for.
+pub fn role_in(name: &str) -> Option<Role> {
+    [Role::CutOff, Role::Follower, Role::Leader]
+        .into_iter()
+        .find(|role| old_answers(Some(*role)) == name)
+}
+
 /// The part of the service that ended.
 fn unavailable(finding: &Finding, context: Option<&FindingContext>) -> String {
     let operations = context.map(|context| context.operations(finding));

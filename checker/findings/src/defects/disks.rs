@@ -6,7 +6,7 @@ use keyquake_judge::Finding;
 use super::{Defect, Kind};
 
 /// Anomalies of a node that lacks its keys: whatever else is wrong there comes of that.
-const WITHOUT_KEYS: [Anomaly; 4] = [
+pub const WITHOUT_KEYS: [Anomaly; 4] = [
     Anomaly::KeyMissingHere,
     Anomaly::SidecarGone,
     Anomaly::SidecarNotWhole,
@@ -84,7 +84,7 @@ pub fn kind_of_file(path: &str) -> &'static str {
 }
 
 /// The purpose of a file, more exactly than the names of earlier versions have it.
-fn purpose(path: &str) -> &'static str {
+pub fn purpose(path: &str) -> &'static str {
     let lower = path.to_lowercase();
     match kind_of_file(path) {
         _ if lower.contains(".part") => "temporary file",

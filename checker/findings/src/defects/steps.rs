@@ -65,7 +65,7 @@ pub fn name(
 }
 
 /// The subject of a step without the names of nodes and numbers: `start of n3` is `start`.
-fn without_nodes(subject: &str) -> String {
+pub fn without_nodes(subject: &str) -> String {
     let mut words: Vec<&str> = Vec::new();
     for word in subject.split_whitespace() {
         if !word.contains(|letter: char| letter.is_ascii_digit()) {
@@ -82,18 +82,22 @@ fn without_nodes(subject: &str) -> String {
 /// The reason in a line of a log: the name of an error if it has one, else its first words without numbers, times,
 /// addresses and paths.
 fn reason(said: &str) -> String {
-    let names = said.split(|letter: char| !letter.is_ascii_alphanumeric());
+    error_name(said).map_or_else(|| lasting_words(&without_logger(said)), str::to_owned)
+}
+
+/// Returns the first Go-style error name in a log line, such as `ErrKEKMismatch`.
+pub fn error_name(line: &str) -> Option<&str> {
     let is_error = |word: &&str| {
         let rest = word.strip_prefix("Err");
         rest.is_some_and(|rest| rest.starts_with(|letter: char| letter.is_ascii_uppercase()))
     };
-    match names.clone().find(is_error) {
-        Some(error) => error.to_owned(),
-        None => {
-            let words = said.split_whitespace().filter(|word| !is_of_logger(word));
-            lasting_words(&words.collect::<Vec<_>>().join(" "))
-        }
-    }
+    line.split(|letter: char| !letter.is_ascii_alphanumeric())
+        .find(is_error)
+}
+
+pub fn without_logger(line: &str) -> String {
+    let words = line.split_whitespace().filter(|word| !is_of_logger(word));
+    words.collect::<Vec<_>>().join(" ")
 }
 
 /// Whether a logger puts this word before its message: a time, a level, or the module.

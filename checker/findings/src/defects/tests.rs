@@ -3,6 +3,7 @@
 use keyquake_judge::{Location, Stats, Verdict};
 
 use super::*;
+use crate::violation::Circumstance;
 
 /// A finding on a node; `time` in seconds.
 fn finding(anomaly: &str, node: Option<&str>, time: Option<u64>) -> Finding {
@@ -19,6 +20,13 @@ fn finding(anomaly: &str, node: Option<&str>, time: Option<u64>) -> Finding {
 
 /// Each defect of a run with the names of what follows from it.
 fn names(found: &[(&str, Finding)]) -> Vec<(String, Vec<String>)> {
+    let name = |one: &Sighting| one.signature.to_string();
+    let all = sightings(found).into_iter();
+    all.map(|one| (name(&one), one.behind.iter().map(name).collect()))
+        .collect()
+}
+
+fn sightings(found: &[(&str, Finding)]) -> Vec<Sighting> {
     let broken = |(id, finding): &(&str, Finding)| InvariantVerdict {
         id: (*id).to_owned(),
         verdict: Verdict::Violated,
@@ -32,10 +40,7 @@ fn names(found: &[(&str, Finding)]) -> Vec<(String, Vec<String>)> {
         causes: Vec::new(),
         stats: Stats::default(),
     };
-    let name = |one: &Sighting| one.signature.to_string();
-    let all = defects(&judgement, None).into_iter();
-    all.map(|one| (name(&one), one.behind.iter().map(name).collect()))
-        .collect()
+    defects(&judgement, None)
 }
 
 fn alone(name: &str) -> (String, Vec<String>) {
@@ -113,10 +118,65 @@ fn a_consequence_on_the_disks_is_listed_below_its_cause() {
         ("ENC-ONEWAY", finding("phase-1-off", Some("n1"), None)),
         ("ENC-NONCE-FORM", finding("count-zero", Some("n1"), None)),
     ]);
-    let below = ["disks: sidecars-differ", "disks: values in the clear"];
+    let below = ["disks: sidecars-differ"];
     let phase = (
         "disks: phase-1-off".to_owned(),
         below.map(str::to_owned).to_vec(),
     );
-    assert_eq!(found, [phase, alone("disks: count-zero")]);
+    let plaintext = alone("disks: values in the clear");
+    assert_eq!(found, [plaintext, phase, alone("disks: count-zero")]);
+}
+
+#[test]
+fn lost_writes_are_no_consequence_of_duplicate_writes() {
+    let found = sightings(&[
+        ("LIN", finding("duplicate-write", None, None)),
+        ("DUR", finding("lost-write", None, None)),
+    ]);
+    let titles: Vec<_> = found
+        .iter()
+        .map(|one| (one.title(), one.severity()))
+        .collect();
+    assert_eq!(
+        titles,
+        [
+            ("Writes take effect twice".to_owned(), Severity::Consistency),
+            (
+                "Acknowledged writes are lost".to_owned(),
+                Severity::DataLoss
+            ),
+        ]
+    );
+}
+
+#[test]
+fn a_leak_has_a_circumstance_only_if_every_leaking_node_has_it() {
+    let circumstances = |nodes: &[&str]| {
+        let mut found = vec![("ENC-OPEN", finding("key-missing-here", Some("n4"), None))];
+        found.extend(
+            nodes
+                .iter()
+                .map(|node| ("ENC-PLAIN", finding("clear-value", Some(node), None))),
+        );
+        sightings(&found)[1].circumstances().unwrap()
+    };
+    assert_eq!(
+        circumstances(&["n4"]),
+        [Circumstance::NodeWithoutKeys].into()
+    );
+    assert_eq!(circumstances(&["n4", "n1"]), [].into());
+}
+
+#[test]
+fn the_title_of_an_exit_quotes_the_error() {
+    let said =
+        Some("2026/12/20 04:11:02 ERROR panic: open /data/n2/fsm.db: no such file".to_owned());
+    let exit = Finding {
+        said,
+        ..finding("exit", Some("n2"), Some(7))
+    };
+    assert_eq!(
+        sightings(&[("ROL-RESTART", exit)])[0].title(),
+        "Node exits: panic: open <path>: no such file"
+    );
 }

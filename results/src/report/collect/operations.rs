@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use crate::report::describe::moment;
 use elle_rs::history::{Kind, Op};
 
 use super::{Collected, OpKind, Workload};
@@ -49,6 +50,30 @@ pub struct Ending {
 }
 
 impl Involved {
+    /// Describes it in one line: `1.204 s to 1.209 s on n2: read key 4 → 17 (ok)`.
+    pub fn line(&self, node_name: impl Fn(u16) -> String) -> String {
+        let node = self
+            .node
+            .map_or(String::new(), |node| format!(" on {}", node_name(node)));
+        let (began, action) = (moment(self.began_ns), &self.action);
+        let Some(ending) = &self.ending else {
+            return format!("from {began}{node}: {action} (no response)");
+        };
+        let error = ending
+            .error
+            .as_ref()
+            .map_or(String::new(), |error| format!(": {error}"));
+        let outcome = match ending.kind {
+            Kind::Ok => "ok",
+            Kind::Fail => "failed",
+            _ => "indeterminate",
+        };
+        format!(
+            "{began} to {}{node}: {action} ({outcome}{error})",
+            moment(ending.time_ns)
+        )
+    }
+
     /// How it ended; [`Kind::Invoke`] if it never did.
     pub fn outcome(&self) -> Kind {
         self.ending

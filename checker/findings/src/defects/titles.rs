@@ -1,0 +1,211 @@
+//! The titles of findings. Unlike signatures, they can be reworded freely.
+
+use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_record::{FindingFacts, SubjectKind};
+use keyquake_rollout::Outcome;
+
+use super::clients::{Symptom, role_in};
+use super::steps::{error_name, without_logger, without_nodes};
+use super::{Defect, Kind, disks};
+use crate::context::FindingContext;
+use crate::roles::Role;
+use crate::text::shortened;
+
+/// The number of characters that a title quotes from the store's log.
+const QUOTED: usize = 80;
+
+pub fn title(defect: &Defect<'_>, context: Option<&FindingContext>) -> String {
+    let finding = defect.finding;
+    let about = finding.about.as_deref();
+    if defect.kind == Kind::Process {
+        return of_exit(defect);
+    }
+    if let Some(FindingFacts::Step { subject, observed }) = finding.circumstances() {
+        let subject = match subject.kind {
+            SubjectKind::Call { call } => format!("`{call}`"),
+            SubjectKind::Start => "Node start".to_owned(),
+            SubjectKind::Other => format!("Step `{}`", without_nodes(&subject.key)),
+        };
+        let expected = context.and_then(|context| context.expected_at(finding.time_ns?));
+        if let (Outcome::Refused(_), Some(Outcome::Refused(Some(error)))) = (&observed, expected) {
+            return format!("{subject} is rejected, but not with {error}");
+        }
+        let expected = expected.map_or(String::new(), |outcome| {
+            format!(", but should {}", verb(outcome).1)
+        });
+        return format!("{subject} {}{expected}", verb(&observed).0);
+    }
+    match defect.kind {
+        Kind::PowerLoss => "Acknowledged writes are lost at a power loss".to_owned(),
+        Kind::Answers(Symptom::Order) => of_order(defect),
+        Kind::Answers(symptom) => of_symptom(symptom).to_owned(),
+        Kind::Objects(symptom) => format!(
+            "{} in the {} workload",
+            of_symptom(symptom),
+            about.unwrap_or("object")
+        ),
+        Kind::Step if defect.invariant == Invariant::RolBarrier => {
+            format!("{} at the Raft cutover", of_clients(defect))
+        }
+        Kind::Step if defect.invariant == Invariant::RolHalt => {
+            format!("{} on a halted node", of_clients(defect))
+        }
+        Kind::Service if finding.anomaly == Anomaly::Unavailable => {
+            let subject = if finding.location.node.is_some() {
+                "A node"
+            } else {
+                "The cluster"
+            };
+            format!("{subject} stops serving {}", about.unwrap_or("requests"))
+        }
+        _ => of_anomaly(defect),
+    }
+}
+
+/// Returns an outcome as a verb phrase, in the present tense and in the infinitive.
+fn verb(outcome: &Outcome) -> (String, String) {
+    let with = |error: &Option<String>| {
+        error
+            .as_ref()
+            .map_or(String::new(), |error| format!(" with {error}"))
+    };
+    let (present, infinitive, error) = match outcome {
+        Outcome::Refused(error) => ("is rejected", "be rejected", with(error)),
+        Outcome::Halts(error) => ("causes a halt", "cause a halt", with(error)),
+        Outcome::Accepted => ("is accepted", "be accepted", String::new()),
+        Outcome::Serves => ("succeeds", "succeed", String::new()),
+        Outcome::Failed => ("fails", "fail", String::new()),
+        other => ("is", "be", format!(" {other}")),
+    };
+    (format!("{present}{error}"), format!("{infinitive}{error}"))
+}
+
+fn of_exit(defect: &Defect<'_>) -> String {
+    let finding = defect.finding;
+    let event = if finding.anomaly == Anomaly::Exit {
+        "Node exits"
+    } else {
+        "Node fails to restart"
+    };
+    let line = finding.said.as_deref().unwrap_or_default();
+    let error = error_name(line).map_or_else(|| shortened(&message(line), QUOTED), str::to_owned);
+    if error.is_empty() {
+        format!("{event} without logging a reason")
+    } else {
+        format!("{event}: {error}")
+    }
+}
+
+/// Returns a log line without its time, level and paths.
+fn message(line: &str) -> String {
+    let line = without_logger(line);
+    let words = line
+        .split(' ')
+        .skip_while(|word| word.starts_with(|first: char| first.is_ascii_digit()));
+    let words = words.map(|word| match word.find('/') {
+        Some(start) if word[start + 1..].contains('/') => {
+            let end = word.trim_end_matches([':', ',', ';', ')', '"']).len();
+            format!("{}<path>{}", &word[..start], &word[end..])
+        }
+        _ => word.to_owned(),
+    });
+    Vec::from_iter(words).join(" ")
+}
+
+fn of_clients(defect: &Defect<'_>) -> &'static str {
+    if defect.finding.anomaly == Anomaly::Unavailable {
+        "Service stops"
+    } else {
+        of_symptom(Symptom::of(defect.finding))
+    }
+}
+
+fn of_symptom(symptom: Symptom) -> &'static str {
+    match symptom {
+        Symptom::Corrupt => "Reads return values that were never written",
+        Symptom::Refused => "Rejected writes take effect",
+        Symptom::Twice => "Writes take effect twice",
+        Symptom::Lost => "Acknowledged writes are lost",
+        Symptom::Order => "Responses are not linearizable",
+    }
+}
+
+fn of_order(defect: &Defect<'_>) -> String {
+    let anomaly = &defect.finding.anomaly;
+    let source = match role_in(&defect.name) {
+        None => "",
+        Some(Role::Leader) => " from the leader",
+        Some(Role::Follower) => " from a follower",
+        Some(Role::CutOff) => " from a node that a fault isolates",
+    };
+    if *anomaly == Anomaly::StaleRead {
+        format!("Stale read{source}")
+    } else {
+        format!("Inconsistent response{source} ({anomaly})")
+    }
+}
+
+fn of_anomaly(defect: &Defect<'_>) -> String {
+    use Anomaly as A;
+    let finding = defect.finding;
+    let file = disks::purpose(finding.location.file.as_deref().unwrap_or_default());
+    let title = match Anomaly::parse(&finding.anomaly) {
+        Some(A::CanaryInTheClear | A::ClearValue) => {
+            return format!("Plaintext values on disk after the cutover ({file})");
+        }
+        Some(A::KeyInTheClear) => return format!("Unwrapped key on disk ({file})"),
+        Some(A::ClearAboveCutover) => "Plaintext Raft entries after the cutover",
+        Some(A::NonceReused) => "A nonce is reused with the same key",
+        Some(A::NodeIdUnknown) => "A nonce has a node ID that no member has",
+        Some(A::EpochNotPersisted) => "A node encrypts with an epoch that it has not persisted",
+        Some(A::EpochUsedAgain) => "A restarted node reuses its epoch",
+        Some(A::SealedUnregistered | A::WriterWithoutRow) => {
+            "A node encrypts without being registered as a writer"
+        }
+        Some(A::OldKeyUsed) => "A node encrypts with the old key after a rotation",
+        Some(A::KeyMissingHere) => "A node is missing a key that its data needs",
+        Some(A::KeyDoesNotUnwrap) => "A stored key can't be unwrapped with the KEK",
+        Some(A::KeysReplaced) => "A second bootstrap replaces the keys",
+        Some(A::KeyGone | A::DroppedKeyInUse) => "A key is dropped from a sidecar",
+        Some(A::SidecarGone | A::SidecarNotWhole) => "A sidecar is missing or incomplete",
+        Some(A::LostWithThePower) => "An acknowledged key change is lost at a power loss",
+        Some(A::AcknowledgedBeforeWritten) => {
+            "A key change is acknowledged before it is in a sidecar"
+        }
+        Some(A::SidecarsDiffer | A::KeysDiffer) => "Sidecars differ between nodes",
+        Some(A::ProposedTwice) => "A write is in the Raft log twice",
+        Some(A::RowDiffers | A::RowMissing) => "Replicas diverge",
+        Some(A::ReplicaBehind) => "A replica does not catch up",
+        Some(A::MemberUnserved) => "A running node serves no client",
+        Some(A::MajorityUnserved) => "A healthy majority stops serving during a fault",
+        Some(A::LeadersApart) => {
+            "Requests are rejected while the Raft groups have different leaders"
+        }
+        Some(A::Stalls) => "The cluster stalls repeatedly",
+        Some(A::Slower) => "The cluster stays slow after a fault",
+        _ => return format!("{} ({})", of_invariant(defect.invariant), finding.anomaly),
+    };
+    title.to_owned()
+}
+
+fn of_invariant(id: &str) -> &str {
+    use Invariant as I;
+    match Invariant::parse(id) {
+        Some(I::GroupAtomic) => "A transaction across Raft groups is not atomic",
+        Some(I::GroupOrder) => "Transactions across Raft groups have no common order",
+        Some(I::Conv) => "A replica's state is damaged",
+        Some(I::EncNonceForm) => "A nonce is malformed",
+        Some(I::EncOpen) => "Stored data can't be decrypted",
+        Some(I::EncBoundary) => "The cutover in the Raft log is inconsistent",
+        Some(I::EncAgree) => "Sidecars disagree",
+        Some(I::EncOrder) => "Key changes are committed in the wrong order",
+        Some(I::EncSidecarMono) => "A sidecar reverts to an older state",
+        Some(I::EncEpoch) => "A node uses an invalid epoch",
+        Some(I::EncRegistry) => "The writer registry is inconsistent",
+        Some(I::EncOneWay) => "A cutover is undone",
+        Some(I::RolGate | I::RolInert) => "A key change is committed although it must be rejected",
+        Some(I::RolStartupRotate) => "Rotation at startup runs when it must not",
+        Some(I::SelfHistory) => "The recorded history is malformed",
+        _ => id,
+    }
+}

@@ -1,0 +1,93 @@
+//! How much a finding harms the users of a store.
+
+use std::fmt;
+
+use keyquake_invariants::{Anomaly, Invariant};
+use serde::{Deserialize, Serialize};
+
+/// The kind of harm, worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Severity {
+    /// Acknowledged data, or a key that it needs, is gone.
+    DataLoss,
+    /// Plaintext or keys can be recovered from a disk.
+    Exposure,
+    /// Clients or replicas see states that no serial order explains.
+    Consistency,
+    /// A node or the cluster stops serving.
+    Availability,
+    /// The store breaks a rule of its design, without harm that the run observed.
+    Conformance,
+}
+
+const DATA_LOSS: [Anomaly; 4] = [
+    Anomaly::KeyGone,
+    Anomaly::KeysReplaced,
+    Anomaly::DroppedKeyInUse,
+    Anomaly::LostWithThePower,
+];
+const EXPOSURE: [Anomaly; 5] = [
+    Anomaly::CanaryInTheClear,
+    Anomaly::ClearValue,
+    Anomaly::ClearAboveCutover,
+    Anomaly::KeyInTheClear,
+    // AES-GCM reveals the XOR of both plaintexts, and its authentication key.
+    Anomaly::NonceReused,
+];
+const AVAILABILITY: [Anomaly; 6] = [
+    Anomaly::Exit,
+    Anomaly::FailedRestart,
+    Anomaly::MemberDown,
+    Anomaly::MemberUnserved,
+    Anomaly::ReplicaBehind,
+    Anomaly::Unavailable,
+];
+
+impl Severity {
+    pub fn of(invariant: &str, anomaly: &str) -> Severity {
+        use Invariant as I;
+        let is = |anomalies: &[Anomaly]| Anomaly::is_among(anomaly, anomalies);
+        // `elle-rs` has several anomalies of this family: `lost`, `lost-append`, `lost-update`, and more.
+        if is(&DATA_LOSS) || anomaly.split('-').next() == Some(Anomaly::Lost.as_str()) {
+            return Severity::DataLoss;
+        }
+        match Invariant::parse(invariant) {
+            _ if is(&EXPOSURE) => Severity::Exposure,
+            _ if is(&AVAILABILITY) => Severity::Availability,
+            Some(I::Avail | I::RolRestart | I::RolRecover) => Severity::Availability,
+            Some(
+                I::Lin
+                | I::Sser
+                | I::Dur
+                | I::Err
+                | I::Obj
+                | I::GroupAtomic
+                | I::GroupOrder
+                | I::Conv,
+            ) => Severity::Consistency,
+            // These rules report findings of clients again.
+            Some(I::RolBarrier | I::RolHalt) if anomaly != Anomaly::UnexpectedOutcome => {
+                Severity::Consistency
+            }
+            _ => Severity::Conformance,
+        }
+    }
+
+    /// Whether such a finding is never listed as the consequence of a less severe one.
+    pub fn is_critical(self) -> bool {
+        self <= Severity::Exposure
+    }
+}
+
+impl fmt::Display for Severity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Severity::DataLoss => "data loss",
+            Severity::Exposure => "exposure",
+            Severity::Consistency => "consistency",
+            Severity::Availability => "availability",
+            Severity::Conformance => "conformance",
+        })
+    }
+}

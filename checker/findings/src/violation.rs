@@ -1,0 +1,48 @@
+//! What happened in a finding, as facts that can be compared between runs and builds.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// A condition that may explain a finding. The same symptom without it may be another bug.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Circumstance {
+    /// The node had lost its sidecar, or was missing keys.
+    NodeWithoutKeys,
+    /// The node was added or replaced during the run.
+    NodeJoined,
+    /// A fault was active at the stale read, or shortly before it.
+    DuringFault,
+}
+
+pub type Circumstances = BTreeSet<Circumstance>;
+
+/// The findings of one run that have the same kind and circumstances.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Violation {
+    /// A key for the invariant and the anomaly. Anomalies that one bug produces interchangeably share it.
+    pub kind: String,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub circumstances: Circumstances,
+    /// The number of affected locations, writes or keys.
+    pub extent: u64,
+}
+
+impl Violation {
+    /// Whether this is the same violation as `other`, and needed no circumstance that `other` did not have.
+    pub fn covers(&self, other: &Violation) -> bool {
+        self.kind == other.kind && self.circumstances.is_subset(&other.circumstances)
+    }
+}
+
+impl fmt::Display for Circumstance {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Circumstance::NodeWithoutKeys => "on a node without keys",
+            Circumstance::NodeJoined => "on a node that joined during the run",
+            Circumstance::DuringFault => "during a fault",
+        })
+    }
+}
