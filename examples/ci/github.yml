@@ -21,6 +21,9 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v6
+        with:
+          # The previous release is the latest tag.
+          fetch-depth: 0
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
@@ -43,8 +46,12 @@ jobs:
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - name: Build the store
         run: go build -o elastickv .
+      - name: Build the previous release
+        run: |
+          git worktree add --detach previous-source "$(git describe --tags --abbrev=0 HEAD^)"
+          go build -C previous-source -o ../previous .
       - name: May it be released?
-        run: keyquake gate gate.toml
+        run: keyquake gate gate.toml --previous-binary ./previous
       - uses: actions/upload-artifact@v7
         if: always()
         with:

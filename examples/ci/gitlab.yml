@@ -9,11 +9,16 @@ store:
   variables:
     # The program runs in another image.
     CGO_ENABLED: "0"
+    # The previous release is the latest tag.
+    GIT_DEPTH: "0"
   script:
     - go build -o elastickv .
+    - git worktree add --force --detach previous-source "$(git describe --tags --abbrev=0 HEAD^)"
+    - go build -C previous-source -o ../previous .
   artifacts:
     paths:
       - elastickv
+      - previous
 
 keyquake:
   stage: test
@@ -31,7 +36,7 @@ keyquake:
     - export PATH="$CARGO_INSTALL_ROOT/bin:$PATH"
     - command -v keyquake || cargo install --locked --git "$KEYQUAKE"
   script:
-    - keyquake gate gate.toml
+    - keyquake gate gate.toml --previous-binary ./previous
   artifacts:
     when: always
     paths:

@@ -81,8 +81,11 @@ pub struct FindingsPinArgs {
 #[derive(Args)]
 pub struct FindingsAcceptArgs {
     /// The finding: `F-3k9q`
-    #[arg(value_name = "FINDING")]
-    pub id: String,
+    #[arg(value_name = "FINDING", required_unless_present = "all")]
+    pub id: Option<String>,
+    /// Accept every finding in the results
+    #[arg(long, conflicts_with = "id")]
+    pub all: bool,
     /// Why it is accepted: an issue, for example
     #[arg(long, value_name = "TEXT")]
     pub because: String,

@@ -448,6 +448,12 @@ pub struct GateArgs {
     /// The gate file; `--example` prints one
     #[arg(value_name = "FILE", required_unless_present = "example")]
     pub file: Option<PathBuf>,
+    /// The binary of the previous release, for all releases or one (`RELEASE=PATH`); only regressions then block
+    #[arg(long, value_name = "PATH")]
+    pub previous_binary: Vec<String>,
+    /// The image of the previous release, for all releases or one (`RELEASE=IMAGE`)
+    #[arg(long, value_name = "IMAGE")]
+    pub previous_image: Vec<String>,
     /// If the build passes, save its speed for comparison with the next one
     #[arg(long)]
     pub save_baseline: bool,
@@ -464,7 +470,7 @@ pub struct GateArgs {
     pub dry_run: bool,
     /// Print a commented gate file, and exit
     #[arg(long, conflicts_with_all = [
-        "file", "save_baseline", "seed", "side_by_side", "dry_run", "json",
+        "file", "previous_binary", "previous_image", "save_baseline", "seed", "side_by_side", "dry_run", "json",
     ])]
     pub example: bool,
     /// With `--example`: the store that the file is for, a name or the path of the file that describes it

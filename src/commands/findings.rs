@@ -3,13 +3,13 @@
 use keyquake_campaigns::campaign::bug_report;
 use keyquake_campaigns::campaign::page::minute;
 use keyquake_campaigns::findings::behind::look_behind;
+use keyquake_campaigns::findings::evidence::{evidence, observed};
 use keyquake_campaigns::findings::find::{find, find_among};
 use keyquake_campaigns::findings::known::{KnownFinding, KnownFindings};
 use keyquake_campaigns::findings::store;
-use keyquake_campaigns::findings::tracked::TrackedFinding;
+use keyquake_campaigns::findings::tracked::{self, TrackedFinding};
 use keyquake_campaigns::repeat::frequencies;
 use keyquake_campaigns::repeat::kept_plan::{as_comment, write_new};
-use keyquake_findings::Signature;
 use keyquake_judge::Verdict;
 use keyquake_plan::{Must, Plan};
 use keyquake_results::{Runs, counted};
@@ -21,9 +21,6 @@ use crate::cli::{
     FindingsShowArgs,
 };
 use crate::exit::{Done, Failure, input};
-
-/// Characters of an explanation in the list.
-const SHOWN: usize = 160;
 
 pub fn findings(args: FindingsArgs) -> Result<Done, Failure> {
     match args.command {
@@ -47,7 +44,7 @@ fn list(args: &FindingsListArgs) -> Result<Done, Failure> {
         println!("no findings in {}", args.results.root.display());
     }
     if let Some(mut screen) = Screen::of_output().filter(|_| !findings.is_empty()) {
-        let heads = ["finding", "breaks", "cause", "trials", "rate", "accepted"];
+        let heads = ["finding", "severity", "title", "trials", "rate", "accepted"];
         let rows = findings.iter().map(|(finding, entry)| row(finding, *entry));
         screen.table(0, &heads, &rows.collect::<Vec<_>>());
         screen.print();
@@ -73,8 +70,8 @@ fn row(finding: &TrackedFinding, entry: Option<&KnownFinding>) -> Vec<TonedText>
     };
     vec![
         TonedText::new(&finding.id, tone),
-        finding.sighting.invariant.clone().into(),
-        finding.signature.to_string().into(),
+        finding.severity.to_string().into(),
+        finding.title.clone().into(),
         finding.trials.len().to_string().into(),
         format!("{:.0} %", finding.rate * 100.0).into(),
         accepted.into(),
@@ -82,23 +79,16 @@ fn row(finding: &TrackedFinding, entry: Option<&KnownFinding>) -> Vec<TonedText>
 }
 
 fn line(finding: &TrackedFinding, known: Option<&KnownFinding>) -> String {
-    let sighting = &finding.sighting;
     let accepted = match known {
         Some(known) if known.is_over(clock::local().date()) => "  (its date has passed)".to_owned(),
         Some(known) => format!("  (accepted: {})", known.reason()),
         None => String::new(),
     };
-    let former: Vec<String> = finding.former.iter().map(Signature::id).collect();
-    let former = match former.is_empty() {
-        true => String::new(),
-        false => format!("  (formerly {})", former.join(", ")),
-    };
-    let explanation: String = sighting.explanation.chars().take(SHOWN).collect();
-    let (trials, rate) = (finding.trials.len(), finding.rate * 100.0);
-    let what = format!("{} {}", sighting.invariant, sighting.anomaly);
+    let trials = counted(finding.trials.len() as u64, "trial");
+    let rate = finding.rate * 100.0;
     format!(
-        "{}  {trials:>4} times ({rate:.0} %)  {what}: {explanation}{former}{accepted}",
-        finding.id
+        "{}  {:<12}  {}  ({trials}, {rate:.0} %){accepted}",
+        finding.id, finding.severity, finding.title
     )
 }
 
@@ -115,16 +105,20 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
         print!("{}", bug_report::markdown(&finding, &run));
         return Ok(Done::Fine);
     }
+    let sighting = &finding.sighting;
     let mut about = vec![
-        ("first", minute(finding.first)),
-        ("last", minute(finding.last)),
+        ("expected", sighting.expectation()),
+        ("observed", observed(&run, sighting)),
     ];
-    let mut add = |name, text: String| about.push((name, text));
-    (finding.builds.iter()).for_each(|build| add("build", build.clone()));
-    for symptom in &finding.symptoms {
-        add("with it", format!("{} ({})", symptom, symptom.id()));
-    }
-    (finding.sighting.said.iter()).for_each(|said| add("said", said.clone()));
+    let mut add =
+        |name, texts: Vec<String>| about.extend(texts.into_iter().map(|text| (name, text)));
+    add("evidence", evidence(&run, sighting));
+    add("log", Vec::from_iter(sighting.said.clone()));
+    add("only", Vec::from_iter(finding.only_seen()));
+    add("leads to", finding.consequences().collect());
+    add("first", vec![minute(finding.first)]);
+    add("last", vec![minute(finding.last)]);
+    add("build", finding.builds.iter().cloned().collect());
     let to_copy = [
         ("shortest", finding.shortest.clone()),
         ("report", run.report_html().display().to_string()),
@@ -132,17 +126,12 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
     ];
     if let Some(mut screen) = Screen::of_output() {
         let id = TonedText::new(&finding.id, Tone::Bold);
-        let (sighting, trials) = (&finding.sighting, finding.trials.len() as u64);
-        let how_often = format!(
-            "{}, in {} ({:.0} %)",
-            finding.signature,
-            counted(trials, "trial"),
-            finding.rate * 100.0
-        );
-        screen.hanging(0, &[id], how_often);
+        let trials = counted(finding.trials.len() as u64, "trial");
+        screen.hanging(0, &[id], finding.title.clone());
         screen.prose(format!(
-            "{} {}: {}",
-            sighting.invariant, sighting.anomaly, sighting.explanation
+            "Severity: {}. Seen in {trials} ({:.0} %).",
+            finding.severity,
+            finding.rate * 100.0
         ));
         screen.blank();
         for (name, text) in about {
@@ -165,34 +154,35 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
 fn accept(args: FindingsAcceptArgs) -> Result<Done, Failure> {
     let results = &args.results.root;
     let trials = store::read(results)?;
-    let mut refused = None;
-    let mut is_written = false;
-    for finding in find_among(trials.clone(), results, &args.id).map_err(input)? {
-        let accepted = KnownFinding {
-            id: finding.id.clone(),
-            what: finding.signature.to_string(),
-            symptoms: finding.symptoms.iter().map(Signature::id).collect(),
-            because: args.because.clone(),
-            until: args.until,
-        };
-        match KnownFindings::accept(&args.known, accepted) {
-            Err(error) => refused = Some(error),
-            Ok(()) => {
-                is_written = true;
-                println!("{} is written into {}", finding.id, args.known.display());
-                for symptom in &finding.symptoms {
-                    println!("accepted with it: {symptom} ({})", symptom.id());
-                }
-                if let Some(how) = look_behind(&finding, &trials) {
-                    println!("{how}");
-                }
-            }
+    let findings = match &args.id {
+        Some(id) => find_among(trials.clone(), results, id).map_err(input)?,
+        None => tracked::findings(trials.iter()),
+    };
+    if findings.is_empty() {
+        println!("no findings in {}", results.display());
+    }
+    let file = args.known.display();
+    for finding in findings {
+        let mut is_written = false;
+        for entry in KnownFinding::of(&finding, &args.because, args.until) {
+            is_written |= KnownFindings::accept(&args.known, entry).map_err(input)?;
+        }
+        if !is_written {
+            println!("{} is already accepted in {file}", finding.id);
+            continue;
+        }
+        println!("{} is written into {file}: {}", finding.id, finding.title);
+        if let Some(circumstances) = finding.only_seen() {
+            println!("  accepted only {circumstances}");
+        }
+        for consequence in finding.consequences() {
+            println!("  accepted together with it: {consequence}");
+        }
+        if let Some(how) = look_behind(&finding, &trials) {
+            println!("  {how}");
         }
     }
-    match refused.filter(|_| !is_written) {
-        Some(error) => Err(input(error)),
-        None => Ok(Done::Fine),
-    }
+    Ok(Done::Fine)
 }
 
 fn pin(args: FindingsPinArgs) -> Result<Done, Failure> {

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{anyhow, ensure};
+use anyhow::{Context, anyhow, ensure};
 use keyquake_campaigns::campaign::chooser::Chooser;
 use keyquake_campaigns::campaign::dry_run::{DiskUse, DryRun, PlannedTrial, drawn_from};
 use keyquake_campaigns::campaign::file::{CampaignFile, for_store};
@@ -13,8 +13,9 @@ use keyquake_campaigns::campaign::releases::{leave_out_missing, warn_of_missing}
 use keyquake_campaigns::findings::known::KnownFile;
 use keyquake_campaigns::gate::baseline::Baseline;
 use keyquake_campaigns::gate::parts::{of_shard, take_settled};
+use keyquake_campaigns::gate::previous::queue::{ComparedBuilds, ComparisonQueue};
 use keyquake_campaigns::gate::queue::{GateQueue, GateTrial, plans, trial};
-use keyquake_campaigns::gate::report::GateReport;
+use keyquake_campaigns::gate::report::{GateComparison, GateReport, GateTrials};
 use keyquake_campaigns::gate::result::{RANDOM, digest};
 use keyquake_campaigns::gate::session::{GateOutline, GateWork};
 use keyquake_campaigns::gate::{EXAMPLE, STORE_EXAMPLE, page};
@@ -22,15 +23,15 @@ use keyquake_campaigns::share::job::SharedJob;
 use keyquake_campaigns::share::kind::JobKind;
 use keyquake_campaigns::share::planned::resume;
 use keyquake_cluster::{NetworkMode, allow_own_networks, can_lose_power};
-use keyquake_plan::Programs;
 use keyquake_plan::draw::Machine;
+use keyquake_plan::{Plan, Programs};
 use keyquake_results::{counted, shell_word};
 use keyquake_terminal::screen::print_markdown;
 use keyquake_trials::engine::{Trial, run_all};
 use keyquake_trials::needs::{MissingNeed, Needs, missing};
 use keyquake_trials::plan_features::features;
 use keyquake_trials::planned::PlannedTrials;
-use keyquake_trials::programs::digests;
+use keyquake_trials::programs::{self, digests};
 use keyquake_trials::setup::TrialSetup;
 use keyquake_trials::width::Width;
 use keyquake_trials::{Coverage, Features, Shard, clock};
@@ -38,6 +39,9 @@ use keyquake_trials::{Coverage, Features, Shard, clock};
 use super::sharding::{open_place, share_options, shared_job};
 use crate::cli::GateArgs;
 use crate::exit::{Done, Failure, input};
+
+/// How often an incomplete random trial is replaced.
+const SPARES: usize = 3;
 
 /// Runs the trials that the file names, and prints what stands against a release.
 pub fn gate(args: GateArgs) -> Result<Done, Failure> {
@@ -69,6 +73,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     }
     let known = KnownFile::open(file.known.clone()).map_err(input)?;
     let programs = file.programs().map_err(input)?;
+    let builds = compared_builds(&args, &file, &programs).map_err(input)?;
     let words = match file.gate.random {
         0 => Untried::default(),
         _ => Untried::drawn(&file),
@@ -103,6 +108,10 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
         slower: rules.slower,
         inconclusive: rules.inconclusive.clone(),
         baseline: baseline.clone(),
+        previous: builds
+            .as_ref()
+            .map_or(Ok(Vec::new()), |builds| digests(builds.previous()))?,
+        block_pre_existing: rules.block_pre_existing,
     };
     let all = plans.into_iter().chain(random).collect();
     let mut trials = of_shard(all, shard, file.time);
@@ -110,7 +119,8 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     baseline.plans.retain(|name, _| {
         !outline.names(name) || trials.iter().any(|trial| trial.about.name == *name)
     });
-    let mounts_disks = trials.iter().any(|trial| trial.plan.mounts_disks());
+    let named_plans: Vec<_> = trials.iter().flat_map(with_spares).collect();
+    let mounts_disks = named_plans.iter().any(|(_, plan)| plan.mounts_disks());
     let then = "ending the trials under way; what is left does not pass";
     setup.begin(mounts_disks, then)?;
     let began = clock::timestamp();
@@ -142,8 +152,16 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
         trial.about.part.clone_from(&part);
     }
     queue.trials = PlannedTrials::new(trials);
-    let width = Width::fixed(Some(args.side_by_side));
-    let ran = run_all(&mut queue, width, &setup.options, &setup.progress);
+    let width = || Width::fixed(Some(args.side_by_side));
+    let mut compared = Vec::new();
+    let ran = run_all(&mut queue, width(), &setup.options, &setup.progress).and_then(|()| {
+        let Some(builds) = &builds else { return Ok(()) };
+        let mut comparison =
+            ComparisonQueue::new(builds, named_plans, &queue.done, results, queue.until)?;
+        let ran = run_all(&mut comparison, width(), &setup.options, &setup.progress);
+        compared = comparison.samples;
+        ran
+    });
     let is_done = ran.is_ok() && !setup.options.stop.is_stopped();
     drop(setup.progress);
     queue.give_up("the gate was ended before");
@@ -152,6 +170,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
         share.update(None, |work| {
             work.missing.clone_from(&queue.missing);
             work.untried.clone_from(&queue.untried);
+            work.compared.clone_from(&compared);
         });
         share.end(is_done)
     });
@@ -163,16 +182,30 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
         // Other shards may have tried them.
         false => Untried::default(),
     };
+    let command = command(&args, path);
+    let advice = if builds.as_ref().is_some_and(ComparedBuilds::can_continue) {
+        format!("To continue the comparison, run: {command}")
+    } else {
+        "Raise `limit`. Only builds that are named by a binary or an image digest can be continued"
+            .to_owned()
+    };
+    let trials = GateTrials {
+        done: &queue.done,
+        missing: &queue.missing,
+        comparison: builds.as_ref().map(|_| GateComparison {
+            plans: &compared,
+            advice: &advice,
+        }),
+    };
     let mut report = GateReport::of(
-        &queue.done,
-        &queue.missing,
+        trials,
         &rules,
         &baseline,
         queue.known.read(),
         &untried,
         began,
     );
-    report.command = command(&args, path);
+    report.command = command;
     report.part = part.filter(|_| !shard.is_whole());
     print_report(results, &report, args.json)?;
     if let Some(Some(path)) = save.filter(|_| report.verdict.exit_code() == 0) {
@@ -181,6 +214,35 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     }
     ended.transpose()?;
     Ok(Done::Stored(report.verdict))
+}
+
+/// Returns `None` if neither the options nor the file name a previous release.
+fn compared_builds(
+    args: &GateArgs,
+    file: &CampaignFile,
+    candidate: &Programs,
+) -> anyhow::Result<Option<ComparedBuilds>> {
+    let sources = [
+        (&args.previous_binary, &args.previous_image),
+        (&file.gate.previous_binary, &file.gate.previous_image),
+    ];
+    let Some((binaries, images)) = sources
+        .into_iter()
+        .find(|(binaries, images)| binaries.len() + images.len() > 0)
+    else {
+        return Ok(None);
+    };
+    let previous =
+        programs::parse(binaries, images).context("the previous release can't be used")?;
+    ComparedBuilds::new(&args.results.root, candidate, previous).map(Some)
+}
+
+/// Returns the name and plan of a trial and of each of its replacements.
+fn with_spares(trial: &Trial<GateTrial>) -> impl Iterator<Item = (String, Plan)> {
+    let spares = trial.about.spares.iter().map(|spare| &spare.plan);
+    std::iter::once(&trial.plan)
+        .chain(spares)
+        .map(|plan| (trial.about.name.clone(), plan.clone()))
 }
 
 /// Begins to bring results to the share, and takes out the trials that earlier sessions of this shard have settled.
@@ -198,6 +260,7 @@ fn open_share(
         done: Vec::new(),
         missing: Vec::new(),
         untried: Untried::default(),
+        compared: Vec::new(),
     };
     let (mut share, earlier) = resume(job, place, work, queue.results, &setup.work_dir)?;
     setup.options.mark = Some(share.mark.clone());
@@ -265,13 +328,18 @@ fn random_trials(
     let mut chooser = Chooser::new(file, programs, machine, seed, Shard::WHOLE);
     let mut coverage = Coverage::default();
     chooser.survey(&mut coverage).map_err(input)?;
-    let mut random = Vec::new();
-    for _ in 0..file.gate.random {
+    let mut random: Vec<Trial<GateTrial>> = Vec::new();
+    let count = file.gate.random;
+    for number in 0..count * (1 + SPARES) {
         let drawn = chooser
             .next(&mut coverage, &Features::default())
             .map_err(input)?;
         coverage.begin(&features(&drawn.plan));
-        random.push(trial(RANDOM.to_owned(), drawn));
+        if number < count {
+            random.push(trial(RANDOM.to_owned(), drawn));
+        } else {
+            random[number % count].about.spares.push(drawn);
+        }
     }
     Ok(random)
 }
@@ -282,6 +350,20 @@ fn command(args: &GateArgs, file: &Path) -> String {
         "keyquake gate {file} --seed {} --side-by-side {}",
         args.seed, args.side_by_side
     )];
+    for (option, values) in [
+        ("--previous-binary", &args.previous_binary),
+        ("--previous-image", &args.previous_image),
+    ] {
+        words.extend(
+            values
+                .iter()
+                .map(|value| format!("{option} {}", shell_word(value.as_ref()))),
+        );
+    }
+    words.push(format!(
+        "--results {}",
+        shell_word(args.results.root.as_os_str())
+    ));
     words.extend(args.save_baseline.then(|| "--save-baseline".to_owned()));
     words.extend(share_options(&args.share));
     words.join(" ")

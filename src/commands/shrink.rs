@@ -135,7 +135,7 @@ fn keep_exact(mut session: Session, mut plan: Plan, path: &Path) -> Result<Done,
 }
 
 fn comment(subject: &Subject, how_often: &str, path: &Path) -> String {
-    let what: String = subject.what.chars().take(SHOWN).collect();
+    let what = keyquake_findings::shortened(&subject.what, SHOWN);
     let mut lines = vec![format!("Shows {}{how_often}.", subject.id), what];
     lines.extend(subject.builds.iter().map(|one| format!("Seen on {one}.")));
     lines.push(String::new());

@@ -132,7 +132,10 @@ pub fn each_seeded_bug_fails_the_gate(cli: &FakeCli) {
         let mut texts = array(&report["problems"])
             .iter()
             .map(|problem| string(&problem["text"]));
-        assert!(texts.any(|text| text.starts_with(invariant)), "{bug}");
+        assert!(
+            texts.any(|text| text.contains(&format!("). {invariant} "))),
+            "{bug}"
+        );
     }
 }
 

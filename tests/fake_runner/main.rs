@@ -8,6 +8,7 @@ mod fake;
 mod fake_cli;
 mod gate;
 mod new_findings;
+mod previous_release;
 mod repeat;
 mod shards;
 
@@ -49,6 +50,13 @@ fn main() -> ExitCode {
         gate::a_plan_that_cannot_run_fails_the_gate,
         new_findings::a_new_finding_is_reported_once_and_can_end_the_campaign,
         new_findings::a_failing_notification_command_is_a_warning,
+        previous_release::a_regression_blocks_even_if_it_is_accepted,
+        previous_release::a_pre_existing_finding_blocks_only_on_request,
+        previous_release::an_undecided_comparison_can_be_continued,
+        previous_release::a_previous_release_that_cannot_run_decides_nothing,
+        previous_release::shards_compare_their_own_plans,
+        previous_release::an_incomplete_random_trial_is_replaced,
+        previous_release::all_findings_can_be_accepted_twice,
         repeat::shrink_keeps_the_fault_that_the_bug_needs,
         repeat::shrink_stops_at_its_time_limit,
         repeat::replay_counts_the_trials_that_reproduce_the_finding,

@@ -4,10 +4,11 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
-use keyquake_findings::lasting_words;
-use keyquake_results::{RunFolder, counted, meaning};
+use keyquake_findings::{lasting_words, shortened};
+use keyquake_results::{RunFolder, counted};
 
 use super::page::minute;
+use crate::findings::evidence::{evidence, observed};
 use crate::findings::tracked::TrackedFinding;
 
 /// Lines of a log before the quoted one. Of lines with the same words only the last one counts.
@@ -15,21 +16,23 @@ const BEFORE: usize = 12;
 /// Letters of a line: stores put whole stack traces into one.
 const LINE: usize = 400;
 
-/// Letters of the title's sentence.
-const TITLE: usize = 90;
-
 /// Parts of the run that can't be read are left out.
 pub fn markdown(finding: &TrackedFinding, run: &RunFolder) -> String {
     let sighting = &finding.sighting;
-    let about = &sighting.invariant;
-    let mut text = format!(
-        "# {about} {}: {}\n\n",
-        sighting.anomaly,
-        title(&sighting.explanation)
-    );
+    let mut text = format!("# {}\n\n", finding.title);
+    let _ = writeln!(text, "**Severity:** {}\n", finding.severity);
+    let _ = writeln!(text, "**Expected:** {}\n", sighting.expectation());
+    let _ = writeln!(text, "**Observed:** {}\n", observed(run, sighting));
+    let evidence = evidence(run, sighting).join("\n");
+    if !evidence.is_empty() {
+        let _ = writeln!(text, "**Evidence**\n\n```text\n{evidence}\n```\n");
+    }
     if let Some(said) = &sighting.said {
-        let said = shortened(said);
-        let _ = writeln!(text, "The store says:\n\n```text\n{said}\n```\n");
+        let log = log(run, said).unwrap_or_else(|| shortened(said, LINE));
+        let _ = writeln!(text, "**The store's log**\n\n```text\n{log}\n```\n");
+    }
+    if let Some(circumstances) = finding.only_seen() {
+        let _ = writeln!(text, "Seen only {circumstances}.\n");
     }
     let _ = writeln!(
         text,
@@ -39,13 +42,6 @@ pub fn markdown(finding: &TrackedFinding, run: &RunFolder) -> String {
         minute(finding.first),
         minute(finding.last)
     );
-    if let Some(meaning) = meaning(about) {
-        let _ = writeln!(text, "**Expected.** {about}: {meaning}.\n");
-    }
-    let _ = writeln!(text, "**Seen.** {}\n", sighting.explanation);
-    if let Some(log) = sighting.said.as_ref().and_then(|said| log(run, said)) {
-        let _ = writeln!(text, "**The log up to that line**\n\n```text\n{log}\n```\n");
-    }
     let _ = writeln!(text, "**Builds**\n");
     for build in &finding.builds {
         let _ = writeln!(text, "- `{build}`");
@@ -65,20 +61,6 @@ pub fn markdown(finding: &TrackedFinding, run: &RunFolder) -> String {
         );
     }
     without_paths(&text, run.id())
-}
-
-/// The first part of an explanation, cut between two words if it is long. When a step of the plan was made is left out.
-fn title(explanation: &str) -> String {
-    let first = explanation.split("; ").next().unwrap_or_default();
-    let first = match first.split_once(" of the plan, ") {
-        Some((step, rest)) if step.starts_with("at ") => rest,
-        _ => first,
-    };
-    let Some((end, _)) = first.char_indices().nth(TITLE) else {
-        return first.to_owned();
-    };
-    let end = first[..end].rfind(' ').unwrap_or(end);
-    format!("{}…", first[..end].trim_end_matches([',', ':', ' ']))
 }
 
 /// Leaves out where files are on this machine: those of the run get their path in its folder, others their name alone.
@@ -117,7 +99,7 @@ fn lines_before(path: &Path, said: &str) -> Option<String> {
     for line in lines[..=at].iter().rev() {
         let words = lasting_words(line);
         if kept.iter().all(|(known, _)| *known != words) {
-            kept.push((words, shortened(line)));
+            kept.push((words, shortened(line, LINE)));
         }
         if kept.len() > BEFORE {
             break;
@@ -127,27 +109,12 @@ fn lines_before(path: &Path, said: &str) -> Option<String> {
     Some(kept.join("\n"))
 }
 
-fn shortened(line: &str) -> String {
-    match line.char_indices().nth(LINE) {
-        Some((end, _)) => format!("{}…", &line[..end]),
-        None => line.to_owned(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_title_is_short_and_no_path_of_this_machine_is_left() {
-        assert_eq!(title("read 3; then more"), "read 3");
-        let step = "at 1.5 s, step 0 of the plan, start of n1: refused; n1 ended";
-        assert_eq!(title(step), "start of n1: refused");
-        let long = title(&"many, words ".repeat(30));
-        assert!(
-            long.chars().count() <= TITLE + 1 && long.ends_with("many…"),
-            "{long}"
-        );
+    fn no_path_of_this_host_is_left() {
         let text = "panic at /proc/self/status:12 (\"/x/runs/.campaign/now/R-1/nodes/n1/wal\"), GET /v1/keys/3";
         let short = "panic at status:12 (\"nodes/n1/wal\"), GET /v1/keys/3";
         assert_eq!(without_paths(text, "R-1"), short);

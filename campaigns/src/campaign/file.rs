@@ -70,7 +70,7 @@ pub struct CampaignFile {
 
 /// What a build must hold to pass `keyquake gate`.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct GateRules {
     /// Random trials beside the plans.
     pub random: usize,
@@ -83,6 +83,11 @@ pub struct GateRules {
     pub slower: f64,
     /// Plans that may be inconclusive; `random` stands for the random trials.
     pub inconclusive: Vec<PathBuf>,
+    /// The previous release, in the form of `binary` and `image`.
+    pub previous_binary: Vec<String>,
+    pub previous_image: Vec<String>,
+    /// Whether findings that the previous release has too must be accepted.
+    pub block_pre_existing: bool,
 }
 
 impl Default for GateRules {
@@ -93,6 +98,9 @@ impl Default for GateRules {
             baseline: None,
             slower: 2.0,
             inconclusive: Vec::new(),
+            previous_binary: Vec::new(),
+            previous_image: Vec::new(),
+            block_pre_existing: false,
         }
     }
 }
@@ -218,7 +226,7 @@ impl CampaignFile {
     fn within(mut self, folder: &Path) -> CampaignFile {
         // A folder without a name is the current one.
         self.folder = Path::new(".").join(folder);
-        for word in &mut self.binary {
+        for word in self.binary.iter_mut().chain(&mut self.gate.previous_binary) {
             let (release, path) = split_release(word);
             let release = release.map_or(String::new(), |release| format!("{release}="));
             *word = format!("{release}{}", folder.join(path).display());

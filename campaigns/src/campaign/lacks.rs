@@ -107,7 +107,7 @@ fn most(reasons: &[&str]) -> String {
     }
     let most = counted.into_iter().max_by_key(|(_, count)| *count);
     most.map_or(String::new(), |(reason, _)| {
-        let reason: String = reason.chars().take(REASON).collect();
+        let reason = keyquake_findings::shortened(reason, REASON);
         format!(": {reason}")
     })
 }

@@ -36,7 +36,10 @@ impl NewFindings {
             is_any = true;
             let one = &finding.sighting;
             let sentence = format!("{} {}: {}", one.invariant, one.anomaly, one.explanation);
-            say(format_args!("new finding {}: {sentence}", finding.id));
+            say(format_args!(
+                "new finding {}: {} ({})",
+                finding.id, finding.title, finding.severity
+            ));
             let run = Runs::at(results).find(&finding.shortest);
             if let (Some(command), Ok(run)) = (&self.command, run) {
                 let path = std::path::absolute(run.path());

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use jiff::Timestamp;
+use keyquake_findings::shortened;
 use keyquake_judge::Verdict;
 use keyquake_results::counted;
 use keyquake_trials::{CoverageSummary, Gap};
@@ -52,7 +53,7 @@ fn sections(summary: &CampaignSummary) -> Vec<Section> {
     let findings = |title, listed: &[ListedFinding]| {
         let heads = &[
             "finding",
-            "breaks",
+            "severity",
             "what was seen",
             "seen in",
             "first seen",
@@ -149,8 +150,11 @@ fn finding_row(listed: &ListedFinding) -> Vec<LinkedText> {
     if listed.is_new {
         id += " (new)";
     }
-    let explanation: String = sighting.explanation.chars().take(SHOWN).collect();
-    let mut what = format!("{}: {explanation}", finding.signature);
+    let mut what = format!(
+        "{} — {}",
+        finding.title,
+        shortened(&sighting.explanation, SHOWN)
+    );
     if let Some(accepted) = &listed.accepted {
         what += &format!(" — accepted: {}", accepted.reason());
         if listed.is_over {
@@ -158,9 +162,7 @@ fn finding_row(listed: &ListedFinding) -> Vec<LinkedText> {
         }
     }
     if !finding.symptoms.is_empty() {
-        let symptoms = finding.symptoms.iter();
-        let symptoms = symptoms.map(|symptom| format!("{symptom} ({})", symptom.id()));
-        let symptoms: Vec<String> = symptoms.collect();
+        let symptoms: Vec<String> = finding.consequences().collect();
         what += &format!(" — followed by {}", symptoms.join(", "));
     }
     let builds = finding.builds.iter();
@@ -171,7 +173,7 @@ fn finding_row(listed: &ListedFinding) -> Vec<LinkedText> {
     let tonight = counted(listed.tonight as u64, "trial");
     vec![
         id.into(),
-        format!("{} {}", sighting.invariant, sighting.anomaly).into(),
+        finding.severity.to_string().into(),
         what.into(),
         format!("{tonight}, {all} in all ({rate:.1} %)").into(),
         minute(finding.first).into(),

@@ -240,7 +240,7 @@ fn reasons(trials: &[&TrialRecord], failures: &[String]) -> BTreeMap<String, usi
     let mut reasons = BTreeMap::new();
     for reason in of_trials.chain(failures.iter().cloned()) {
         let plain = reason.replace(|letter: char| letter.is_ascii_digit(), "#");
-        let plain: String = plain.chars().take(160).collect();
+        let plain = keyquake_findings::shortened(&plain, 160);
         *reasons.entry(plain.replace("##", "#")).or_default() += 1;
     }
     reasons

@@ -12,6 +12,8 @@ use super::tracked::TrackedFinding;
 const SURE: f64 = 0.95;
 /// No finding is taken to come more often than this: few trials show little.
 const MOST_OFTEN: f64 = 0.9;
+/// A hint needs this many occurrences: the plan of a single one has dozens of features that are all coincidences.
+const OCCURRENCES_MIN: usize = 3;
 /// Entries between snapshots of a trial that takes none.
 const NO_SNAPSHOTS: u64 = 100_000;
 
@@ -32,6 +34,9 @@ pub fn companion(finding: &TrackedFinding, trials: &[&TrialRecord]) -> Option<Co
     let ids: HashSet<&String> = finding.trials.iter().collect();
     let shows = |trial: &&&TrialRecord| ids.contains(&trial.id);
     let showing: Vec<&&TrialRecord> = trials.iter().filter(shows).collect();
+    if showing.len() < OCCURRENCES_MIN {
+        return None;
+    }
     let mut common: BTreeSet<&str> = showing.first()?.features.iter().collect();
     common.retain(|feature| {
         let is_everywhere = showing.iter().all(|trial| trial.features.contains(feature));
@@ -63,6 +68,9 @@ impl Companion {
 
 /// How a campaign file looks behind a finding.
 pub fn look_behind(finding: &TrackedFinding, trials: &[TrialRecord]) -> Option<String> {
+    if finding.trials.len() < OCCURRENCES_MIN {
+        return None;
+    }
     let shortest = trials.iter().find(|trial| trial.id == finding.shortest)?;
     let same_store = trials
         .iter()
@@ -136,6 +144,10 @@ mod tests {
             told.ends_with("write `without = [\"rotate-raft\"]` into [combine]"),
             "{told}"
         );
+        let once = &trials[3..];
+        let finding = &findings(once.iter())[0];
+        assert_eq!(look_behind(finding, once), None);
+        assert!(companion(finding, &Vec::from_iter(once)).is_none());
         // Two trials may miss a finding of this rate by chance.
         let few: Vec<TrialRecord> = trials[..5].to_vec();
         let told = look_behind(&findings(few.iter())[0], &few).unwrap();

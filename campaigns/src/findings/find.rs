@@ -15,7 +15,7 @@ pub fn find(results: &Path, id: &str) -> anyhow::Result<TrackedFinding> {
     Ok(find_all(results, id)?.swap_remove(0))
 }
 
-/// All findings with this id, most frequent first: ids are short, so that two findings may share one.
+/// All findings with this id: ids are short, so that two findings may share one.
 pub fn find_all(results: &Path, id: &str) -> anyhow::Result<Vec<TrackedFinding>> {
     find_among(store::read(results)?, results, id)
 }

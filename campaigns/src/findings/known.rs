@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use jiff::civil::Date;
-use keyquake_findings::{Sighting, Signature, has};
+use keyquake_findings::{Circumstances, Sighting, Signature, has};
 use keyquake_runner::with_causes;
 use keyquake_trials::TrialRecord;
 use keyquake_trials::progress::warn;
@@ -45,7 +45,10 @@ pub struct KnownFinding {
     /// Its signature, for a reader of the file.
     #[serde(default)]
     pub what: String,
-    /// What followed from it when it was accepted, and is accepted with it.
+    /// The circumstances in which it is accepted. Entries of earlier versions have none, and accept it in all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub circumstances: Option<Circumstances>,
+    /// Its consequences, which are accepted only in a trial that also shows the finding itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub symptoms: Vec<String>,
     pub because: String,
@@ -84,23 +87,65 @@ impl KnownFile {
 }
 
 impl KnownFinding {
+    /// Returns the entries that accept a finding in the circumstances in which it was seen.
+    pub fn of(finding: &TrackedFinding, because: &str, until: Option<Date>) -> Vec<KnownFinding> {
+        let entry = |circumstances| KnownFinding {
+            id: finding.id.clone(),
+            what: finding.signature.to_string(),
+            circumstances,
+            symptoms: finding.symptoms.iter().map(Signature::id).collect(),
+            because: because.to_owned(),
+            until,
+        };
+        match finding.circumstances.as_slice() {
+            // An earlier version recorded it, and the runs were deleted since.
+            [] => vec![entry(None)],
+            all => all.iter().cloned().map(Some).map(entry).collect(),
+        }
+    }
+
     /// Whether the entry names a signature. Two signatures may share a short id, so the words of `what` count too if
     /// they fit the id.
     fn names(&self, signature: &Signature) -> bool {
         let own = Signature::new(&*self.what);
-        let is_other = own.id() == self.id && own != *signature && own.id() == signature.id();
-        self.has(&signature.id()) && !is_other
+        self.id == signature.id() && (own.id() != self.id || own == *signature)
     }
 
-    fn has(&self, id: &str) -> bool {
-        self.id == id || self.symptoms.iter().any(|symptom| symptom == id)
+    /// Whether the entry accepts one of the defects of a trial.
+    fn accepts(&self, sighting: &Sighting, trial: &[Sighting]) -> bool {
+        let is_symptom = |name: &Signature| self.symptoms.contains(&name.id());
+        let shows_cause = || {
+            let mut all = trial.iter().flat_map(Sighting::with_consequences);
+            all.any(|one| self.is_cause(one))
+        };
+        let is_named = has_name(sighting, |name| self.names(name) || is_symptom(name));
+        is_named && (self.is_cause(sighting) || !self.names(&sighting.signature) && shows_cause())
     }
 
-    /// Whether the entry accepts a defect: by its name, or by each name that earlier versions gave to its findings.
-    fn accepts(&self, sighting: &Sighting) -> bool {
-        let former = sighting.former.as_deref().unwrap_or_default();
-        let names_former = || !former.is_empty() && former.iter().all(|name| self.names(name));
-        self.names(&sighting.signature) || names_former()
+    /// Whether a defect is the entry's finding in the entry's circumstances.
+    fn is_cause(&self, sighting: &Sighting) -> bool {
+        let mut names = sighting
+            .former
+            .iter()
+            .flatten()
+            .chain([&sighting.signature]);
+        let circumstances = self.circumstances.as_ref().zip(sighting.circumstances());
+        names.any(|name| self.names(name))
+            && circumstances.is_none_or(|(needed, seen)| needed.is_subset(&seen))
+    }
+
+    /// Whether this entry accepts everything that `other` would.
+    fn includes(&self, other: &KnownFinding) -> bool {
+        let is_as_broad = match (&self.circumstances, &other.circumstances) {
+            (Some(own), Some(other)) => own.is_subset(other),
+            (own, _) => own.is_none(),
+        };
+        self.names(&Signature::new(&*other.what))
+            && is_as_broad
+            && other.symptoms.iter().all(|id| self.symptoms.contains(id))
+            && self
+                .until
+                .is_none_or(|own| other.until.is_some_and(|other| other <= own))
     }
 
     pub fn reason(&self) -> String {
@@ -113,6 +158,12 @@ impl KnownFinding {
     pub fn is_over(&self, today: Date) -> bool {
         self.until.is_some_and(|until| today > until)
     }
+}
+
+/// Whether `is_wanted` holds for the name of a defect, or for each name that earlier versions gave to its findings.
+fn has_name(sighting: &Sighting, is_wanted: impl Fn(&Signature) -> bool) -> bool {
+    let former = sighting.former.as_deref().unwrap_or_default();
+    is_wanted(&sighting.signature) || !former.is_empty() && former.iter().all(is_wanted)
 }
 
 impl KnownFindings {
@@ -133,7 +184,7 @@ impl KnownFindings {
         Ok(known)
     }
 
-    /// The findings of all trials, most frequent first, each with the entry that accepts it.
+    /// The findings of all trials, most severe first, each with the entry that accepts it.
     pub fn findings<'a>(
         &self,
         trials: impl Iterator<Item = &'a TrialRecord> + Clone,
@@ -141,7 +192,10 @@ impl KnownFindings {
         let all = by_store(trials.clone());
         let mut parts: BTreeMap<Option<usize>, Vec<TrialRecord>> = BTreeMap::new();
         for trial in trials.filter(|trial| !trial.sightings.is_empty()) {
-            let entries = trial.sightings.iter().map(|one| self.entry(one));
+            let entries = trial
+                .sightings
+                .iter()
+                .map(|one| self.entry(one, &trial.sightings));
             let entries: BTreeSet<Option<usize>> = entries.chain([None]).collect();
             for entry in entries {
                 let sightings = self.part(&trial.sightings, entry);
@@ -157,25 +211,27 @@ impl KnownFindings {
             let of_part = findings_among(trials.iter(), &all).into_iter();
             found.extend(of_part.map(|one| (one, known)));
         }
-        found.sort_by_key(|(one, _)| (Reverse(one.trials.len()), one.id.clone()));
+        found.sort_by_key(|(one, _)| one.rank());
         found
     }
 
-    /// Whether a finding and all that follows from it are accepted on this day.
-    pub fn accepts(&self, sighting: &Sighting, today: Date) -> bool {
-        let current = self.findings.iter().filter(|known| !known.is_over(today));
-        let current = KnownFindings {
-            format: self.format,
-            findings: current.cloned().collect(),
+    /// Whether one of the defects of a trial, and all that follows from it, is accepted on this day.
+    pub fn accepts(&self, sighting: &Sighting, trial: &[Sighting], today: Date) -> bool {
+        let is_accepted = |one: &Sighting| {
+            let mut current = self.findings.iter().filter(|known| !known.is_over(today));
+            current.any(|known| known.accepts(one, trial))
         };
-        let open = current.part(std::slice::from_ref(sighting), None);
-        open.is_empty()
+        is_accepted(sighting)
+            && sighting
+                .behind
+                .iter()
+                .all(|one| one.is_about_time() || is_accepted(one))
     }
 
     /// The entry that accepts a finding until the latest date.
-    fn entry(&self, sighting: &Sighting) -> Option<usize> {
+    fn entry(&self, sighting: &Sighting, trial: &[Sighting]) -> Option<usize> {
         let entries = self.findings.iter().enumerate();
-        let accepting = entries.filter(|(_, known)| known.accepts(sighting));
+        let accepting = entries.filter(|(_, known)| known.accepts(sighting, trial));
         let longest = accepting.max_by_key(|(at, known)| {
             let until = known.until;
             (until.is_none(), until, Reverse(*at))
@@ -186,7 +242,7 @@ impl KnownFindings {
     /// The sightings of a trial that an entry accepts; with `None`, those that no entry accepts. What follows from an
     /// accepted finding and is not accepted itself is one of these.
     fn part(&self, sightings: &[Sighting], entry: Option<usize>) -> Vec<Sighting> {
-        let is_in = |one: &&Sighting| self.entry(one) == entry;
+        let is_in = |one: &&Sighting| self.entry(one, sightings) == entry;
         let mut part: Vec<Sighting> = sightings.iter().filter(is_in).cloned().collect();
         if entry.is_none() {
             let accepted = sightings.iter().filter(|one| !is_in(one));
@@ -199,21 +255,15 @@ impl KnownFindings {
         part
     }
 
-    /// Adds a finding at the end of the file.
-    pub fn accept(path: &Path, finding: KnownFinding) -> anyhow::Result<()> {
+    /// Appends an entry to the file. Returns false, and writes nothing, if an entry already accepts as much.
+    pub fn accept(path: &Path, finding: KnownFinding) -> anyhow::Result<bool> {
         #[derive(Serialize)]
         struct Added {
             finding: [KnownFinding; 1],
         }
         let known = Self::read(path)?;
-        let before = known.findings.iter().find(|known| known.has(&finding.id));
-        if let Some(before) = before {
-            anyhow::bail!(
-                "{} is accepted already, because of {:?}: change that in {}",
-                finding.id,
-                before.because,
-                path.display()
-            );
+        if known.findings.iter().any(|known| known.includes(&finding)) {
+            return Ok(false);
         }
         let mut text = match path.exists() {
             true => "\n".to_owned(),
@@ -222,12 +272,15 @@ impl KnownFindings {
         text += &toml::to_string(&Added { finding: [finding] })?;
         let file = OpenOptions::new().append(true).create(true).open(path);
         file.and_then(|mut file| file.write_all(text.as_bytes()))
-            .with_context(|| format!("failed to write {}", path.display()))
+            .with_context(|| format!("failed to write {}", path.display()))?;
+        Ok(true)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use keyquake_findings::Circumstance;
+
     use super::super::tracked::findings;
     use super::super::tracked::tests::{signature, trial};
     use super::*;
@@ -247,8 +300,7 @@ mod tests {
         let text = fs::read_to_string(&path).unwrap();
         fs::write(&path, format!("# ours\n{text}")).unwrap();
         KnownFindings::accept(&path, finding("late", None)).unwrap();
-        let error = KnownFindings::accept(&path, finding("late", None)).unwrap_err();
-        assert!(error.to_string().contains("accepted already"), "{error}");
+        assert!(!KnownFindings::accept(&path, finding("late", None)).unwrap());
         assert!(fs::read_to_string(&path).unwrap().starts_with("# ours\n"));
 
         let known = KnownFindings::read(&path).unwrap();
@@ -273,16 +325,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("known.toml");
         for finding in findings(trials.iter()) {
-            let known = KnownFinding {
-                id: finding.id.clone(),
-                what: finding.signature.to_string(),
-                symptoms: finding.symptoms.iter().map(Signature::id).collect(),
-                because: "issue 1".to_owned(),
-                ..KnownFinding::default()
-            };
-            KnownFindings::accept(&path, known.clone()).unwrap();
-            let error = KnownFindings::accept(&path, known).unwrap_err();
-            assert!(error.to_string().contains("accepted already"), "{error}");
+            for known in KnownFinding::of(&finding, "issue 1", None) {
+                assert!(KnownFindings::accept(&path, known.clone()).unwrap());
+                assert!(!KnownFindings::accept(&path, known).unwrap());
+            }
         }
         KnownFindings::read(&path).unwrap()
     }
@@ -327,6 +373,33 @@ mod tests {
         assert_eq!(open(&known, &with(&["ROL-RESTART exit"])), none);
         let leak = with(&["ENC-PLAIN clear-value"]);
         assert_eq!(open(&known, &leak), ["ENC-PLAIN clear-value in 1"]);
+    }
+
+    #[test]
+    fn a_consequence_is_accepted_only_together_with_its_cause() {
+        let mut both = trial("1", &["cause"]);
+        both.sightings[0].behind = trial("1", &["effect"]).sightings;
+        let known = accepting(&[both]);
+        assert!(open(&known, &trial("2", &["cause", "effect"])).is_empty());
+        assert_eq!(open(&known, &trial("2", &["effect"])), ["effect in 2"]);
+    }
+
+    #[test]
+    fn the_same_symptom_in_other_circumstances_is_new() {
+        use Circumstance::{NodeJoined, NodeWithoutKeys};
+        let leak = |circumstances: &[Circumstance]| {
+            let mut trial = trial("1", &["leak"]);
+            trial.sightings[0].violations[0].circumstances =
+                circumstances.iter().copied().collect();
+            trial
+        };
+        let mut known = accepting(&[leak(&[NodeWithoutKeys])]);
+        assert!(open(&known, &leak(&[NodeWithoutKeys, NodeJoined])).is_empty());
+        assert_eq!(open(&known, &leak(&[NodeJoined])), ["leak in 1"]);
+        assert_eq!(open(&known, &leak(&[])), ["leak in 1"]);
+        // An entry of an earlier version.
+        known.findings[0].circumstances = None;
+        assert!(open(&known, &leak(&[])).is_empty());
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! Findings over many trials: one for each defect, with all that follows from it.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use keyquake_findings::{Sighting, Signature};
+use keyquake_findings::{Circumstances, Severity, Sighting, Signature};
 use keyquake_trials::TrialRecord;
 use serde::Serialize;
 
@@ -13,11 +14,18 @@ pub struct TrackedFinding {
     /// `F-3k9q`: derived from the signature.
     pub id: String,
     pub signature: Signature,
+    pub title: String,
+    pub severity: Severity,
+    /// The circumstances of its occurrences, without those that include another one.
+    pub circumstances: Vec<Circumstances>,
     /// The names that earlier versions gave to it and to what follows from it.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub former: BTreeSet<Signature>,
     /// The names of what follows from it.
     pub symptoms: Vec<Signature>,
+    /// Their titles, in the same order.
+    #[serde(skip)]
+    pub symptom_titles: Vec<String>,
     /// The sighting of the shortest trial.
     pub sighting: Sighting,
     /// The trials that show it, oldest first.
@@ -30,6 +38,28 @@ pub struct TrackedFinding {
     pub builds: BTreeSet<String>,
     /// The trial with the shortest plan.
     pub shortest: String,
+}
+
+impl TrackedFinding {
+    /// Returns the key by which lists are sorted: severity, then frequency.
+    pub fn rank(&self) -> (Severity, Reverse<usize>, String) {
+        (self.severity, Reverse(self.trials.len()), self.id.clone())
+    }
+
+    /// Describes the circumstances that all its occurrences had, if there are any.
+    pub fn only_seen(&self) -> Option<String> {
+        let alternatives = self
+            .circumstances
+            .iter()
+            .map(|all| Vec::from_iter(all.iter().map(ToString::to_string)).join(" and "));
+        Some(Vec::from_iter(alternatives).join(", or ")).filter(|text| !text.is_empty())
+    }
+
+    /// Returns the title and the ID of each consequence.
+    pub fn consequences(&self) -> impl Iterator<Item = String> {
+        let all = self.symptom_titles.iter().zip(&self.symptoms);
+        all.map(|(title, signature)| format!("{title} ({})", signature.id()))
+    }
 }
 
 /// What trials that ran alone have shown: a busy machine does not explain it.
@@ -75,7 +105,7 @@ pub fn by_store<'a>(trials: impl Iterator<Item = &'a TrialRecord>) -> TrialsBySt
     all
 }
 
-/// The findings of all trials that count, most frequent first.
+/// The findings of all trials that count, most severe first.
 pub fn findings<'a>(trials: impl Iterator<Item = &'a TrialRecord> + Clone) -> Vec<TrackedFinding> {
     findings_among(trials.clone(), &by_store(trials))
 }
@@ -98,7 +128,7 @@ pub fn findings_among<'a>(
     let found = seen.into_iter();
     let found = found.filter_map(|(signature, shown)| tracked(signature, shown, &counting, all));
     let mut found: Vec<TrackedFinding> = found.collect();
-    found.sort_by_key(|finding| (std::cmp::Reverse(finding.trials.len()), finding.id.clone()));
+    found.sort_by_key(TrackedFinding::rank);
     found
 }
 
@@ -121,14 +151,30 @@ fn tracked(
     let with_behind = (sightings.iter()).flat_map(|one| one.behind.iter().chain([one]));
     let former = with_behind.filter_map(|one| one.former.clone());
     let consequences = sightings.iter().flat_map(|one| one.behind.clone());
-    let symptoms: BTreeSet<Signature> = consequences.map(|one| one.signature).collect();
+    let symptoms: BTreeMap<Signature, String> = consequences
+        .map(|one| (one.signature.clone(), one.title()))
+        .collect();
+    let seen: BTreeSet<Circumstances> = sightings
+        .iter()
+        .filter_map(Sighting::circumstances)
+        .collect();
+    let is_minimal = |one: &&Circumstances| {
+        !seen
+            .iter()
+            .any(|other| other != *one && other.is_subset(one))
+    };
+    let first = sighting(shortest)?;
     let of_store = all.get(&shortest.system).copied().unwrap_or_default();
     Some(TrackedFinding {
         id: signature.id(),
         signature: signature.clone(),
         former: former.flatten().collect(),
-        symptoms: symptoms.into_iter().collect(),
-        sighting: sighting(shortest)?,
+        title: first.title(),
+        severity: sightings.iter().map(Sighting::severity).min()?,
+        circumstances: seen.iter().filter(is_minimal).cloned().collect(),
+        symptom_titles: symptoms.values().cloned().collect(),
+        symptoms: symptoms.into_keys().collect(),
+        sighting: first,
         rate: trials.len() as f64 / of_store.max(1) as f64,
         first: trials.iter().map(|trial| trial.started).min()?,
         last: trials.iter().map(|trial| trial.started).max()?,
@@ -140,6 +186,7 @@ fn tracked(
 
 #[cfg(test)]
 pub mod tests {
+    use keyquake_findings::Violation;
     use keyquake_judge::Verdict;
 
     use super::*;
@@ -152,6 +199,11 @@ pub mod tests {
             anomaly: (*name).to_owned(),
             explanation: format!("{name} in {id}"),
             former: Some(Vec::new()),
+            violations: vec![Violation {
+                kind: (*name).to_owned(),
+                circumstances: Circumstances::new(),
+                extent: 1,
+            }],
             ..Sighting::default()
         };
         TrialRecord {

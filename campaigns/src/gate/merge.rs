@@ -7,7 +7,8 @@ use keyquake_runner::with_causes;
 use keyquake_trials::progress::warn;
 use keyquake_trials::work_dir::WorkDir;
 
-use super::report::{GateReport, Problem, ProblemKind};
+use super::previous::samples::PlanSamples;
+use super::report::{GateComparison, GateReport, GateTrials, Problem, ProblemKind};
 use super::result::{GateResult, RANDOM};
 use super::session::GateSession;
 use crate::campaign::file::GateRules;
@@ -77,6 +78,7 @@ fn whole_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport {
     let rules = GateRules {
         slower: outline.slower,
         inconclusive: outline.inconclusive.clone(),
+        block_pre_existing: outline.block_pre_existing,
         ..GateRules::default()
     };
     let are_all_there = lacks.is_empty();
@@ -85,7 +87,20 @@ fn whole_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport {
         false => Untried::default(),
     };
     let began = job.began();
-    let mut report = GateReport::of(&done, &missing, &rules, &baseline, known, &untried, began);
+    let plans: Vec<PlanSamples> = last
+        .iter()
+        .flat_map(|one| one.work.compared.clone())
+        .collect();
+    let comparison = (!outline.previous.is_empty()).then_some(GateComparison {
+        plans: &plans,
+        advice: "To continue the comparison, run that plan's shard again with the same results directory",
+    });
+    let trials = GateTrials {
+        done: &done,
+        missing: &missing,
+        comparison,
+    };
+    let mut report = GateReport::of(trials, &rules, &baseline, known, &untried, began);
     report.ended = job.seen();
 
     for text in lacks {
@@ -97,7 +112,10 @@ fn whole_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport {
             let text = "no shard has run it";
             report.add(Problem::new(ProblemKind::Missing, name, text, None));
         }
-        let names = done.iter().map(|one| &one.name);
+        let names = done
+            .iter()
+            .filter(|one| !one.is_replaced)
+            .map(|one| &one.name);
         let names = names.chain(missing.iter().map(|(name, _)| name));
         let random = names.filter(|name| *name == RANDOM).count();
         if random < outline.random {
@@ -136,6 +154,7 @@ mod tests {
             plan: plan.to_owned(),
             trial,
             speed: None,
+            is_replaced: false,
         }
     }
 
@@ -155,6 +174,8 @@ mod tests {
             slower: 2.0,
             inconclusive: Vec::new(),
             baseline: Baseline::default(),
+            previous: Vec::new(),
+            block_pre_existing: false,
         };
         let work = GateWork {
             gate: "gate".to_owned(),
@@ -162,6 +183,7 @@ mod tests {
             done: done.to_vec(),
             missing: Vec::new(),
             untried: Untried::default(),
+            compared: Vec::new(),
         };
         GateSession {
             began: start + began.minutes(),

@@ -7,12 +7,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
+use keyquake_findings::shortened;
 use keyquake_judge::Verdict;
 use keyquake_results::junit_of_checks;
 use keyquake_trials::progress::note;
 use maud::html;
 
-use super::report::{AcceptedFinding, GateReport, Problem, ProblemKind};
+use super::compared::ComparedFinding;
+use super::previous::decision::{ComparisonResult, Occurrences};
+use super::report::{AcceptedFinding, GateReport, Problem};
 use super::result::RANDOM;
 use super::speed::Speed;
 use crate::campaign::section::{LinkedText, Section, page};
@@ -20,7 +23,7 @@ use crate::campaign::section::{LinkedText, Section, page};
 /// The folder of the last report, below the results.
 const FOLDER: &str = "gate";
 /// Characters of a problem in a table.
-const SHOWN: usize = 400;
+const SHOWN: usize = 600;
 
 fn headline(report: &GateReport) -> String {
     let problems = report.problems.len();
@@ -37,9 +40,9 @@ fn headline(report: &GateReport) -> String {
     }
 }
 
-fn sections(report: &GateReport) -> [Section; 3] {
+fn sections(report: &GateReport) -> [Section; 5] {
     let problem = |problem: &Problem| {
-        let text: String = problem.text.chars().take(SHOWN).collect();
+        let text = shortened(&problem.text, SHOWN);
         let run = problem.run.as_ref();
         let run = run.map_or_else(|| "".into(), LinkedText::run);
         vec![problem.name.as_str().into(), LinkedText::from(text), run]
@@ -92,12 +95,58 @@ fn sections(report: &GateReport) -> [Section; 3] {
     let heads_of_accepted = &["finding", "breaks", "because", "until"];
     [
         Section::new("Problems", &["what", "why", "run"], problems),
+        Section::new(
+            "Warnings",
+            &["warning"],
+            report.warnings.iter().map(|text| vec![text.clone()]),
+        ),
+        Section::new(
+            "Compared with the previous release",
+            &[
+                "finding",
+                "result",
+                "severity",
+                "title",
+                "candidate",
+                "previous",
+                "run",
+            ],
+            report.compared.iter().map(compared_row),
+        ),
         Section::new("Trials", heads, trials),
         Section::new(
             "Accepted findings that were seen",
             heads_of_accepted,
             accepted,
         ),
+    ]
+}
+
+fn compared_row(finding: &ComparedFinding) -> Vec<LinkedText> {
+    let result = match finding.result {
+        ComparisonResult::Regression => "regression",
+        ComparisonResult::Undecided => "undecided",
+        ComparisonResult::PreExisting => "pre-existing",
+    };
+    let accepted = if finding.is_accepted {
+        ", accepted"
+    } else {
+        ""
+    };
+    let trials = |build: Occurrences| format!("{} of {}", build.shown, build.trials);
+    let elsewhere = if finding.is_known_from_another_plan() {
+        ", but under another plan"
+    } else {
+        ""
+    };
+    vec![
+        finding.id.as_str().into(),
+        format!("{result}{accepted}").into(),
+        finding.severity.to_string().into(),
+        finding.headline().into(),
+        trials(finding.candidate).into(),
+        format!("{}{elsewhere}", trials(finding.previous)).into(),
+        LinkedText::run(&finding.run),
     ]
 }
 
@@ -136,16 +185,21 @@ pub fn junit(report: &GateReport) -> String {
             name => name.to_owned(),
         };
         let mut problems = report.problems.iter();
-        let problem = problems.find(|problem| {
-            problem.kind != ProblemKind::Finding && problem.run.as_ref() == Some(&line.run)
-        });
+        let problem = problems
+            .find(|problem| !problem.kind.is_finding() && problem.run.as_ref() == Some(&line.run));
         let took = Duration::try_from_secs_f64(line.took_s).unwrap_or_default();
         cases.insert(name, (problem.map(told), took));
     }
     for problem in &report.problems {
-        if problem.kind == ProblemKind::Finding || problem.run.is_none() {
+        if problem.kind.is_finding() || problem.run.is_none() {
+            // The problems of a finding are sorted, worst first.
             let case = (Some(told(problem)), Duration::ZERO);
-            cases.insert(problem.name.clone(), case);
+            cases
+                .entry(problem.name.clone())
+                .and_modify(|known| {
+                    known.0.get_or_insert_with(|| told(problem));
+                })
+                .or_insert(case);
         }
     }
     let cases = cases.iter().map(|(name, (problem, took))| {
@@ -200,7 +254,7 @@ mod tests {
 
     use jiff::Timestamp;
 
-    use super::super::report::GateLine;
+    use super::super::report::{GateLine, ProblemKind};
     use super::*;
 
     fn report() -> GateReport {
@@ -235,6 +289,8 @@ mod tests {
             ],
             accepted: Vec::new(),
             accepted_because: Vec::new(),
+            compared: Vec::new(),
+            warnings: Vec::new(),
             trials: vec![line("a.toml", "1"), line(RANDOM, "2"), line(RANDOM, "3")],
         }
     }

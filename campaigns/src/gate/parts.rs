@@ -54,7 +54,7 @@ pub fn take_settled(
 ) -> anyhow::Result<Vec<(GateTrial, GateResult)>> {
     let mut settled = Vec::new();
     for result in earlier {
-        if !result.trial.is_decided() || baseline.is_slower(&result, slower) {
+        if !result.trial.is_decided() || result.is_replaced || baseline.is_slower(&result, slower) {
             continue;
         }
         for at in 0..trials.len() {

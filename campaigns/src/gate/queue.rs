@@ -39,6 +39,17 @@ pub struct GateTrial {
     pub part: Option<JobShard>,
     /// The result of a trial that is repeated alone.
     first: Option<GateResult>,
+    /// The random trials that replace this one, in turn, if it is incomplete.
+    pub spares: Vec<DrawnPlan>,
+}
+
+impl GateTrial {
+    /// Returns the trial that replaces this one.
+    fn replacement(mut self) -> Option<Trial<GateTrial>> {
+        let mut next = trial(self.name, self.spares.pop()?);
+        (next.about.part, next.about.spares) = (self.part, self.spares);
+        Some(next)
+    }
 }
 
 /// The trials of a gate and their results.
@@ -77,6 +88,7 @@ pub fn trial(name: String, DrawnPlan { plan, named }: DrawnPlan) -> Trial<GateTr
         named,
         part: None,
         first: None,
+        spares: Vec::new(),
     };
     Trial { plan, about }
 }
@@ -101,7 +113,7 @@ impl GateQueue<'_> {
     fn may_be_spoilt(&mut self, trial: &TrialRecord) -> bool {
         let today = clock::local().date();
         let known = self.known.read();
-        let is_open = |one: &&Sighting| !known.accepts(one, today);
+        let is_open = |one: &&Sighting| !known.accepts(one, &trial.sightings, today);
         let open: Vec<&str> = (trial.sightings.iter().filter(is_open))
             .map(|one| one.anomaly.as_str())
             .collect();
@@ -177,6 +189,7 @@ impl TrialQueue for GateQueue<'_> {
             plan: digest(&plan)?,
             trial: record,
             speed,
+            is_replaced: false,
         };
         let was_beside = result.trial.note.side_by_side > 1;
         let is_spoilt = was_beside && self.may_be_spoilt(&result.trial);
@@ -203,19 +216,27 @@ impl TrialQueue for GateQueue<'_> {
             self.untried.note(&trial.named, tried);
         }
         keep(&folder, self.results)?;
-        match trial.first {
-            None if is_repeated => {
-                let first = Some(result);
-                let about = GateTrial { first, ..trial };
-                self.trials.repeat(Trial { plan, about });
-            }
-            None => self.count(result),
-            Some(first) => {
-                let both = result.speed.zip(first.speed);
-                result.speed = both.map(|(one, other)| one.best(other)).or(result.speed);
-                self.count(result);
-            }
+        if is_repeated {
+            let first = Some(result);
+            let about = GateTrial { first, ..trial };
+            self.trials.repeat(Trial { plan, about });
+            return Ok(());
         }
+        if let Some(first) = &trial.first {
+            let both = result.speed.zip(first.speed);
+            result.speed = both.map(|(one, other)| one.best(other)).or(result.speed);
+        }
+        if result.trial.is_incomplete
+            && let Some(next) = trial.replacement()
+            && clock::now() + next.plan.time + AROUND <= self.until
+        {
+            say(format_args!(
+                "{name} is incomplete; another trial replaces it"
+            ));
+            result.is_replaced = true;
+            self.trials.push(next);
+        }
+        self.count(result);
         Ok(())
     }
 }
@@ -285,6 +306,7 @@ mod tests {
             plan: String::new(),
             trial: trial("1", &["unavailable"]),
             speed: None,
+            is_replaced: false,
         });
         queue.take_back(spoilt);
         queue.give_up("the gate was ended before");

@@ -9,6 +9,9 @@ use keyquake_trials::{JobShard, clock};
 use serde::Serialize;
 
 use super::baseline::Baseline;
+use super::compared::{ComparedFinding, compared};
+use super::previous::decision::ComparisonResult;
+use super::previous::samples::{BuildSample, PlanSamples};
 use super::result::{GateResult, RANDOM};
 use super::speed::Speed;
 use crate::campaign::file::GateRules;
@@ -34,7 +37,29 @@ pub struct GateReport {
     pub accepted: Vec<String>,
     /// The entries that accept them.
     pub accepted_because: Vec<AcceptedFinding>,
+    /// The findings in comparison with the previous release, if the gate has one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub compared: Vec<ComparedFinding>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     pub trials: Vec<GateLine>,
+}
+
+/// The results of all trials of a gate.
+#[derive(Clone, Copy, Default)]
+pub struct GateTrials<'a> {
+    pub done: &'a [GateResult],
+    /// Trials without a result, and why.
+    pub missing: &'a [(String, String)],
+    /// `None` for a gate without a previous release.
+    pub comparison: Option<GateComparison<'a>>,
+}
+
+#[derive(Clone, Copy)]
+pub struct GateComparison<'a> {
+    pub plans: &'a [PlanSamples],
+    /// What to do about an undecided comparison.
+    pub advice: &'a str,
 }
 
 /// A finding that was seen and is accepted.
@@ -65,6 +90,10 @@ pub struct Problem {
 pub enum ProblemKind {
     /// A finding is not accepted.
     Finding,
+    /// A finding is new or worse than in the previous release.
+    Regression,
+    /// The comparison of a finding with the previous release needs more trials.
+    Undecided,
     /// A plan of the file or of the baseline was not run.
     Missing,
     /// The store is slower than the baseline.
@@ -92,10 +121,20 @@ impl Problem {
 }
 
 impl ProblemKind {
+    /// Whether the problem is named after a finding, and not after a plan.
+    pub fn is_finding(self) -> bool {
+        matches!(self, Self::Finding | Self::Regression | Self::Undecided)
+    }
+
     pub fn verdict(self) -> Verdict {
         match self {
-            ProblemKind::Finding | ProblemKind::Missing | ProblemKind::Slower => Verdict::Violated,
-            ProblemKind::Inconclusive | ProblemKind::Shard => Verdict::Inconclusive,
+            ProblemKind::Finding
+            | ProblemKind::Regression
+            | ProblemKind::Missing
+            | ProblemKind::Slower => Verdict::Violated,
+            ProblemKind::Undecided | ProblemKind::Inconclusive | ProblemKind::Shard => {
+                Verdict::Inconclusive
+            }
         }
     }
 }
@@ -122,16 +161,41 @@ pub struct GateLine {
 
 impl GateReport {
     pub fn of(
-        done: &[GateResult],
-        missing: &[(String, String)],
+        GateTrials {
+            done,
+            missing,
+            comparison,
+        }: GateTrials<'_>,
         rules: &GateRules,
         baseline: &Baseline,
         known: &KnownFindings,
         untried: &Untried,
         began: Timestamp,
     ) -> GateReport {
-        let mut problems = Vec::new();
-        let findings = GateFindings::of(done, known, &mut problems);
+        let findings = GateFindings::of(done, known);
+        let compared = comparison.map_or_else(Vec::new, |one| {
+            compared(&with_uncompared(one.plans, done), known)
+        });
+        let mut problems = match comparison {
+            None => findings.problems.clone(),
+            Some(one) => Vec::from_iter(
+                compared
+                    .iter()
+                    .filter_map(|finding| compared_problem(finding, rules, one.advice)),
+            ),
+        };
+        // The comparison stops at a regression, so the others are undecided by design.
+        if problems
+            .iter()
+            .any(|one| one.kind == ProblemKind::Regression)
+        {
+            problems.retain(|one| one.kind != ProblemKind::Undecided);
+        }
+        problems.extend(findings.unexplained(done));
+        // A violation that blocks needs no second problem for the trial that it cut short.
+        let is_blocked = problems
+            .iter()
+            .any(|one| one.kind.verdict() == Verdict::Violated);
         let may_prove_nothing = |name: &str| {
             let mut allowed = rules.inconclusive.iter();
             allowed.any(|allowed| allowed.as_os_str() == name)
@@ -153,7 +217,17 @@ impl GateReport {
             } = result;
             let mut add =
                 |kind, text| problems.push(Problem::new(kind, name, text, Some(&trial.id)));
-            let is_allowed = trial.verdict.is_some() && may_prove_nothing(name);
+            let is_allowed =
+                result.is_replaced || trial.verdict.is_some() && may_prove_nothing(name);
+            if trial.verdict == Some(Verdict::Violated)
+                && trial.is_incomplete
+                && !is_allowed
+                && !is_blocked
+            {
+                let text = "a known finding cut it short, so it proves nothing about other bugs: fix that finding, or \
+                            list the plan in `inconclusive`";
+                add(ProblemKind::Inconclusive, text.to_owned());
+            }
             if !trial.is_decided() && !is_allowed {
                 let why = trial.note.failed.clone().or(trial.lacks.clone());
                 let why = why.unwrap_or_else(|| "it proves nothing".to_owned());
@@ -178,7 +252,11 @@ impl GateReport {
             let name = named.to_string();
             problems.push(Problem::new(ProblemKind::Inconclusive, &name, text, None));
         }
-        if problems.is_empty() && !done.iter().any(|one| one.trial.is_decided()) {
+        if problems.is_empty()
+            && !done
+                .iter()
+                .any(|one| one.trial.is_decided() && !one.trial.is_incomplete)
+        {
             let (name, text) = ("all trials", "none of them proved anything");
             problems.push(Problem::new(ProblemKind::Inconclusive, name, text, None));
         }
@@ -206,7 +284,9 @@ impl GateReport {
                 .collect(),
             problems,
             accepted: findings.accepted.iter().map(|one| one.id.clone()).collect(),
+            warnings: Vec::from_iter(findings.warning()),
             accepted_because: findings.accepted,
+            compared,
             trials,
         }
     }
@@ -235,11 +315,14 @@ struct GateFindings {
     accepted_by_trial: BTreeMap<String, Vec<String>>,
     /// Trials with findings that are not accepted.
     open: BTreeSet<String>,
+    /// The findings that are not accepted.
+    problems: Vec<Problem>,
+    /// The IDs of entries that accepted a finding without naming circumstances.
+    broad: BTreeSet<String>,
 }
 
 impl GateFindings {
-    /// Adds findings that are not accepted to the problems.
-    fn of(done: &[GateResult], known: &KnownFindings, problems: &mut Vec<Problem>) -> Self {
+    fn of(done: &[GateResult], known: &KnownFindings) -> Self {
         let today = clock::local().date();
         let mut found = GateFindings::default();
         for (finding, entry) in known.findings(done.iter().map(|one| &one.trial)) {
@@ -247,24 +330,48 @@ impl GateFindings {
                 Some(known) => found.accept(finding, known),
                 None => {
                     found.open.extend(finding.trials.iter().cloned());
-                    problems.push(open_finding(&finding, entry));
+                    found.problems.push(open_finding(&finding, entry));
                 }
-            }
-        }
-        for result in done {
-            let id = &result.trial.id;
-            let is_told = found.open.contains(id) || found.accepted_by_trial.contains_key(id);
-            if result.trial.verdict == Some(Verdict::Violated) && !is_told {
-                let text =
-                    "it is violated, and none of the findings says by what: look at its report";
-                let kind = ProblemKind::Finding;
-                problems.push(Problem::new(kind, &result.name, text, Some(id)));
             }
         }
         found
     }
 
+    /// Returns a problem for each violated trial that no finding explains.
+    fn unexplained(&self, done: &[GateResult]) -> impl Iterator<Item = Problem> {
+        let violated = done
+            .iter()
+            .filter(|result| result.trial.verdict == Some(Verdict::Violated));
+        violated
+            .filter(|result| {
+                !self.open.contains(&result.trial.id)
+                    && !self.accepted_by_trial.contains_key(&result.trial.id)
+            })
+            .map(|result| {
+                let text = "it has a violation that no finding explains: see its report";
+                Problem::new(
+                    ProblemKind::Finding,
+                    &result.name,
+                    text,
+                    Some(&result.trial.id),
+                )
+            })
+    }
+
+    fn warning(&self) -> Option<String> {
+        let ids = Vec::from_iter(self.broad.iter().map(String::as_str)).join(", ");
+        (!ids.is_empty()).then(|| {
+            format!(
+                "These accepted findings have no `circumstances`, so they also accept other bugs with the same \
+                 symptom: {ids}. Delete their entries, and run `keyquake findings accept` again."
+            )
+        })
+    }
+
     fn accept(&mut self, finding: TrackedFinding, known: &KnownFinding) {
+        if known.circumstances.is_none() {
+            self.broad.insert(known.id.clone());
+        }
         for trial in finding.trials {
             let of_trial = self.accepted_by_trial.entry(trial).or_default();
             of_trial.push(finding.id.clone());
@@ -288,172 +395,73 @@ impl GateFindings {
     }
 }
 
+/// Adds the violated trials that were never compared, for example because their shard was killed.
+fn with_uncompared(plans: &[PlanSamples], done: &[GateResult]) -> Vec<PlanSamples> {
+    let mut plans = plans.to_vec();
+    for result in done
+        .iter()
+        .filter(|result| !result.trial.sightings.is_empty())
+    {
+        let mut samples = plans.iter().flat_map(|plan| &plan.candidate);
+        if samples.any(|sample| sample.run == result.trial.id) {
+            continue;
+        }
+        let sample = BuildSample::of(&result.trial);
+        match plans.iter_mut().find(|plan| plan.plan == result.plan) {
+            Some(plan) => plan.candidate.extend(sample),
+            None => plans.push(PlanSamples {
+                name: result.name.clone(),
+                plan: result.plan.clone(),
+                candidate: Vec::from_iter(sample),
+                ..PlanSamples::default()
+            }),
+        }
+    }
+    plans
+}
+
+/// Returns `None` if the finding does not block the release.
+fn compared_problem(finding: &ComparedFinding, rules: &GateRules, advice: &str) -> Option<Problem> {
+    let (kind, result, details) = match finding.result {
+        ComparisonResult::Regression => (
+            ProblemKind::Regression,
+            "Regression",
+            format!("Observed: {}", finding.observed),
+        ),
+        _ if finding.is_accepted => return None,
+        ComparisonResult::Undecided => (
+            ProblemKind::Undecided,
+            "Undecided",
+            finding.failure.clone().unwrap_or_else(|| advice.to_owned()),
+        ),
+        ComparisonResult::PreExisting if rules.block_pre_existing => (
+            ProblemKind::Finding,
+            "Pre-existing",
+            "It is not accepted, and `block-pre-existing` is set".to_owned(),
+        ),
+        ComparisonResult::PreExisting => return None,
+    };
+    let text = format!(
+        "{result}: {} ({}). {}. {details}",
+        finding.headline(),
+        finding.severity,
+        finding.evidence()
+    );
+    Some(Problem::new(kind, &finding.id, text, Some(&finding.run)))
+}
+
 fn open_finding(finding: &TrackedFinding, entry: Option<&KnownFinding>) -> Problem {
     let until = entry.and_then(|known| known.until);
     let passed = until.map(|until| format!("accepted until {until} only"));
     let but = passed.map_or(String::new(), |but| format!("{but}; "));
     let sighting = &finding.sighting;
     let text = format!(
-        "{but}{} {}: {}",
-        sighting.invariant, sighting.anomaly, sighting.explanation
+        "{but}{} ({}). {} {}: {}",
+        finding.title, finding.severity, sighting.invariant, sighting.anomaly, sighting.explanation
     );
     let run = Some(&*finding.shortest);
     Problem::new(ProblemKind::Finding, &finding.id, text, run)
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::campaign::file::CampaignFile;
-    use crate::findings::known::KnownFinding;
-    use crate::findings::tracked::tests::{signature, trial};
-
-    fn result(name: &str, verdict: Verdict, found: &[&str], median_ms: f64) -> GateResult {
-        let mut trial = trial(name, found);
-        trial.verdict = Some(verdict);
-        GateResult {
-            name: name.to_owned(),
-            plan: String::new(),
-            trial,
-            speed: Some(Speed {
-                operations_per_s: 100.0,
-                median_ms,
-                p99_ms: 100.0,
-                recovery_s: 1.0,
-            }),
-        }
-    }
-
-    fn report(done: &[GateResult], rules: &GateRules, baseline: &Baseline) -> GateReport {
-        let known = KnownFindings::default();
-        let (untried, began) = (Untried::default(), Timestamp::UNIX_EPOCH);
-        GateReport::of(done, &[], rules, baseline, &known, &untried, began)
-    }
-
-    #[test]
-    fn a_build_passes_if_nothing_stands_against_it() {
-        let rules = GateRules::default();
-        let fine = [
-            result("a", Verdict::Valid, &[], 10.0),
-            result("b", Verdict::Valid, &[], 10.0),
-        ];
-        let first = report(&fine, &rules, &Baseline::default());
-        assert_eq!(
-            (first.verdict, &first.problems[..]),
-            (Verdict::Valid, &[][..])
-        );
-        let baseline = first.baseline();
-
-        let problems = |done: &[GateResult], rules: &GateRules| {
-            let report = report(done, rules, &baseline);
-            let problems = report.problems.into_iter().map(|one| (one.kind, one.name));
-            (report.verdict, problems.collect::<Vec<_>>())
-        };
-        let named = |kind, name: &str| vec![(kind, name.to_owned())];
-        let slow = [fine[0].clone(), result("b", Verdict::Valid, &[], 90.0)];
-        assert_eq!(
-            problems(&slow, &rules),
-            (Verdict::Violated, named(ProblemKind::Slower, "b"))
-        );
-        assert_eq!(
-            problems(&fine[..1], &rules),
-            (Verdict::Violated, named(ProblemKind::Missing, "b"))
-        );
-        let unproven = [
-            fine[0].clone(),
-            result("b", Verdict::Inconclusive, &[], 10.0),
-        ];
-        assert_eq!(
-            problems(&unproven, &rules),
-            (Verdict::Inconclusive, named(ProblemKind::Inconclusive, "b"))
-        );
-        let allowing = GateRules {
-            inconclusive: vec!["b".into()],
-            ..GateRules::default()
-        };
-        assert_eq!(problems(&unproven, &allowing), (Verdict::Valid, Vec::new()));
-        let broken = [
-            fine[0].clone(),
-            result("b", Verdict::Violated, &["lost"], 10.0),
-        ];
-        let (verdict, found) = problems(&broken, &rules);
-        assert_eq!(
-            (verdict, found[0].0),
-            (Verdict::Violated, ProblemKind::Finding)
-        );
-    }
-
-    #[test]
-    fn a_new_finding_beside_an_accepted_one_keeps_a_build_back() {
-        let known = KnownFindings {
-            format: 1,
-            findings: vec![KnownFinding {
-                id: signature("slow").id(),
-                symptoms: vec![signature("late").id()],
-                because: "issue 123".to_owned(),
-                ..KnownFinding::default()
-            }],
-        };
-        let verdict = |found: &[&str]| {
-            let done = [
-                result("a", Verdict::Violated, found, 10.0),
-                result("b", Verdict::Violated, found, 10.0),
-            ];
-            let (rules, baseline) = (GateRules::default(), Baseline::default());
-            let (untried, began) = (Untried::default(), Timestamp::UNIX_EPOCH);
-            let report = GateReport::of(&done, &[], &rules, &baseline, &known, &untried, began);
-            let accepted = &report.accepted_because;
-            assert!(accepted.iter().all(|one| one.because == "issue 123"));
-            report.verdict
-        };
-        assert_eq!(verdict(&["slow", "late"]), Verdict::Valid);
-        assert_eq!(
-            verdict(&["slow", "late", "DUR lost-write"]),
-            Verdict::Violated
-        );
-    }
-
-    #[test]
-    fn a_gate_that_proves_nothing_does_not_pass() {
-        let allowing = GateRules {
-            inconclusive: vec!["a".into(), RANDOM.into()],
-            ..GateRules::default()
-        };
-        let verdict = |done: &[GateResult]| report(done, &allowing, &Baseline::default()).verdict;
-        let fine = result("b", Verdict::Valid, &[], 10.0);
-        let unproven = result("a", Verdict::Inconclusive, &[], 10.0);
-        assert_eq!(verdict(&[fine.clone(), unproven.clone()]), Verdict::Valid);
-        assert_eq!(
-            verdict(std::slice::from_ref(&unproven)),
-            Verdict::Inconclusive
-        );
-        assert_eq!(verdict(&[]), Verdict::Inconclusive);
-        // An allowed plan may be inconclusive, but it has to run.
-        let mut failed = unproven;
-        failed.trial.verdict = None;
-        assert_eq!(verdict(&[fine.clone(), failed]), Verdict::Inconclusive);
-        // A violation that no finding tells of is no pass either.
-        let silent = result("c", Verdict::Violated, &[], 10.0);
-        assert_eq!(verdict(&[fine, silent]), Verdict::Violated);
-    }
-
-    #[test]
-    fn what_the_file_names_has_to_be_tried() {
-        let text = "format = 1\n[combine]\nfaults = [\"slow-cpu\"]\n";
-        let untried = Untried::drawn(&CampaignFile::parse(text).unwrap());
-        let done = [result(RANDOM, Verdict::Valid, &[], 10.0)];
-        let report = |rules: &GateRules| {
-            let (known, baseline) = (KnownFindings::default(), Baseline::default());
-            let began = Timestamp::UNIX_EPOCH;
-            GateReport::of(&done, &[], rules, &baseline, &known, &untried, began)
-        };
-        let strict = report(&GateRules::default());
-        assert_eq!(strict.verdict, Verdict::Inconclusive);
-        assert_eq!(strict.problems[0].name, "fault slow-cpu");
-        let allowing = GateRules {
-            inconclusive: vec![RANDOM.into()],
-            ..GateRules::default()
-        };
-        assert_eq!(report(&allowing).verdict, Verdict::Valid);
-    }
-}
+mod tests;

@@ -19,6 +19,9 @@ pub struct GateResult {
     pub plan: String,
     pub trial: TrialRecord,
     pub speed: Option<Speed>,
+    /// Whether another random trial was run instead, because this one is incomplete.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_replaced: bool,
 }
 
 /// A digest that is the same on all machines.

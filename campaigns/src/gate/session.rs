@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::baseline::Baseline;
+use super::previous::samples::PlanSamples;
 use super::result::GateResult;
 use crate::campaign::named::Untried;
 use crate::share::kind::JobKind;
@@ -22,6 +23,9 @@ pub struct GateWork {
     pub missing: Vec<(String, String)>,
     /// The words of the gate file that none of its random trials has tried.
     pub untried: Untried,
+    /// The comparisons of its violated plans with the previous release.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub compared: Vec<PlanSamples>,
 }
 
 /// The whole gate.
@@ -40,6 +44,11 @@ pub struct GateOutline {
     /// Plans that may prove nothing.
     pub inconclusive: Vec<PathBuf>,
     pub baseline: Baseline,
+    /// The programs and images of the previous release with their digests.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub previous: Vec<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub block_pre_existing: bool,
 }
 
 impl GateOutline {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use keyquake_check::JudgedRun;
-use keyquake_plan::Plan;
+use keyquake_plan::{Plan, Programs};
 use keyquake_runner::{RunError, RunErrorKind, RunOptions};
 
 use super::progress::TrialProgress;
@@ -64,6 +64,11 @@ pub trait TrialQueue {
     /// Takes back a trial that needed the machine to itself, and was stopped before it began.
     fn take_back(&mut self, _trial: Trial<Self::About>) {}
 
+    /// Returns the binaries or images of a trial, if they are not those of the command.
+    fn programs(_trial: &Trial<Self::About>) -> Option<&Programs> {
+        None
+    }
+
     /// Reads the result from the run, on the trial's own thread.
     fn examine(trial: &Trial<Self::About>, ended: EndedTrial) -> Self::Result;
 
@@ -94,6 +99,7 @@ pub fn run_all<Q: TrialQueue>(
             let shown = progress.begin(Q::name(&trial));
             let options = RunOptions {
                 observer: shown.clone(),
+                programs: Q::programs(&trial).unwrap_or(&options.programs).clone(),
                 ..options.clone()
             };
             let run = move || {

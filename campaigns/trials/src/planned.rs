@@ -18,6 +18,11 @@ impl<T> PlannedTrials<T> {
         }
     }
 
+    /// Adds a trial that may run concurrently with others.
+    pub fn push(&mut self, trial: Trial<T>) {
+        self.waiting.push_back(trial);
+    }
+
     /// Lets a trial run again with the machine to itself, after all others.
     pub fn repeat(&mut self, trial: Trial<T>) {
         self.repeated.push_back(trial);

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use keyquake_findings::{FindingContext, Sighting, Signature, defects};
+use keyquake_invariants::Invariant;
 use keyquake_judge::{Judgement, Verdict};
 use keyquake_plan::Plan;
 use keyquake_results::{RunFolder, Runs};
@@ -43,6 +44,10 @@ pub fn read_trial(folder: &RunFolder) -> anyhow::Result<Option<TrialRecord>> {
         builds: programs.chain(images).collect(),
         verdict: judged.map(|judgement| judgement.verdict),
         lacks: judged.and_then(lacks),
+        is_incomplete: run.ended_early.is_some()
+            || judged
+                .and_then(|judgement| judgement.invariant(Invariant::SelfNonempty))
+                .is_some_and(|one| one.verdict == Verdict::Inconclusive),
         features: features(&plan),
         tried: context.map(|context| tried(&plan, &context.timeline.effective())),
         sightings: judged.map_or(Vec::new(), |judgement| {

@@ -86,6 +86,10 @@ pub struct TrialRecord {
     pub verdict: Option<Verdict>,
     /// The reason for an inconclusive verdict.
     pub lacks: Option<String>,
+    /// Whether it ended early, completed too few operations, or had a fault without effect. Its findings count, but the
+    /// absence of others proves nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_incomplete: bool,
     /// The features of its plan.
     pub features: Features,
     /// The features that took effect; `None` if that is not known.
@@ -174,9 +178,9 @@ impl TrialRecord {
         (self.is_decided() && self.note.counts).then_some(tried)
     }
 
-    /// Whether its findings are named by their cause. Records of earlier versions have other names.
+    /// Whether its findings are named by their cause, and have circumstances. Records of earlier versions don't.
     pub fn names_causes(&self) -> bool {
-        self.sightings.iter().all(|one| one.former.is_some())
+        self.sightings.iter().all(|one| !one.violations.is_empty())
     }
 }
 

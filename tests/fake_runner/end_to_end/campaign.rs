@@ -48,8 +48,9 @@ pub fn a_bug_is_one_finding_until_it_is_accepted(cli: &impl Cli) {
     let report = cli.run(&format!("findings show {id} --markdown"));
     assert_eq!(report.code, 0);
     for part in [
-        "# ENC-KEYS-SECRET",
-        "**Expected.**",
+        "# Unwrapped key on disk",
+        "**Severity:** exposure",
+        "[ENC-KEYS-SECRET]",
         "bugs = [\"kek-in-log\"]",
     ] {
         assert_contains(&report.stdout, part);

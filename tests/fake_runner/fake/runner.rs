@@ -121,8 +121,9 @@ impl Elsewhere for FakeRunner {
             return Err(error(RunErrorKind::Stopped, "the trial was stopped"));
         }
         let outcome = self.script.lock().expect("no panic").pop_front();
+        let of_binary = recording_of_binary(options);
         let recording = match outcome.unwrap_or(Outcome::ByPlan) {
-            Outcome::ByPlan => recording_for(plan),
+            Outcome::ByPlan => of_binary.as_deref().unwrap_or(recording_for(plan)),
             Outcome::Pause => panic!("a pause must precede the start of a trial"),
             Outcome::Valid => valid_recording(plan),
             Outcome::Inconclusive => "inconclusive",
@@ -131,6 +132,15 @@ impl Elsewhere for FakeRunner {
         let run = self.store(recording, plan, started, options);
         Ok(run.expect("the recording can be stored"))
     }
+}
+
+/// A fake binary is a text file whose first line names its recording.
+fn recording_of_binary(options: &RunOptions) -> Option<String> {
+    let text = fs::read_to_string(options.programs.files(false).other?).ok()?;
+    text.lines()
+        .next()?
+        .strip_prefix("recording ")
+        .map(str::to_owned)
 }
 
 /// Returns the recording of the plan's seeded bug if the plan triggers that bug, and a valid one otherwise.

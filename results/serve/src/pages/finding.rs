@@ -1,7 +1,7 @@
 //! A finding: its history, the releases that show it, the smallest plan, commands, a bug report, log lines.
 
 use keyquake_campaigns::campaign::bug_report;
-use keyquake_results::meaning;
+use keyquake_campaigns::findings::evidence::{finding_of, observed};
 use maud::{Markup, html};
 
 use super::super::layout::{Page, command, minute, up};
@@ -34,17 +34,20 @@ pub fn page(site: &Site, overview: &Overview, id: &str) -> anyhow::Result<Option
 fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>) -> Markup {
     let finding = &one.listed.finding;
     let sighting = &finding.sighting;
+    let explanation = shortest.map_or_else(
+        || sighting.explanation.clone(),
+        |open| observed(&open.run.folder, sighting),
+    );
     let plan = shortest.and_then(|open| open.run.folder.read_plan().ok());
     html! {
         header {
             h1 { "Finding " (finding.id) }
             div.banner.violated {
-                p.word { (finding.signature) }
-                p { (sighting.invariant) " " (sighting.anomaly) ": " (sighting.explanation) }
-                @if let Some(said) = &sighting.said { p { "The store's log says: " code { (said) } } }
-                @if let Some(meaning) = meaning(&sighting.invariant) {
-                    p.soft { (sighting.invariant) " holds when " (meaning) "." }
-                }
+                p.word { (finding.title) }
+                p { strong { "Severity: " } (finding.severity) }
+                p { strong { "Expected: " } (sighting.expectation()) }
+                p { strong { "Observed: " } (explanation) }
+                @if let Some(circumstances) = finding.only_seen() { p { "Seen only " (circumstances) "." } }
                 p.soft { (acceptance(one)) }
             }
             dl.figures {
@@ -54,10 +57,12 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
             }
         }
         main {
+            @if let Some(open) = shortest { (evidence(one, open)) }
+            @else if let Some(said) = &sighting.said { h2 { "Log" } pre { (said) } }
             (history(overview, one))
             @if !finding.symptoms.is_empty() {
                 h2 { "What follows from it" }
-                ul { @for symptom in &finding.symptoms { li { (symptom) } } }
+                ul { @for symptom in finding.consequences() { li { (symptom) } } }
             }
             h2 { "Commands" }
             p { "Say how often it comes back, and look for a smaller plan:" }
@@ -73,7 +78,6 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
             }
             @if let Some(plan) = &plan { pre.long tabindex="0" { (plan) } }
             @if let Some(open) = shortest {
-                (logs(one, open))
                 h2 { "Bug report" }
                 p { "One click selects it:" }
                 pre.command.long tabindex="0" { (bug_report::markdown(finding, &open.run.folder)) }
@@ -84,6 +88,25 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
                 p.soft { "And " (more) " before these." }
             }
         }
+    }
+}
+
+/// The counterexample in the smallest trial, and the logs at that time.
+fn evidence(one: &FindingHistory, open: &OpenRun) -> Markup {
+    let sighting = &one.listed.finding.sighting;
+    let finding = open
+        .judgement
+        .as_ref()
+        .and_then(|judgement| finding_of(judgement, sighting));
+    html! {
+        @if let Some(finding) = finding {
+            h2 { "Counterexample" }
+            article.finding {
+                (super::run::evidence_of(open, finding))
+                p.soft { "In run " (run_link(open.run.id(), DEPTH)) "." }
+            }
+        }
+        (logs(one, open))
     }
 }
 

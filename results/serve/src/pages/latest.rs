@@ -1,5 +1,6 @@
 //! The findings of the latest campaign against those of the one before, why trials prove nothing, and what goes on.
 
+use keyquake_findings::shortened;
 use maud::{Markup, html};
 
 use super::super::campaigns::StoredTable;
@@ -85,7 +86,7 @@ fn findings(
             table.rows {
                 thead { tr {
                     th scope="col" { "Finding" }
-                    th scope="col" { "Breaks" }
+                    th scope="col" { "Severity" }
                     th scope="col" { "What was seen" }
                     th scope="col" { "Trials" }
                     th scope="col" { "Before" }
@@ -95,10 +96,10 @@ fn findings(
                         @let sighting = &one.listed.finding.sighting;
                         tr {
                             th scope="row" { (finding_link(one.id(), 0)) }
-                            td { (sighting.invariant) " " (sighting.anomaly) }
+                            td { (one.listed.finding.severity) }
                             td {
-                                strong { (one.listed.finding.signature) } ": "
-                                (sighting.explanation.chars().take(SHOWN).collect::<String>())
+                                strong { (one.listed.finding.title) }
+                                span.meaning { (shortened(&sighting.explanation, SHOWN)) }
                                 (acceptance(one))
                             }
                             td.nowrap data-name="Trials" {

@@ -159,12 +159,6 @@ fn counterexamples(open: &OpenRun, invariants: &[&InvariantVerdict]) -> Markup {
 }
 
 fn counterexample(open: &OpenRun, finding: &Finding) -> Markup {
-    let (info, collected) = (open.run.info.as_ref(), &open.recording.collected);
-    let operations = finding.ops.iter().take(FINDINGS);
-    let operations: Vec<_> = operations
-        .filter_map(|op| Some((op, collected.operation(finding, *op)?)))
-        .collect();
-    let time = |ns: u64| format!("{:.3} s", seconds(ns));
     html! {
         article.finding {
             h3 {
@@ -173,22 +167,30 @@ fn counterexample(open: &OpenRun, finding: &Finding) -> Markup {
                 @if let Some(node) = &finding.location.node { " " span.tag { "on " (node) } }
             }
             p.explanation { (finding.explanation) }
-            @if let Some(said) = &finding.said { pre { (said) } }
-            (keyquake_results::counterexample(info, &collected.counterexample(finding)))
-            @if !operations.is_empty() {
-                ol {
-                    @for (op, one) in operations {
-                        li {
-                            "operation " (op) ": " (time(one.began_ns)) " to "
-                            (one.ending.as_ref().map_or("no answer".to_owned(), |ending| time(ending.time_ns)))
-                            @if let Some(node) = one.node { " on " (node_name(info, node)) }
-                        }
-                    }
+            (evidence_of(open, finding))
+            @if let Some(moment) = moment(open, finding) {
+                a href=(Window::around(moment, open.recording.collected.end_ns).link()) {
+                    "Around " (format!("{:.3} s", seconds(moment)))
                 }
             }
-            @if let Some(moment) = moment(open, finding) {
-                a href=(Window::around(moment, collected.end_ns).link()) { "Around " (time(moment)) }
-            }
+        }
+    }
+}
+
+/// The log line, the operations or the location on disk that show a finding.
+pub(super) fn evidence_of(open: &OpenRun, finding: &Finding) -> Markup {
+    let (info, collected) = (open.run.info.as_ref(), &open.recording.collected);
+    let operations = finding.ops.iter().take(FINDINGS);
+    let operations: Vec<_> = operations
+        .filter_map(|op| collected.operation(finding, *op))
+        .collect();
+    html! {
+        @if let Some(said) = &finding.said { pre { (said) } }
+        (keyquake_results::counterexample(info, &collected.counterexample(finding)))
+        @if !operations.is_empty() {
+            ol { @for one in operations { li.wrap { (one.line(|node| node_name(info, node))) } } }
+        } @else if finding.location.file.is_some() {
+            p.wrap { "Location: " (finding.whereabouts()) }
         }
     }
 }

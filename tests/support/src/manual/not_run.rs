@@ -70,6 +70,10 @@ pub const NOT_RUN: &[(&str, &str)] = &[
         "does not end; `serve` asks for its pages",
     ),
     (
+        "keyquake gate gate.toml --previous-binary ./previous",
+        "it needs two builds; tests/fake_runner/previous_release.rs runs it",
+    ),
+    (
         "keyquake gate gate.toml --save-baseline",
         "the example names no baseline; `gate` writes one",
     ),

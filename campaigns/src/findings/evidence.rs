@@ -1,0 +1,65 @@
+//! Reads the counterexample of a finding from its run.
+
+use elle_rs::history::file::Reader;
+use keyquake_check::object_histories;
+use keyquake_findings::Sighting;
+use keyquake_judge::{Finding, Judgement};
+use keyquake_plan::Plan;
+use keyquake_results::{Collected, RunFolder, node_name};
+
+/// The number of operations that are listed.
+const OPERATIONS: usize = 12;
+
+/// Returns the finding in a verdict that represents an occurrence.
+pub fn finding_of<'a>(judgement: &'a Judgement, sighting: &Sighting) -> Option<&'a Finding> {
+    let findings = &judgement.invariant(&sighting.invariant)?.findings;
+    // The occurrence may have a shortened copy of the explanation.
+    let start = sighting.explanation.trim_end_matches('…');
+    findings
+        .iter()
+        .find(|one| one.anomaly == sighting.anomaly && one.explanation.starts_with(start))
+}
+
+/// Returns the complete explanation of an occurrence, or the shortened one if the run has no verdict any longer.
+pub fn observed(run: &RunFolder, sighting: &Sighting) -> String {
+    let judgement = run.read_verdict().ok();
+    let finding = judgement
+        .as_ref()
+        .and_then(|judgement| finding_of(judgement, sighting));
+    finding
+        .map_or(&sighting.explanation, |finding| &finding.explanation)
+        .clone()
+}
+
+/// Returns one line for each operation of the counterexample, or else its location on disk. Returns nothing if the
+/// run's data was deleted.
+pub fn evidence(run: &RunFolder, sighting: &Sighting) -> Vec<String> {
+    read(run, sighting).unwrap_or_default()
+}
+
+fn read(run: &RunFolder, sighting: &Sighting) -> Option<Vec<String>> {
+    let judgement = run.read_verdict().ok()?;
+    let finding = finding_of(&judgement, sighting)?;
+    if finding.ops.is_empty() {
+        return finding
+            .location
+            .file
+            .as_ref()
+            .map(|_| vec![finding.whereabouts()]);
+    }
+    let plan = Plan::parse(&run.read_plan().ok()?).ok()?;
+    let events = Reader::open(&run.history()).ok()?.map_while(Result::ok);
+    let wanted = finding
+        .ops
+        .iter()
+        .take(OPERATIONS)
+        .map(|index| (finding, *index));
+    let collected = Collected::read(events, &object_histories(run, &plan), wanted.clone(), None);
+    let info = run.read_run().ok();
+    let operations = wanted.filter_map(|(finding, index)| collected.operation(finding, index));
+    Some(
+        operations
+            .map(|one| one.line(|node| node_name(info.as_ref(), node)))
+            .collect(),
+    )
+}

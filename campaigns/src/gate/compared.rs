@@ -1,0 +1,91 @@
+//! The part of a gate's report that compares findings with the previous release.
+
+use keyquake_findings::{Circumstances, Severity};
+use keyquake_trials::clock;
+use serde::Serialize;
+
+use super::previous::decision::{ComparisonResult, Decision, Occurrences, decisions};
+use super::previous::samples::PlanSamples;
+use crate::findings::known::KnownFindings;
+
+/// A finding of the candidate, with the worst result among its violations and plans.
+#[derive(Clone, Debug, Serialize)]
+pub struct ComparedFinding {
+    pub id: String,
+    pub title: String,
+    pub severity: Severity,
+    pub observed: String,
+    pub circumstances: Circumstances,
+    pub result: ComparisonResult,
+    pub is_accepted: bool,
+    pub plan: String,
+    /// A run of the candidate that shows it.
+    pub run: String,
+    pub candidate: Occurrences,
+    pub previous: Occurrences,
+    /// Why the plan was given up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
+}
+
+/// Returns the compared findings: regressions first, and then by severity.
+pub fn compared(plans: &[PlanSamples], known: &KnownFindings) -> Vec<ComparedFinding> {
+    let today = clock::local().date();
+    // As in a gate without a comparison, a timing-related finding needs more than a few trials on a busy host.
+    let counts = |one: &Decision<'_>| one.result != ComparisonResult::Undecided || !one.may_be_load;
+    let finding = |one: Decision<'_>| ComparedFinding {
+        id: one.sighting.signature.id(),
+        title: one.sighting.title(),
+        severity: one.sighting.severity(),
+        observed: one.sighting.explanation.clone(),
+        circumstances: one.violation.circumstances.clone(),
+        result: one.result,
+        is_accepted: known.accepts(one.sighting, &one.sample.sightings, today),
+        plan: one.plan.name.clone(),
+        run: one.sample.run.clone(),
+        candidate: one.candidate,
+        previous: one.previous,
+        failure: one.plan.failure.clone(),
+    };
+    let mut all: Vec<ComparedFinding> = decisions(plans)
+        .into_iter()
+        .filter(counts)
+        .map(finding)
+        .collect();
+    all.sort_by_key(|one| (std::cmp::Reverse(one.result), one.severity, one.is_accepted));
+    // An accepted line must not hide an occurrence that is not accepted.
+    let mut seen = std::collections::BTreeSet::new();
+    all.retain(|one| seen.insert((one.id.clone(), one.is_accepted)));
+    all
+}
+
+impl ComparedFinding {
+    /// Returns the title with the circumstances.
+    pub fn headline(&self) -> String {
+        let circumstances = self.circumstances.iter().map(|one| format!(", {one}"));
+        format!("{}{}", self.title, String::from_iter(circumstances))
+    }
+
+    /// Whether the previous release has shown it only under another plan.
+    pub fn is_known_from_another_plan(&self) -> bool {
+        self.previous.shown == 0 && self.result == ComparisonResult::PreExisting
+    }
+
+    /// Returns the evidence for its result as a sentence.
+    pub fn evidence(&self) -> String {
+        let (candidate, previous) = (self.candidate, self.previous);
+        let mut text = format!(
+            "It appeared in {} of {} trials on the candidate, and in {} of {} on the previous release",
+            candidate.shown, candidate.trials, previous.shown, previous.trials
+        );
+        if previous.shown > 0 && candidate.median_extent != previous.median_extent {
+            text += &format!(
+                " (median extent {}, previously {})",
+                candidate.median_extent, previous.median_extent
+            );
+        } else if self.is_known_from_another_plan() {
+            text += ", which has it under another plan";
+        }
+        text
+    }
+}

@@ -1,0 +1,76 @@
+//! Stores the samples of a build by its digest, so that a later gate continues where this one stopped.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use keyquake_docker::ImageSource;
+use keyquake_findings::stable_hash;
+use keyquake_plan::Programs;
+use keyquake_runner::with_causes;
+use keyquake_trials::programs::digests;
+use keyquake_trials::progress::warn;
+
+use super::samples::BuildSample;
+
+/// The directory of all caches, below the results.
+const DIRECTORY: &str = ".gate-cache";
+
+/// The samples of one build, in one file per plan.
+#[derive(PartialEq, Eq)]
+pub struct SampleCache {
+    directory: PathBuf,
+}
+
+impl SampleCache {
+    /// Returns `None` if the build has no digest: a binary from the `PATH` or an image tag can change at any time.
+    pub fn of(results: &Path, programs: &Programs) -> anyhow::Result<Option<SampleCache>> {
+        let mut digests = digests(programs)?;
+        let is_tag = |source: &ImageSource| matches!(source, ImageSource::Named(name) if !name.contains("sha256:"));
+        if digests.is_empty() || programs.all().any(|(_, source)| is_tag(source)) {
+            return Ok(None);
+        }
+        digests.sort();
+        // Another version of keyquake may find other violations.
+        digests.push(env!("CARGO_PKG_VERSION").to_owned());
+        let key = stable_hash(digests.join("\n").as_bytes());
+        let directory = results.join(DIRECTORY).join(format!("{key:016x}"));
+        Ok(Some(SampleCache { directory }))
+    }
+
+    /// Returns the samples of a plan. An unreadable file only costs time, so it is a warning.
+    pub fn read(&self, plan: &str) -> Vec<BuildSample> {
+        let path = self.path(plan);
+        let samples = match fs::read(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Vec::new(),
+            Err(error) => Err(error.to_string()),
+            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| error.to_string()),
+        };
+        samples.unwrap_or_else(|error| {
+            warn(format_args!(
+                "failed to read {}: {error}; its trials run again",
+                path.display()
+            ));
+            Vec::new()
+        })
+    }
+
+    /// Replaces the samples of a plan, or prints a warning.
+    pub fn write(&self, plan: &str, samples: &[BuildSample]) {
+        let path = self.path(plan);
+        let write = || {
+            let temporary = path.with_extension("part");
+            fs::create_dir_all(&self.directory)?;
+            fs::write(&temporary, serde_json::to_vec(samples)?)?;
+            fs::rename(&temporary, &path)
+        };
+        if let Err(error) = write().with_context(|| format!("failed to write {}", path.display())) {
+            warn(with_causes(&error));
+        }
+    }
+
+    fn path(&self, plan: &str) -> PathBuf {
+        self.directory.join(format!("{plan}.json"))
+    }
+}

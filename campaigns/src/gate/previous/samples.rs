@@ -1,0 +1,59 @@
+//! The results of one plan on the candidate and on the previous release.
+
+use keyquake_findings::{Sighting, Violation};
+use keyquake_trials::TrialRecord;
+use serde::{Deserialize, Serialize};
+
+/// The findings of one trial that was valid or violated.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct BuildSample {
+    pub run: String,
+    /// Whether other trials ran concurrently, which may explain timing-related findings.
+    pub was_concurrent: bool,
+    pub sightings: Vec<Sighting>,
+}
+
+impl BuildSample {
+    /// Returns `None` for a trial that proves nothing.
+    pub fn of(trial: &TrialRecord) -> Option<BuildSample> {
+        trial.is_decided().then(|| BuildSample {
+            run: trial.id.clone(),
+            was_concurrent: trial.note.side_by_side > 1,
+            sightings: trial.sightings.clone(),
+        })
+    }
+
+    /// Returns all violations, including consequences: accepting or explaining a cause must not hide a new effect.
+    pub fn violations(&self) -> impl Iterator<Item = (&Sighting, &Violation)> {
+        let all = self.sightings.iter().flat_map(Sighting::with_consequences);
+        all.flat_map(|sighting| {
+            sighting
+                .violations
+                .iter()
+                .map(move |violation| (sighting, violation))
+        })
+    }
+
+    /// Returns the extent to which this trial shows a violation, or 0.
+    pub fn extent(&self, violation: &Violation) -> u64 {
+        let all = self.violations().map(|(_, one)| one);
+        all.filter(|one| one.covers(violation))
+            .map(|one| one.extent)
+            .sum()
+    }
+}
+
+/// The samples of one plan, oldest first.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct PlanSamples {
+    /// The plan's name in the gate.
+    pub name: String,
+    /// The plan's digest.
+    pub plan: String,
+    pub candidate: Vec<BuildSample>,
+    pub previous: Vec<BuildSample>,
+    /// Whether both builds have the same digest, so that `previous` is not needed.
+    pub is_same_build: bool,
+    /// Why the plan was given up, if its trials kept proving nothing.
+    pub failure: Option<String>,
+}

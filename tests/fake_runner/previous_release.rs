@@ -1,0 +1,147 @@
+//! `keyquake gate` with a previous release, and the acceptance of findings.
+
+use serde_json::Value;
+
+use crate::end_to_end::gate::{add_plan, problems};
+use crate::end_to_end::{Cli, array, assert_contains, string};
+use crate::fake::Outcome;
+use crate::fake_cli::FakeCli;
+
+const GATE: &str = "gate gate.toml --previous-binary old --json";
+const ACCEPT_ALL: &str = "findings accept --all --because issue-1 --known known.toml";
+const LEAK: &str = "F-r2r9";
+
+/// Writes a gate with two plans, and two builds that produce these recordings.
+fn write_gate(cli: &FakeCli, candidate: &str, previous: &str, rules: &str) {
+    cli.write("new", &format!("recording {candidate}\nnew\n"));
+    cli.write("old", &format!("recording {previous}\nold\n"));
+    let a = add_plan(cli, "a.toml", "matrix/nothing-happens.toml", None);
+    let b = add_plan(cli, "b.toml", "matrix/values-sealed.toml", None);
+    let head = "format = 1\nbinary = [\"new\"]\nknown = \"known.toml\"";
+    cli.write("gate.toml", &format!("{head}\n[gate]\n{rules}\n{a}{b}"));
+}
+
+fn results(report: &Value) -> Vec<(&str, &str)> {
+    let compared = array(&report["compared"]).iter();
+    compared
+        .map(|one| (string(&one["id"]), string(&one["result"])))
+        .collect()
+}
+
+pub fn a_regression_blocks_even_if_it_is_accepted(cli: &FakeCli) {
+    write_gate(cli, "cleartext-values", "valid", "");
+    assert_eq!(cli.run("gate gate.toml").code, 1);
+    assert_eq!(cli.run(ACCEPT_ALL).code, 0);
+    assert_eq!(cli.run("gate gate.toml").code, 0);
+
+    let gate = cli.run(GATE);
+    assert_eq!(gate.code, 1);
+    let report = gate.json();
+    assert_eq!(problems(&report), [("regression", LEAK)]);
+    assert_eq!(report["compared"][0]["previous"]["shown"], 0);
+    assert_contains(
+        &cli.read("runs/gate/junit.xml"),
+        "Regression: Plaintext values on disk",
+    );
+}
+
+pub fn a_pre_existing_finding_blocks_only_on_request(cli: &FakeCli) {
+    write_gate(cli, "cleartext-values", "cleartext-values", "");
+    let gate = cli.run(GATE);
+    assert_eq!(gate.code, 0);
+    assert_eq!(results(&gate.json()), [(LEAK, "pre-existing")]);
+    assert_contains(&gate.stderr, "on the previous release is violated");
+
+    // The next candidate finds the results of the previous release in the cache.
+    write_gate(
+        cli,
+        "cleartext-values",
+        "cleartext-values",
+        "block-pre-existing = true",
+    );
+    cli.write("new", "recording cleartext-values\nnewer\n");
+    let gate = cli.run(&format!("{GATE} --side-by-side 1"));
+    assert_eq!(gate.code, 1);
+    assert_eq!(problems(&gate.json()), [("finding", LEAK)]);
+    assert!(
+        !gate.stderr.contains("on the previous release is"),
+        "{}",
+        gate.stderr
+    );
+    assert_eq!(cli.run(ACCEPT_ALL).code, 0);
+    assert_eq!(cli.run(GATE).code, 0);
+}
+
+pub fn an_undecided_comparison_can_be_continued(cli: &FakeCli) {
+    write_gate(cli, "cleartext-values", "valid", "limit = \"2m\"");
+    let gate = cli.run(GATE);
+    assert_eq!(gate.code, 3);
+    let report = gate.json();
+    assert_eq!(problems(&report), [("undecided", LEAK)]);
+    let command = string(&report["command"]);
+    assert!(string(&report["problems"][0]["text"]).ends_with(command));
+
+    // Two lucky trials must not make the gate forget the violation.
+    let line = command.strip_prefix("keyquake ").expect("a command");
+    let mut codes = vec![cli.run_scripted(line, &[Outcome::Valid; 2]).code];
+    while codes.last() == Some(&3) && codes.len() < 5 {
+        codes.push(cli.run(line).code);
+    }
+    assert_eq!(codes.last(), Some(&1), "{codes:?}");
+}
+
+pub fn a_previous_release_that_cannot_run_decides_nothing(cli: &FakeCli) {
+    write_gate(cli, "cleartext-values", "inconclusive", "");
+    let gate = cli.run(GATE);
+    assert_eq!(gate.code, 3);
+    assert_contains(
+        string(&gate.json()["problems"][0]["text"]),
+        "proved nothing 3 times",
+    );
+    assert_eq!(cli.run(ACCEPT_ALL).code, 0);
+    assert_eq!(cli.run(GATE).code, 0);
+
+    let missing = cli.run("gate gate.toml --previous-binary missing");
+    assert_eq!(missing.code, 2);
+    assert_contains(&missing.stderr, "the previous release can't be used");
+}
+
+pub fn shards_compare_their_own_plans(cli: &FakeCli) {
+    for (job, previous, code, result) in [
+        ("same", "cleartext-values", 0, "pre-existing"),
+        ("worse", "valid", 1, "regression"),
+    ] {
+        write_gate(cli, "cleartext-values", previous, "");
+        for shard in ["1/2", "2/2"] {
+            assert_eq!(
+                cli.run(&format!("{GATE} --shard {shard} --share share --job {job}"))
+                    .code,
+                code
+            );
+        }
+        let merged = cli.run(&format!("merge share --results merged --job {job} --json"));
+        assert_eq!(merged.code, code);
+        assert_eq!(results(&merged.json()), [(LEAK, result)]);
+    }
+}
+
+pub fn an_incomplete_random_trial_is_replaced(cli: &FakeCli) {
+    cli.write("gate.toml", "format = 1\n[gate]\nrandom = 1\n");
+    let line = "gate gate.toml --json --side-by-side 1";
+    let gate = cli.run_scripted(line, &[Outcome::Inconclusive]);
+    assert_eq!(gate.code, 0);
+    assert_eq!(array(&gate.json()["trials"]).len(), 2);
+    assert_eq!(cli.run_scripted(line, &[Outcome::Inconclusive; 4]).code, 3);
+}
+
+pub fn all_findings_can_be_accepted_twice(cli: &FakeCli) {
+    write_gate(cli, "epoch-not-synced", "valid", "");
+    assert_eq!(cli.run("gate gate.toml").code, 1);
+    assert_eq!(cli.run(ACCEPT_ALL).code, 0);
+    let file = cli.read("known.toml");
+    assert_eq!(file.matches("[[finding]]").count(), 2, "{file}");
+    let again = cli.run(ACCEPT_ALL);
+    assert_eq!(again.code, 0);
+    assert_contains(&again.stdout, "is already accepted");
+    assert_eq!(cli.read("known.toml"), file);
+}
