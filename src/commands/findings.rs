@@ -10,6 +10,7 @@ use keyquake_campaigns::findings::store;
 use keyquake_campaigns::findings::tracked::{self, TrackedFinding};
 use keyquake_campaigns::repeat::frequencies;
 use keyquake_campaigns::repeat::kept_plan::{as_comment, write_new};
+use keyquake_findings::Signature;
 use keyquake_judge::Verdict;
 use keyquake_plan::{Must, Plan};
 use keyquake_results::{Runs, counted};
@@ -86,8 +87,15 @@ fn line(finding: &TrackedFinding, known: Option<&KnownFinding>) -> String {
     };
     let trials = counted(finding.trials.len() as u64, "trial");
     let rate = finding.rate * 100.0;
+    // Scripts search this output for the IDs of earlier versions.
+    let former = Vec::from_iter(finding.former.iter().map(Signature::id)).join(", ");
+    let former = if former.is_empty() {
+        former
+    } else {
+        format!("  (earlier IDs: {former})")
+    };
     format!(
-        "{}  {:<12}  {}  ({trials}, {rate:.0} %){accepted}",
+        "{}  {:<12}  {}  ({trials}, {rate:.0} %){accepted}{former}",
         finding.id, finding.severity, finding.title
     )
 }
