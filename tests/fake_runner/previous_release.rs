@@ -73,7 +73,7 @@ pub fn a_pre_existing_finding_blocks_only_on_request(cli: &FakeCli) {
 }
 
 pub fn an_undecided_comparison_can_be_continued(cli: &FakeCli) {
-    write_gate(cli, "cleartext-values", "valid", "limit = \"2m\"");
+    write_gate(cli, "cleartext-values", "valid", "limit = \"70s\"");
     let gate = cli.run(GATE);
     assert_eq!(gate.code, 3);
     let report = gate.json();

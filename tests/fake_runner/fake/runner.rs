@@ -113,7 +113,12 @@ impl Elsewhere for FakeRunner {
             self.pause(plan, options);
         }
         let started = self.clock.timestamp();
-        let key = plan.to_toml().expect("a serializable plan");
+        // Trials of one plan on different builds are not interchangeable.
+        let key = format!(
+            "{}{:?}",
+            plan.to_toml().expect("a serializable plan"),
+            options.programs
+        );
         if !self
             .clock
             .wait_for_end(plan.time + OVERHEAD, &key, &options.stop)
