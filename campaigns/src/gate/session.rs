@@ -44,7 +44,7 @@ pub struct GateOutline {
     /// Plans that may prove nothing.
     pub inconclusive: Vec<PathBuf>,
     pub baseline: Baseline,
-    /// The programs and images of the previous release with their digests.
+    /// The binaries and images of the previous release with their digests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub previous: Vec<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

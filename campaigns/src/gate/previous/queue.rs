@@ -94,7 +94,7 @@ pub struct ComparisonTrial {
     /// The position of the plan in the queue.
     position: usize,
     name: String,
-    /// The programs of the previous release, or `None` for a trial of the candidate.
+    /// The binaries or images of the previous release, or `None` for a trial of the candidate.
     previous: Option<Programs>,
 }
 

@@ -5,7 +5,7 @@ use keyquake_judge::Finding;
 
 use super::{Defect, Kind};
 
-/// Anomalies of a node that lacks its keys: whatever else is wrong there comes of that.
+/// Anomalies of a node that is missing its keys, which explains its other findings.
 pub const WITHOUT_KEYS: [Anomaly; 4] = [
     Anomaly::KeyMissingHere,
     Anomaly::SidecarGone,
@@ -65,7 +65,7 @@ pub fn unify(defects: &mut [Defect<'_>]) {
     }
 }
 
-/// The purpose of a node's file, as far as its name tells: stores name files as they like.
+/// Guesses the purpose of a node's file from its path, because each store has its own layout.
 pub fn kind_of_file(path: &str) -> &'static str {
     const KINDS: [(&str, &str); 9] = [
         ("tmp", "temporary file"),
