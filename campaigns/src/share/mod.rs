@@ -6,6 +6,7 @@
 //! trials. Each command defines the content of its sessions, and how they are merged.
 
 pub mod archive;
+mod credentials;
 mod engine;
 pub mod fetch;
 mod https;
@@ -16,5 +17,6 @@ pub mod place;
 pub mod planned;
 pub mod results;
 pub mod room;
+mod run_queue;
 pub mod session;
 pub mod uploads;

@@ -1,14 +1,16 @@
 //! A place where machines leave their results for each other: a folder, or a bucket of S3.
 
+use std::cell::Cell;
 use std::future::Future;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{env, fs};
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use hyper::body::Bytes;
+use keyquake_trials::progress::warn;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::buffered::BufWriter;
 use object_store::local::LocalFileSystem;
@@ -16,11 +18,15 @@ use object_store::path::Path as Key;
 use object_store::{ObjectStore, ObjectStoreExt, RetryConfig};
 use tokio::io::AsyncWriteExt;
 use tokio::runtime::Runtime;
+use tokio::time::timeout;
 
+use super::credentials::CredentialSource;
 use super::https::BucketConnector;
 
-/// How long one object may take. A session counts as dead only after a longer silence.
-const OBJECT: Duration = Duration::from_secs(120);
+/// The timeout for one small object. A session counts as dead only after a longer silence.
+const OBJECT_TIMEOUT: Duration = Duration::from_secs(120);
+/// An upload gets one more second for this many bytes, because a retry starts from the first byte.
+const BYTES_PER_SECOND: u64 = 250_000;
 /// Objects that are read at the same time.
 const SIDE_BY_SIDE: usize = 16;
 /// How often a request to a bucket is repeated.
@@ -34,6 +40,7 @@ pub struct SharedPlace {
     /// What comes before each name in a bucket.
     prefix: Key,
     runtime: Runtime,
+    timeout: Duration,
 }
 
 /// An object in the list of a place.
@@ -60,6 +67,7 @@ impl SharedPlace {
             prefix: Key::parse(prefix)
                 .with_context(|| format!("the share {name} has a wrong prefix"))?,
             runtime: runtime.context("failed to start the async runtime")?,
+            timeout: OBJECT_TIMEOUT,
         })
     }
 
@@ -85,7 +93,9 @@ impl SharedPlace {
 
     /// Writes the content of a file, in parts if it is long.
     pub fn put_file(&self, name: &str, file: &Path) -> anyhow::Result<()> {
-        self.wait("write", name, async {
+        let bytes = file.metadata().map_or(0, |file| file.len());
+        let limit = self.timeout + Duration::from_secs(bytes / BYTES_PER_SECOND);
+        self.wait_for(limit, "write", name, async {
             let mut content = tokio::fs::File::open(file).await?;
             let mut object = BufWriter::new(self.store.clone(), self.key(name));
             tokio::io::copy(&mut content, &mut object).await?;
@@ -100,9 +110,15 @@ impl SharedPlace {
 
     /// The contents of many objects, in their order. What can't be read is an error of its own.
     pub fn get_all(&self, names: &[String]) -> Vec<anyhow::Result<Bytes>> {
+        // Otherwise an unresponsive server would cost one timeout for each batch of objects.
+        let is_unresponsive = Cell::new(false);
         let contents = names.iter().map(|name| async {
-            let content = read(&*self.store, self.key(name)).await;
-            content?.context("it was removed")
+            ensure!(!is_unresponsive.get(), "the share stopped responding");
+            let content = timeout(self.timeout, read(&*self.store, self.key(name))).await;
+            is_unresponsive.set(is_unresponsive.get() || content.is_err());
+            content
+                .map_err(|_| timed_out(self.timeout))??
+                .context("it was removed")
         });
         let contents = stream::iter(contents).buffered(SIDE_BY_SIDE);
         self.runtime.block_on(contents.collect())
@@ -150,13 +166,26 @@ impl SharedPlace {
         name: &str,
         done: impl Future<Output = Result<T, E>>,
     ) -> anyhow::Result<T> {
-        let limited = async { tokio::time::timeout(OBJECT, done).await };
-        let done = match self.runtime.block_on(limited) {
+        self.wait_for(self.timeout, what, name, done)
+    }
+
+    fn wait_for<T, E: Into<anyhow::Error>>(
+        &self,
+        limit: Duration,
+        what: &str,
+        name: &str,
+        done: impl Future<Output = Result<T, E>>,
+    ) -> anyhow::Result<T> {
+        let done = match self.runtime.block_on(async { timeout(limit, done).await }) {
             Ok(done) => done.map_err(Into::into),
-            Err(_) => Err(anyhow::anyhow!("it took more than {} s", OBJECT.as_secs())),
+            Err(_) => Err(timed_out(limit)),
         };
         done.with_context(|| format!("failed to {what} {name} in the share {}", self.name))
     }
+}
+
+fn timed_out(limit: Duration) -> anyhow::Error {
+    anyhow!("the request timed out after {} s", limit.as_secs())
 }
 
 async fn read(store: &dyn ObjectStore, key: Key) -> anyhow::Result<Option<Bytes>> {
@@ -177,7 +206,10 @@ fn folder(path: &Path) -> anyhow::Result<Arc<dyn ObjectStore>> {
         })?,
         _ => {}
     }
-    Ok(Arc::new(LocalFileSystem::new_with_prefix(path)?))
+    // Records are replaced after each trial. A crash must not keep the rename and lose the data.
+    Ok(Arc::new(
+        LocalFileSystem::new_with_prefix(path)?.with_fsync(true),
+    ))
 }
 
 /// The bucket at `BUCKET/PREFIX`, with its prefix. Address and credentials stand in the variables that all clients of S3
@@ -185,18 +217,18 @@ fn folder(path: &Path) -> anyhow::Result<Arc<dyn ObjectStore>> {
 fn bucket(path: &str) -> anyhow::Result<(Arc<dyn ObjectStore>, &str)> {
     let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
     ensure!(!bucket.is_empty(), "the share s3://{path} names no bucket");
-    let is_set = |name: &str| env::var_os(name).is_some_and(|value| !value.is_empty());
-    let has_credentials = [
-        "AWS_ACCESS_KEY_ID",
-        "AWS_WEB_IDENTITY_TOKEN_FILE",
-        "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
-        "AWS_CONTAINER_CREDENTIALS_FULL_URI",
-    ];
-    let asks_machine = env::var("AWS_EC2_METADATA_DISABLED").is_ok_and(|value| value == "true");
-    ensure!(
-        !asks_machine || has_credentials.into_iter().any(is_set),
-        "there are no credentials for the share s3://{path}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
-    );
+    match CredentialSource::of(|name| env::var(name).ok()) {
+        CredentialSource::Missing => bail!(
+            "there are no credentials for the share s3://{path}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+        ),
+        CredentialSource::Instance {
+            ignores_profile: true,
+        } => warn(
+            "AWS_PROFILE is not supported, so the instance's role is used; to use the profile, run: eval \"$(aws \
+             configure export-credentials --format env)\"",
+        ),
+        CredentialSource::Instance { .. } | CredentialSource::Environment => {}
+    }
     let builder = AmazonS3Builder::from_env().with_bucket_name(bucket);
     let address = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
     let mut address = address
@@ -245,6 +277,29 @@ mod tests {
         place.remove("data/x").unwrap();
         place.remove("data/x").unwrap();
         assert_eq!(names("data"), []);
+    }
+
+    #[test]
+    fn reads_time_out_if_the_server_does_not_respond() {
+        // The kernel accepts connections, and nothing reads from them.
+        let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let store = AmazonS3Builder::new()
+            .with_bucket_name("bucket")
+            .with_endpoint(format!("http://{}", server.local_addr().unwrap()))
+            .with_access_key_id("id")
+            .with_secret_access_key("secret")
+            .with_http_connector(BucketConnector { is_plain: true });
+        let directory = tempfile::tempdir().unwrap();
+        let place = SharedPlace {
+            store: Arc::new(store.build().unwrap()),
+            timeout: Duration::from_millis(100),
+            ..SharedPlace::open(directory.path().to_str().unwrap()).unwrap()
+        };
+        let names = Vec::from_iter((0..100).map(|number| number.to_string()));
+        let errors = place.get_all(&names).into_iter().map(Result::unwrap_err);
+        let errors = Vec::from_iter(errors.map(|error| error.to_string()));
+        assert!(errors[0].contains("timed out"), "{}", errors[0]);
+        assert!(errors[99].contains("stopped responding"), "{}", errors[99]);
     }
 
     #[test]

@@ -18,6 +18,7 @@ use super::archive::{RunPart, pack};
 use super::job::SharedJob;
 use super::place::SharedPlace;
 use super::room::SharedRoom;
+use super::run_queue::RunQueue;
 use super::session::{HEARTBEAT, ShardSession, ShardWork};
 
 /// The maximum number of records in one object. The last object is rewritten after each trial.
@@ -54,8 +55,7 @@ pub struct Uploader<W> {
     ledger: Option<SharedLedger>,
     /// Whether the session or the records changed since their last upload.
     is_changed: bool,
-    /// The trials whose runs are not uploaded yet.
-    runs: VecDeque<TrialRecord>,
+    runs: RunQueue,
     /// When to retry, if the last upload failed.
     retry_at: Option<Instant>,
 }
@@ -105,7 +105,7 @@ impl<W: ShardWork> Uploader<W> {
             packed: work_dir.results().join("packed"),
             ledger: None,
             is_changed: true,
-            runs: VecDeque::new(),
+            runs: RunQueue::default(),
             retry_at: None,
         }
     }
@@ -158,6 +158,7 @@ impl<W: ShardWork> Uploader<W> {
                 Err(RecvTimeoutError::Disconnected) => return Ok(()),
             }
         };
+        self.runs.retry_rejected();
         if !self.runs.is_empty() {
             let runs = counted(self.runs.len() as u64, "run");
             say(format_args!(
@@ -166,6 +167,15 @@ impl<W: ShardWork> Uploader<W> {
             ));
         }
         self.flush()?;
+        // The verdict needs only the records, and running the shard again would not help.
+        for archive in self.runs.rejected() {
+            say(format_args!(
+                "warning: the share {} keeps rejecting {}; the run remains in {}",
+                self.place.name(),
+                self.session.run_object(archive.part, &archive.trial.id),
+                self.results.display()
+            ));
+        }
         // This flag is uploaded last. A campaign that is rerun after a finished session gets its full time again.
         (self.session.is_done, self.is_changed) = (is_done, true);
         self.flush()
@@ -216,15 +226,16 @@ impl<W: ShardWork> Uploader<W> {
             let segment = segments.back_mut().expect("a segment exists");
             segment.trials.push(trial.clone());
         }
-        self.runs.push_back(trial);
+        self.runs.push(trial, RunPart::Results);
     }
 
     /// Uploads the records if they changed, and otherwise the next run. Records come first because the verdict needs
     /// only them: a trial counts even if the process is killed before its run is uploaded.
     fn step(&mut self) -> anyhow::Result<()> {
-        let uploaded = match self.is_changed {
-            true => self.upload_records(),
-            false => self.upload_next_run(),
+        let uploaded = if self.is_changed {
+            self.upload_records()
+        } else {
+            self.upload_next_archive()
         };
         if let Err(error) = &uploaded
             && self.retry_at.is_none()
@@ -256,35 +267,47 @@ impl<W: ShardWork> Uploader<W> {
         Ok(())
     }
 
-    fn upload_next_run(&mut self) -> anyhow::Result<()> {
-        let Some(trial) = self.runs.front().cloned() else {
+    fn upload_next_archive(&mut self) -> anyhow::Result<()> {
+        let Some(archive) = self.runs.pop() else {
             return Ok(());
         };
+        let uploaded = self.upload_archive(&archive.trial, archive.part);
+        if uploaded.is_err() {
+            self.runs.failed(archive);
+            // The session goes next, so an outage of the whole share costs an archive only one attempt.
+            self.is_changed = true;
+        }
+        uploaded
+    }
+
+    fn upload_archive(&mut self, trial: &TrialRecord, part: RunPart) -> anyhow::Result<()> {
         // A run may have been deleted.
-        if let Ok(run) = Runs::at(&self.results).find(&trial.id) {
-            self.upload_part(&run, RunPart::Results)?;
-            let needs_data = match &self.ledger {
-                Some(ledger) => run.has_data() && ledger.room.wants(&trial),
-                None => trial.verdict != Some(Verdict::Valid),
-            };
-            if needs_data
-                && let Some(bytes) = self.upload_part(&run, RunPart::Data)?
-                && let Some(ledger) = &mut self.ledger
-            {
-                for id in ledger.room.add(&trial, bytes) {
-                    self.place.remove(&RunPart::Data.object(&id))?;
-                }
+        let Ok(run) = Runs::at(&self.results).find(&trial.id) else {
+            return Ok(());
+        };
+        let needs_data = match &self.ledger {
+            Some(ledger) => run.has_data() && ledger.room.wants(trial),
+            None => trial.verdict != Some(Verdict::Valid),
+        };
+        if part == RunPart::Results {
+            self.upload_part(&run, part)?;
+            if needs_data {
+                self.runs.push(trial.clone(), RunPart::Data);
+                return Ok(());
             }
-            if let Some(segment) = self
-                .ledger
-                .as_mut()
-                .and_then(|ledger| ledger.segments.back_mut())
-            {
-                segment.stored.insert(trial.id);
-                self.is_changed = true;
+        } else if needs_data
+            && let Some(bytes) = self.upload_part(&run, part)?
+            && let Some(ledger) = &mut self.ledger
+        {
+            for id in ledger.room.add(trial, bytes) {
+                self.place.remove(&RunPart::Data.object(&id))?;
             }
         }
-        self.runs.pop_front();
+        let segments = self.ledger.as_mut().map(|ledger| &mut ledger.segments);
+        if let Some(segment) = segments.and_then(VecDeque::back_mut) {
+            segment.stored.insert(trial.id.clone());
+            self.is_changed = true;
+        }
         Ok(())
     }
 
@@ -321,10 +344,9 @@ mod tests {
         const KIND: JobKind = JobKind::Gate;
     }
 
-    #[test]
-    fn a_failed_upload_is_retried_while_results_keep_arriving() {
-        let dir = tempfile::tempdir().unwrap();
-        let share = dir.path().join("share");
+    /// Returns an uploader for the runs in `results`, with the share in its subdirectory `share`.
+    fn uploader(results: &Path) -> (Uploader<Work>, SharedJob, WorkDir) {
+        let share = results.join("share");
         let name = share.to_str().unwrap();
         let job = SharedJob::new(
             name,
@@ -334,10 +356,58 @@ mod tests {
         )
         .unwrap();
         let session = ShardSession::new(job.part.clone(), Work {});
-        let object = share.join(session.object());
-        let work_dir = WorkDir::open(dir.path(), ".gate", "gate").unwrap();
+        let work_dir = WorkDir::open(results, ".gate", "gate").unwrap();
         let place = SharedPlace::open(name).unwrap();
-        let mut uploader = Uploader::new(place, session, dir.path(), &work_dir);
+        (
+            Uploader::new(place, session, results, &work_dir),
+            job,
+            work_dir,
+        )
+    }
+
+    #[test]
+    fn a_rejected_archive_blocks_no_other_upload() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut uploader, _, _work_dir) = uploader(dir.path());
+        let mut objects = Vec::new();
+        for id in ["a", "b", "c"] {
+            fs::create_dir(dir.path().join(id)).unwrap();
+            for file in ["run.json", "history.kqh"] {
+                fs::write(dir.path().join(id).join(file), "{}").unwrap();
+            }
+            uploader.enqueue(TrialRecord {
+                id: id.to_owned(),
+                ..TrialRecord::default()
+            });
+            for part in [RunPart::Results, RunPart::Data] {
+                let object = uploader.session.run_object(part, id);
+                objects.push(dir.path().join("share").join(object));
+            }
+        }
+        // A directory in place of the first run's data rejects every attempt.
+        let rejected = objects.remove(1);
+        fs::create_dir_all(rejected.join("obstacle")).unwrap();
+
+        let steps = (0..50).take_while(|_| {
+            let _ = uploader.step();
+            uploader.has_work()
+        });
+        assert!(steps.count() < 50, "the uploader never gave up");
+        assert!(objects.iter().all(|object| object.is_file()));
+        assert_eq!(uploader.runs.rejected().len(), 1);
+
+        fs::remove_dir_all(&rejected).unwrap();
+        uploader.runs.retry_rejected();
+        uploader.flush().unwrap();
+        assert!(rejected.is_file());
+    }
+
+    #[test]
+    fn a_failed_upload_is_retried_while_results_keep_arriving() {
+        let dir = tempfile::tempdir().unwrap();
+        let share = dir.path().join("share");
+        let (mut uploader, job, _work_dir) = uploader(dir.path());
+        let object = share.join(uploader.session.object());
 
         // A file in place of the directory makes the first upload fail.
         let obstacle = share.join(Work::KIND.folder());
