@@ -1,6 +1,5 @@
 //! `.config/keyquake.toml`: the defaults of a repository, for options that the command line leaves out.
 
-use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
@@ -8,9 +7,11 @@ use std::sync::LazyLock;
 use anyhow::{Context, anyhow};
 use keyquake_plan::RuntimeName;
 use keyquake_plan::names::unknown_in_file;
-use keyquake_systems::{SystemName, in_folder};
+use keyquake_systems::{SystemName, in_folder, text_file};
 use keyquake_trials::programs::split_release;
 use serde::Deserialize;
+
+use super::ownership;
 
 /// From the working directory upwards, the first one counts.
 const FILE: &str = ".config/keyquake.toml";
@@ -65,14 +66,21 @@ impl Defaults {
     fn find(here: &Path) -> anyhow::Result<Defaults> {
         for folder in here.ancestors() {
             let path = folder.join(FILE);
-            let text = match fs::read_to_string(&path) {
-                Err(error)
-                    if [ErrorKind::NotFound, ErrorKind::NotADirectory].contains(&error.kind()) =>
-                {
-                    continue;
-                }
-                text => text.with_context(|| format!("failed to read {}", path.display()))?,
-            };
+            // Another user's `.config` is often not searchable, whether or not it contains the file.
+            let absent = [
+                ErrorKind::NotFound,
+                ErrorKind::NotADirectory,
+                ErrorKind::PermissionDenied,
+            ];
+            if path
+                .metadata()
+                .is_err_and(|error| absent.contains(&error.kind()))
+            {
+                continue;
+            }
+            ownership::check(&path, folder)?;
+            let text = text_file::read(&path)
+                .with_context(|| format!("failed to read {}", path.display()))?;
             // Paths of this folder stay short.
             let base = if folder == here {
                 Path::new("")
@@ -165,6 +173,8 @@ fn has_word(text: &str, word: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use anyhow::anyhow;
+use keyquake_systems::text_file;
 
 /// The error for an unknown name, with the nearest known one.
 pub fn unknown(error: impl Display, word: &str, names: &[&str]) -> anyhow::Error {
@@ -15,7 +16,7 @@ pub fn unknown(error: impl Display, word: &str, names: &[&str]) -> anyhow::Error
 /// The same for the error of a file's parser, which lists the names itself: ``unknown variant
 /// `kil`, expected one of `kill`, `pause` ``.
 pub fn unknown_in_file(error: &toml::de::Error) -> anyhow::Error {
-    let text = error.to_string();
+    let text = text_file::with_short_lines(&error.to_string());
     match nearest_listed(error.message()) {
         Some(meant) => anyhow!("{}; did you mean `{meant}`?", text.trim_end()),
         None => anyhow!("{}", text.trim_end()),

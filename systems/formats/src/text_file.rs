@@ -1,7 +1,7 @@
-//! Reads text files of users: in UTF-8, or in UTF-16 as some editors and shells write them.
+//! Reads and extends the text files of users, in UTF-8 or in UTF-16 as some editors and shells write them.
 
-use std::fs;
-use std::io::{self, ErrorKind};
+use std::fs::{self, OpenOptions};
+use std::io::{self, ErrorKind, Read, Write};
 use std::path::Path;
 
 /// The text of a file, without its byte-order mark.
@@ -20,9 +20,44 @@ pub fn read(path: &Path) -> io::Result<String> {
     text.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "it is no text in UTF-8 or UTF-16"))
 }
 
+/// Appends text in the file's own encoding. A missing file is created in UTF-8.
+pub fn append(path: &Path, text: &str) -> io::Result<()> {
+    let mut file = OpenOptions::new()
+        .read(true)
+        .append(true)
+        .create(true)
+        .open(path)?;
+    let mut mark = Vec::new();
+    (&file).take(2).read_to_end(&mut mark)?;
+    let bytes: Vec<u8> = match mark[..] {
+        [0xff, 0xfe] => text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        [0xfe, 0xff] => text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        _ => text.into(),
+    };
+    file.write_all(&bytes)
+}
+
+/// Shortens each line of a parser's error, which quotes the offending line however long it is.
+pub fn with_short_lines(error: &str) -> String {
+    const CHARACTERS: usize = 400;
+    let shortened = |line: &str| match line.char_indices().nth(CHARACTERS) {
+        // Only the quotation and its marker have a gutter.
+        Some((end, _)) if line[..end].contains(" | ") => format!("{}…", line[..end].trim_end()),
+        _ => line.to_owned(),
+    };
+    Vec::from_iter(error.lines().map(shortened)).join("\n")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_quoted_line_is_shortened_and_the_message_is_not() {
+        let message = "expected one of `a`, ".repeat(50);
+        let error = with_short_lines(&format!("1 | a = {}\n{message}", "[".repeat(100_000)));
+        assert!(error.len() < 2000 && error.ends_with(&message));
+    }
 
     #[test]
     fn the_encoding_makes_no_difference() {
@@ -38,6 +73,8 @@ mod tests {
         ] {
             fs::write(&path, bytes).unwrap();
             assert_eq!(read(&path).unwrap(), text);
+            append(&path, text).unwrap();
+            assert_eq!(read(&path).unwrap(), text.repeat(2));
         }
         fs::write(&path, [b'a', 0xff]).unwrap();
         let error = read(&path).unwrap_err().to_string();

@@ -50,7 +50,8 @@ impl Store {
     }
 
     fn parse(text: &str, folder: Option<&Path>) -> Result<Store, String> {
-        let mut file: StoreFile = toml::from_str(text).map_err(|error| error.to_string())?;
+        let mut file: StoreFile = toml::from_str(text)
+            .map_err(|error| text_file::with_short_lines(&error.to_string()))?;
         check(&file, Some(text))?;
         if let Some(folder) = folder.filter(|_| file.clients.command.is_some()) {
             file.folder = Some(folder.to_owned());
