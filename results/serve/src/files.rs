@@ -8,7 +8,13 @@ use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, anyhow, ensure};
 use keyquake_results::RunFolder;
-use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
+use nix::errno::Errno;
+use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat, openat2};
+use nix::sys::stat::Mode;
+
+const READ_ONLY: OFlag = OFlag::O_RDONLY
+    .union(OFlag::O_CLOEXEC)
+    .union(OFlag::O_NONBLOCK);
 
 /// The parts of a run's folder that are shown: neither its keys nor the data of its nodes.
 const SHOWN: [&str; 11] = [
@@ -63,11 +69,23 @@ impl ResultsFolder {
             return Err(anyhow!("{} is not shown", path.display()));
         }
         let how = OpenHow::new()
-            .flags(OFlag::O_RDONLY | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK)
+            .flags(READ_ONLY)
             .resolve(ResolveFlag::RESOLVE_BENEATH | ResolveFlag::RESOLVE_NO_MAGICLINKS);
-        let file = openat2(self.open.as_fd(), &Path::new(run).join(path), how);
-        let file = file.with_context(|| format!("failed to open {}", path.display()))?;
-        Ok(File::from(file))
+        let relative = Path::new(run).join(path);
+        let file = match openat2(self.open.as_fd(), &relative, how) {
+            // Linux has `openat2` since 5.6, and older seccomp profiles reject it with EPERM.
+            Err(Errno::ENOSYS | Errno::EPERM) => self.open_without_links(&relative),
+            file => file.map(File::from).map_err(io::Error::from),
+        };
+        file.with_context(|| format!("failed to open {}", path.display()))
+    }
+
+    /// Opens a path one component at a time, and follows no symbolic link.
+    fn open_without_links(&self, path: &Path) -> io::Result<File> {
+        path.iter()
+            .try_fold(self.open.try_clone()?, |parent, name| {
+                Ok(openat(&parent, name, READ_ONLY | OFlag::O_NOFOLLOW, Mode::empty())?.into())
+            })
     }
 
     /// An error if the run, or a file that pages read, is a link out of the results folder.
@@ -144,6 +162,9 @@ mod tests {
         ] {
             assert!(!is_opened(run, path), "{run} {path}");
         }
+        let falls_back = |path: &str| folder.open_without_links(Path::new(path)).is_ok();
+        assert!(falls_back("a/logs/n1.log"));
+        assert!(!falls_back("b/logs/n1.log") && !falls_back("c/secret"));
         let run = |id: &str| Runs::at(folder.path()).find(id).unwrap();
         assert!(folder.check(&run("a")).is_ok());
         let error = folder.check(&run("b")).unwrap_err().to_string();

@@ -29,11 +29,9 @@ impl Kernel {
             unpack(folder, tell)?;
         }
         let read = || -> anyhow::Result<Kernel> {
-            let image = all_files(&folder.join("boot"))?
-                .into_iter()
-                .find(|path| is_kernel(path));
-            let image = image.context("it holds no file boot/vmlinuz-*")?;
             let files = all_files(folder)?;
+            let image = (files.iter().find(|path| is_kernel(path)).cloned())
+                .context("it contains no file named vmlinuz")?;
             let module = |name: &&str| {
                 let is_it = |path: &&PathBuf| {
                     let file = path.file_name().unwrap_or_default().to_string_lossy();
@@ -54,7 +52,8 @@ impl Kernel {
 
 fn is_kernel(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    name.starts_with("vmlinuz-")
+    // Up to Debian 13 it is `boot/vmlinuz-VERSION`, and later `usr/lib/modules/VERSION/vmlinuz`.
+    name == "vmlinuz" || name.starts_with("vmlinuz-")
 }
 
 /// A module as the kernel loads it.
@@ -96,10 +95,10 @@ fn unpack(folder: &Path, tell: &dyn Fn(&str)) -> anyhow::Result<()> {
         "unpacking the kernel {image} into {}",
         folder.display()
     ));
-    // Ubuntu has the modules in a package of their own.
+    // Ubuntu has the modules in a separate package, and Debian 14 the kernel as well.
     let modules = dependency(&image, "linux-modules-")?;
-    let packages = [Some(image), modules].into_iter().flatten();
-    let packages: Vec<String> = packages.collect();
+    let binary = dependency(&image, "linux-binary-")?;
+    let packages = Vec::from_iter([Some(image), modules, binary].into_iter().flatten());
     let mut apt = Command::new("apt-get");
     apt.arg("download")
         .args(&packages)
@@ -139,12 +138,19 @@ fn dependency(package: &str, beginning: &str) -> anyhow::Result<Option<String>> 
         .args(["depends", package])
         .output()
         .map_err(|error| anyhow!("failed to start apt-cache: {error}"))?;
-    let stdout = String::from_utf8_lossy(&stdout);
-    let all = stdout.lines().filter_map(|line| {
+    Ok(versioned_dependency(
+        &String::from_utf8_lossy(&stdout),
+        beginning,
+    ))
+}
+
+/// Skips dependencies without a version in their name: a transitional package depends on another meta package.
+fn versioned_dependency(listing: &str, prefix: &str) -> Option<String> {
+    listing.lines().find_map(|line| {
         let (_, name) = line.split_once("Depends: ")?;
-        name.starts_with(beginning).then(|| name.trim().to_owned())
-    });
-    Ok(all.into_iter().next())
+        let version = name.strip_prefix(prefix)?;
+        (version.starts_with(|first: char| first.is_ascii_digit())).then(|| name.trim().to_owned())
+    })
 }
 
 /// All files below a folder, sorted.
@@ -166,4 +172,31 @@ fn all_files(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
 
 fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).trim().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_kernel_is_found_in_both_layouts() {
+        for path in ["boot/vmlinuz-6.12.1", "usr/lib/modules/7.2.13/vmlinuz"] {
+            let root = tempfile::tempdir().unwrap();
+            let image = root.path().join(path);
+            fs::create_dir_all(image.parent().unwrap()).unwrap();
+            fs::write(&image, "").unwrap();
+            assert_eq!(Kernel::open(root.path(), &|_| {}).unwrap().image, image);
+        }
+    }
+
+    #[test]
+    fn a_meta_package_is_no_kernel() {
+        let of =
+            |name: &str| versioned_dependency(&format!("x\n  Depends: {name}\n"), "linux-image-");
+        assert_eq!(of("linux-image-virtual"), None);
+        assert_eq!(
+            of("linux-image-6.8.0-generic").unwrap(),
+            "linux-image-6.8.0-generic"
+        );
+    }
 }
