@@ -12,7 +12,7 @@ use keyquake_trials::clock;
 use nix::sys::signal::{SigHandler, Signal, signal};
 
 use crate::cli::{Cli, Command};
-use crate::{commands, exit};
+use crate::{commands, exit, out_of_memory};
 pub use keyquake_trials::clock::Clock;
 
 /// Like [`main`], but `runner` runs the trials and `clock` schedules them. `keyquake run` is not affected.
@@ -53,6 +53,12 @@ pub fn main() -> ExitCode {
         // Lets `keyquake bugs | head` end in silence, as other programs do. A run goes on instead, and a
         // matrix of them: it has a cluster to take down. A server goes on when a browser has gone.
         reset(Signal::SIGPIPE);
+    }
+    if matches!(
+        cli.command,
+        Command::Check(_) | Command::Verify(_) | Command::Audit(_) | Command::Report(_)
+    ) {
+        out_of_memory::exit_with_4();
     }
     let outcome = match cli.command {
         Command::Run(args) => commands::run::run(args),

@@ -15,6 +15,7 @@ mod commands;
 #[doc(hidden)]
 pub mod entry;
 mod exit;
+mod out_of_memory;
 mod progress;
 
 use std::ffi::OsString;

@@ -7,6 +7,8 @@ mod exit_codes;
 mod findings;
 mod look;
 mod merge;
+pub mod model_names;
+mod ownership;
 mod runs;
 mod scenario;
 mod serve;
@@ -238,10 +240,7 @@ pub struct CheckArgs {
     /// Runs (id, prefix, `latest`, folder), history files, or folders of Jepsen runs; the worst verdict counts
     #[arg(value_name = "RUN|HISTORY", required = true)]
     pub subjects: Vec<String>,
-    /// Check a history of any tool by this model. Linearizability: register, cas-register, multi-register, kv-map,
-    /// mutex, set, counter, fifo-queue, unordered-queue, priority-queue; isolation: list-append, rw-register, rmw,
-    /// bank, long-fork, monotonic
-    #[arg(long, value_name = "MODEL")]
+    #[arg(long, value_name = "MODEL", help = format!("Check a history of any tool by this model. For {}", model_names::listed()))]
     pub model: Option<String>,
     #[command(flatten)]
     pub history: HistoryArgs,

@@ -6,9 +6,7 @@ use std::path::Path;
 use anyhow::anyhow;
 use elle_rs::coordination;
 use elle_rs::history::stream::Format;
-use elle_rs::linear::{
-    self, CheckError, Counterexample, ModelName, Options, Outcome, Report, UnknownModel,
-};
+use elle_rs::linear::{self, CheckError, Counterexample, ModelName, Options, Outcome, Report};
 use keyquake_judge::by_model;
 use serde_json::json;
 
@@ -16,6 +14,7 @@ use super::export::export;
 use super::open_history::{format, open};
 use super::{check_output, models, outputs, transactions};
 use crate::cli::HistoryArgs;
+use crate::cli::model_names::{canonical, unknown_model};
 use crate::exit::{Done, Failure, input};
 
 /// The value of `--model`. It is parsed once for all histories, because each failed attempt computes suggestions.
@@ -34,6 +33,7 @@ enum Family {
 
 impl ModelArg<'_> {
     pub fn parse(name: &str) -> Result<ModelArg<'_>, Failure> {
+        let name = canonical(name);
         let family = if let Ok(model) = name.parse() {
             Family::Transactions(model)
         } else if let Ok(model) = name.parse() {
@@ -41,24 +41,10 @@ impl ModelArg<'_> {
         } else if models::workloads::NAMES.contains(&name) {
             Family::Workload
         } else {
-            Family::Linear(name.parse().map_err(unknown_model)?)
+            Family::Linear(name.parse().map_err(|_| input(unknown_model(name)))?)
         };
         Ok(ModelArg { name, family })
     }
-}
-
-fn unknown_model(error: UnknownModel) -> Failure {
-    input(anyhow!(
-        "{error}; for transactions list-append, rw-register, rmw, bank, long-fork, monotonic; for workloads of \
-         Jepsen {}; for locks, permits and versions {}; did you mean {}?",
-        models::workloads::NAMES.join(", "),
-        coordination::Model::ALL
-            .iter()
-            .map(|model| model.name())
-            .collect::<Vec<_>>()
-            .join(", "),
-        error.suggestions()
-    ))
 }
 
 /// Checks a history file against a model.

@@ -74,15 +74,15 @@ fn unknown_arguments_are_errors_that_name_them() {
     for (arguments, words) in [
         (
             &["check", &file, "--model", "kvmap"][..],
-            "is no model; there are register",
+            "is no model; there are, for linearizability: register",
         ),
         (
             &["check", &file, "--model", "kvmap"],
-            "did you mean kv-map?",
+            "did you mean `kv-map`?",
         ),
         (
             &["check", &file, "--model", "list-apend"],
-            "did you mean list-append?",
+            "did you mean `list-append`?",
         ),
         (
             &["check", &file, "--model", "kv-map", "--format", "yaml"],
@@ -377,6 +377,6 @@ fn everyday_names_of_levels_and_workloads_are_known() {
         assert!(said.stdout.starts_with(id), "{}", said.stdout);
     }
     let said = scene.say(&["check", &file, "--model", "queue"]);
-    let expected = "did you mean fifo-queue, unordered-queue or priority-queue?";
+    let expected = "did you mean fifo-queue, unordered-queue, priority-queue or total-queue?";
     assert!(said.stderr.contains(expected), "{}", said.stderr);
 }

@@ -55,7 +55,7 @@ fn what_a_model_does_not_know_is_refused() {
     let file = scene.file("h.edn", SET);
     for (options, words) in [
         (&["--model", "total-queue"][..], "the model is total-queue"),
-        (&["--model", "kafka"], "line 2"),
+        (&["--model", "kafka"], "line 4"),
         (
             &["--model", "set-full", "--level", "serializable"],
             "--level",

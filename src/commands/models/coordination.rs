@@ -8,6 +8,7 @@ use elle_rs::history::stream::Format;
 use elle_rs::linear::Outcome;
 use keyquake_invariants::Invariant;
 use keyquake_judge::{InvariantVerdict, Verdict};
+use keyquake_results::counted;
 use serde_json::json;
 
 use crate::cli::HistoryArgs;
@@ -69,8 +70,10 @@ fn judged(report: &coordination::Report) -> InvariantVerdict {
     }
     let objects = report.parts.len();
     let looked_at = format!(
-        "{} operations on {objects} of {}",
-        report.read, report.options.model
+        "{} on {} ({})",
+        counted(report.read, "operation"),
+        counted(objects as u64, "object"),
+        report.options.model
     );
     let (verdict, reason) = match (findings.len(), undecided, &report.torn) {
         (broken @ 1.., ..) => (

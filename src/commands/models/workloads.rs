@@ -8,6 +8,7 @@ use elle_rs::history::stream::Format;
 use elle_rs::txn::Decision;
 use elle_rs::workloads::{Model, Options, Report, Tally, WorkloadError};
 use keyquake_judge::{InvariantVerdict, Verdict};
+use keyquake_results::counted;
 use serde_json::{Value, json};
 
 use crate::cli::HistoryArgs;
@@ -86,8 +87,8 @@ fn judged(report: &Report) -> InvariantVerdict {
         .map(|(kind, tally)| format!("{} {kind}", tally.count))
         .collect();
     let rests_on = format!(
-        "{} operations: {}",
-        report.operations,
+        "{}: {}",
+        counted(report.operations, "operation"),
         match &counts[..] {
             [] => "nothing counted".to_owned(),
             counts => counts.join(", "),
@@ -103,7 +104,10 @@ fn judged(report: &Report) -> InvariantVerdict {
             Verdict::Inconclusive,
             format!("undecided: {reason}; looked at {rests_on}"),
         ),
-        Decision::Violated { .. } => (Verdict::Violated, format!("not {model}; {rests_on}")),
+        Decision::Violated { .. } => (
+            Verdict::Violated,
+            format!("the history violates {model}; checked {rests_on}"),
+        ),
     };
     let findings = match &report.decision {
         Decision::Violated { findings } => findings.iter().cloned().map(Into::into).collect(),

@@ -9,6 +9,7 @@ use super::decide::decide;
 use super::read::{Objects, key_field, spelled};
 use super::{CheckError, Model, Options, Report};
 use crate::history::pairs;
+use crate::history::stream::conventions::integer;
 use crate::history::stream::{Call, Reader, Shape, Token, Value, known};
 use crate::linear::{self, Outcome};
 
@@ -159,9 +160,12 @@ struct RawOp {
 }
 
 pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
-    let raw = Objects::read(reader, options, take)?;
+    let model = LockModel::new(options);
+    let raw = Objects::read(reader, options, |call| take(call, model.fenced))?;
     let mut clients = Clients::default();
+    let mut has_fence = false;
     for one in raw.objects.iter().flat_map(|object| &object.operations) {
+        has_fence |= one.op.fence.is_some();
         clients.learn(&one.op);
     }
     let objects = raw.map(|op| {
@@ -171,7 +175,6 @@ pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
             false => LockOp::Release(holder),
         }
     });
-    let model = LockModel::new(options);
     let mut report = objects.report(options, |object| {
         decide(object, &model, options.budget, |state| {
             clients.describe(state, &model)
@@ -182,6 +185,18 @@ pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
         for part in &mut report.parts {
             part.outcome = Outcome::Undecided {
                 reason: "no operation was answered".to_owned(),
+            };
+        }
+    } else if model.fenced && !has_fence {
+        let valid = report
+            .parts
+            .iter_mut()
+            .filter(|part| matches!(part.outcome, Outcome::Valid { .. }));
+        for part in valid {
+            part.outcome = Outcome::Undecided {
+                reason: "no response has a fence; record it as the :value or as {:fence N}, or check a model without \
+                         fences"
+                    .to_owned(),
             };
         }
     }
@@ -256,7 +271,7 @@ impl Clients {
 }
 
 /// The acquire or release of a call; `None` if the lock refused it.
-fn take(call: &Call<'_>) -> Result<Option<(Option<String>, RawOp)>, String> {
+fn take(call: &Call<'_>, is_fenced: bool) -> Result<Option<(Option<String>, RawOp)>, String> {
     let is_acquire = match call.function {
         Some(known::ACQUIRE) => true,
         Some(known::RELEASE) => false,
@@ -281,11 +296,25 @@ fn take(call: &Call<'_>) -> Result<Option<(Option<String>, RawOp)>, String> {
     }
     let name =
         field(call, answer, &["client", "owner"]).or(field(call, asked, &["client", "owner"]));
-    let fence = match answer.token() {
-        // Many clients repeat what was asked.
-        Token::Int(fence) if asked.int() != Some(fence) => Some(fence),
-        _ => field(call, answer, &["fence", "token"]).and_then(Value::int),
+    // Many clients repeat the request in their response.
+    let fence =
+        field(call, answer, &["fence", "token"]).or(Some(answer).filter(|_| answer != asked));
+    let number = fence.and_then(|fence| integer(fence, call.symbols));
+    let is_unreadable = |fence: &Value<'_>| {
+        let is_numeric = spelled(call, *fence)
+            .trim_matches('"')
+            .starts_with(|first: char| first.is_ascii_digit());
+        number.is_none() && !fence.is_nil() && (*fence != answer || is_numeric)
     };
+    if is_fenced
+        && is_acquire
+        && let Some(fence) = fence.filter(is_unreadable)
+    {
+        return Err(format!(
+            "the fence {} is not a signed 64-bit integer",
+            spelled(call, fence)
+        ));
+    }
     let op = RawOp {
         is_acquire,
         process: call.process,
@@ -293,7 +322,7 @@ fn take(call: &Call<'_>) -> Result<Option<(Option<String>, RawOp)>, String> {
             .filter(|name| !name.is_nil())
             .map(|name| spelled(call, name)),
         // Hazelcast answers 0 where there is no fence.
-        fence: fence.filter(|fence| is_acquire && *fence > 0),
+        fence: number.filter(|fence| is_acquire && *fence > 0),
     };
     Ok(Some((key, op)))
 }

@@ -148,6 +148,7 @@ pub struct Report {
     pub entries: u64,
     /// Where the file was torn off, if it was.
     pub torn: Option<Torn>,
+    compared_as_text: bool,
 }
 
 impl Report {
@@ -175,6 +176,7 @@ impl Report {
             entries: self.entries,
             verdict: verdict.to_owned(),
             parts,
+            compared_as_text: self.compared_as_text,
             total: self.options.permits.map(i64::from),
             ..Certificate::default()
         })
@@ -197,6 +199,19 @@ impl Verdict for Report {
                     reason: reason.to_owned(),
                 };
             }
+        }
+        self
+    }
+
+    fn has_unwritten_read(&self) -> bool {
+        self.options.model == Model::VersionedRegister && self.is_violated()
+    }
+
+    fn without_beginning(mut self, reason: &str) -> Self {
+        for part in self.parts.iter_mut().filter(|part| is_violated(part)) {
+            part.outcome = Outcome::Undecided {
+                reason: format!("{reason}, and the state at that time is unknown"),
+            };
         }
         self
     }

@@ -3,7 +3,7 @@
 use rustc_hash::FxHashMap;
 
 use super::{CheckError, Options, Report};
-use crate::history::stream::{Call, Calls, ReadError, Reader, Torn, Value};
+use crate::history::stream::{Call, Calls, ReadError, Reader, Torn, Value, Valueless};
 use crate::linear::{NEVER, Time};
 
 /// An operation that took effect, or may have.
@@ -28,6 +28,7 @@ pub struct Objects<O> {
     pub read: u64,
     pub entries: u64,
     pub torn: Option<Torn>,
+    compared_as_text: bool,
 }
 
 impl<O> Objects<O> {
@@ -43,9 +44,12 @@ impl<O> Objects<O> {
             read: 0,
             entries: 0,
             torn: None,
+            compared_as_text: reader.compares_as_text(),
         };
-        let mut calls = Calls::new(reader);
+        let mut calls = Calls::new(reader.with_conventions(false));
+        let mut valueless = Valueless::default();
         while let Some(call) = calls.next_call()? {
+            valueless.learn(&call, false, || !call.output.is_nil());
             objects.read += 1;
             let taken = take(&call).map_err(|reason| CheckError::NotOfModel {
                 line: call.line,
@@ -55,6 +59,14 @@ impl<O> Objects<O> {
             if let Some((key, op)) = taken {
                 objects.add(key, &call, op)?;
             }
+        }
+        if let Some((line, reason)) = valueless.refused(calls.reader()) {
+            let model = options.model;
+            return Err(CheckError::NotOfModel {
+                line,
+                model,
+                reason,
+            });
         }
         objects.entries = calls.entries();
         objects.torn = calls.into_reader().torn().cloned();
@@ -98,6 +110,7 @@ impl<O> Objects<O> {
             read: self.read,
             entries: self.entries,
             torn: self.torn,
+            compared_as_text: self.compared_as_text,
         }
     }
 }
@@ -150,6 +163,7 @@ impl<O> Objects<O> {
             read: self.read,
             entries: self.entries,
             torn: self.torn,
+            compared_as_text: self.compared_as_text,
         }
     }
 }

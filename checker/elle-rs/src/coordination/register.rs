@@ -5,12 +5,13 @@
 
 use std::cell::RefCell;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::decide::decide;
 use super::read::{Object, Objects, key_field, spelled};
 use super::{CheckError, Options, Report};
 use crate::history::pairs;
+use crate::history::stream::conventions::integer;
 use crate::history::stream::{Call, Reader, Shape, Token, Value, known};
 use crate::linear::{self, Outcome};
 
@@ -42,6 +43,38 @@ struct RegisterState {
 struct VersionedRegister {
     /// Whether an update may skip versions.
     skips: bool,
+    initial: RegisterState,
+}
+
+const EMPTY: RegisterState = RegisterState {
+    version: 0,
+    is_exact: true,
+    value: 0,
+};
+
+/// Returns the initial state that the history suggests: the version before the lowest one, and a value that was read
+/// but never written. ZooKeeper, for example, gives a new node the version 0.
+fn suggested_start(object: &Object<RegisterOp>) -> RegisterState {
+    let ops = || object.operations.iter().map(|one| one.op);
+    let written: FxHashSet<ValueNumber> = ops()
+        .filter_map(|op| match op.action {
+            Action::Read(_) => None,
+            Action::Write(value) | Action::Cas(_, value) => Some(value),
+        })
+        .collect();
+    let unwritten = ops().find_map(|op| match op.action {
+        Action::Read(value) | Action::Cas(value, _) if !written.contains(&value) => Some(value),
+        _ => None,
+    });
+    let before = ops().filter_map(|op| match op.action {
+        Action::Read(_) => op.version,
+        _ => op.version?.checked_sub(1),
+    });
+    RegisterState {
+        version: before.min().unwrap_or(0),
+        value: unwritten.unwrap_or(0),
+        is_exact: true,
+    }
 }
 
 impl VersionedRegister {
@@ -72,11 +105,7 @@ impl linear::Model for VersionedRegister {
     type State = RegisterState;
 
     fn initial(&self) -> RegisterState {
-        RegisterState {
-            version: 0,
-            is_exact: true,
-            value: 0,
-        }
+        self.initial
     }
 
     fn step(&self, state: &RegisterState, op: &RegisterOp, next: &mut dyn FnMut(RegisterState)) {
@@ -121,10 +150,10 @@ pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
         let describe = |state: &RegisterState| {
             format!("it was {} at version {}", values.spelled(state.value), state.version)
         };
-        let judge = |skips| decide(object, &VersionedRegister { skips }, options.budget, describe);
-        let mut report = judge(false);
+        let judge = |skips, initial| decide(object, &VersionedRegister { skips, initial }, options.budget, describe);
+        let mut report = judge(false, EMPTY);
         if let Outcome::Violated { finding, .. } = &report.outcome
-            && matches!(judge(true).outcome, Outcome::Valid { .. })
+            && matches!(judge(true, EMPTY).outcome, Outcome::Valid { .. })
         {
             let reason = format!(
                 "versions skip numbers: an update is missing in the history, or the store counts the versions of all \
@@ -132,6 +161,16 @@ pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
                 finding.explanation
             );
             report.outcome = Outcome::Undecided { reason };
+        }
+        if matches!(report.outcome, Outcome::Violated { .. }) {
+            let start = suggested_start(object);
+            if start != EMPTY && matches!(judge(false, start).outcome, Outcome::Valid { .. }) {
+                let reason = format!(
+                    "the model starts with nil at version 0, and the history is linearizable only if {} at first",
+                    describe(&start)
+                );
+                report.outcome = Outcome::Undecided { reason };
+            }
         }
         report
     });
@@ -217,7 +256,8 @@ fn take(
         pair = pair[1].pair().ok_or_else(wrong)?;
     }
     let [version, value] = pair;
-    if !version.is_nil() && version.int().is_none() {
+    let number = integer(version, call.symbols);
+    if !version.is_nil() && number.is_none() {
         return Err(wrong());
     }
     let action = match call.function {
@@ -229,7 +269,7 @@ fn take(
         }
     };
     let op = RegisterOp {
-        version: version.int().filter(|_| is_ok),
+        version: number.filter(|_| is_ok),
         action,
     };
     Ok(Some((key, op)))

@@ -1,7 +1,8 @@
 //! Answers that change the meaning of a request: `false` for a refusal, and values that the store chose.
 
 use super::ModelName;
-use crate::history::stream::{Call, Outcome, Token, is_status, known};
+use crate::history::stream::conventions::meaning_of_false;
+use crate::history::stream::{Call, Kind, Outcome, Token, is_status, known};
 
 /// The outcome of a call, where the answer `false` means a refusal. Where booleans are values, it is one.
 pub(super) fn outcome(call: &Call<'_>, model: ModelName) -> Outcome {
@@ -9,23 +10,11 @@ pub(super) fn outcome(call: &Call<'_>, model: ModelName) -> Outcome {
     if !refused || matches!(call.input.token(), Token::Bool(_)) {
         return call.outcome;
     }
-    match call.function {
-        // The store refused, so the operation had no effect.
-        Some(known::ACQUIRE | known::RELEASE | known::ENQUEUE | known::DEQUEUE) => Outcome::Fail,
-        // Sets answer whether the element was there.
-        Some(known::ADD | known::REMOVE) if model == ModelName::Set => Outcome::Ok,
-        // The meaning is unknown: the store may have done it.
-        Some(
-            known::WRITE
-            | known::PUT
-            | known::APPEND
-            | known::DELETE
-            | known::SWAP
-            | known::ADD
-            | known::INC
-            | known::DEC,
-        ) => Outcome::Pending,
-        _ => Outcome::Ok,
+    let function = call.function.map_or("", |name| call.symbols.spelling(name));
+    match meaning_of_false(function, model == ModelName::Set) {
+        None => Outcome::Ok,
+        Some(Kind::Fail) => Outcome::Fail,
+        Some(_) => Outcome::Pending,
     }
 }
 

@@ -13,8 +13,8 @@ use super::sorter::Sorter;
 use super::values::{ValueId, Values};
 use crate::history::pairs::Malformed;
 use crate::history::stream::{
-    Call, Calls, KeyedCalls, Outcome, Plain, ReadError, Reader, Symbol, Symbols, Token, Torn,
-    Value, known, value_in,
+    Calls, KeyedCalls, Plain, ReadError, Reader, Symbol, Symbols, Token, Torn, Value, Valueless,
+    known, value_in,
 };
 use crate::history::{Event, Key};
 
@@ -99,7 +99,8 @@ pub(super) fn read(reader: Reader, model: ModelName) -> Result<Operations<'stati
     while let Some(call) = calls.next_call()? {
         read += 1;
         lines.learn(call.invoked, call.line);
-        valueless.learn(&call, model);
+        let add_needs_value = matches!(model, ModelName::Set | ModelName::Counter);
+        valueless.learn(&call, add_needs_value, || answers::is_chosen(&call, model));
         let not_of_model = |reason| CheckError::NotOfModel {
             line: call.line,
             model,
@@ -219,64 +220,4 @@ pub(super) fn read_run(events: &[Event]) -> Result<(Vec<Key>, Operations<'_>), M
         entries: 0,
     };
     Ok((keys, operations))
-}
-
-/// Detects histories with their values in a field of another name.
-#[derive(Default)]
-struct Valueless {
-    /// The line of the first write without a value.
-    line: Option<u64>,
-    /// Whether any write has a value.
-    is_said: bool,
-    /// The line of the first answered read.
-    asked_line: Option<u64>,
-    /// Whether any answer has a value.
-    is_answered: bool,
-}
-
-impl Valueless {
-    #[inline]
-    fn learn(&mut self, call: &Call<'_>, model: ModelName) {
-        if !(self.is_said && self.is_answered) {
-            self.learn_more(call, model);
-        }
-    }
-
-    fn learn_more(&mut self, call: &Call<'_>, model: ModelName) {
-        let puts = match call.function {
-            Some(known::WRITE | known::PUT | known::ENQUEUE | known::CAS | known::SWAP) => true,
-            Some(known::ADD) => matches!(model, ModelName::Set | ModelName::Counter),
-            _ => false,
-        };
-        let asks = matches!(
-            call.function,
-            Some(known::READ | known::GET | known::DEQUEUE | known::SIZE | known::CONTAINS)
-        );
-        if asks && call.outcome == Outcome::Ok {
-            self.asked_line.get_or_insert(call.line);
-            let answer = call.output.pair().map_or(call.output, |[_, answer]| answer);
-            self.is_answered |= !answer.is_nil();
-        }
-        if puts {
-            self.is_said |= !call.input.is_nil() || answers::is_chosen(call, model);
-            self.line.get_or_insert(call.line);
-        }
-    }
-
-    /// The error if no operation has a value and unlisted fields may contain them.
-    fn refused(&self, reader: &Reader) -> Option<(u64, String)> {
-        if let (Some(line), Some(fields), false) = (self.line, reader.unlisted(), self.is_said) {
-            let reason = format!(
-                "no operation has a :value that it puts there, but there are the fields {fields}; name the one \
-                 with the values :value"
-            );
-            return Some((line, reason));
-        }
-        let (line, fields) = (self.asked_line?, reader.unlisted_answers()?);
-        let reason = format!(
-            "no answer tells what was there, but there are the fields {fields}; if one has the answers, name it \
-             :value, else leave it out"
-        );
-        (!self.is_answered).then_some((line, reason))
-    }
 }

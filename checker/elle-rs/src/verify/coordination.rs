@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use super::{Verified, VerifyError, same_length};
 use crate::certificate::{Certificate, CertifiedPart};
+use crate::history::stream::conventions::integer;
 use crate::history::stream::{Kind, Reader, Shape, Symbols, Token, Value};
 
 const VERSIONED: &str = "versioned-register";
@@ -41,14 +42,13 @@ struct State {
 
 pub fn verify(certificate: &Certificate, reader: Reader) -> Result<Verified, VerifyError> {
     let refuted = VerifyError::Refuted;
-    let (operations, entries, torn) = read(reader, &certificate.model)?;
+    let (operations, entries, torn) = read(reader.with_conventions(false), &certificate.model)?;
     same_length(certificate, entries)?;
-    let part = |part: &CertifiedPart| -> Vec<&Seen> {
-        operations
-            .iter()
-            .filter(|one| one.key == part.key)
-            .collect()
-    };
+    let mut by_key: BTreeMap<&Option<String>, Vec<&Seen>> = BTreeMap::new();
+    for one in &operations {
+        by_key.entry(&one.key).or_default().push(one);
+    }
+    let part = |part: &CertifiedPart| by_key.get(&part.key).cloned().unwrap_or_default();
     let rests_on = match certificate.verdict.as_str() {
         "valid" if torn => return Err(refuted("the history is torn".to_owned())),
         "valid" => {
@@ -64,6 +64,11 @@ pub fn verify(certificate: &Certificate, reader: Reader) -> Result<Verified, Ver
             }
             if !operations.iter().any(|one| one.completed.is_some()) {
                 return Err(refuted("no operation was answered".to_owned()));
+            }
+            if certificate.model.contains("fenced")
+                && operations.iter().all(|one| one.number.is_none())
+            {
+                return Err(refuted("no response has a fence".to_owned()));
             }
             format!("replayed {replayed} operations in the order of their witnesses, key by key")
         }
@@ -345,7 +350,7 @@ fn said_false(value: Value<'_>) -> bool {
 fn said(value: Value<'_>, symbols: &Symbols) -> EntryData {
     let mut said = EntryData {
         text: value.display(symbols).to_string(),
-        fence: value.int(),
+        fence: integer(value, symbols),
         pair: value
             .pair()
             .map(|pair| Box::new(pair.map(|part| self::said(part, symbols)))),
@@ -358,7 +363,7 @@ fn said(value: Value<'_>, symbols: &Symbols) -> EntryData {
                 Some("client" | "owner") if !pair[1].is_nil() => {
                     said.client = Some(pair[1].display(symbols).to_string());
                 }
-                Some("fence" | "token") => said.fence = pair[1].int(),
+                Some("fence" | "token") => said.fence = integer(pair[1], symbols),
                 _ => {}
             }
         }

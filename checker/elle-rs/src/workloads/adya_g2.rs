@@ -33,7 +33,7 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
                 object.name(first),
                 object.name(second)
             ),
-            is_final: false,
+            needs_end: false,
         });
     }
     if inserts.is_empty() || refused == 0 {

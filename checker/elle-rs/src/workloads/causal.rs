@@ -60,9 +60,51 @@ pub(super) fn judge(
     object: &Object<'_>,
     options: &Options,
 ) -> Result<ObjectVerdict, WorkloadError> {
+    let mut verdict = decide(object, options.initial)?;
+    if verdict.anomalies.is_empty() {
+        return Ok(verdict);
+    }
+    let is_bare_pair = |one: &Operation<'_>| {
+        one.completed.is_none_or(|end| end == one.invoked)
+            && one.key.is_nil()
+            && one.input.pair().is_some()
+    };
+    if object.operations.iter().all(is_bare_pair) && verdict.anomalies[0].key.is_none() {
+        verdict.anomalies.clear();
+        verdict.undecided = Some(
+            "the values may be [key value] or pairs in one register; record invocations, or use a field :key".to_owned(),
+        );
+        return Ok(verdict);
+    }
+    // If a client writes the initial value, a read of it has two possible sources. A violation must not depend on one.
+    let is_initial = |value: Value<'_>| {
+        let value = value.pair().map_or(value, |[_key, value]| value);
+        value.token() == Token::Int(options.initial)
+    };
+    let is_write = |one: &Operation<'_>| one.function == "write";
+    if object
+        .operations
+        .iter()
+        .any(|one| is_write(one) && one.may_be() && is_initial(one.input))
+    {
+        let mut certain = Object::new(None, object.symbols);
+        let operations = object.operations.iter();
+        certain
+            .operations
+            .extend(operations.filter(|one| is_write(one) || !is_initial(one.output)));
+        verdict = decide(&certain, options.initial)?;
+        verdict.undecided = Some(format!(
+            "the initial value {} was written again; write other values",
+            options.initial
+        ));
+    }
+    Ok(verdict)
+}
+
+fn decide(object: &Object<'_>, initial: i64) -> Result<ObjectVerdict, WorkloadError> {
     let mut registers = Registers::of(object)?;
     let mut verdict = ObjectVerdict::default();
-    registers.find_sources(object, options.initial, &mut verdict);
+    registers.find_sources(object, initial, &mut verdict);
     let reads = registers.nodes.iter().filter(|node| node.source.is_some());
     verdict.count("reads-of-writes", reads.count());
     if registers.is_ambiguous {
@@ -71,7 +113,10 @@ pub(super) fn judge(
         return Ok(verdict);
     }
     if registers.nodes.len().saturating_mul(registers.sessions) > CLOCKS_MAX {
-        verdict.undecided = Some("there are too many operations of too many processes".to_owned());
+        verdict.undecided = Some(
+            "the history has too many operations and timeouts for the memory limit of this model; check a shorter one"
+                .to_owned(),
+        );
         return Ok(verdict);
     }
     match registers.clocks() {
@@ -91,7 +136,7 @@ pub(super) fn judge(
                     "each of these causes the next, and the last the first: {}",
                     names.join(", ")
                 ),
-                is_final: false,
+                needs_end: false,
             });
         }
     }
@@ -188,7 +233,7 @@ impl<'a> Registers<'a> {
                         object.name(&node.operation),
                         object.spell(node.value)
                     ),
-                    is_final: false,
+                    needs_end: false,
                 });
             }
         }
@@ -303,7 +348,7 @@ impl<'a> Registers<'a> {
                     object.spell(node.value),
                     object.name(&write.operation)
                 ),
-                is_final: false,
+                needs_end: false,
             });
         }
     }

@@ -89,6 +89,6 @@ fn reversed(
             name(missing.acknowledged),
             name(seen.added)
         ),
-        is_final: false,
+        needs_end: false,
     }
 }

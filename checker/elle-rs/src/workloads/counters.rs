@@ -3,13 +3,18 @@
 //! A read must contain at least all that was acknowledged before it began, and at most all that was
 //! requested until it completed (the other way round for subtractions). `counter-bounds` applies to each
 //! read, as Jepsen's `checker/counter`; `eventual-counter` only to the last ones, as earlier reads may lack
-//! any addition.
+//! any addition. The value of a last read must also be the sum of some of the additions. Reads with `:final?` replace
+//! the last reads, and one wrong read among them is a violation.
 
 use std::ops::RangeInclusive;
+
+use crate::history::stream::Value;
+use crate::history::stream::conventions::integer;
 
 use super::error::WorkloadError;
 use super::history::{Object, Operation};
 use super::object_verdict::{Anomaly, ObjectVerdict};
+use super::sums::may_add_up;
 use super::{Model, Options};
 
 /// An addition that took effect, or may have.
@@ -82,21 +87,41 @@ pub(super) fn judge(
             }
         }
     }
-    let begun = reads.last().map_or(0, |read| read.operation.invoked);
-    let last: Vec<&Read<'_, '_>> = reads
+    let has_finals = reads.iter().any(|read| read.operation.is_final);
+    let candidates = reads
         .iter()
-        .filter(|read| read.completed >= begun)
-        .collect();
+        .filter(|read| read.operation.is_final == has_finals);
+    let begun = candidates
+        .clone()
+        .next_back()
+        .map_or(0, |read| read.operation.invoked);
+    let last = Vec::from_iter(candidates.filter(|read| has_finals || read.completed >= begun));
+    let is_sum = |read: &Read<'_, '_>| {
+        let is_certain = |one: &&Addition| {
+            one.acknowledged
+                .is_some_and(|end| end < read.operation.invoked)
+        };
+        let optional = additions
+            .iter()
+            .filter(|one| one.invoked < read.completed && !is_certain(one));
+        let certain: i128 = acknowledged.until(read.operation.invoked).iter().sum();
+        may_add_up(
+            optional.map(|one| one.amount),
+            read.value - initial - certain,
+        )
+    };
     let late = additions.iter().filter(|addition| {
         addition.amount != 0 && addition.acknowledged.is_some_and(|end| end > begun)
     });
     let late = late.count();
     if is_eventual {
-        let wrong = last.iter().map(|&read| (read, exact(read)));
-        let wrong: Vec<_> = wrong
-            .filter(|(read, bounds)| !bounds.contains(&read.value))
+        let wrong: Vec<_> = (last.iter().map(|&read| (read, exact(read))))
+            .filter(|(read, bounds)| !bounds.contains(&read.value) || !is_sum(read))
             .collect();
-        if verdict.anomalies.is_empty() && !wrong.is_empty() && wrong.len() == last.len() {
+        if verdict.anomalies.is_empty()
+            && !wrong.is_empty()
+            && (has_finals || wrong.len() == last.len())
+        {
             verdict.anomalies.push(anomaly(object, &wrong, true));
         }
         verdict.undecided = if !wrong.is_empty() {
@@ -131,6 +156,12 @@ fn parse<'o, 'a>(
     let (mut additions, mut reads) = (Vec::new(), Vec::new());
     for operation in &object.operations {
         let refused = || object.refuse(operation, UNDERSTOOD);
+        let number = |value: Value<'_>, default: i64| {
+            if value.is_nil() {
+                return Ok(default);
+            }
+            integer(value, object.symbols).ok_or_else(refused)
+        };
         let sign = match operation.function {
             "add" | "inc" => 1,
             "dec" => -1,
@@ -139,10 +170,7 @@ fn parse<'o, 'a>(
         };
         if sign == 0 {
             if let Some(completed) = operation.completed.filter(|_| operation.is_ok()) {
-                let value = match operation.output.is_nil() {
-                    true => initial,
-                    false => operation.output.int().ok_or_else(refused)?,
-                };
+                let value = number(operation.output, initial)?;
                 reads.push(Read {
                     operation,
                     completed,
@@ -151,10 +179,7 @@ fn parse<'o, 'a>(
             }
             continue;
         }
-        let amount = match operation.input.is_nil() {
-            true => 1,
-            false => operation.input.int().ok_or_else(refused)?,
-        };
+        let amount = number(operation.input, 1)?;
         if operation.may_be() {
             additions.push(Addition {
                 invoked: operation.invoked,
@@ -169,9 +194,16 @@ fn parse<'o, 'a>(
 fn anomaly(
     object: &Object<'_>,
     reads: &[(&Read<'_, '_>, RangeInclusive<i128>)],
-    is_final: bool,
+    needs_end: bool,
 ) -> Anomaly {
     let told = reads.iter().take(3).map(|(read, bounds)| {
+        if bounds.contains(&read.value) {
+            let name = object.name(read.operation);
+            return format!(
+                "{name} saw {}, which no choice of the indeterminate additions gives",
+                read.value
+            );
+        }
         format!(
             "{} saw {}, and the additions give {} to {}",
             object.name(read.operation),
@@ -181,7 +213,7 @@ fn anomaly(
         )
     });
     let told: Vec<String> = told.collect();
-    let last = if is_final { "the last read: " } else { "" };
+    let last = if needs_end { "the last read: " } else { "" };
     Anomaly {
         name: "out-of-bounds",
         key: None,
@@ -190,6 +222,6 @@ fn anomaly(
             .map(|(read, _)| Some(read.operation.invoked))
             .collect(),
         explanation: format!("{last}{}", told.join("; ")),
-        is_final,
+        needs_end,
     }
 }

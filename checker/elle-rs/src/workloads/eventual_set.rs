@@ -2,7 +2,8 @@
 //!
 //! Earlier reads may be wrong in any way. If several reads may have been the last, because none completed
 //! before another began, all of them must agree: if all are wrong, that is a violation, else undecided. An
-//! acknowledged element that none of them has is undecided if it was added while they ran.
+//! acknowledged element that none of them has is undecided if it was added while they ran. Reads with `:final?`
+//! replace the last reads, and one wrong read among them is a violation.
 
 use super::Options;
 use super::error::WorkloadError;
@@ -19,7 +20,13 @@ enum Fault {
 
 pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, WorkloadError> {
     let sets = Sets::of(object, "add")?;
-    let last: Vec<&Read<'_, '_>> = sets.last_reads().collect();
+    let finals = Vec::from_iter(sets.final_reads());
+    let is_wrong = |read: &&Read<'_, '_>| faults(&sets, read).iter().any(Option::is_some);
+    let last = match finals.iter().copied().find(is_wrong) {
+        Some(wrong) => vec![wrong],
+        None if finals.is_empty() => sets.last_reads().collect(),
+        None => finals,
+    };
     let faults: Vec<Vec<Option<Fault>>> = last.iter().map(|read| faults(&sets, read)).collect();
     let mut verdict = ObjectVerdict::default();
     let adds = object.operations.iter().filter(|one| one.function == "add");
@@ -156,6 +163,6 @@ fn anomaly(
         key: None,
         ops,
         explanation: format!("the last read: {}{more}", told.join("; ")),
-        is_final: true,
+        needs_end: true,
     }
 }

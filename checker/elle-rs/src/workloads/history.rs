@@ -1,8 +1,10 @@
 //! Reads the operations of a workload into memory and groups them by object.
 
+use rustc_hash::FxHashSet;
+
 use crate::history::pairs::Outcome;
 use crate::history::stream::{
-    Calls, ReadError, Reader, Shape, Symbol, Symbols, Token, Torn, Value,
+    Calls, Reader, Shape, Symbol, Symbols, Token, Torn, Value, Valueless,
 };
 use crate::sort::sort_by_number;
 
@@ -15,6 +17,8 @@ pub(super) struct Recorded {
     pub symbols: Symbols,
     pub entries: u64,
     pub torn: Option<Torn>,
+    /// Whether a response has a number of a request in the other form: quoted, or without its quotes.
+    pub has_other_form: bool,
 }
 
 struct Record {
@@ -25,6 +29,7 @@ struct Record {
     outcome: Outcome,
     times_ns: [Option<i64>; 2],
     function: Option<Symbol>,
+    is_final: bool,
     /// The positions on the tape of key, input, output, error, and of their end.
     at: [usize; 5],
 }
@@ -39,6 +44,8 @@ pub(super) struct Operation<'a> {
     pub completed: Option<u64>,
     pub outcome: Outcome,
     pub times_ns: [Option<i64>; 2],
+    /// Whether it has `:final? true`: the client expects the store to have converged.
+    pub is_final: bool,
     pub key: Value<'a>,
     pub input: Value<'a>,
     pub output: Value<'a>,
@@ -74,11 +81,15 @@ impl<'a> Operation<'a> {
 }
 
 impl Recorded {
-    pub fn read(reader: Reader) -> Result<Recorded, ReadError> {
+    pub fn read(reader: Reader) -> Result<Recorded, WorkloadError> {
         let mut calls = Calls::new(reader);
         let mut tape: Vec<Token> = Vec::new();
         let mut records = Vec::new();
+        let mut valueless = Valueless::default();
         while let Some(call) = calls.next_call()? {
+            valueless.learn(&call, true, || {
+                call.outcome == Outcome::Ok && !call.output.is_nil()
+            });
             let mut at = [tape.len(); 5];
             for (nth, value) in [call.key, call.input, call.output, call.error]
                 .into_iter()
@@ -95,6 +106,7 @@ impl Recorded {
                 outcome: call.outcome,
                 times_ns: [None, None],
                 function: call.function,
+                is_final: false,
                 at,
             });
             if let Some(record) = records.last_mut() {
@@ -104,7 +116,15 @@ impl Recorded {
         sort_by_number(&mut records, |record| record.invoked);
         let entries = calls.entries();
         let reader = calls.into_reader();
+        if let Some((line, reason)) = valueless.refused(&reader) {
+            return Err(WorkloadError::NotOfModel { line, reason });
+        }
+        for record in &mut records {
+            let mut places = record.completed.into_iter().chain([record.invoked]);
+            record.is_final = places.any(|place| reader.is_final(place));
+        }
         let mut recorded = Recorded {
+            has_other_form: false,
             tape,
             records,
             entries,
@@ -128,12 +148,18 @@ impl Recorded {
         };
         let asked = self.records.iter().map(|record| record.at[1]..record.at[2]);
         let asked = asked.flat_map(|at| self.tape[at].iter());
-        let (mut are_plain, mut are_quoted) = (false, false);
-        for &token in asked {
-            are_plain |= matches!(token, Token::Int(_));
-            are_quoted |= quoted(token).is_some();
-        }
-        if are_plain != are_quoted {
+        // A number, and whether it is quoted.
+        let form = |token: &Token| match *token {
+            Token::Int(number) => Some((number, false)),
+            token => Some((quoted(token)?, true)),
+        };
+        let sent: FxHashSet<(i64, bool)> = asked.filter_map(form).collect();
+        let are_quoted = sent.iter().filter(|(_, is_quoted)| *is_quoted).count();
+        if !sent.is_empty() && (are_quoted == 0 || are_quoted == sent.len()) {
+            let results = self.records.iter().map(|record| record.at[2]..record.at[3]);
+            let mut results = results.flat_map(|at| self.tape[at].iter()).filter_map(form);
+            self.has_other_form =
+                results.any(|(number, is_quoted)| sent.contains(&(number, !is_quoted)));
             for token in &mut self.tape {
                 *token = quoted(*token).map_or(*token, Token::Int);
             }
@@ -154,6 +180,7 @@ impl Recorded {
                 completed: record.completed,
                 outcome: record.outcome,
                 times_ns: record.times_ns,
+                is_final: record.is_final,
                 key: value(0),
                 input: value(1),
                 output: value(2),
@@ -179,6 +206,15 @@ impl<'a> Object<'a> {
             operations: Vec::new(),
             symbols,
         }
+    }
+
+    /// Whether some read is marked as final, and none of those was acknowledged.
+    pub fn lacks_final_read(&self) -> bool {
+        let mut finals = self
+            .operations
+            .iter()
+            .filter(|one| one.is_final && one.function == "read");
+        finals.clone().next().is_some() && !finals.any(Operation::is_ok)
     }
 
     /// A value in EDN; a long one is shortened.

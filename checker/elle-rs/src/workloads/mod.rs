@@ -24,8 +24,8 @@
 //! | `set-full` | `lost` | the add, or a read that saw the element; a later read without it |
 //! | | `duplicated` | a read with an element twice |
 //! | `set-full`, `comments` | `unexpected` | a read of what was never added before |
-//! | `eventual-set` | `lost`, `unexpected` | for each last read: an add that it lacks, or `null` if it has what was never added; the read |
-//! | `eventual-counter` | `out-of-bounds` | all last reads, or one that no choice of additions explains |
+//! | `eventual-set` | `lost`, `unexpected` | for each last read, or for one with `:final?`: an add that it lacks, or `null` if it has what was never added; the read |
+//! | `eventual-counter` | `out-of-bounds` | all last reads, one with `:final?`, or one that no choice of additions explains |
 //! | `counter-bounds` | `out-of-bounds` | a read |
 //! | `total-queue` | `lost` | enqueues, one more than open dequeues could have taken; what found the queue empty |
 //! | | `unexpected` | a dequeue or drain of what was never enqueued before |
@@ -57,6 +57,7 @@ mod report;
 mod sequential;
 mod set_full;
 mod sets;
+mod sums;
 mod total_queue;
 mod unique_ids;
 

@@ -67,6 +67,11 @@ impl Model {
         }
     }
 
+    /// Whether `add` inserts an element into a set.
+    pub(crate) fn is_set(self) -> bool {
+        matches!(self, Model::SetFull | Model::EventualSet)
+    }
+
     /// Whether its objects have an initial number.
     pub fn has_initial(self) -> bool {
         matches!(

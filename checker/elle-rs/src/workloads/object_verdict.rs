@@ -25,8 +25,8 @@ pub(super) struct Anomaly {
     /// The operations of the pattern, by their roles.
     pub ops: Vec<Option<u64>>,
     pub explanation: String,
-    /// Whether no later operation could explain the anomaly. Others don't count in a torn history.
-    pub is_final: bool,
+    /// Whether a later operation could explain the anomaly, so that it does not count in a torn history.
+    pub needs_end: bool,
 }
 
 #[derive(Default)]

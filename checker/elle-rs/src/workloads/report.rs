@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::Finding;
 use crate::certificate::{Certificate, CertifiedPart, FORMAT, Proof};
-use crate::history::stream::order::Verdict;
+use crate::history::stream::order::{OTHER_FORM, Verdict};
 use crate::history::stream::{Reader, Torn};
 use crate::txn::Decision;
 
@@ -36,6 +36,8 @@ pub struct Report {
     pub torn: Option<Torn>,
     /// The certificate of the verdict; `None` if nothing was decided.
     pub certificate: Option<Certificate>,
+    /// The proof of each finding.
+    proofs: Vec<CertifiedPart>,
 }
 
 type Judge = fn(&Object<'_>, &Options) -> Result<ObjectVerdict, WorkloadError>;
@@ -64,7 +66,8 @@ fn judge_of(model: Model) -> (Judge, Naming) {
 }
 
 pub(super) fn check_as_given(reader: Reader, options: &Options) -> Result<Report, WorkloadError> {
-    let recorded = Recorded::read(reader)?;
+    let compared_as_text = reader.compares_as_text();
+    let recorded = Recorded::read(reader.with_conventions(options.model.is_set()))?;
     let operations = recorded.operations();
     let count = operations.len() as u64;
     let (judge, naming) = judge_of(options.model);
@@ -73,7 +76,13 @@ pub(super) fn check_as_given(reader: Reader, options: &Options) -> Result<Report
     let mut undecided = Vec::new();
     let mut is_first = true;
     for object in objects(operations, &recorded.symbols, naming)? {
-        let verdict = judge(&object, options)?;
+        let mut verdict = judge(&object, options)?;
+        let may_lag = options.model.is_set() || options.model == Model::EventualCounter;
+        if may_lag && object.lacks_final_read() {
+            verdict.anomalies.retain(|anomaly| !anomaly.needs_end);
+            verdict.undecided =
+                Some("no read with :final? was acknowledged, and earlier reads may lag".to_owned());
+        }
         let with_key = |reason: String| match &object.key {
             Some(key) => format!("{reason} (key {key})"),
             None => reason,
@@ -93,7 +102,15 @@ pub(super) fn check_as_given(reader: Reader, options: &Options) -> Result<Report
             }));
     }
     if recorded.torn.is_some() {
-        all.anomalies.retain(|anomaly| !anomaly.is_final);
+        all.anomalies.retain(|anomaly| !anomaly.needs_end);
+    }
+    // Counts and offsets are numbers in any form. Whether 61 and "61" are the same element is the user's decision.
+    let has_counts = matches!(
+        options.model,
+        Model::EventualCounter | Model::CounterBounds | Model::Kafka
+    );
+    if recorded.has_other_form && !has_counts {
+        undecided.insert(0, OTHER_FORM.to_owned());
     }
     let mut report = Report {
         model: options.model,
@@ -103,6 +120,7 @@ pub(super) fn check_as_given(reader: Reader, options: &Options) -> Result<Report
         operations: count,
         torn: recorded.torn.clone(),
         certificate: None,
+        proofs: Vec::new(),
     };
     let more = undecided.len().saturating_sub(1);
     let reason = match (recorded.torn, undecided.into_iter().next(), silent) {
@@ -111,21 +129,15 @@ pub(super) fn check_as_given(reader: Reader, options: &Options) -> Result<Report
         (None, Some(reason), _) => Some(reason),
         (None, None, silent) => silent,
     };
-    let shown = all.anomalies.first().map(|anomaly| CertifiedPart {
-        key: anomaly.key.clone(),
-        witness: None,
-        proof: Some(Proof {
-            pattern: anomaly.name.to_owned(),
-            ops: anomaly.ops.clone(),
-        }),
-    });
-    if shown.is_some() {
-        (report.keys, report.decision) = findings(all.anomalies);
+    if !all.anomalies.is_empty() {
+        report.set_findings(all.anomalies);
     } else if let Some(reason) = reason {
         report.decision = Decision::Undecided { reason };
         return Ok(report);
     }
+    let shown = report.proofs.first().cloned();
     report.certificate = Some(Certificate {
+        compared_as_text,
         format: FORMAT,
         kind: KIND.to_owned(),
         model: options.model.name().to_owned(),
@@ -141,31 +153,62 @@ pub(super) fn check_as_given(reader: Reader, options: &Options) -> Result<Report
     Ok(report)
 }
 
-/// The findings, a limited number of each anomaly, and their keys.
-fn findings(anomalies: Vec<Anomaly>) -> (Vec<Option<String>>, Decision) {
-    let mut of_name: BTreeMap<&str, usize> = BTreeMap::new();
-    let (mut keys, mut findings) = (Vec::new(), Vec::new());
-    for anomaly in anomalies {
-        let count = of_name.entry(anomaly.name).or_default();
-        *count += 1;
-        if *count > FINDINGS_MAX {
-            continue;
+impl Report {
+    /// Makes the report violated, with a limited number of findings of each anomaly.
+    fn set_findings(&mut self, anomalies: Vec<Anomaly>) {
+        let mut of_name: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut findings = Vec::new();
+        for anomaly in anomalies {
+            let count = of_name.entry(anomaly.name).or_default();
+            *count += 1;
+            if *count > FINDINGS_MAX {
+                continue;
+            }
+            let mut ops: Vec<u64> = anomaly.ops.iter().flatten().copied().collect();
+            ops.sort_unstable();
+            ops.dedup();
+            findings.push(Finding {
+                anomaly: anomaly.name.to_owned(),
+                key: anomaly.key.as_ref().and_then(|key| key.parse().ok()),
+                ops,
+                explanation: match &anomaly.key {
+                    Some(key) => format!("key {key}: {}", anomaly.explanation),
+                    None => anomaly.explanation,
+                },
+            });
+            self.proofs.push(CertifiedPart {
+                key: anomaly.key.clone(),
+                witness: None,
+                proof: Some(Proof {
+                    pattern: anomaly.name.to_owned(),
+                    ops: anomaly.ops,
+                }),
+            });
+            self.keys.push(anomaly.key);
         }
-        let mut ops: Vec<u64> = anomaly.ops.into_iter().flatten().collect();
-        ops.sort_unstable();
-        ops.dedup();
-        findings.push(Finding {
-            anomaly: anomaly.name.to_owned(),
-            key: anomaly.key.as_ref().and_then(|key| key.parse().ok()),
-            ops,
-            explanation: match &anomaly.key {
-                Some(key) => format!("key {key}: {}", anomaly.explanation),
-                None => anomaly.explanation,
-            },
-        });
-        keys.push(anomaly.key);
+        self.decision = Decision::Violated { findings };
     }
-    (keys, Decision::Violated { findings })
+
+    fn set_undecided(&mut self, reason: &str) {
+        self.decision = Decision::Undecided {
+            reason: reason.to_owned(),
+        };
+        self.keys.clear();
+        self.proofs.clear();
+        self.certificate = None;
+    }
+}
+
+/// Whether operations before the first entry of a partial history could explain an anomaly.
+fn needs_beginning(part: &CertifiedPart) -> bool {
+    part.proof
+        .as_ref()
+        .is_some_and(|proof| match &*proof.pattern {
+            "unexpected" | "ThinAirRead" | "G1a" | "out-of-bounds" => true,
+            // Without an earlier poll, the consumer is assumed to start at the first offset.
+            "lost-write" => proof.ops.len() == 2,
+            _ => false,
+        })
 }
 
 impl Verdict for Report {
@@ -178,11 +221,29 @@ impl Verdict for Report {
         let is_same =
             std::mem::discriminant(&self.decision) == std::mem::discriminant(&other.decision);
         if is_decided && !is_same {
-            self.decision = Decision::Undecided {
-                reason: reason.to_owned(),
-            };
-            self.keys.clear();
-            self.certificate = None;
+            self.set_undecided(reason);
+        }
+        self
+    }
+
+    fn has_unwritten_read(&self) -> bool {
+        let mut proofs = self.proofs.iter().filter_map(|part| part.proof.as_ref());
+        proofs.any(|proof| matches!(&*proof.pattern, "unexpected" | "ThinAirRead"))
+    }
+
+    fn without_beginning(mut self, reason: &str) -> Self {
+        let Decision::Violated { findings } = &mut self.decision else {
+            return self;
+        };
+        let mut proofs = self.proofs.iter();
+        findings.retain(|_| !proofs.next().is_some_and(needs_beginning));
+        self.proofs.retain(|part| !needs_beginning(part));
+        self.keys = self.proofs.iter().map(|part| part.key.clone()).collect();
+        match (self.proofs.first(), &mut self.certificate) {
+            (Some(first), Some(certificate)) => certificate.parts = vec![first.clone()],
+            _ => self.set_undecided(&format!(
+                "{reason}, and earlier operations could explain what was read"
+            )),
         }
         self
     }

@@ -69,7 +69,7 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
                 key: Some(key.display(object.symbols).to_string()),
                 ops: vec![Some(operation.invoked)],
                 explanation: format!("{} {what}", object.name(operation)),
-                is_final: false,
+                needs_end: false,
             });
         }
     }

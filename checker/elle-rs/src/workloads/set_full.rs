@@ -3,13 +3,14 @@
 //! Reads may lag. So an absence counts only in a read that began when the element was certainly there: its
 //! addition was acknowledged, or a read had returned it. The element is lost if such a read began after
 //! every read with the element had completed, and stale if a later read returns it again. If reads overlap,
-//! either may have been the last: that is undecided, and so is an element that no read could show.
+//! either may have been the last: that is undecided, and so is an element that no read could show. A read with
+//! `:final?` must not lag.
 
 use super::Options;
 use super::error::WorkloadError;
 use super::history::{Object, Operation};
 use super::object_verdict::{Anomaly, ObjectVerdict};
-use super::sets::{Element, Sets};
+use super::sets::{Element, Read, Sets};
 
 /// The fate of an element, as the reads show it.
 enum Fate<'o, 'a> {
@@ -34,7 +35,8 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
     // Reads by completion, the last first.
     let mut by_end: Vec<u32> = (0..sets.reads.len() as u32).collect();
     by_end.sort_unstable_by_key(|&read| std::cmp::Reverse(sets.reads[read as usize].completed));
-    for element in &sets.elements {
+    let finals = Vec::from_iter(sets.final_reads());
+    for (number, element) in sets.elements.iter().enumerate() {
         let spelled = || object.spell(element.value);
         if element.acknowledged.is_some() {
             verdict.count("acknowledged", 1);
@@ -53,7 +55,7 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
         if element.acknowledged.is_none() && !element.seen.is_empty() {
             verdict.tally("recovered", spelled);
         }
-        match fate(&sets, element, &by_end) {
+        match fate(&sets, number, &finals, &by_end) {
             Fate::Unknown => {}
             Fate::Stable => verdict.count("stable", 1),
             Fate::Stale(known, read) => {
@@ -109,12 +111,22 @@ fn first_seen<'o, 'a>(sets: &Sets<'o, 'a>, element: &Element<'_, '_>) -> Option<
     first.map(|read| read.operation)
 }
 
-fn fate<'o, 'a>(sets: &Sets<'o, 'a>, element: &Element<'o, 'a>, by_end: &[u32]) -> Fate<'o, 'a> {
+fn fate<'o, 'a>(
+    sets: &Sets<'o, 'a>,
+    number: usize,
+    finals: &[&Read<'o, 'a>],
+    by_end: &[u32],
+) -> Fate<'o, 'a> {
+    let element = &sets.elements[number];
     let seen = first_seen(sets, element);
     let known = [element.acknowledged, seen].into_iter().flatten();
     let Some(known) = known.min_by_key(|operation| operation.completed) else {
         return Fate::Unknown;
     };
+    let mut finals = finals.iter();
+    if let Some(read) = finals.find(|read| known.is_before(read.operation) && !read.has(number)) {
+        return Fate::Lost(known, read.operation);
+    }
     let missed = |read: &u32| element.seen.binary_search(read).is_err();
     let read = |number: u32| &sets.reads[number as usize];
     let mut by_start = (0..sets.reads.len() as u32).rev();
@@ -163,16 +175,21 @@ fn lost(
         "read" => "seen by",
         _ => "put in by",
     };
+    let when = if read.is_final {
+        ", which is marked :final?"
+    } else {
+        " and ever after"
+    };
     Anomaly {
         name: "lost",
         key: None,
         ops: vec![Some(known.invoked), Some(read.invoked)],
         explanation: format!(
-            "{value} was {how} {}, and is missing in {} and ever after",
+            "{value} was {how} {}, and is missing in {}{when}",
             object.name(known),
             object.name(read)
         ),
-        is_final: true,
+        needs_end: true,
     }
 }
 
@@ -196,7 +213,7 @@ pub(super) fn unexpected(
             object.name(read),
             object.spell(element.value)
         ),
-        is_final: false,
+        needs_end: false,
     }
 }
 
@@ -215,7 +232,7 @@ fn repeated(object: &Object<'_>, sets: &Sets<'_, '_>, verdict: &mut ObjectVerdic
                     key: None,
                     ops: vec![Some(read.operation.invoked)],
                     explanation: format!("{} has {} twice", object.name(read.operation), value()),
-                    is_final: false,
+                    needs_end: false,
                 });
             }
         }

@@ -124,6 +124,11 @@ impl<'o, 'a> Sets<'o, 'a> {
         }
     }
 
+    /// Returns the reads with `:final?`. Each of them must be complete on its own.
+    pub fn final_reads(&self) -> impl Iterator<Item = &Read<'o, 'a>> {
+        self.reads.iter().filter(|read| read.operation.is_final)
+    }
+
     /// The reads that may have been the last one: no other began after they had completed.
     pub fn last_reads(&self) -> impl Iterator<Item = &Read<'o, 'a>> {
         let last = self.reads.last().map_or(0, |read| read.operation.invoked);

@@ -6,7 +6,8 @@
 
 use rustc_hash::FxHashMap;
 
-use crate::history::stream::{Symbols, Token, Value};
+use crate::history::stream::Value;
+use crate::history::stream::conventions::means_empty;
 
 use super::Options;
 use super::error::WorkloadError;
@@ -144,8 +145,8 @@ fn read<'o, 'a>(object: &'o Object<'a>) -> Result<Queue<'o, 'a>, WorkloadError> 
             "dequeue" => messages(&numbers, operation),
             "drain" => match elements(operation.output) {
                 Some(values) if operation.may_be() => values.collect(),
-                Some(_) => continue,
-                None => {
+                _ if !operation.may_be() => continue,
+                _ => {
                     let understood = "drains answered with the list of what they took";
                     return Err(object.refuse(operation, understood));
                 }
@@ -158,7 +159,8 @@ fn read<'o, 'a>(object: &'o Object<'a>) -> Result<Queue<'o, 'a>, WorkloadError> 
             queue.open_drains += usize::from(is_drain);
             queue.open_dequeues += usize::from(!is_drain && taken.is_empty());
         } else if (operation.is_ok() && (is_drain || taken.is_empty()))
-            || says_empty(operation, object.symbols)
+            || (!operation.may_be()
+                && means_empty([operation.output, operation.error], object.symbols))
         {
             queue.empty = Some(operation);
         }
@@ -202,20 +204,6 @@ fn messages<'a>(
     }
 }
 
-/// Whether a dequeue failed because the queue was empty: Jepsen's clients record `:exhausted` or `:empty`.
-fn says_empty(operation: &Operation<'_>, symbols: &Symbols) -> bool {
-    let said = [operation.output, operation.error].into_iter();
-    let mut said = said.flat_map(|value| value.tokens().iter());
-    !operation.may_be()
-        && said.any(|token| match token {
-            Token::Keyword(word) | Token::Text(word) | Token::Word(word) => {
-                let word = symbols.spelling(*word);
-                word.contains("exhausted") || word.contains("empty")
-            }
-            _ => false,
-        })
-}
-
 /// Finds an operation that took the value and had completed before any enqueue of it began.
 fn too_early<'o, 'a>(message: &Message<'o, 'a>) -> Option<&'o Operation<'a>> {
     let end = |taker: &&Operation<'_>| taker.completed.unwrap_or(u64::MAX);
@@ -234,7 +222,7 @@ fn unexpected(object: &Object<'_>, value: Value<'_>, taker: &Operation<'_>) -> A
             object.name(taker),
             object.spell(value)
         ),
-        is_final: false,
+        needs_end: false,
     }
 }
 
@@ -271,7 +259,7 @@ fn lost(
                 if enqueues.len() == 1 { " and" } else { "" },
                 object.name(empty)
             ),
-            is_final: true,
+            needs_end: true,
         });
         if could_take > 0 {
             break;

@@ -42,7 +42,7 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
                     object.name(operation),
                     id()
                 ),
-                is_final: false,
+                needs_end: false,
             });
         }
     }

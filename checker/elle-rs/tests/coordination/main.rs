@@ -252,8 +252,15 @@ fn verdicts_are_those_of_all_orders_and_certificates_hold() {
             let expected = has_order(model, &operations, &State::default());
             let report = checked(&edn, model);
             let Some(verdict) = verdict(&report) else {
-                // Skipped versions alone are undecided, as is a history that tells none.
-                assert!(model == Model::VersionedRegister, "{edn}");
+                // Skipped versions alone are undecided, as is a history without any version or fence.
+                let has_fence =
+                    |one: &Timed| one.end.is_some() && matches!(one.act, Act::Acquire(Some(_)));
+                let lacks_fences =
+                    model.name().contains("fenced") && !operations.iter().any(has_fence);
+                assert!(
+                    model == Model::VersionedRegister || lacks_fences && expected,
+                    "{edn}"
+                );
                 continue;
             };
             assert_eq!(verdict, expected, "{model}:\n{edn}{report:?}");
@@ -326,4 +333,58 @@ fn versions_that_count_all_keys_leave_the_verdict_open() {
         verdict(&checked(&edn("[3 1]"), Model::VersionedRegister)),
         Some(false)
     );
+}
+
+/// Returns acknowledged operations of process 0, given as pairs of function and result.
+fn acknowledged(operations: &[(&str, &str)]) -> String {
+    let lines = operations.iter().map(|(function, result)| {
+        format!("{{:process 0, :type :invoke, :f :{function}}}\n{{:process 0, :type :ok, :f :{function}, :value {result}}}\n")
+    });
+    lines.collect()
+}
+
+#[test]
+fn a_fenced_lock_is_valid_only_if_its_fences_were_understood() {
+    let holds = |first, second| {
+        acknowledged(&[("acquire", first), ("release", "nil"), ("acquire", second)])
+    };
+    for (first, second, expected) in [
+        ("\"9\"", "\"10\"", Some(true)),
+        ("{:fence \"9\"}", "{:fence \"8\"}", Some(false)),
+        ("nil", "nil", None),
+    ] {
+        let edn = holds(first, second);
+        let report = checked(&edn, Model::FencedMutex);
+        assert_eq!(verdict(&report), expected, "{edn}");
+        if let Some(certificate) = report.certificate() {
+            verify(&certificate, reader(&edn)).unwrap();
+        }
+    }
+    for fence in ["18446744073709551615", "{:fence \"a7\"}"] {
+        assert!(
+            check(
+                reader(&holds("1", fence)),
+                &Options::new(Model::FencedMutex)
+            )
+            .is_err()
+        );
+    }
+}
+
+#[test]
+fn an_unknown_initial_state_is_no_violation() {
+    let of = |operations| {
+        verdict(&checked(
+            &acknowledged(operations),
+            Model::VersionedRegister,
+        ))
+    };
+    assert_eq!(of(&[("write", "[0 5]"), ("read", "[0 5]")]), None);
+    assert_eq!(of(&[("read", "[3 9]"), ("write", "[4 5]")]), None);
+    assert_eq!(
+        of(&[("write", "[0 5]"), ("write", "[1 6]"), ("read", "[0 5]")]),
+        Some(false)
+    );
+    let release = "{:index 70, :process 0, :type :invoke, :f :release}\n{:index 71, :process 0, :type :ok, :f :release}\n";
+    assert_eq!(verdict(&checked(release, Model::OwnerMutex)), None);
 }

@@ -75,8 +75,8 @@ fn reads(operations: &[Timed]) -> Vec<&Timed> {
     reads.collect()
 }
 
-/// The sums of every choice of additions, with those that must be in it: the read is between two of them.
-fn is_possible(operations: &[Timed], read: &Timed, may_lag: bool) -> bool {
+/// The sums of every choice of additions, with those that must be in it.
+fn sums(operations: &[Timed], read: &Timed, may_lag: bool) -> Vec<i64> {
     let additions = operations
         .iter()
         .filter(|one| one.function != "read" && one.may_be());
@@ -89,7 +89,12 @@ fn is_possible(operations: &[Timed], read: &Timed, may_lag: bool) -> bool {
         let taken = additions.iter().enumerate().filter(|(at, _)| chosen(*at));
         is_allowed.then(|| INITIAL + taken.map(|(_, one)| amount(one)).sum::<i64>())
     });
-    let sums: Vec<i64> = choices.collect();
+    choices.collect()
+}
+
+/// Whether the read is between two of these sums.
+fn is_possible(operations: &[Timed], read: &Timed, may_lag: bool) -> bool {
+    let sums = sums(operations, read, may_lag);
     let value: i64 = read.output.parse().unwrap();
     sums.iter().any(|&sum| sum <= value) && sums.iter().any(|&sum| sum >= value)
 }
@@ -118,7 +123,9 @@ fn eventual(operations: &[Timed]) -> &'static str {
         return "violated";
     }
     let last = last_in_some_order(&reads);
-    let verdict = by_last(&last, |read| !is_possible(operations, read, false));
+    let verdict = by_last(&last, |read| {
+        !sums(operations, read, false).contains(&read.output.parse().unwrap())
+    });
     let is_late = |one: &Timed| {
         one.is_ok() && amount(one) != 0 && !last.iter().any(|read| one.is_before(read))
     };

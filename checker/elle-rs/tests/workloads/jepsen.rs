@@ -96,14 +96,14 @@ fn logs_in_json() {
     assert_eq!(verdict(&report), "valid", "{}", reasons(&report));
 }
 
-/// Redis and etcd answer with text.
+/// Redis and etcd respond with text. A count is a number in any form, but an element may be another one.
 #[test]
 fn numbers_that_come_back_as_text() {
     let set = "0 invoke add 5\n0 ok add 5\n1 invoke read nil\n1 ok read [\"5\"]";
-    expect(Model::SetFull, "valid", "", set);
-    expect(Model::EventualSet, "valid", "", set);
+    expect(Model::SetFull, "undecided", "--compare-as-text", set);
+    expect(Model::EventualSet, "undecided", "--compare-as-text", set);
     let queue = "0 invoke enqueue 5\n0 ok enqueue 5\n1 invoke dequeue nil\n1 ok dequeue \"5\"";
-    expect(Model::TotalQueue, "valid", "", queue);
+    expect(Model::TotalQueue, "undecided", "--compare-as-text", queue);
     let counter = "0 invoke add 5\n0 ok add 5\n1 invoke read nil\n1 ok read \"5\"";
     expect(Model::EventualCounter, "valid", "", counter);
 }

@@ -318,9 +318,36 @@ fn is_shared(events: &[Event], at: usize) -> bool {
     last.is_some_and(|event| event.timed.function == "subscribe")
 }
 
-fn defined(events: &[Event]) -> &'static str {
+/// Gives each acknowledged send without an offset the one that all polls agree on.
+fn with_polled_offsets(events: &[Event]) -> Vec<Event> {
     let got = got(events);
-    let acknowledged = events.iter().filter(|event| event.timed.is_ok());
+    let mut inferred = events.to_vec();
+    for event in inferred.iter_mut().filter(|event| event.timed.is_ok()) {
+        for (message, offset) in &mut event.act.sent {
+            let polled =
+                BTreeSet::from_iter(got.iter().filter(|one| one.2 == *message).map(|one| one.3));
+            *offset = offset.or(polled
+                .first()
+                .copied()
+                .filter(|_| polled.len() == 1 && sends(events, *message).len() == 1));
+        }
+    }
+    inferred
+}
+
+fn defined(events: &[Event]) -> &'static str {
+    let events = &with_polled_offsets(events);
+    let got = got(events);
+    let has_committed = |event: &&Event| {
+        let is_polled = |(message, _): &(Message, Option<i64>)| {
+            sends(events, *message).len() == 1 && got.iter().any(|one| one.2 == *message)
+        };
+        event.timed.is_ok()
+            || event.timed.is_open()
+                && event.timed.function == "txn"
+                && event.act.sent.iter().any(is_polled)
+    };
+    let acknowledged = events.iter().filter(has_committed);
     let acknowledged =
         acknowledged.flat_map(|event| event.act.sent.iter().map(move |one| (event, one)));
     let acknowledged: Vec<(&Event, &(Message, Option<i64>))> = acknowledged.collect();

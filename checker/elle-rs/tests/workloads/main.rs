@@ -4,6 +4,7 @@
 mod by_hand;
 mod causes;
 mod claims;
+mod conventions;
 mod counters;
 mod ids;
 mod jepsen;

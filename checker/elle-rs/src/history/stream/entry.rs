@@ -69,6 +69,7 @@ pub(super) struct Fields {
     pub kind: Option<Kind>,
     pub function: Option<Symbol>,
     pub swapped: Option<bool>,
+    pub is_final: bool,
     pub tape: Vec<Token>,
     /// The ranges of the fields' values on the tape.
     pub key: (usize, usize),
@@ -107,6 +108,7 @@ impl Fields {
         self.kind = None;
         self.function = None;
         self.swapped = None;
+        self.is_final = false;
         self.key = (0, 0);
         self.value = (0, 0);
         self.error = (0, 0);
@@ -227,6 +229,7 @@ impl Fields {
                 self.value = span;
             }
             Field::Error => self.error = span,
+            Field::Final => self.is_final = token == Token::Bool(true),
             Field::Like(role, name) if token != Token::Nil => {
                 let word = token.name().map(|word| symbols.spelling(word));
                 if role != Role::Answer || !word.is_some_and(is_status) {
@@ -280,9 +283,9 @@ impl Fields {
     }
 
     pub fn entry<'a>(&'a self, place: u64, symbols: &'a Symbols) -> Result<Entry<'a>, Trouble> {
-        let kind = self
-            .kind
-            .ok_or("the map has no :type, so it is no operation")?;
+        let kind = self.kind.ok_or(
+            "the map has no :type; an operation needs one of :invoke, :ok, :fail and :info",
+        )?;
         if self.like != [None; Role::ALL.len()] {
             self.refuse_misnamed(symbols)?;
         }

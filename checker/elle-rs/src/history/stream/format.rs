@@ -67,6 +67,14 @@ pub(super) fn format_of(start: &[u8]) -> Format {
         },
         None | Some(b'(') => Format::Edn,
         Some(_) if lines::is_one(start) => Format::Porcupine,
+        // A comment or a Markdown fence before JSON is reported by the JSON reader, with its line.
+        Some(_)
+            if start
+                .split(|&byte| byte == b'\n')
+                .any(|line| line.starts_with(b"{\"")) =>
+        {
+            Format::Json
+        }
         Some(_) => Format::Edn,
     }
 }

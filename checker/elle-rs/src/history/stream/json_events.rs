@@ -38,6 +38,9 @@ impl<R: Read> JsonEvents<R> {
                     self.fields(symbols, fields)?;
                     return Ok(true);
                 }
+                Some(b'#' | b'/' | b'`' | b';') => {
+                    return Err("JSON has no comments or Markdown fences; remove this line".into());
+                }
                 Some(_) => {
                     fields.clear(self.json.window.line());
                     self.json.value(symbols, &mut fields.tape, 0)?;

@@ -25,6 +25,7 @@
 //! ```
 
 mod calls;
+pub(crate) mod conventions;
 mod edn;
 mod edn_events;
 mod entry;
@@ -48,6 +49,7 @@ mod steps;
 mod token;
 mod unordered;
 mod value;
+mod valueless;
 mod watch;
 mod window;
 mod write;
@@ -63,4 +65,5 @@ pub(crate) use names::is_status;
 pub use reader::Reader;
 pub use token::{Display, Parts, Shape, Symbol, Symbols, Token, Value, known};
 pub(crate) use value::value_in;
+pub(crate) use valueless::Valueless;
 pub use write::{write_edn, write_json};

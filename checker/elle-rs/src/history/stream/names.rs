@@ -15,6 +15,8 @@ pub(super) enum Field {
     Value,
     Swapped,
     Error,
+    /// `:final?`, with which Maelstrom marks the last read of each node.
+    Final,
     /// A field that some tools write in place of one above.
     Like(Role, Symbol),
     /// An unknown name.
@@ -77,6 +79,7 @@ impl Field {
             b"value" => Field::Value,
             b"swapped" => Field::Swapped,
             b"error" => Field::Error,
+            b"final?" => Field::Final,
             _ => Field::Other,
         }
     }

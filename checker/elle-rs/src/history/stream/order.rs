@@ -121,7 +121,7 @@ pub(crate) fn judge<T: Verdict, E: From<ReadError>>(
     Ok(verdict)
 }
 
-const OTHER_FORM: &str = "what was read was there in another form, such as 7 and \"7\", :red and \"red\", or nil and \
+pub(crate) const OTHER_FORM: &str = "what was read was there in another form, such as 7 and \"7\", :red and \"red\", or nil and \
      :not-found; if these are one value, say --compare-as-text, or record both in one form; if it is what was there \
      before everything, say --initial";
 

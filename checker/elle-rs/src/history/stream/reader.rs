@@ -5,6 +5,7 @@ use std::io::{self, Cursor, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use super::conventions::Conventions;
 use super::edn_events::EdnEvents;
 use super::entry::{Entry, Fields, Unlisted};
 use super::error::{ReadError, Torn};
@@ -45,6 +46,9 @@ pub struct Reader {
     origin: Option<Arc<Origin>>,
     /// How numbers, texts and keywords are unified, if at all.
     spelling: Option<Spelling>,
+    conventions: Option<Conventions>,
+    /// The places of the entries with `:final? true`, in order.
+    finals: Vec<u64>,
 }
 
 impl Reader {
@@ -104,6 +108,17 @@ impl Reader {
     pub(crate) fn of_texts(mut self) -> Reader {
         self.spelling = self.spelling.map(|_| Spelling::Texts);
         self
+    }
+
+    /// Moves errors out of `:value`, and reads `false` as a rejection. `is_set` is true if `add` inserts an element.
+    pub(crate) fn with_conventions(mut self, is_set: bool) -> Reader {
+        self.conventions = Some(Conventions::new(is_set));
+        self
+    }
+
+    /// Whether the entry at a place that was read has `:final? true`.
+    pub(crate) fn is_final(&self, place: u64) -> bool {
+        self.finals.binary_search(&place).is_ok()
     }
 
     pub(crate) fn compares_as_text(&self) -> bool {
@@ -174,6 +189,8 @@ impl Reader {
             watch: Watch::default(),
             origin,
             spelling: None,
+            conventions: None,
+            finals: Vec::new(),
         }
     }
 
@@ -248,6 +265,12 @@ impl Reader {
             Ok(true) => {
                 self.watch.note(&self.fields, &self.symbols);
                 self.fields.note_unlisted();
+                if self.fields.is_final {
+                    self.finals.push(self.place);
+                }
+                if let Some(conventions) = &mut self.conventions {
+                    conventions.apply(&mut self.fields, &mut self.symbols);
+                }
                 if let Some(spelling) = self.spelling {
                     spelling.change(&mut self.fields, &mut self.symbols);
                 }

@@ -82,14 +82,75 @@ impl<'s> Causes<'s> {
         is_first && !self.writes.contains_key(held)
     }
 
-    /// Finds a read that a write causes but that returned the initial value of the register.
-    fn sees_nothing(&self, write: u64) -> Option<u64> {
-        let register = self.operations[&write].1.0;
-        let mut effects = self.caused_by(write).into_iter();
-        effects.find(|effect| {
-            let (operation, held) = &self.operations[effect];
-            held.0 == register && operation.function != "write" && self.is_initial(held)
-        })
+    /// Visits the operations in causal order, and checks each read against the writes that precede it.
+    ///
+    /// A chain is a process's acknowledged operations, or one indeterminate write. The frontier of an operation has,
+    /// for each chain, the start of the latest operation that precedes it or is it.
+    fn check_reads(&self) -> Result<(), String> {
+        let mut chains: HashMap<(i64, Option<u64>), usize> = HashMap::new();
+        let mut chain_of: HashMap<u64, usize> = HashMap::new();
+        let mut writes: HashMap<&Option<String>, BTreeMap<usize, Vec<u64>>> = HashMap::new();
+        for (&start, (operation, held)) in &self.operations {
+            let next = chains.len();
+            let name = (operation.process, (!operation.is_ok()).then_some(start));
+            let chain = *chains.entry(name).or_insert(next);
+            chain_of.insert(start, chain);
+            if operation.function == "write" {
+                writes
+                    .entry(held.0)
+                    .or_default()
+                    .entry(chain)
+                    .or_default()
+                    .push(start);
+            }
+        }
+        let mut waiting: HashMap<u64, usize> = HashMap::new();
+        for effect in self.effects.values().flatten() {
+            *waiting.entry(*effect).or_default() += 1;
+        }
+        let mut ready = Vec::from_iter(
+            self.operations
+                .keys()
+                .copied()
+                .filter(|start| !waiting.contains_key(start)),
+        );
+        let mut frontiers: HashMap<u64, Vec<Option<u64>>> = HashMap::new();
+        while let Some(start) = ready.pop() {
+            let mut frontier = frontiers
+                .remove(&start)
+                .unwrap_or_else(|| vec![None; chains.len()]);
+            frontier[chain_of[&start]] = Some(start);
+            for effect in self.effects.get(&start).into_iter().flatten() {
+                let next = frontiers.entry(*effect).or_insert_with(|| frontier.clone());
+                next.iter_mut()
+                    .zip(&frontier)
+                    .for_each(|(own, other)| *own = (*own).max(*other));
+                if waiting.insert(*effect, waiting[effect] - 1) == Some(1) {
+                    ready.push(*effect);
+                }
+            }
+            let (operation, held) = &self.operations[&start];
+            if operation.function == "write" {
+                frontiers.insert(start, frontier);
+                continue;
+            }
+            let source = self.writes.get(held);
+            for (&chain, writes) in writes.get(held.0).into_iter().flatten() {
+                let before = writes.partition_point(|&write| Some(write) <= frontier[chain]);
+                let replaces = |write: &&u64| {
+                    source.is_none_or(|source| {
+                        source != *write && frontiers[*write][chain_of[source]] >= Some(*source)
+                    })
+                };
+                if let Some(write) = writes[..before].last().filter(replaces) {
+                    return Err(format!("event {write} replaced what was seen later"));
+                }
+            }
+        }
+        match waiting.iter().find(|(_, causes)| **causes > 0) {
+            Some(_) => Err("some events cause themselves".to_owned()),
+            None => Ok(()),
+        }
     }
 }
 
@@ -107,26 +168,7 @@ impl Definition for Causes<'_> {
                 ));
             }
         }
-        for (first, &write) in &self.writes {
-            let effects = self.caused_by(write);
-            if effects.contains(&write) {
-                return Err(format!("event {write} causes itself"));
-            }
-            if self.sees_nothing(write).is_some() {
-                return Err(format!("what event {write} wrote was not seen later"));
-            }
-            // A write that replaced this one must not cause a read of the old value.
-            let later = effects.iter().filter(|effect| {
-                let (operation, held) = &self.operations[effect];
-                operation.function == "write" && held.0 == first.0
-            });
-            for replaced in later {
-                let mut after = self.caused_by(*replaced).into_iter();
-                if after.any(|effect| self.operations[&effect].1 == *first) {
-                    return Err(format!("event {replaced} replaced what was seen later"));
-                }
-            }
-        }
+        self.check_reads()?;
         Ok(says_something)
     }
 

@@ -1,15 +1,20 @@
 //! Counters, by the definitions of `eventual-counter` and `counter-bounds`.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use super::Definition;
 use super::operations::{ObjectOperations, Operation};
+use crate::history::stream::conventions::integer;
+
+/// The limit of disjoint ranges of sums. It is above the checker's, so that every violation can be confirmed.
+const RANGES_MAX: usize = 1 << 17;
 
 /// The value of an acknowledged read, and the possible values.
 struct Read {
     start: u64,
     stop: u64,
     value: i128,
+    is_final: bool,
     /// The bounds with all additions that were acknowledged before it began.
     exact: [i128; 2],
     /// The bounds with any choice of additions.
@@ -18,6 +23,9 @@ struct Read {
 
 pub struct Counter {
     reads: Vec<Read>,
+    initial: i128,
+    /// The start, the acknowledgement and the amount of each addition that did not fail.
+    additions: Vec<(u64, u64, i128)>,
     /// The acknowledgement of the last addition that is not zero.
     added_until: u64,
     has_additions: bool,
@@ -32,6 +40,8 @@ impl Counter {
     ) -> Result<Counter, String> {
         let mut counter = Counter {
             reads: Vec::new(),
+            initial: initial.into(),
+            additions: Vec::new(),
             added_until: 0,
             has_additions: false,
             is_eventual,
@@ -59,22 +69,23 @@ impl Counter {
                 counter.reads.push(Read {
                     start: operation.start,
                     stop: operation.stop,
-                    value: match operation.answer().is_nil() {
-                        true => initial,
-                        false => operation
-                            .answer()
-                            .int()
+                    is_final: operation.is_final,
+                    value: if operation.answer().is_nil() {
+                        initial
+                    } else {
+                        integer(operation.answer(), subject.symbols)
                             .ok_or("a read saw no number")?
-                            .into(),
+                            .into()
                     },
                     exact: [any[0] - low, any[1] - high],
                     any,
                 });
                 continue;
             }
-            let amount = i128::from(match operation.asked().is_nil() {
-                true => 1,
-                false => operation.asked().int().ok_or("an addition of no number")?,
+            let amount = i128::from(if operation.asked().is_nil() {
+                1
+            } else {
+                integer(operation.asked(), subject.symbols).ok_or("an addition of no number")?
             });
             let amount = match &*operation.function {
                 "add" | "inc" => amount,
@@ -92,6 +103,9 @@ impl Counter {
                 exact[towards] += amount;
                 any[towards] += amount;
                 counter.has_additions = true;
+                counter
+                    .additions
+                    .push((operation.start, operation.stop, amount));
             }
         }
         Ok(counter)
@@ -99,7 +113,52 @@ impl Counter {
 
     fn last(&self) -> impl Iterator<Item = &Read> {
         let begun = self.reads.iter().map(|read| read.start).max().unwrap_or(0);
-        self.reads.iter().filter(move |read| read.stop >= begun)
+        let has_finals = self.reads.iter().any(|read| read.is_final);
+        let is_last = move |read: &&Read| {
+            if has_finals {
+                read.is_final
+            } else {
+                read.stop >= begun
+            }
+        };
+        self.reads.iter().filter(is_last)
+    }
+
+    /// Whether the read saw all earlier additions and some of the others; `None` if there are too many choices.
+    fn is_complete(&self, read: &Read) -> Option<bool> {
+        if !is_in(read, read.exact) {
+            return Some(false);
+        }
+        let mut rest = read.value - self.initial;
+        // The reachable sums as inclusive ranges, by their lower end.
+        let mut sums = BTreeMap::from([(0, 0)]);
+        for &(start, stop, amount) in &self.additions {
+            if stop < read.start {
+                rest -= amount;
+            } else if start < read.stop {
+                for (mut low, mut high) in sums
+                    .clone()
+                    .into_iter()
+                    .map(|(low, high)| (low + amount, high + amount))
+                {
+                    while let Some((&other_low, &other_high)) = sums.range(..=high + 1).next_back()
+                        && other_high + 1 >= low
+                    {
+                        sums.remove(&other_low);
+                        (low, high) = (low.min(other_low), high.max(other_high));
+                    }
+                    sums.insert(low, high);
+                }
+                if sums.len() > RANGES_MAX {
+                    return None;
+                }
+            }
+        }
+        Some(
+            sums.range(..=rest)
+                .next_back()
+                .is_some_and(|(_, high)| rest <= *high),
+        )
     }
 }
 
@@ -116,7 +175,11 @@ impl Definition for Counter {
         if let Some(read) = wrong {
             return Err(format!("the read at {} is out of bounds", read.start));
         }
-        if self.is_eventual && self.last().any(|read| !is_in(read, read.exact)) {
+        if self.is_eventual
+            && self
+                .last()
+                .any(|read| self.is_complete(read) == Some(false))
+        {
             return Err("a last read is out of bounds".to_owned());
         }
         if self.has_additions && self.reads.is_empty() {
@@ -152,8 +215,11 @@ impl Definition for Counter {
             [one] => !is_in(one, one.exact),
             _ => false,
         };
-        let are_last = self.last().all(|read| starts.contains(&read.start));
-        let are_wrong = named.iter().all(|read| !is_in(read, read.exact));
+        let are_last = named.iter().all(|read| read.is_final)
+            || self.last().all(|read| starts.contains(&read.start));
+        let are_wrong = named
+            .iter()
+            .all(|read| self.is_complete(read) == Some(false));
         Some(is_impossible || (self.is_eventual && !named.is_empty() && are_last && are_wrong))
     }
 

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::Definition;
-use super::operations::{ObjectOperations, Operation};
+use super::operations::{End, ObjectOperations, Operation};
+use crate::history::stream::conventions::integer;
 use crate::history::stream::{Shape, Token, Value};
 
 /// The key of a log, and a value in it.
@@ -26,6 +27,8 @@ pub struct Logs<'s> {
     /// Consumers with logs that the store may assign to others.
     shared: HashSet<(i64, u32)>,
     all_answered: bool,
+    /// The starts of indeterminate transactions of which a message was polled.
+    committed: HashSet<u64>,
 }
 
 impl<'s> Logs<'s> {
@@ -36,14 +39,18 @@ impl<'s> Logs<'s> {
             begun: HashMap::new(),
             shared: HashSet::new(),
             all_answered: true,
+            committed: HashSet::new(),
         };
         let mut epochs: HashMap<i64, u32> = HashMap::new();
         let mut batch = 0;
         for operation in &subject.operations {
             let epoch = epochs.entry(operation.process).or_default();
             let mut begins = None;
+            let has_data =
+                operation.asked().parts().is_some() || operation.answer().parts().is_some();
             match &*operation.function {
-                "send" | "poll" | "txn" => {
+                "assign" | "subscribe" | "crash" => begins = Some(operation.stop),
+                function if has_data && !function.starts_with("debug") => {
                     let polls = logs.add(subject, operation, *epoch, &mut batch);
                     let polls =
                         polls.ok_or_else(|| format!("event {} is of no log", operation.start))?;
@@ -52,7 +59,6 @@ impl<'s> Logs<'s> {
                         begins = Some(u64::MAX);
                     }
                 }
-                "assign" | "subscribe" | "crash" => begins = Some(operation.stop),
                 _ => {}
             }
             if let Some(moment) = begins {
@@ -69,7 +75,34 @@ impl<'s> Logs<'s> {
                 }
             }
         }
+        logs.learn_from_polls();
         Ok(logs)
+    }
+
+    /// An acknowledged poll of a message that was sent once shows its offset, and that its transaction committed.
+    fn learn_from_polls(&mut self) {
+        let mut offsets: HashMap<&Message<'s>, HashSet<Option<i64>>> = HashMap::new();
+        for one in self.polled.iter().filter(|one| one.operation.is_ok()) {
+            offsets.entry(&one.message).or_default().insert(one.offset);
+        }
+        let mut times: HashMap<Message<'s>, usize> = HashMap::new();
+        for one in &self.sent {
+            *times.entry(one.message.clone()).or_default() += 1;
+        }
+        for one in self.sent.iter_mut().filter(|one| times[&one.message] == 1) {
+            let Some(offsets) = offsets.get(&one.message) else {
+                continue;
+            };
+            if one.operation.is_ok() && one.offset.is_none() && offsets.len() == 1 {
+                one.offset = offsets.iter().copied().flatten().next();
+            } else if one.operation.end == End::Open && one.operation.function == "txn" {
+                self.committed.insert(one.operation.start);
+            }
+        }
+    }
+
+    fn is_committed(&self, send: &Operation) -> bool {
+        send.is_ok() || self.committed.contains(&send.start)
     }
 
     /// Adds an operation; returns whether it polls, or `None` if it is unknown.
@@ -107,7 +140,7 @@ impl<'s> Logs<'s> {
                 self.sent.push(Record {
                     operation,
                     message: (spelled(key), told.map_or(value, |[_, value]| value)),
-                    offset: told.and_then(|[offset, _]| offset.int()),
+                    offset: told.and_then(|[offset, _]| integer(offset, subject.symbols)),
                     batch: 0,
                     epoch,
                 });
@@ -127,7 +160,7 @@ impl<'s> Logs<'s> {
                     self.polled.push(Record {
                         operation,
                         message: (spelled(log[0]), value),
-                        offset: offset.int(),
+                        offset: integer(offset, subject.symbols),
                         batch: *batch,
                         epoch,
                     });
@@ -228,11 +261,11 @@ impl Definition for Logs<'_> {
         let mut last: HashMap<(i64, &str), Option<i64>> = HashMap::new();
         for one in &self.sent {
             sends.entry(&one.message).or_default().push(one.operation);
+            if self.is_committed(one.operation) && !polled.contains(&one.message) {
+                return Err("a committed message was never polled".to_owned());
+            }
             if !one.operation.is_ok() {
                 continue;
-            }
-            if !polled.contains(&one.message) {
-                return Err("an acknowledged message was never polled".to_owned());
             }
             let before = one.offset.and_then(|offset| {
                 last.insert((one.operation.process, &one.message.0), Some(offset))
@@ -357,7 +390,7 @@ impl Definition for Logs<'_> {
             ("lost-write", [send, to, rest @ ..]) if rest.len() < 2 => {
                 let lost = of(&self.sent, key, send).filter(|one| {
                     let mut polled = self.polled.iter();
-                    send.is_ok()
+                    self.is_committed(send)
                         && one.offset.is_some()
                         && polled.all(|got| got.message != one.message)
                 });

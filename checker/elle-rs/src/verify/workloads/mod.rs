@@ -38,7 +38,8 @@ trait Definition {
 
 pub fn verify(certificate: &Certificate, reader: Reader) -> Result<Verified, VerifyError> {
     let refuted = VerifyError::Refuted;
-    let history = operations::read(reader)?.map_err(refuted)?;
+    let is_set = matches!(&*certificate.model, "set-full" | "eventual-set");
+    let history = operations::read(reader.with_conventions(is_set))?.map_err(refuted)?;
     same_length(certificate, history.entries)?;
     let keys = keys(&certificate.model).map_err(refuted)?;
     let subjects = history.objects(keys).map_err(refuted)?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::history::Kind;
+use crate::history::stream::conventions::means_empty;
 use crate::history::stream::{ReadError, Reader, Shape, Symbols, Token, Value};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +26,8 @@ pub struct Operation {
     pub answer: Vec<Token>,
     /// Whether a failed dequeue means that the queue was empty.
     pub found_nothing: bool,
+    /// Whether it has `:final? true`.
+    pub is_final: bool,
     key: Vec<Token>,
 }
 
@@ -114,6 +117,7 @@ pub fn read(mut reader: Reader) -> Result<Result<History, String>, ReadError> {
                 asked: entry.value.tokens().to_vec(),
                 answer: vec![Token::Nil],
                 found_nothing: false,
+                is_final: false,
                 key: entry.key.tokens().to_vec(),
             };
             if open.insert(process, operations.len()).is_some() {
@@ -145,16 +149,11 @@ pub fn read(mut reader: Reader) -> Result<Result<History, String>, ReadError> {
             Kind::Ok => End::Ok,
             _ => End::Failed,
         };
-        let mut said = entry.value.tokens().iter().chain(entry.error.tokens());
-        operation.found_nothing = entry.kind == Kind::Fail
-            && said.any(|token| {
-                let word = match token {
-                    Token::Keyword(word) | Token::Text(word) | Token::Word(word) => *word,
-                    _ => return false,
-                };
-                let word = entry.symbols.spelling(word);
-                word.contains("empty") || word.contains("exhausted")
-            });
+        operation.found_nothing =
+            entry.kind == Kind::Fail && means_empty([entry.value, entry.error], entry.symbols);
+    }
+    for operation in &mut operations {
+        operation.is_final = reader.is_final(operation.start) || reader.is_final(operation.stop);
     }
     let is_torn = reader.torn().is_some();
     let symbols = reader.into_symbols();

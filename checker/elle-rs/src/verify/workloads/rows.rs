@@ -1,5 +1,7 @@
 //! Rows, by the definitions of `sequential` and `adya-g2`.
 
+use std::collections::HashMap;
+
 use super::Definition;
 use super::operations::{ObjectOperations, Operation};
 use crate::history::stream::{Token, Value};
@@ -44,6 +46,8 @@ impl Definition for Inserts<'_> {
 pub struct Sequential<'s> {
     subject: &'s ObjectOperations<'s>,
     reads: Vec<Read<'s>>,
+    /// The start of the first write of each key.
+    written: HashMap<Value<'s>, u64>,
 }
 
 /// The rows that a read returned for its key, the last inserted first.
@@ -77,17 +81,25 @@ impl<'s> Sequential<'s> {
                 is_there,
             });
         }
-        Ok(Sequential { subject, reads })
+        // Of several writes of a key, the earliest is inserted last.
+        let writes = subject
+            .operations
+            .iter()
+            .rev()
+            .filter(|one| one.function == "write");
+        let written = writes.map(|write| (write.asked(), write.start)).collect();
+        Ok(Sequential {
+            subject,
+            reads,
+            written,
+        })
     }
 
     /// Whether a write of the key had begun when the read completed.
-    fn is_written(&self, read: &Read<'_>) -> bool {
-        let mut operations = self.subject.operations.iter();
-        operations.any(|operation| {
-            operation.function == "write"
-                && operation.asked() == read.key
-                && operation.start < read.operation.stop
-        })
+    fn is_written(&self, read: &Read<'s>) -> bool {
+        self.written
+            .get(&read.key)
+            .is_some_and(|&start| start < read.operation.stop)
     }
 }
 

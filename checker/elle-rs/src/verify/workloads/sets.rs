@@ -1,6 +1,6 @@
 //! Sets, by the definitions of `set-full`, `eventual-set` and `comments`.
 
-use std::collections::HashMap;
+use rustc_hash::FxHashMap;
 
 use super::Definition;
 use super::operations::{ObjectOperations, Operation};
@@ -8,7 +8,7 @@ use crate::history::stream::Value;
 
 pub struct Sets<'s> {
     /// The additions that did not fail.
-    adds: HashMap<Value<'s>, Vec<&'s Operation>>,
+    adds: FxHashMap<Value<'s>, Vec<&'s Operation>>,
     reads: Vec<Read<'s>>,
     /// Whether the element of some addition is unknown.
     has_unknown: bool,
@@ -16,13 +16,13 @@ pub struct Sets<'s> {
 
 struct Read<'s> {
     operation: &'s Operation,
-    elements: HashMap<Value<'s>, u32>,
+    elements: FxHashMap<Value<'s>, u32>,
 }
 
 impl<'s> Sets<'s> {
     pub fn new(subject: &'s ObjectOperations<'s>, add: &str) -> Result<Sets<'s>, String> {
         let mut sets = Sets {
-            adds: HashMap::new(),
+            adds: FxHashMap::default(),
             reads: Vec::new(),
             has_unknown: false,
         };
@@ -31,7 +31,7 @@ impl<'s> Sets<'s> {
                 if !operation.is_ok() {
                     continue;
                 }
-                let mut elements = HashMap::new();
+                let mut elements: FxHashMap<Value<'s>, u32> = FxHashMap::default();
                 for element in operation.elements()? {
                     *elements.entry(element).or_default() += 1;
                 }
@@ -97,7 +97,9 @@ impl SetFull<'_> {
             let mut later = reads
                 .iter()
                 .filter(|one| one.operation.stop > read.operation.start);
-            later.all(|one| !one.elements.contains_key(element))
+            let is_final = read.operation.is_final;
+            !read.elements.contains_key(element)
+                && (is_final || later.all(|one| !one.elements.contains_key(element)))
         };
         known.stop < read.operation.start && candidates.iter().any(is_gone)
     }
@@ -106,7 +108,7 @@ impl SetFull<'_> {
 impl Definition for SetFull<'_> {
     fn holds(&self) -> Result<bool, String> {
         let Sets { adds, reads, .. } = &self.0;
-        let mut seen: HashMap<Value<'_>, Vec<usize>> = HashMap::new();
+        let mut seen: FxHashMap<Value<'_>, Vec<usize>> = FxHashMap::default();
         for element in adds.keys() {
             seen.insert(*element, Vec::new());
         }
@@ -122,27 +124,34 @@ impl Definition for SetFull<'_> {
                 seen.entry(*element).or_default().push(number);
             }
         }
-        for (element, seen) in &seen {
-            let mut has = vec![false; reads.len()];
-            seen.iter().for_each(|&read| has[read] = true);
-            let seen = || seen.iter().map(|&read| reads[read].operation);
+        let finals = Vec::from_iter(reads.iter().filter(|read| read.operation.is_final));
+        let mut by_stop = Vec::from_iter(0..reads.len());
+        by_stop.sort_by_key(|&read| std::cmp::Reverse(reads[read].operation.stop));
+        for (element, with) in &seen {
+            let seen = || with.iter().map(|&read| reads[read].operation);
             let known = seen()
                 .map(|read| read.stop)
                 .chain(self.0.added(element))
                 .min();
             let Some(known) = known else { continue };
-            let later = reads.iter().zip(&has);
-            let later = later.filter(|(read, _)| read.operation.start > known);
-            if later.clone().count() + seen().count() == 0 {
+            let is_later = |read: &Read<'_>| read.operation.start > known;
+            if with.is_empty() && !reads.last().is_some_and(is_later) {
                 return Err("an element was added that no read could show".to_owned());
             }
-            let missed = later
-                .filter(|(_, has)| !**has)
-                .map(|(read, _)| read.operation);
-            let Some(missed) = missed.map(|read| read.stop).max() else {
-                continue;
-            };
-            if !seen().any(|read| read.start > missed) {
+            if finals
+                .iter()
+                .any(|read| is_later(read) && !read.elements.contains_key(element))
+            {
+                return Err("an element is missing in a final read".to_owned());
+            }
+            // Each read that this skips either has the element or overlaps `known`, so the search stays linear.
+            let missed = by_stop
+                .iter()
+                .take_while(|&&read| reads[read].operation.stop > known)
+                .find(|&&read| is_later(&reads[read]) && with.binary_search(&read).is_err());
+            if let Some(missed) = missed.map(|&read| reads[read].operation.stop)
+                && !seen().any(|read| read.start > missed)
+            {
                 return Err(format!(
                     "an element is missing in the read complete at {missed}, and in no later one"
                 ));
@@ -176,8 +185,12 @@ impl Definition for SetFull<'_> {
 pub struct EventualSet<'s>(pub Sets<'s>);
 
 impl<'s> EventualSet<'s> {
-    /// The last reads: those that completed after all others had begun.
+    /// The reads with `:final?`, or else those that completed after all others had begun.
     fn last(&self) -> Vec<&Read<'s>> {
+        let finals = Vec::from_iter(self.0.reads.iter().filter(|read| read.operation.is_final));
+        if !finals.is_empty() {
+            return finals;
+        }
         let starts = self.0.reads.iter().map(|read| read.operation.start);
         let latest = starts.max().unwrap_or(0);
         let reads = self.0.reads.iter();
@@ -244,7 +257,8 @@ impl Definition for EventualSet<'_> {
         let are_all = last
             .iter()
             .all(|read| named.contains(&read.operation.start));
-        Some(are_all && operations.chunks(2).all(is_wrong))
+        let is_final = matches!(operations, [_, Some(read)] if read.is_final);
+        Some((are_all || is_final) && operations.chunks(2).all(is_wrong))
     }
 
     fn is_final(&self, _: &str) -> bool {
@@ -258,6 +272,13 @@ pub struct Comments<'s>(pub Sets<'s>);
 impl Definition for Comments<'_> {
     fn holds(&self) -> Result<bool, String> {
         let mut says_something = false;
+        let mut by_time = Vec::from_iter(
+            self.0
+                .adds
+                .keys()
+                .filter_map(|row| Some((self.0.added(row)?, row))),
+        );
+        by_time.sort_by_key(|&(added, _)| added);
         for read in &self.0.reads {
             if self.0.has_unexpected(read) {
                 return Err("a read has what was never written".to_owned());
@@ -268,12 +289,10 @@ impl Definition for Comments<'_> {
                 writes.map(|write| write.start).min()
             });
             let begun = begun.max().unwrap_or(0);
-            for row in self.0.adds.keys() {
-                if self.0.added(row).is_some_and(|added| added < begun) {
-                    says_something = true;
-                    if !read.elements.contains_key(row) {
-                        return Err("a read lacks what was written before what it has".to_owned());
-                    }
+            for (_, row) in by_time.iter().take_while(|(added, _)| *added < begun) {
+                says_something = true;
+                if !read.elements.contains_key(*row) {
+                    return Err("a read lacks what was written before what it has".to_owned());
                 }
             }
         }

@@ -63,10 +63,18 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
     let unread = logs.go_through();
     let mut verdict = logs.verdict;
     if unread > 0 {
+        let advice = if records.lacks_records {
+            "some polls have no records; Maelstrom omits them from history.edn, so check its history.txt"
+        } else {
+            "poll each log from its beginning to its end at last"
+        };
         verdict.undecided = Some(format!(
             "{unread} acknowledged messages were never polled, and nothing shows that a consumer went past them; \
-             poll each log from its beginning to its end at last"
+             {advice}"
         ));
+    } else if !records.polled.is_empty() && records.polled.iter().all(|one| one.offset.is_none()) {
+        verdict.undecided =
+            Some("no poll has offsets, so the order of the messages can't be checked".to_owned());
     }
     if records.polled.is_empty() && unread == 0 {
         verdict.silent = Some("no message was polled".to_owned());
@@ -99,7 +107,7 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
             key: Some(self.records.keys[log].clone()),
             ops: ops.collect(),
             explanation,
-            is_final: name == "lost-write",
+            needs_end: name == "lost-write",
         });
     }
 
@@ -195,7 +203,7 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
                 let offsets: Vec<String> = places.keys().map(i64::to_string).collect();
                 self.add("duplicate", message, &by, |value, names| {
                     format!(
-                        "{value} was sent {sends} times and has the offsets {}, as {} says first",
+                        "{value} has the offsets {}, more than its number of sends ({sends}); see {}",
                         offsets.join(", "),
                         names[0]
                     )
@@ -239,8 +247,10 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
         let mut unread: Vec<BTreeMap<i64, &'r Send<'a>>> =
             vec![BTreeMap::new(); self.offsets.len()];
         let mut without_offset: FxHashSet<Message<'a>> = FxHashSet::default();
+        let committed = self.committed_transactions();
         for send in &self.records.sends {
-            if !self.operation(send.by).is_ok() || self.polled.contains(&send.message) {
+            let is_committed = self.operation(send.by).is_ok() || committed.contains(&send.by);
+            if !is_committed || self.polled.contains(&send.message) {
                 continue;
             }
             match send.offset {
@@ -277,6 +287,24 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
         }
         let left: usize = unread.iter().map(BTreeMap::len).sum();
         left + without_offset.len()
+    }
+
+    /// Returns the indeterminate transactions that must have committed, because one of their messages was polled.
+    fn committed_transactions(&self) -> FxHashSet<usize> {
+        let polled = self
+            .records
+            .polled
+            .iter()
+            .filter(|one| self.operation(one.by).is_ok());
+        let senders = polled.filter_map(|one| match self.sends.get(&one.message)?[..] {
+            [only] => Some(only.by),
+            _ => None,
+        });
+        senders
+            .filter(|&by| {
+                self.operation(by).function == "txn" && self.operation(by).completed.is_none()
+            })
+            .collect()
     }
 
     fn lost(&mut self, one: &Move<'_, 'a>, send: &Send<'a>, offset: i64) {

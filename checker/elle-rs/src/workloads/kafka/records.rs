@@ -1,7 +1,8 @@
 //! The messages that the operations of a `kafka` workload sent and polled.
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
+use crate::history::stream::conventions::integer;
 use crate::history::stream::{Shape, Symbols, Token, Value};
 
 use super::super::error::WorkloadError;
@@ -32,11 +33,12 @@ pub(super) struct Records<'a> {
     pub polled: Vec<Polled<'a>>,
     /// The positions of all operations that poll, including failed ones.
     pub pollers: Vec<usize>,
+    /// Whether an acknowledged poll has no records, not even an empty map.
+    pub lacks_records: bool,
     batches: usize,
 }
 
-const UNDERSTOOD: &str =
-    ":send, :poll and :txn of [:send key value] and [:poll], and :subscribe, :assign, :crash";
+const UNDERSTOOD: &str = "operations of [:send key value] and [:poll] with integer offsets, and :subscribe, :assign, :crash";
 
 impl<'a> Records<'a> {
     pub fn of(object: &Object<'a>) -> Result<Records<'a>, WorkloadError> {
@@ -49,21 +51,47 @@ impl<'a> Records<'a> {
         for (by, operation) in object.operations.iter().enumerate() {
             match operation.function {
                 "send" | "poll" | "txn" => {}
-                // Other operations are skipped.
-                _ if is_steps(operation.input) => {
-                    return Err(object.refuse(operation, UNDERSTOOD));
-                }
+                function if is_known(function) || function.starts_with("debug") => continue,
+                // Under any other name, an operation with data may send or poll, so it must not be skipped.
+                _ if operation.input.parts().is_some() || operation.output.parts().is_some() => {}
                 _ => continue,
             }
             records
                 .add(by, operation, object.symbols, &mut numbers)
                 .ok_or_else(|| object.refuse(operation, UNDERSTOOD))?;
         }
+        records.infer_offsets(object);
         match others.next() {
             Some(other) if records.sends.is_empty() && records.pollers.is_empty() => {
                 Err(object.refuse(other, UNDERSTOOD))
             }
             _ => Ok(records),
+        }
+    }
+
+    /// Gives an acknowledged send without an offset the one at which it was polled, if that is unambiguous.
+    fn infer_offsets(&mut self, object: &Object<'a>) {
+        let mut offsets: FxHashMap<Message<'a>, Option<i64>> = FxHashMap::default();
+        for polled in self
+            .polled
+            .iter()
+            .filter(|one| object.operations[one.by].is_ok())
+        {
+            let offset = offsets.entry(polled.message).or_insert(polled.offset);
+            *offset = offset.filter(|_| *offset == polled.offset);
+        }
+        let mut sent = FxHashSet::default();
+        for send in self.sends.iter().filter(|send| !sent.insert(send.message)) {
+            offsets.remove(&send.message);
+        }
+        for send in self
+            .sends
+            .iter_mut()
+            .filter(|one| object.operations[one.by].is_ok())
+        {
+            send.offset = send
+                .offset
+                .or(offsets.get(&send.message).copied().flatten());
         }
     }
 
@@ -87,6 +115,7 @@ impl<'a> Records<'a> {
                 "poll" => {
                     polls = true;
                     let records = answer.and_then(|answer| answer.parts()?.nth(1));
+                    self.lacks_records |= operation.is_ok() && records.is_none();
                     self.add_polled(by, records.unwrap_or(Value::NIL), symbols, numbers)?;
                 }
                 "send" => {
@@ -97,7 +126,7 @@ impl<'a> Records<'a> {
                     // An answer is `[offset value]`; a history of completions has the value only there.
                     let (value, offset) = match told {
                         Some([offset, same]) if same == value || is_alone || asked.is_empty() => {
-                            (same, offset.int())
+                            (same, read_offset(offset, symbols)?)
                         }
                         _ => (value, None),
                     };
@@ -138,7 +167,7 @@ impl<'a> Records<'a> {
                     by,
                     batch: self.batches,
                     message: (key, value),
-                    offset: offset.int(),
+                    offset: read_offset(offset, symbols)?,
                 });
             }
         }
@@ -181,9 +210,8 @@ fn steps(value: Value<'_>) -> Option<Vec<Value<'_>>> {
     }
 }
 
-/// Whether a value is a list of lists. Operations with an unknown name and such a value are an error.
-fn is_steps(value: Value<'_>) -> bool {
-    let mut parts = value.parts().into_iter().flatten();
-    matches!(value.token(), Token::Open(Shape::Sequence, _))
-        && parts.next().is_some_and(|step| step.pair().is_some())
+/// Returns `Some(None)` for `nil`, and `None` for an offset whose order is unknown.
+fn read_offset(value: Value<'_>, symbols: &Symbols) -> Option<Option<i64>> {
+    let offset = integer(value, symbols);
+    (offset.is_some() || value.is_nil()).then_some(offset)
 }

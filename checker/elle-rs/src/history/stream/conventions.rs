@@ -1,0 +1,131 @@
+//! The conventions of clients that do not depend on a model: errors in place of values, `false` for a rejection, and
+//! numbers in quotes. Checkers and verifiers both read them through this module.
+
+use rustc_hash::FxHashSet;
+
+use super::entry::{Fields, Kind, client};
+use super::numbers;
+use super::token::{Symbol, Symbols, Token, Value};
+
+/// Rewrites entries so that `:value` holds only arguments and results.
+#[derive(Default)]
+pub(super) struct Conventions {
+    /// Whether `add` inserts an element into a set.
+    is_set: bool,
+    has_invocations: bool,
+    /// The words in the arguments so far. Any other word in the value of a failure describes the error.
+    arguments: FxHashSet<Symbol>,
+    has_boolean_arguments: bool,
+}
+
+impl Conventions {
+    pub fn new(is_set: bool) -> Conventions {
+        Conventions {
+            is_set,
+            ..Conventions::default()
+        }
+    }
+
+    pub fn apply(&mut self, fields: &mut Fields, symbols: &mut Symbols) {
+        if client(fields.process.unwrap_or(Token::Int(0)), symbols).is_none() {
+            return;
+        }
+        // Maelstrom's broadcast workload is a set under another name.
+        if self.is_set
+            && fields
+                .function
+                .is_some_and(|name| symbols.spelling(name) == "broadcast")
+        {
+            fields.function = Some(symbols.intern("add"));
+        }
+        let value = fields.part(fields.value);
+        match fields.kind {
+            Some(Kind::Invoke) => {
+                self.has_invocations = true;
+                for &token in value.tokens() {
+                    self.arguments.extend(word(token));
+                    self.has_boolean_arguments |= matches!(token, Token::Bool(_));
+                }
+            }
+            // Without invocations, the value of a completion is also the argument.
+            _ if !self.has_invocations => {}
+            Some(Kind::Ok) => {
+                let result = value.pair().map_or(value, |[_key, result]| result);
+                let name = fields.function.map_or("", |name| symbols.spelling(name));
+                if result.token() == Token::Bool(false)
+                    && !self.has_boolean_arguments
+                    && let Some(kind) = meaning_of_false(name, self.is_set)
+                {
+                    (fields.kind, fields.value) = (Some(kind), (0, 0));
+                }
+            }
+            _ => {
+                if self.is_error(value) {
+                    if fields.part(fields.error).is_nil() {
+                        fields.error = fields.value;
+                    }
+                    fields.value = (0, 0);
+                }
+            }
+        }
+    }
+
+    /// Recognizes `:timeout`, `[:timeout "n1"]`, `{:error …}` and `[key :timeout]`.
+    fn is_error(&self, value: Value<'_>) -> bool {
+        let is_new = |value: Value<'_>| {
+            word(value.token()).is_some_and(|word| !self.arguments.contains(&word))
+        };
+        let mut parts = value.parts().into_iter().flatten().take(2);
+        is_new(value) || parts.any(is_new)
+    }
+}
+
+fn word(token: Token) -> Option<Symbol> {
+    match token {
+        Token::Keyword(word) | Token::Text(word) | Token::Word(word) => Some(word),
+        _ => None,
+    }
+}
+
+/// Returns how an operation ended if it was acknowledged with `false`, or `None` if that is an ordinary result.
+pub(crate) fn meaning_of_false(function: &str, is_set: bool) -> Option<Kind> {
+    match function {
+        // The store rejected the operation, so it had no effect.
+        "acquire" | "release" | "enqueue" | "dequeue" | "insert" => Some(Kind::Fail),
+        // A set responds whether the element was new.
+        "add" if is_set => None,
+        // The meaning is unknown: the store may have applied it.
+        "write" | "put" | "append" | "delete" | "swap" | "add" | "inc" | "dec" | "generate" => {
+            Some(Kind::Info)
+        }
+        _ => None,
+    }
+}
+
+/// Returns the integer in a position that must hold one, such as an offset. JavaScript clients quote large integers.
+pub(crate) fn integer(value: Value<'_>, symbols: &Symbols) -> Option<i64> {
+    match value.token() {
+        Token::Int(number) => Some(number),
+        Token::Text(text) => numbers::whole(symbols.spelling(text).as_bytes()),
+        _ => None,
+    }
+}
+
+/// Whether the value or the error of a failed dequeue means that the queue was empty.
+///
+/// Jepsen's clients record `:empty` or `:exhausted`. An error with any other subject, such as "connection pool
+/// exhausted", proves nothing about the queue.
+pub(crate) fn means_empty(values: [Value<'_>; 2], symbols: &Symbols) -> bool {
+    const EMPTY: [&str; 2] = ["empty", "exhausted"];
+    const NEUTRAL: [&str; 9] = [
+        "", "error", "err", "is", "queue", "reason", "the", "type", "was",
+    ];
+    values.iter().any(|value| {
+        let texts = value.tokens().iter().filter_map(|&token| word(token));
+        let text = Vec::from_iter(texts.map(|text| symbols.spelling(text))).join(" ");
+        let text = text.to_ascii_lowercase();
+        let mut words = text.split(|character: char| !character.is_alphabetic());
+        words.clone().any(|word| EMPTY.contains(&word))
+            && words.all(|word| EMPTY.contains(&word) || NEUTRAL.contains(&word))
+    })
+}

@@ -1,0 +1,30 @@
+//! Decides whether some of the indeterminate additions of a counter have a given sum.
+
+/// The limit of disjoint ranges of sums. Small amounts merge into a few ranges.
+const RANGES_MAX: usize = 1 << 16;
+
+/// Whether a subset of `amounts` adds up to `sum`. Returns true if there are too many distinct sums to decide it.
+pub(super) fn may_add_up(amounts: impl Iterator<Item = i64>, sum: i128) -> bool {
+    let mut ranges = vec![(0, 0)];
+    for amount in amounts.map(i128::from) {
+        let mut all = ranges.clone();
+        all.extend(
+            ranges
+                .drain(..)
+                .map(|(low, high)| (low + amount, high + amount)),
+        );
+        all.sort();
+        for (low, high) in all {
+            match ranges.last_mut() {
+                Some((_, end)) if low <= *end + 1 => *end = high.max(*end),
+                _ => ranges.push((low, high)),
+            }
+        }
+        if ranges.len() > RANGES_MAX {
+            return true;
+        }
+    }
+    ranges
+        .iter()
+        .any(|&(low, high)| (low..=high).contains(&sum))
+}

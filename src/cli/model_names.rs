@@ -1,0 +1,82 @@
+//! The names that `keyquake check --model` accepts.
+
+use elle_rs::linear::ModelName;
+use elle_rs::{coordination, workloads};
+use keyquake_plan::names::unknown;
+
+const TRANSACTIONS: [&str; 6] = [
+    "list-append",
+    "rw-register",
+    "rmw",
+    "bank",
+    "long-fork",
+    "monotonic",
+];
+/// Maelstrom's workloads that are named differently, with the model that each is checked by.
+const MAELSTROM: [(&str, &str); 7] = [
+    ("broadcast", "set-full"),
+    ("g-set", "set-full"),
+    ("g-counter", "eventual-counter"),
+    ("pn-counter", "eventual-counter"),
+    ("lin-kv", "cas-register"),
+    ("txn-list-append", "list-append"),
+    ("txn-rw-register", "rw-register"),
+];
+
+/// Returns the name of a model, given that or the name of a Maelstrom workload.
+pub fn canonical(name: &str) -> &str {
+    let alias = MAELSTROM.iter().find(|(workload, _)| *workload == name);
+    alias.map_or(name, |(_, model)| model)
+}
+
+fn families() -> [(&'static str, Vec<&'static str>); 5] {
+    [
+        (
+            "linearizability",
+            ModelName::ALL.iter().map(|model| model.name()).collect(),
+        ),
+        (
+            "locks and versions",
+            coordination::Model::ALL
+                .iter()
+                .map(|model| model.name())
+                .collect(),
+        ),
+        ("isolation", TRANSACTIONS.to_vec()),
+        (
+            "Jepsen's workloads",
+            workloads::Model::ALL
+                .iter()
+                .map(|model| model.name())
+                .collect(),
+        ),
+        (
+            "Maelstrom's workloads",
+            MAELSTROM.iter().map(|(workload, _)| *workload).collect(),
+        ),
+    ]
+}
+
+/// Lists all names by family, in one line.
+pub fn listed() -> String {
+    families()
+        .map(|(family, names)| format!("{family}: {}", names.join(", ")))
+        .join("; ")
+}
+
+/// Returns the error for an unknown name, with the models that may be meant.
+pub fn unknown_model(name: &str) -> anyhow::Error {
+    let error = format!("{name:?} is no model; there are, for {}", listed());
+    let names = Vec::from_iter(families().into_iter().flat_map(|(_, names)| names));
+    let word = name.to_lowercase().replace("lock", "mutex");
+    let similar = names
+        .iter()
+        .filter(|known| word.len() >= 3 && known.contains(&word));
+    match Vec::from_iter(similar.copied())[..] {
+        [] => unknown(error, name, &names),
+        [only] => anyhow::anyhow!("{error}; did you mean `{only}`?"),
+        [ref others @ .., last] => {
+            anyhow::anyhow!("{error}; did you mean {} or {last}?", others.join(", "))
+        }
+    }
+}
