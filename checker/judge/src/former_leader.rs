@@ -16,15 +16,14 @@ use crate::finding::Finding;
 use crate::judgement::{InvariantVerdict, Verdict};
 use crate::recorded::Recorded;
 
-/// How long after a fault a former leader may not have heard of the next one.
-const HEARS_WITHIN_NS: u64 = 1_000_000_000;
 /// Added to verdicts without such reads.
 const LEFT_OUT: &str =
     "reads during faults are left out, as a former leader may answer them with older values";
 
 /// The times in which there may be a former leader.
-#[derive(Default)]
 pub(crate) struct FaultTimes {
+    /// How long the store may take to recover from a fault.
+    recovery_ns: u64,
     /// By the fault's number: from when, and until when.
     times: BTreeMap<u32, (u64, u64)>,
     /// When all faults were over.
@@ -32,13 +31,23 @@ pub(crate) struct FaultTimes {
 }
 
 impl FaultTimes {
+    pub fn new(recovery_ns: u64) -> Self {
+        FaultTimes {
+            recovery_ns,
+            times: BTreeMap::new(),
+            is_over: false,
+        }
+    }
+
     pub fn event(&mut self, event: &Event) {
         match event {
             Event::Fault(fault) if !self.is_over => {
                 let time = self.times.entry(fault.fault);
-                let (_, until) = time.or_insert((fault.time_ns, u64::MAX));
+                let (from, until) = time.or_insert((fault.time_ns, u64::MAX));
                 if matches!(fault.step, FaultStep::Healed | FaultStep::HealFailed) {
-                    *until = fault.time_ns + HEARS_WITHIN_NS;
+                    // TCP doubles its retransmission timeout, so a link can stay silent for as long as it was cut.
+                    let grace_ns = self.recovery_ns.max(fault.time_ns.saturating_sub(*from));
+                    *until = fault.time_ns.saturating_add(grace_ns);
                 }
             }
             Event::Phase(phase) if phase.phase == Phase::Final => {
@@ -106,8 +115,8 @@ pub(crate) struct WithoutLateReads<'a, H: ?Sized> {
 }
 
 impl<'a, H: Recorded + ?Sized> WithoutLateReads<'a, H> {
-    pub fn new(history: &'a H) -> Result<Self, H::Error> {
-        let mut times = FaultTimes::default();
+    pub fn new(history: &'a H, recovery_ns: u64) -> Result<Self, H::Error> {
+        let mut times = FaultTimes::new(recovery_ns);
         history.each(|event| times.event(event))?;
         Ok(WithoutLateReads { history, times })
     }
@@ -144,4 +153,30 @@ pub(crate) fn judge_again<E>(
     }
     judged.judgement.total();
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use elle_rs::history::FaultEvent;
+
+    use super::*;
+
+    #[test]
+    fn the_grace_is_the_recovery_time_or_the_length_of_the_fault() {
+        for (healed_ns, end_ns) in [(12, 17), (30, 50)] {
+            let mut times = FaultTimes::new(5);
+            for (time_ns, step) in [(10, FaultStep::Armed), (healed_ns, FaultStep::Healed)] {
+                times.event(&Event::Fault(FaultEvent {
+                    index: time_ns,
+                    time_ns,
+                    fault: 0,
+                    name: "partition-one".to_owned(),
+                    nodes: vec![0],
+                    step,
+                    evidence: String::new(),
+                }));
+            }
+            assert!(!times.has(9) && times.has(end_ns - 1) && !times.has(end_ns));
+        }
+    }
 }

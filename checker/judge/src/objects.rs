@@ -215,7 +215,7 @@ impl ObjectHistory {
             (verdict.findings, verdict.reason) = (again.findings, again.reason);
         }
         if expectations.former_leaders_answer && !is_own && may_explain(&verdict) {
-            let mut faults = FaultTimes::default();
+            let mut faults = FaultTimes::new(expectations.recovery_bound_ns);
             run.events.iter().for_each(|event| faults.event(event));
             let is_late = |value: &Value| {
                 let reads = ["read", "contains", "size"].map(Value::from);

@@ -86,7 +86,7 @@ fn histories<H: Recorded + ?Sized>(
     let mut judged = operations::judge(history, &context, expectations, held)?;
     if expectations.former_leaders_answer {
         former_leader::judge_again(&mut judged, || {
-            let history = WithoutLateReads::new(history)?;
+            let history = WithoutLateReads::new(history, expectations.recovery_bound_ns)?;
             let context = CheckContext::of(&history, expectations)?;
             operations::judge(&history, &context, expectations, held)
         })?;
