@@ -6,7 +6,7 @@ use std::time::Duration;
 use elle_rs::history::{Event, ExitEvent};
 use futures_util::future::join_all;
 use keyquake_cluster::{Ending, LogTail, NodeStatus};
-use keyquake_operator::{ExitReason, last_words};
+use keyquake_operator::{ExitReason, last_words_in, log_until};
 use keyquake_record::{EventFacts, ExitFacts};
 use tokio::time::{Instant, sleep};
 
@@ -70,7 +70,7 @@ impl RunningCluster {
             if is_by_fault || self.is_explained(node).await {
                 continue;
             }
-            let reason = self.exit_reason(node).await;
+            let reason = self.exit_reason(node, ending).await;
             if !self.report_exit(node, &ending.to_string(), Some(ending), reason) {
                 return;
             }
@@ -97,7 +97,8 @@ impl RunningCluster {
             let log = log.get_or_insert_with(|| LogTail::from_now(&spec.log_dir, &spec.id));
             sleep(LOOK_EVERY).await;
             let lines = log.lines().unwrap_or_default();
-            if let Some(reason) = operator.and_then(|operator| operator.halt_in(&lines)) {
+            let reason = operator.and_then(|operator| operator.reason_in(&lines));
+            if let Some(reason) = reason.filter(|reason| reason.halted) {
                 sleep(ENDS_WITHIN).await;
                 return Standstill {
                     how: "has halted, and its process stays up",
@@ -136,19 +137,20 @@ impl RunningCluster {
         self.rollout.explains(node)
     }
 
-    /// Why the last process of a node ended, by its log.
-    async fn exit_reason(&self, node: u16) -> Option<ExitReason> {
+    /// Returns why a process of a node ended in this way, according to its log.
+    async fn exit_reason(&self, node: u16, ending: Ending) -> Option<ExitReason> {
         let spec = self.cluster.spec(node).await.ok()?;
         sleep(ARRIVE_WITHIN).await;
+        let log = log_until(&spec, ending)?;
         match &self.operator {
-            Some(operator) => operator.exit_reason(&spec, 0),
-            None => last_words(&spec).map(|line| ExitReason {
+            Some(operator) => operator.reason_in(&Vec::from_iter(log.lines().map(str::to_owned))),
+            None => last_words_in(&log).map(|line| ExitReason {
                 name: None,
                 halted: false,
                 index: None,
                 snapshot: false,
                 crashed: true,
-                line,
+                line: line.to_owned(),
             }),
         }
     }

@@ -34,6 +34,7 @@ pub use keyquake_rollout::{
 };
 pub use maintenance::{
     Maintained, Maintenance, MemberRequests, ROTATE_KEY, TASK, check_step, last_words,
+    last_words_in, log_until,
 };
 pub use operator::{
     Answer, DiskState, ExitReason, GroupView, KeyPaths, KeyState, Operator, RaftGroups, Releases,

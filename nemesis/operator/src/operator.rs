@@ -181,8 +181,8 @@ pub trait Operator: Send + Sync {
     /// applies later entries again. `None` if the log does not tell.
     fn resumed_at(&self, node: &NodeSpec, from: u64) -> Option<u64>;
 
-    /// The halt among these lines of a log, if there is one. The process may live on.
-    fn halt_in(&self, lines: &[String]) -> Option<ExitReason>;
+    /// Returns why the process that logged these lines halted or exited. A halted process may still run.
+    fn reason_in(&self, lines: &[String]) -> Option<ExitReason>;
 
     /// Makes the files that keys need, before any node is started.
     fn make_keys(&self) -> Result<KeyPaths, String>;

@@ -125,9 +125,9 @@ pub fn exit_reason(log: &Path, from: u64) -> io::Result<Option<ExitReason>> {
     Ok(of_text(&process_log::read(log, from)?))
 }
 
-/// The reason, among these lines, why their process applies no more entries; it may still run.
-pub fn halt_of(lines: &[String]) -> Option<ExitReason> {
-    of_text(&lines.join("\n")).filter(|reason| reason.halted)
+/// Like [`exit_reason`], for the lines of one process.
+pub fn reason_of(lines: &[String]) -> Option<ExitReason> {
+    of_text(&lines.join("\n"))
 }
 
 /// A halt outweighs what the process says while it goes down because of it.

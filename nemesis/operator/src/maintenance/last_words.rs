@@ -6,7 +6,7 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 use std::time::Duration;
 
-use keyquake_cluster::NodeSpec;
+use keyquake_cluster::{Ending, NodeSpec};
 use keyquake_nemesis::Context;
 
 /// Only the end of a long log is read.
@@ -17,7 +17,7 @@ const ARRIVE_WITHIN: Duration = Duration::from_millis(300);
 const STARTED: &str = " --- started ";
 /// Words of the lines before an end, the most telling first. What follows a panic only says where it was.
 const ENDINGS: [&[&str]; 3] = [
-    &["panic"],
+    &["panic", "exception in thread"],
     &["fatal", "[ftl]"],
     &["error", "[err]", "can't", "cannot", "failed"],
 ];
@@ -31,7 +31,24 @@ pub(super) async fn of_node(context: &Context<'_>, node: u16) -> Option<String> 
 /// The line of a node's log that says why its last process ended.
 pub fn last_words(node: &NodeSpec) -> Option<String> {
     let log = end_of(&node.log_dir.join(format!("{}.log", node.id))).ok()?;
-    of_log(&log).map(str::to_owned)
+    last_words_in(&log).map(str::to_owned)
+}
+
+/// Returns the log of the last process that ended in this way, from keyquake's note of its start.
+///
+/// A crash loop may start the next process before the exit of this one is noticed.
+pub fn log_until(node: &NodeSpec, ending: Ending) -> Option<String> {
+    let log = end_of(&node.log_dir.join(format!("{}.log", node.id))).ok()?;
+    process_with(&log, &format!(" --- {ending}\n")).map(str::to_owned)
+}
+
+fn process_with<'a>(log: &'a str, note: &str) -> Option<&'a str> {
+    let exit = log.rfind(note)?;
+    // The last output may arrive after the note.
+    let end = log[exit..]
+        .find(STARTED)
+        .map_or(log.len(), |next| exit + next);
+    Some(&log[log[..exit].rfind(STARTED)?..end])
 }
 
 fn end_of(log: &Path) -> io::Result<String> {
@@ -44,7 +61,7 @@ fn end_of(log: &Path) -> io::Result<String> {
 }
 
 /// The first panic of the process that was started last, else its last error, else its last line.
-fn of_log(log: &str) -> Option<&str> {
+pub fn last_words_in(log: &str) -> Option<&str> {
     let (_, of_last) = log.rsplit_once(STARTED)?;
     // The first line is the rest of the suite's note.
     let lines: Vec<&str> = of_last.lines().skip(1).filter_map(said).collect();
@@ -72,6 +89,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_next_process_does_not_hide_the_one_that_exited() {
+        let log = "  1.0 --- started n1\n  1.1 err no key\n  1.2 --- exited with code 1\n  1.3 --- started n1\n  1.4 err hello\n";
+        let process = process_with(log, " --- exited with code 1\n").unwrap();
+        assert_eq!(last_words_in(process), Some("no key"));
+    }
+
+    #[test]
     fn the_line_that_tells_most_is_found() {
         let log = |lines: &[&str]| {
             let before = "  1.0 err panic: before\n  2.0 --- started n1 as pid 9, release a\n";
@@ -91,8 +115,8 @@ mod tests {
             (&["starting", "bye"], Some("bye")),
             (&[], None),
         ] {
-            assert_eq!(of_log(&log(lines)), expected);
+            assert_eq!(last_words_in(&log(lines)), expected);
         }
-        assert_eq!(of_log("nothing was started\n"), None);
+        assert_eq!(last_words_in("nothing was started\n"), None);
     }
 }

@@ -13,7 +13,7 @@ use keyquake_nemesis::{Context, Fault, InFlight, PlannedFault, Supervisor};
 use crate::request::Member;
 use crate::rollout::Rollout;
 
-pub use last_words::last_words;
+pub use last_words::{last_words, last_words_in, log_until};
 pub use member::MemberRequests;
 pub use rotate_key::ROTATE_KEY;
 pub use task::TASK;

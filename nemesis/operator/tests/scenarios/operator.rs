@@ -170,7 +170,7 @@ impl Operator for MockOperator<'_> {
         None
     }
 
-    fn halt_in(&self, _: &[String]) -> Option<ExitReason> {
+    fn reason_in(&self, _: &[String]) -> Option<ExitReason> {
         None
     }
 

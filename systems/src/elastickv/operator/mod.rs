@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::disk::NodeFiles;
 use super::encryption::{Caller, Membership, QueryClient, Sidecar, full_node_id, node_id};
-use super::exit_reason::{exit_reason, halt_of};
+use super::exit_reason::{exit_reason, reason_of};
 use super::groups::StoreGroups;
 use super::{change, joining, key_files, process_log, raft_id, setup};
 use crate::SystemName;
@@ -209,8 +209,8 @@ impl Operator for StoreOperator {
         process_log::resumed_at(&process_log::read(&log_of(node), from).ok()?)
     }
 
-    fn halt_in(&self, lines: &[String]) -> Option<ExitReason> {
-        halt_of(lines)
+    fn reason_in(&self, lines: &[String]) -> Option<ExitReason> {
+        reason_of(lines)
     }
 
     fn make_keys(&self) -> Result<KeyPaths, String> {
