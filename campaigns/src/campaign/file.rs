@@ -88,6 +88,8 @@ pub struct GateRules {
     pub previous_image: Vec<String>,
     /// Whether findings that the previous release has too must be accepted.
     pub block_pre_existing: bool,
+    /// Whether to run the built-in plan that triggers each startup guard.
+    pub startup_guards: bool,
 }
 
 impl Default for GateRules {
@@ -101,6 +103,7 @@ impl Default for GateRules {
             previous_binary: Vec::new(),
             previous_image: Vec::new(),
             block_pre_existing: false,
+            startup_guards: false,
         }
     }
 }

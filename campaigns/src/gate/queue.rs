@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Instant;
 
+use anyhow::ensure;
 use keyquake_check::History;
 use keyquake_findings::Sighting;
 use keyquake_judge::Verdict;
@@ -70,7 +71,7 @@ pub struct GateQueue<'a> {
     pub share: Option<Uploads<GateWork>>,
 }
 
-/// The plans of a gate file, by their names in it.
+/// Returns the plans of a gate file by their names in it, and the built-in ones that it asks for.
 pub fn plans(file: &CampaignFile, path: &Path) -> anyhow::Result<Vec<Trial<GateTrial>>> {
     let folder = path.parent().unwrap_or(Path::new(""));
     let plans = file.plans.iter().map(|fixed| {
@@ -78,7 +79,35 @@ pub fn plans(file: &CampaignFile, path: &Path) -> anyhow::Result<Vec<Trial<GateT
         let (plan, named) = (Plan::read(&fixed.file)?, BTreeSet::new());
         Ok(trial(name.display().to_string(), DrawnPlan { plan, named }))
     });
-    plans.collect()
+    let guards = file.gate.startup_guards.then(|| startup_guards(file));
+    plans.chain(guards).collect()
+}
+
+/// Random trials rarely trigger a particular guard, so a release could lose one unnoticed.
+fn startup_guards(file: &CampaignFile) -> anyhow::Result<Trial<GateTrial>> {
+    ensure!(
+        keyquake_systems::system(file.system).has_rollout(),
+        "`startup-guards` needs a store with releases and keys; remove it from [gate]"
+    );
+    let mut plan = Plan::parse(include_str!("startup-guards.toml"))?;
+    plan.cluster.system = file.system;
+    if let Some(runtime) = file.combine.runtime.first() {
+        plan.cluster.runtime = *runtime;
+    }
+    // A mix of releases names each node: `n1=…,n2=…`.
+    if let Some(release) = file
+        .combine
+        .release
+        .iter()
+        .find(|release| !release.contains('='))
+    {
+        plan.cluster.release.clone_from(release);
+    }
+    let named = BTreeSet::new();
+    Ok(trial(
+        "startup-guards".to_owned(),
+        DrawnPlan { plan, named },
+    ))
 }
 
 /// A trial of a plan with its name in the gate file.

@@ -56,6 +56,24 @@ impl SampleCache {
         })
     }
 
+    /// Returns samples of any plan that together show every violation that the build has shown.
+    pub fn examples(&self) -> Vec<BuildSample> {
+        let files = fs::read_dir(&self.directory)
+            .into_iter()
+            .flatten()
+            .flatten();
+        let plans = files
+            .filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(".json")?.to_owned()));
+        let mut examples: Vec<BuildSample> = Vec::new();
+        for sample in plans.flat_map(|plan| self.read(&plan)) {
+            let is_new = |(_, violation)| examples.iter().all(|known| known.extent(violation) == 0);
+            if sample.violations().any(is_new) {
+                examples.push(sample);
+            }
+        }
+        examples
+    }
+
     /// Replaces the samples of a plan, or prints a warning.
     pub fn write(&self, plan: &str, samples: &[BuildSample]) {
         let path = self.path(plan);

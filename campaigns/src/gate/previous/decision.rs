@@ -123,6 +123,8 @@ fn decide<'a>(
     let is_wider = looks_wider && candidate.len().min(previous.len()) >= WIDER_OCCURRENCES;
     let looks_more_frequent = repeats > 2 * on_previous + TOLERATED_LEAD;
     let is_rare = pairs >= TRIALS_FOR_RARE && !looks_more_frequent;
+    let is_suspect = 3 * candidate.len() >= 2 * plan.candidate.len()
+        && (looks_wider || 2 * previous.len() < candidate.len());
     let (result, is_open) = match has_its_share {
         _ if plan.is_same_build => (PreExisting, false),
         _ if is_wider => (Regression, false),
@@ -130,6 +132,8 @@ fn decide<'a>(
         // One occurrence on the candidate may be large by chance.
         _ if looks_wider && candidate.len() > 1 => (Undecided, true),
         Some(true) => (PreExisting, false),
+        // Too few trials must not let a bug pass that has become much worse.
+        None if is_suspect => (Undecided, true),
         None if is_on_previous && !looks_more_frequent => (PreExisting, !is_rare),
         None => (Undecided, !(is_rare && may_be_load)),
     };
@@ -145,8 +149,7 @@ fn decide<'a>(
         violation,
         result,
         is_open,
-        is_suspect: 3 * candidate.len() >= 2 * plan.candidate.len()
-            && (looks_wider || 2 * previous.len() < candidate.len()),
+        is_suspect,
         may_be_load: may_be_load && !looks_more_frequent,
         candidate: occurrences(&candidate, &plan.candidate),
         previous: occurrences(&previous, previous_samples),
@@ -229,6 +232,7 @@ mod tests {
 
     #[test]
     fn a_more_widespread_violation_is_a_regression() {
+        assert_eq!(result(&[plan(&[40], &[2])]), (Undecided, true));
         assert_eq!(result(&[plan(&[40; 3], &[2; 3])]), (Undecided, true));
         assert_eq!(result(&[plan(&[40; 5], &[2; 5])]), (Regression, false));
         assert_eq!(result(&[plan(&[3; 5], &[2; 5])]), (PreExisting, false));

@@ -110,7 +110,7 @@ pub struct ComparisonQueue<'a> {
     results: &'a Path,
     until: Instant,
     plans: Vec<ComparedPlan>,
-    /// In the order of `plans`.
+    /// In the order of `plans`. One more entry may follow, with cached samples of the previous release only.
     pub samples: Vec<PlanSamples>,
 }
 
@@ -156,6 +156,15 @@ impl<'a> ComparisonQueue<'a> {
                 plan,
                 running: [0; 2],
                 failures: [0; 2],
+            });
+        }
+        // A rare bug of the previous release may have appeared only in an earlier gate, under another plan.
+        let cache = builds.caches[Side::Previous as usize].as_ref();
+        let previous = cache.map(SampleCache::examples).unwrap_or_default();
+        if !previous.is_empty() && !queue.samples.is_empty() {
+            queue.samples.push(PlanSamples {
+                previous,
+                ..PlanSamples::default()
             });
         }
         Ok(queue)
