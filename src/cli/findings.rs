@@ -53,6 +53,9 @@ pub struct FindingsShowArgs {
     /// Print a bug report for the store's maintainers
     #[arg(long)]
     pub markdown: bool,
+    /// File of accepted findings
+    #[arg(long, value_name = "FILE", default_value_os_t = known_findings())]
+    pub known: PathBuf,
     #[command(flatten)]
     pub results: ResultsArgs,
     /// Print the finding as JSON
@@ -90,7 +93,7 @@ pub struct FindingsAcceptArgs {
     #[arg(long, value_name = "TEXT")]
     pub because: String,
     /// The last day on which it is accepted (`2027-03-01`)
-    #[arg(long, value_name = "DATE")]
+    #[arg(long, value_name = "DATE", value_parser = date)]
     pub until: Option<jiff::civil::Date>,
     /// File of accepted findings
     #[arg(long, value_name = "FILE", default_value_os_t = known_findings())]
@@ -183,4 +186,9 @@ pub struct BisectArgs {
     /// Print the answer as JSON
     #[arg(long)]
     pub json: bool,
+}
+
+fn date(text: &str) -> Result<jiff::civil::Date, &'static str> {
+    text.parse()
+        .map_err(|_| "write an existing day as YEAR-MONTH-DAY, such as 2027-03-01")
 }

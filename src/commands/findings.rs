@@ -101,7 +101,12 @@ fn line(finding: &TrackedFinding, known: Option<&KnownFinding>) -> String {
 }
 
 fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
-    let finding = find(&args.results.root, &args.id).map_err(input)?;
+    let trials = store::read(&args.results.root)?;
+    let found = find_among(trials.clone(), &args.results.root, &args.id);
+    let finding = found
+        .map_err(input)?
+        .swap_remove(0)
+        .with_common(trials.iter());
     if args.json {
         println!("{}", serde_json::to_string_pretty(&finding)?);
         return Ok(Done::Fine);
@@ -123,7 +128,18 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
     add("evidence", evidence(&run, sighting));
     add("log", Vec::from_iter(sighting.said.clone()));
     add("only", Vec::from_iter(finding.only_seen()));
+    add("common", Vec::from_iter(finding.in_common()));
     add("leads to", finding.consequences().collect());
+    let known = KnownFindings::read(&args.known).map_err(input)?;
+    let listed = known
+        .findings(trials.iter())
+        .into_iter()
+        .filter(|(one, _)| one.id == finding.id);
+    let accepted = listed.filter_map(|(one, entry)| {
+        let trials = counted(one.trials.len() as u64, "trial");
+        Some(format!("{} ({trials})", entry?.reason()))
+    });
+    add("accepted", accepted.collect());
     add("first", vec![minute(finding.first)]);
     add("last", vec![minute(finding.last)]);
     add("build", finding.builds.iter().cloned().collect());

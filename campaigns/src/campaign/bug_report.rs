@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
-use keyquake_findings::{lasting_words, shortened};
+use keyquake_findings::{is_crash, lasting_words, shortened};
 use keyquake_results::{RunFolder, counted};
 
 use super::page::minute;
@@ -13,6 +13,8 @@ use crate::findings::tracked::TrackedFinding;
 
 /// Lines of a log before the quoted one. Of lines with the same words only the last one counts.
 const BEFORE: usize = 12;
+/// Lines of the stack trace after a crash.
+const TRACE: usize = 16;
 /// Letters of a line: stores put whole stack traces into one.
 const LINE: usize = 400;
 
@@ -33,6 +35,9 @@ pub fn markdown(finding: &TrackedFinding, run: &RunFolder) -> String {
     }
     if let Some(circumstances) = finding.only_seen() {
         let _ = writeln!(text, "Seen only {circumstances}.\n");
+    }
+    if let Some(common) = finding.in_common() {
+        let _ = writeln!(text, "{common}.\n");
     }
     let _ = writeln!(
         text,
@@ -105,7 +110,15 @@ fn lines_before(path: &Path, said: &str) -> Option<String> {
             break;
         }
     }
-    let kept: Vec<String> = kept.into_iter().rev().map(|(_, line)| line).collect();
+    let mut kept: Vec<String> = kept.into_iter().rev().map(|(_, line)| line).collect();
+    if is_crash(said) {
+        kept.extend(
+            lines[at + 1..]
+                .iter()
+                .take(TRACE)
+                .map(|line| shortened(line, LINE)),
+        );
+    }
     Some(kept.join("\n"))
 }
 

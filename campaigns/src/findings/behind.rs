@@ -6,14 +6,13 @@ use std::collections::{BTreeSet, HashSet};
 use keyquake_operator::Call;
 use keyquake_trials::{TrialRecord, is_outcome};
 
+use super::common::OCCURRENCES_MIN;
 use super::tracked::TrackedFinding;
 
 /// A part of the plans counts if trials without it would have shown the finding with this probability.
 const SURE: f64 = 0.95;
 /// No finding is taken to come more often than this: few trials show little.
 const MOST_OFTEN: f64 = 0.9;
-/// A hint needs this many occurrences: the plan of a single one has dozens of features that are all coincidences.
-const OCCURRENCES_MIN: usize = 3;
 /// Entries between snapshots of a trial that takes none.
 const NO_SNAPSHOTS: u64 = 100_000;
 

@@ -1,14 +1,17 @@
 //! Reads the counterexample of a finding from its run.
 
+use elle_rs::history::FaultStep;
 use elle_rs::history::file::Reader;
 use keyquake_check::object_histories;
 use keyquake_findings::Sighting;
 use keyquake_judge::{Finding, Judgement};
 use keyquake_plan::Plan;
+use keyquake_record::RecordedRun;
 use keyquake_results::{Collected, RunFolder, node_name};
 
 /// The number of operations that are listed.
 const OPERATIONS: usize = 12;
+const POWER_LOSS: &str = "power-loss";
 
 /// Returns the finding in a verdict that represents an occurrence.
 pub fn finding_of<'a>(judgement: &'a Judgement, sighting: &Sighting) -> Option<&'a Finding> {
@@ -34,7 +37,32 @@ pub fn observed(run: &RunFolder, sighting: &Sighting) -> String {
 /// Returns one line for each operation of the counterexample, or else its location on disk. Returns nothing if the
 /// run's data was deleted.
 pub fn evidence(run: &RunFolder, sighting: &Sighting) -> Vec<String> {
-    read(run, sighting).unwrap_or_default()
+    let mut lines = read(run, sighting).unwrap_or_default();
+    lines.extend(power_loss(run));
+    lines
+}
+
+/// Describes the files that the last power loss of a run changed.
+pub fn power_loss(run: &RunFolder) -> Option<String> {
+    let plan = Plan::parse(&run.read_plan().ok()?).ok()?;
+    plan.faults
+        .iter()
+        .find(|fault| fault.kind.name == POWER_LOSS)?;
+    let faults = RecordedRun::read_timeline(&run.history())
+        .ok()?
+        .timeline
+        .faults;
+    let losses = faults
+        .values()
+        .filter(|fault| fault.facts.kind == POWER_LOSS);
+    let last = losses
+        .filter_map(|fault| fault.at(FaultStep::Effective))
+        .next_back()?;
+    Some(format!(
+        "Last power loss, at {:.1} s: {}",
+        last.time_ns as f64 / 1e9,
+        last.evidence
+    ))
 }
 
 fn read(run: &RunFolder, sighting: &Sighting) -> Option<Vec<String>> {

@@ -2,14 +2,15 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, OpenOptions};
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use jiff::civil::Date;
 use keyquake_findings::{Circumstances, Sighting, Signature, has};
+use keyquake_plan::names::unknown_in_file;
 use keyquake_runner::with_causes;
+use keyquake_systems::text_file;
 use keyquake_trials::TrialRecord;
 use keyquake_trials::progress::warn;
 use serde::{Deserialize, Serialize};
@@ -124,13 +125,8 @@ impl KnownFinding {
 
     /// Whether a defect is the entry's finding in the entry's circumstances.
     fn is_cause(&self, sighting: &Sighting) -> bool {
-        let mut names = sighting
-            .former
-            .iter()
-            .flatten()
-            .chain([&sighting.signature]);
         let circumstances = self.circumstances.as_ref().zip(sighting.circumstances());
-        names.any(|name| self.names(name))
+        sighting.names().any(|name| self.names(name))
             && circumstances.is_none_or(|(needed, seen)| needed.is_subset(&seen))
     }
 
@@ -160,20 +156,24 @@ impl KnownFinding {
     }
 }
 
-/// Whether `is_wanted` holds for the name of a defect, or for each name that earlier versions gave to its findings.
+/// Whether `is_wanted` holds for the name of a defect, for its name in the last release, or for each name that
+/// still earlier versions gave to its findings.
 fn has_name(sighting: &Sighting, is_wanted: impl Fn(&Signature) -> bool) -> bool {
     let former = sighting.former.as_deref().unwrap_or_default();
-    is_wanted(&sighting.signature) || !former.is_empty() && former.iter().all(is_wanted)
+    is_wanted(&sighting.signature)
+        || sighting.renamed.first().is_some_and(&is_wanted)
+        || !former.is_empty() && former.iter().all(is_wanted)
 }
 
 impl KnownFindings {
     /// Reads the file; a missing one is empty.
     pub fn read(path: &Path) -> anyhow::Result<KnownFindings> {
-        let text = match fs::read_to_string(path) {
+        let text = match text_file::read(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Self::default()),
             text => text.with_context(|| format!("failed to read {}", path.display()))?,
         };
         let known: KnownFindings = toml::from_str(&text)
+            .map_err(|error| unknown_in_file(&error))
             .with_context(|| format!("the known findings {} can't be used", path.display()))?;
         ensure!(
             known.format <= FORMAT,
@@ -265,13 +265,13 @@ impl KnownFindings {
         if known.findings.iter().any(|known| known.includes(&finding)) {
             return Ok(false);
         }
-        let mut text = match path.exists() {
-            true => "\n".to_owned(),
-            false => format!("format = {FORMAT}\n\n"),
+        let mut text = if path.exists() {
+            "\n".to_owned()
+        } else {
+            format!("format = {FORMAT}\n\n")
         };
         text += &toml::to_string(&Added { finding: [finding] })?;
-        let file = OpenOptions::new().append(true).create(true).open(path);
-        file.and_then(|mut file| file.write_all(text.as_bytes()))
+        text_file::append(path, &text)
             .with_context(|| format!("failed to write {}", path.display()))?;
         Ok(true)
     }
@@ -279,6 +279,8 @@ impl KnownFindings {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use keyquake_findings::Circumstance;
 
     use super::super::tracked::findings;

@@ -5,6 +5,7 @@
 //! the plan feature to omit when an accepted finding masks other bugs.
 
 pub mod behind;
+mod common;
 pub mod evidence;
 pub mod find;
 pub mod known;

@@ -8,6 +8,8 @@ use keyquake_findings::{Circumstances, Severity, Sighting, Signature};
 use keyquake_trials::TrialRecord;
 use serde::Serialize;
 
+use super::common::common_features;
+
 /// A bug, as its trials show it.
 #[derive(Clone, Debug, Serialize)]
 pub struct TrackedFinding {
@@ -26,6 +28,9 @@ pub struct TrackedFinding {
     /// Their titles, in the same order.
     #[serde(skip)]
     pub symptom_titles: Vec<String>,
+    /// The plan features that set its occurrences apart; empty until [`TrackedFinding::with_common`] is called.
+    #[serde(skip)]
+    pub common: Vec<&'static str>,
     /// The sighting of the shortest trial.
     pub sighting: Sighting,
     /// The trials that show it, oldest first.
@@ -53,6 +58,21 @@ impl TrackedFinding {
             .iter()
             .map(|all| Vec::from_iter(all.iter().map(ToString::to_string)).join(" and "));
         Some(Vec::from_iter(alternatives).join(", or ")).filter(|text| !text.is_empty())
+    }
+
+    /// Determines what its occurrences have in common, and most other `trials` don't.
+    #[must_use]
+    pub fn with_common<'a>(self, trials: impl Iterator<Item = &'a TrialRecord>) -> TrackedFinding {
+        let common = common_features(&self.trials, trials);
+        TrackedFinding { common, ..self }
+    }
+
+    /// Returns a sentence that lists the common features, if there are any.
+    pub fn in_common(&self) -> Option<String> {
+        let features =
+            Vec::from_iter(self.common.iter().map(|feature| format!("`{feature}`"))).join(", ");
+        (!features.is_empty())
+            .then(|| format!("All {} occurrences have {features}", self.trials.len()))
     }
 
     /// Returns the title and the ID of each consequence.
@@ -149,7 +169,7 @@ fn tracked(
     })?;
     let sightings: Vec<Sighting> = trials.iter().filter_map(sighting).collect();
     let with_behind = (sightings.iter()).flat_map(|one| one.behind.iter().chain([one]));
-    let former = with_behind.filter_map(|one| one.former.clone());
+    let former = with_behind.flat_map(|one| one.names().skip(1).cloned());
     let consequences = sightings.iter().flat_map(|one| one.behind.clone());
     let symptoms: BTreeMap<Signature, String> = consequences
         .map(|one| (one.signature.clone(), one.title()))
@@ -168,12 +188,13 @@ fn tracked(
     Some(TrackedFinding {
         id: signature.id(),
         signature: signature.clone(),
-        former: former.flatten().collect(),
+        former: former.collect(),
         title: first.title(),
         severity: sightings.iter().map(Sighting::severity).min()?,
         circumstances: seen.iter().filter(is_minimal).cloned().collect(),
         symptom_titles: symptoms.values().cloned().collect(),
         symptoms: symptoms.into_keys().collect(),
+        common: Vec::new(),
         sighting: first,
         rate: trials.len() as f64 / of_store.max(1) as f64,
         first: trials.iter().map(|trial| trial.started).min()?,

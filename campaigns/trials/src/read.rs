@@ -67,8 +67,10 @@ fn of_store(system: SystemName, sightings: Vec<Sighting>) -> Vec<Sighting> {
     if keyquake_systems::system(system).has_rollout() {
         return sightings;
     }
+    let prefixed = |signature: &Signature| Signature::new(format!("{system}, {signature}"));
     let named = |one: Sighting| Sighting {
-        signature: Signature::new(format!("{system}, {}", one.signature)),
+        signature: prefixed(&one.signature),
+        renamed: one.renamed.iter().map(prefixed).collect(),
         behind: of_store(system, one.behind),
         ..one
     };

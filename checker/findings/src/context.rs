@@ -19,6 +19,8 @@ const MEMBER_STEP: &str = "member";
 pub struct FindingContext {
     pub timeline: Timeline,
     pub(crate) leaders: Vec<Leadership>,
+    /// The positions of the nodes that ran without a sidecar while the cluster had keys.
+    pub(crate) without_keys: Vec<u16>,
     /// Sorted by their start.
     pub(crate) faults: Vec<ActiveFault>,
     /// By the name of their object history, and the index of their invocation.
@@ -69,6 +71,7 @@ impl FindingContext {
         Some(FindingContext {
             timeline: run.timeline.clone(),
             leaders: run.observations.leaders.clone(),
+            without_keys: run.observations.without_keys.clone(),
             faults,
             operations,
         })
@@ -98,19 +101,32 @@ impl FindingContext {
         ))
     }
 
-    fn violated_step(&self, time_ns: u64) -> Option<&StepOutcome> {
+    pub(crate) fn violated_step(&self, time_ns: u64) -> Option<&StepOutcome> {
         let mut outcomes = self.timeline.outcomes.iter();
         outcomes.rfind(|one| one.event.time_ns == time_ns && one.is_violation())
     }
 
-    /// Whether a membership step was applied to a node before this time. Only a node that joined can have findings
-    /// afterwards.
-    pub(crate) fn has_joined(&self, node: u16, before_ns: u64) -> bool {
-        self.timeline.faults.values().any(|step| {
-            step.facts.kind == MEMBER_STEP
-                && step.nodes.contains(&node)
-                && step.start_ns() <= before_ns
-        })
+    /// Returns the time of the first membership step on a node. Only a node that joined can have findings afterwards.
+    pub(crate) fn joined_at(&self, node: u16) -> Option<u64> {
+        let steps = self.timeline.faults.values();
+        let steps =
+            steps.filter(|step| step.facts.kind == MEMBER_STEP && step.nodes.contains(&node));
+        steps.map(FaultInterval::start_ns).min()
+    }
+
+    /// Whether the step that violated an invariant at this time changed the membership of a node.
+    pub(crate) fn is_membership_step(&self, time_ns: u64, node: u16) -> bool {
+        let step = self
+            .violated_step(time_ns)
+            .and_then(|step| self.timeline.faults.get(&step.event.fault));
+        step.is_some_and(|step| step.facts.kind == MEMBER_STEP && step.nodes.contains(&node))
+    }
+
+    /// Whether a node without keys was the leader, so that it wrote the log of all nodes.
+    pub(crate) fn had_leader_without_keys(&self) -> bool {
+        self.leaders
+            .iter()
+            .any(|leader| self.without_keys.contains(&leader.node))
     }
 
     /// Returns the latest fault that was active at some time in this period.

@@ -1,6 +1,7 @@
 //! The defects that a run's findings show. Each is named by its cause, as near as the evidence leads, so that one bug
 //! has one name in every run; what follows from it is listed below it.
 
+mod broken_nodes;
 mod clients;
 mod disks;
 mod follows;
@@ -8,7 +9,7 @@ mod steps;
 mod titles;
 mod violations;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keyquake_judge::{Finding, InvariantVerdict, Judgement};
 use keyquake_record::FindingFacts;
@@ -21,6 +22,7 @@ use crate::sighting::Sighting;
 use crate::signature::Signature;
 use crate::violation::Circumstances;
 use clients::Symptom;
+use follows::Link;
 
 /// Where a defect shows itself. A defect follows at most from one of the same kind or of an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,6 +54,13 @@ enum Kind {
 pub(crate) struct Defect<'a> {
     kind: Kind,
     name: String,
+    /// Its name in the release before crashes were identified by their whole error, and broken nodes were merged.
+    released_name: String,
+    /// Whether it has the name of a broken node's state, but shows only an effect of that state.
+    is_symptom: bool,
+    links: BTreeSet<Link>,
+    /// The node that responded to its last read.
+    reader: Option<u16>,
     pub invariant: &'a str,
     pub finding: &'a Finding,
     circumstances: Circumstances,
@@ -69,7 +78,11 @@ impl<'a> Defect<'a> {
             .unwrap_or_else(|| disks::name(invariant, finding));
         Defect {
             kind,
+            released_name: name.clone(),
             name,
+            is_symptom: false,
+            links: follows::links(finding, context),
+            reader: context.and_then(|context| follows::reader(finding, context)),
             invariant,
             finding,
             circumstances: Circumstances::new(),
@@ -87,7 +100,22 @@ impl<'a> Defect<'a> {
         if halts || self.kind == Kind::Process {
             return Severity::Availability;
         }
+        // A write that is applied twice overwrites later ones, which the checker may report as lost updates.
+        if matches!(
+            self.kind,
+            Kind::Answers(Symptom::Twice) | Kind::Objects(Symptom::Twice)
+        ) {
+            return Severity::Consistency;
+        }
         Severity::of(self.invariant, &self.finding.anomaly)
+    }
+
+    /// Whether it is a wrong response. The node that a client happened to ask does not explain those.
+    fn is_of_clients(&self) -> bool {
+        matches!(
+            self.kind,
+            Kind::Answers(_) | Kind::Objects(_) | Kind::Groups | Kind::PowerLoss
+        )
     }
 
     fn time_ns(&self) -> u64 {
@@ -145,12 +173,20 @@ impl Group<'_> {
         let mut former: Vec<Signature> = self.all().map(Defect::former_name).collect();
         former.sort();
         former.dedup();
+        let mut renamed: Vec<Signature> = Vec::new();
+        for one in self.all().filter(|one| one.released_name != one.name) {
+            let name = Signature::new(&*one.released_name);
+            if !renamed.contains(&name) {
+                renamed.push(name);
+            }
+        }
         let said = self.all().find_map(|one| one.finding.said.clone());
         Sighting {
+            renamed,
             signature: Signature::new(first.name.clone()),
             former: Some(former),
             said,
-            severity: Some(first.severity()),
+            severity: self.all().map(Defect::severity).min(),
             title: titles::title(first, context),
             expected: context.and_then(|context| context.expectation(first.finding)),
             violations: violations::violations(self.all()),
@@ -192,7 +228,11 @@ pub(crate) fn causes<'a>(
     }
     clients::unify(&mut defects);
     disks::unify(&mut defects);
-    defects.sort_by_key(|one| (one.kind, one.time_ns()));
+    for defect in &mut defects {
+        steps::rename(defect, context);
+    }
+    broken_nodes::unify(&mut defects, context);
+    defects.sort_by_key(|one| (one.kind, one.is_symptom, one.time_ns()));
     let mut groups: Vec<Group<'_>> = Vec::new();
     for defect in defects {
         match groups

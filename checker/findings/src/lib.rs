@@ -6,6 +6,7 @@
 
 mod causes;
 mod context;
+mod crash_frames;
 mod defects;
 mod former_name;
 mod lasting_words;
@@ -19,6 +20,7 @@ mod violation;
 
 pub use causes::root_causes;
 pub use context::FindingContext;
+pub use crash_frames::{add_crash_frames, is_crash};
 pub use defects::defects;
 pub use lasting_words::lasting_words;
 pub use severity::Severity;

@@ -94,6 +94,7 @@ mod tests {
                 error: None,
                 node: Some(node),
                 changes: false,
+                keys: Vec::new(),
             };
             role_at(&context, &read).unwrap()
         };

@@ -34,6 +34,9 @@ pub struct Sighting {
     /// The names that earlier versions gave to its findings; `None` in their records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former: Option<Vec<Signature>>,
+    /// The names that the last release gave to its findings, if they have changed. The first is that of its cause.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub renamed: Vec<Signature>,
     /// Empty in records of earlier versions; read it with [`Sighting::title`].
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub title: String,
@@ -114,8 +117,13 @@ impl Sighting {
 
     /// Whether it has this id, or had it in an earlier version.
     pub fn has_id(&self, id: &str) -> bool {
-        let mut names = self.former.iter().flatten().chain([&self.signature]);
-        names.any(|name| name.id().eq_ignore_ascii_case(id))
+        self.names().any(|name| name.id().eq_ignore_ascii_case(id))
+    }
+
+    /// Returns its signature, and then those of earlier versions.
+    pub fn names(&self) -> impl Iterator<Item = &Signature> {
+        let earlier = self.renamed.iter().chain(self.former.iter().flatten());
+        std::iter::once(&self.signature).chain(earlier)
     }
 }
 

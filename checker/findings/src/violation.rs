@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Circumstance {
-    /// The node had lost its sidecar, or was missing keys.
+    /// The node had no sidecar, or was missing keys. For entries in the Raft log, this node may be the leader.
     NodeWithoutKeys,
-    /// The node was added or replaced during the run.
+    /// The node was added or replaced during the run, and had its keys.
     NodeJoined,
     /// A fault was active at the stale read, or shortly before it.
     DuringFault,

@@ -41,7 +41,8 @@ pub struct Finding {
     /// finding IDs, and is never reworded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub about: Option<String>,
-    /// A key for its cause, as far as the evidence shows it. It is part of finding IDs too.
+    /// A key for its cause, as far as the evidence shows it: for a crash, the first frame of the store's code. It can be
+    /// part of finding IDs too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mechanism: Option<String>,
     /// Missing in verdicts of released versions; read it with [`Finding::circumstances`].

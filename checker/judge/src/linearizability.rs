@@ -58,7 +58,7 @@ impl Judge for Registers {
             }
         }
         self.stale_reads
-            .extend(stale_read::find(run, &self.broken[known..]));
+            .extend(stale_read::find(run, &mut self.broken[known..]));
         if self.operations > OPERATIONS_MAX {
             self.certified.retain(|_, part| part.proof.is_some());
         }

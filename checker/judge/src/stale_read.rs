@@ -14,6 +14,8 @@ const NEW_NS: u64 = 2_000_000_000;
 /// A replica that follows the others is at most so far behind.
 const LAG_NS: u64 = 50_000_000;
 const LAG_WRITES: usize = 2;
+/// The name that `elle-rs` gives to two updates that replace the same value.
+const LOST_UPDATE: &str = "lost-update";
 /// The mechanism of a stale read that a replica with such a lag answered.
 pub const REPLICA_LAG: &str = "replica lag";
 
@@ -29,12 +31,15 @@ pub(crate) struct StaleRead {
     faults: Vec<String>,
 }
 
-/// The stale reads among findings on registers, by key.
-pub(crate) fn find(run: &Run<'_>, broken: &[(Key, elle_rs::Finding)]) -> BTreeMap<Key, StaleRead> {
+/// Returns the stale reads among findings on registers, by key. Renames those that are lost updates.
+pub(crate) fn find(
+    run: &Run<'_>,
+    broken: &mut [(Key, elle_rs::Finding)],
+) -> BTreeMap<Key, StaleRead> {
     let stale = broken
         .iter()
         .filter(|(_, one)| one.anomaly == Anomaly::StaleRead);
-    let stale: BTreeMap<Key, &[u64]> = stale.map(|(key, one)| (*key, &one.ops[..])).collect();
+    let stale: BTreeMap<Key, Vec<u64>> = stale.map(|(key, one)| (*key, one.ops.clone())).collect();
     let mut of_keys: BTreeMap<Key, Vec<Operation<'_>>> = BTreeMap::new();
     if !stale.is_empty() {
         for operation in run.operations().filter(|one| one.answer.is_some()) {
@@ -47,12 +52,41 @@ pub(crate) fn find(run: &Run<'_>, broken: &[(Key, elle_rs::Finding)]) -> BTreeMa
             }
         }
     }
+    for (key, finding) in broken {
+        if of_keys
+            .get(key)
+            .is_some_and(|operations| is_lost_update(operations, &finding.ops))
+        {
+            finding.anomaly = LOST_UPDATE.to_owned();
+            finding.explanation +=
+                "; a swap or compare-and-set still found the old value, so the newer write is lost";
+            of_keys.remove(key);
+        }
+    }
     let found = of_keys.iter().filter_map(|(key, operations)| {
         let read = StaleRead::among(operations, stale.get(key)?)?;
         let faults = in_force(run.events, read.answered_ns);
         Some((*key, StaleRead { faults, ..read }))
     });
     found.collect()
+}
+
+/// Whether an update found the old value too. Updates go through the log, so no lagging replica explains that.
+fn is_lost_update(operations: &[Operation<'_>], named: &[u64]) -> bool {
+    let named = operations
+        .iter()
+        .filter(|one| named.contains(&one.asked.index));
+    let Some(last) = named.max_by_key(|one| one.asked.index) else {
+        return false;
+    };
+    let old = match last.action() {
+        Action::Read { value, .. } => Some(*value),
+        update => replaced(update),
+    };
+    old.is_some()
+        && operations
+            .iter()
+            .any(|one| one.asked.index >= last.asked.index && replaced(one.action()) == old)
 }
 
 /// The names of the faults that were in force at this time or shortly before, in the order in which they began.

@@ -1,5 +1,6 @@
-//! What a run observed outside of its histories: the leaders, and the load of the host.
+//! What a run observed outside of its histories: the leaders, the sidecars, and the load of the host.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -12,6 +13,8 @@ use crate::node::node_position;
 pub struct Observations {
     pub leaders: Vec<Leadership>,
     pub leaders_apart: Vec<TimeApart>,
+    /// The positions of the nodes that ran without a sidecar while the cluster had keys, and never wrote one.
+    pub without_keys: Vec<u16>,
     /// When the host had almost no CPU time for the store.
     pub starved: Vec<StarvedTime>,
     /// When it had less than the store needed. This includes the starved times.
@@ -47,6 +50,51 @@ struct Stored {
     leaders: Vec<StoredLeader>,
     leaders_apart: Vec<TimeApart>,
     machine: Option<StoredLoad>,
+    sidecars: Vec<StoredSidecar>,
+    loads: Vec<StoredProcess>,
+}
+
+/// A state of a node's sidecar.
+#[derive(Deserialize)]
+struct StoredSidecar {
+    node: String,
+    /// `None` if the node had no sidecar.
+    file: Option<String>,
+    /// The node's process at that time.
+    pid: Option<u32>,
+}
+
+#[derive(Deserialize)]
+struct StoredProcess {
+    node: String,
+    /// Whether its release and flags support encryption.
+    capable: bool,
+}
+
+impl Stored {
+    fn without_keys(&self) -> Vec<u16> {
+        if self.sidecars.iter().all(|state| state.file.is_none()) {
+            return Vec::new();
+        }
+        let is_without = |node: &&str| {
+            let states = Vec::from_iter(self.sidecars.iter().filter(|state| state.node == *node));
+            // A sidecar that appears while the node is down was restored by a step, and not written by the node.
+            let was_restored =
+                |pair: &[&StoredSidecar]| pair[0].file.is_none() && pair[1].pid.is_none();
+            states.last().is_none_or(|last| last.file.is_none())
+                || states.windows(2).any(was_restored)
+        };
+        let capable = self
+            .loads
+            .iter()
+            .filter(|process| process.capable)
+            .map(|process| &*process.node);
+        BTreeSet::from_iter(capable)
+            .into_iter()
+            .filter(is_without)
+            .filter_map(node_position)
+            .collect()
+    }
 }
 
 #[derive(Deserialize)]
@@ -71,10 +119,12 @@ impl Observations {
             let (since_ns, node) = (leader.time_ns, node_position(&leader.node)?);
             Some(Leadership { since_ns, node })
         });
+        let without_keys = stored.without_keys();
         let StoredLoad { starved, busy } = stored.machine.unwrap_or_default();
         Observations {
             leaders: leaders.collect(),
             leaders_apart: stored.leaders_apart,
+            without_keys,
             starved,
             busy,
         }

@@ -1,6 +1,6 @@
 //! Pairs the invocations and completions of both history formats.
 
-use elle_rs::history::{Action, Event, Kind, Step};
+use elle_rs::history::{Action, Event, Key, Kind, Step};
 use rustc_hash::FxHashMap;
 
 use crate::node::node_position;
@@ -20,6 +20,8 @@ pub struct RecordedOperation {
     pub node: Option<u16>,
     /// Whether it may write.
     pub changes: bool,
+    /// The keys that it accesses. Empty for an operation of an object history.
+    pub keys: Vec<Key>,
     /// The class and the text of its error.
     pub error: Option<String>,
 }
@@ -47,7 +49,8 @@ impl<F: FnMut(RecordedOperation)> OpenOperations<F> {
         match event {
             Event::Op(op) if op.kind == Kind::Invoke => {
                 let changes = changes(&op.action);
-                self.invoke(op.process, op.index, op.time_ns, op.node, changes);
+                self.invoke(op.process, op.index, op.time_ns, op.node, changes)
+                    .keys = keys(&op.action);
             }
             Event::Op(op) => self.complete(op.process, op.kind, op.time_ns, op.error.clone()),
             _ => {}
@@ -64,7 +67,14 @@ impl<F: FnMut(RecordedOperation)> OpenOperations<F> {
         }
     }
 
-    fn invoke(&mut self, process: u32, index: u64, time_ns: u64, node: Option<u16>, changes: bool) {
+    fn invoke(
+        &mut self,
+        process: u32,
+        index: u64,
+        time_ns: u64,
+        node: Option<u16>,
+        changes: bool,
+    ) -> &mut RecordedOperation {
         let operation = RecordedOperation {
             index,
             invoked_ns: time_ns,
@@ -72,11 +82,13 @@ impl<F: FnMut(RecordedOperation)> OpenOperations<F> {
             outcome: Kind::Invoke,
             node,
             changes,
+            keys: Vec::new(),
             error: None,
         };
-        if let Some(incomplete) = self.open.insert(process, operation) {
+        if let Some(incomplete) = self.open.remove(&process) {
             (self.visit)(incomplete);
         }
+        self.open.entry(process).or_insert(operation)
     }
 
     fn complete(&mut self, process: u32, outcome: Kind, time_ns: u64, error: Option<String>) {
@@ -101,6 +113,14 @@ pub fn changes(action: &Action) -> bool {
         Action::Read { .. } => false,
         Action::Write { .. } | Action::Swap { .. } | Action::Cas { .. } => true,
         Action::Txn { steps } => steps.iter().any(|step| matches!(step, Step::Append { .. })),
+    }
+}
+
+fn keys(action: &Action) -> Vec<Key> {
+    let key = |(Step::Append { key, .. } | Step::Read { key, .. }): &Step| *key;
+    match action {
+        Action::Txn { steps } => steps.iter().map(key).collect(),
+        single => Vec::from_iter(single.key()),
     }
 }
 

@@ -20,7 +20,7 @@ use elle_rs::certificate::Certificate;
 use elle_rs::history::stream;
 use elle_rs::verify::verify;
 use keyquake_audit::Audit;
-use keyquake_findings::{FindingContext, root_causes};
+use keyquake_findings::{FindingContext, add_crash_frames, root_causes};
 use keyquake_judge::{Judged, Judgement, Verdict};
 use keyquake_results::{PhaseTiming, RunFolder, RunInfo, Summary};
 
@@ -80,6 +80,7 @@ impl StoredRun {
         let objects = object_histories(&self.folder, &self.plan);
         let expectations = expectations::of_run(&self.plan, &self.history);
         let mut judged = keyquake_judge::check(&self.history, &objects, disks, &expectations)?;
+        add_crash_frames(&mut judged.judgement, &self.folder.logs());
         let findings = judged
             .judgement
             .invariants

@@ -13,10 +13,12 @@ pub enum Loss {
 }
 
 /// Counts of what the loss took back.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lost {
     /// Files with unsynced data.
     pub files: usize,
+    /// The names of these files, sorted.
+    pub names: Vec<String>,
     /// Entries that were made, renamed or removed in a folder that was not synced.
     pub entries: usize,
 }

@@ -1,8 +1,9 @@
 //! The loss of a disk's power, and its possible remains.
 
 use std::collections::BTreeSet;
-use std::io;
+use std::os::fd::AsRawFd;
 use std::path::Path;
+use std::{fs, io};
 
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -20,8 +21,8 @@ impl Files {
     pub fn lose(&self, loss: Loss) -> io::Result<Lost> {
         let mut changes = lock(&self.changes);
         let mut lost = Lost {
-            files: 0,
             entries: changes.len(),
+            ..Lost::default()
         };
         let journal = match loss {
             Loss::Unsynced => {
@@ -44,6 +45,13 @@ impl Files {
             }
             lost.files += 1;
             let file = node.file()?;
+            // The name is only for display, so a host without /proc does without it.
+            let path =
+                fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).unwrap_or_default();
+            lost.names.extend(
+                path.file_name()
+                    .map(|name| name.to_string_lossy().into_owned()),
+            );
             match loss {
                 Loss::Unsynced => unsynced.lose(file)?,
                 Loss::Like(file_system, seed) => {
@@ -52,6 +60,7 @@ impl Files {
                 }
             }
         }
+        lost.names.sort();
         drop(changes);
         self.nodes.forget_all();
         Ok(lost)

@@ -62,6 +62,9 @@ fn loss(details: &Table) -> Result<Loss, String> {
     Ok(Loss::Like(like, draw.unwrap_or_default() as u64))
 }
 
+/// The number of changed files that are named for each node.
+const NAMES_MAX: usize = 8;
+
 struct PowerLoss {
     nodes: Vec<u16>,
     loss: Loss,
@@ -81,8 +84,15 @@ impl Fault for PowerLoss {
             let name = context.cluster.id(node);
             let lost = context.cluster.cut_power(node, loss).await;
             let lost = lost.map_err(|error| error.to_string())?;
+            let names = match &lost.names[..] {
+                [] => String::new(),
+                names if names.len() > NAMES_MAX => {
+                    format!(" ({}, …)", names[..NAMES_MAX].join(", "))
+                }
+                names => format!(" ({})", names.join(", ")),
+            };
             Ok(format!(
-                "{name} lost what was not synced of {} files, and {} changes of folders",
+                "{name} lost what was not synced of {} files{names}, and {} changes of folders",
                 lost.files, lost.entries
             ))
         };

@@ -173,7 +173,7 @@ impl<'a> Trials<'a> {
                     tonight: shown.first().copied().unwrap_or_default(),
                     is_over: entry.is_some_and(|entry| entry.is_over(today)),
                     accepted: entry.cloned(),
-                    finding,
+                    finding: finding.with_common(self.trials.iter().copied()),
                 },
                 shown,
             }

@@ -131,18 +131,42 @@ fn times(count: u64) -> String {
     }
 }
 
-/// Returns the position, the name and the nodes of a fault: "0 kill n1 n2".
+/// Returns the position, the name and the targets of a fault: "0 kill n1 n2".
 pub fn fault_title(run: Option<&RunInfo>, fault: &FaultInterval) -> String {
-    let nodes = fault
-        .nodes
+    let targets = fault_targets(run, fault);
+    format!("{} {} {targets}", fault.position, fault.title)
+        .trim_end()
+        .to_owned()
+}
+
+/// Returns the nodes of a fault. A partition involves all nodes, so it is described by the links that it cuts.
+pub fn fault_targets(run: Option<&RunInfo>, fault: &FaultInterval) -> String {
+    let cuts = &fault.facts.cuts;
+    let name = |node: u16| node_name(run, node);
+    if cuts.is_empty() {
+        return Vec::from_iter(fault.nodes.iter().copied().map(name)).join(" ");
+    }
+    let is_cut = |from: u16, to: u16| cuts.contains(&(from, to));
+    let is_isolated = |node: &&u16| {
+        let mut others = fault.nodes.iter().filter(|other| other != node);
+        others.all(|&other| is_cut(**node, other) && is_cut(other, **node))
+            && cuts.iter().all(|&(from, to)| [from, to].contains(node))
+    };
+    if let Some(&node) = fault.nodes.iter().find(is_isolated) {
+        return format!("({} isolated)", name(node));
+    }
+    let links = cuts
         .iter()
-        .map(|node| format!(" {}", node_name(run, *node)));
-    format!(
-        "{} {}{}",
-        fault.position,
-        fault.title,
-        String::from_iter(nodes)
-    )
+        .filter(|&&(from, to)| from < to || !is_cut(to, from));
+    let links = links.map(|&(from, to)| {
+        format!(
+            "{}{}{}",
+            name(from),
+            if is_cut(to, from) { '↔' } else { '→' },
+            name(to)
+        )
+    });
+    format!("({} cut)", Vec::from_iter(links).join(", "))
 }
 
 /// Summarizes the state in which a fault ended.

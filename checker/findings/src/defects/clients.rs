@@ -179,6 +179,7 @@ pub fn unify(defects: &mut [Defect<'_>]) {
     if let Some(most) = defects.iter().filter_map(rank).max() {
         for defect in defects.iter_mut().filter(|one| rank(one).is_some()) {
             defect.name.clone_from(&names[most]);
+            defect.released_name.clone_from(&names[most]);
         }
     }
 }

@@ -12,12 +12,14 @@ pub const WITHOUT_KEYS: [Anomaly; 4] = [
     Anomaly::SidecarNotWhole,
     Anomaly::KeyDoesNotUnwrap,
 ];
+pub const PLAINTEXT_ENTRIES: &str = "disks: clear-above-cutover";
+const REPLICAS_DIFFER: &str = "replicas differ";
 /// Anomalies that show the same defect, with its name.
 const SAME: [(Anomaly, &str); 8] = [
     (Anomaly::CanaryInTheClear, "values in the clear"),
     (Anomaly::ClearValue, "values in the clear"),
-    (Anomaly::RowDiffers, "replicas differ"),
-    (Anomaly::RowMissing, "replicas differ"),
+    (Anomaly::RowDiffers, REPLICAS_DIFFER),
+    (Anomaly::RowMissing, REPLICAS_DIFFER),
     (Anomaly::SidecarGone, "a sidecar is lost"),
     (Anomaly::SidecarNotWhole, "a sidecar is lost"),
     (Anomaly::LostWithThePower, "a sidecar is lost"),
@@ -44,24 +46,27 @@ pub fn name(invariant: &str, finding: &Finding) -> (Kind, String) {
     let file = finding.location.file.as_deref().filter(|_| is_about_file);
     let name = match file.map(purpose) {
         // A value in the Raft log belongs to an entry that is in the clear.
-        Some("log") if anomaly == Anomaly::CanaryInTheClear => {
-            "disks: clear-above-cutover".to_owned()
-        }
+        Some("log") if anomaly == Anomaly::CanaryInTheClear => PLAINTEXT_ENTRIES.to_owned(),
         Some(file) => format!("disks: {what}: {file}"),
         None => format!("disks: {what}"),
     };
     (kind, name)
 }
 
-/// Gives the differences between replicas of a run one name: that of the largest one.
+/// Gives all differences between replicas one name. Their mechanism depends on which copy of a disk shows them.
 pub fn unify(defects: &mut [Defect<'_>]) {
-    let size = |one: &&Defect<'_>| one.finding.places;
-    let replicas = defects.iter().filter(|one| one.finding.mechanism.is_some());
-    let Some(name) = replicas.max_by_key(size).map(|one| one.name.clone()) else {
+    let differences = defects
+        .iter()
+        .filter(|one| one.kind == Kind::Replicas && one.finding.mechanism.is_some());
+    let Some(largest) = differences
+        .max_by_key(|one| one.finding.places)
+        .map(|one| one.name.clone())
+    else {
         return;
     };
     for defect in defects.iter_mut().filter(|one| one.kind == Kind::Replicas) {
-        defect.name.clone_from(&name);
+        defect.released_name.clone_from(&largest);
+        defect.name = format!("disks: {REPLICAS_DIFFER}");
     }
 }
 

@@ -1,9 +1,30 @@
-//! Which defect of a run follows from which other one.
+//! Decides whether a defect is the consequence of another one.
+//!
+//! Accepting a cause also accepts its consequences, so a plausible order is not enough: both must share a [`Link`].
 
+use std::collections::BTreeSet;
+
+use elle_rs::history::Key;
 use keyquake_invariants::Anomaly;
+use keyquake_judge::Finding;
 
 use super::clients::Symptom;
+use super::disks::PLAINTEXT_ENTRIES;
 use super::{Defect, Kind};
+use crate::context::FindingContext;
+use crate::severity::Severity;
+
+/// Evidence that two findings can have in common, in addition to their node.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Link {
+    /// A client's key. The keys of different workloads are disjoint.
+    Key(Key),
+    /// An operation, by its object history and its index.
+    Operation(Option<String>, u64),
+    LogIndex(u64),
+    /// An operator step, by its position in the plan.
+    Step(u32),
+}
 
 /// Anomalies on disks that follow from another one.
 const DISKS: [(Anomaly, &[Anomaly]); 12] = [
@@ -68,12 +89,78 @@ const DISKS: [(Anomaly, &[Anomaly]); 12] = [
 ];
 /// What a node does to its sidecar after the last start, whatever the sidecar said before.
 const LATER: [Anomaly; 2] = [Anomaly::Phase1Off, Anomaly::CutoverOff];
+const DIFFERENCES: [Anomaly; 3] = [
+    Anomaly::SidecarsDiffer,
+    Anomaly::CutoversDiffer,
+    Anomaly::KeysDiffer,
+];
+const PLAINTEXT_COPY: (&str, &str) = (
+    "disks: values in the clear: database",
+    "disks: values in the clear: snapshot",
+);
 /// Service may end this long before the event that ends it is recorded.
 const RECORDED_LATE_NS: u64 = 2_000_000_000;
 
+pub fn links(finding: &Finding, context: Option<&FindingContext>) -> BTreeSet<Link> {
+    let mut links = BTreeSet::from_iter(finding.key.map(Link::Key));
+    links.extend(
+        finding
+            .ops
+            .iter()
+            .map(|&index| Link::Operation(finding.history.clone(), index)),
+    );
+    let operations = context
+        .into_iter()
+        .flat_map(|context| context.operations(finding));
+    links.extend(
+        operations
+            .flat_map(|operation| &operation.keys)
+            .copied()
+            .map(Link::Key),
+    );
+    let locations = finding.also.iter().chain([&finding.location]);
+    links.extend(
+        locations
+            .filter_map(|location| location.log_index)
+            .map(Link::LogIndex),
+    );
+    links.extend(
+        finding
+            .said
+            .as_deref()
+            .and_then(halted_at)
+            .map(Link::LogIndex),
+    );
+    let is_step = finding.anomaly == Anomaly::UnexpectedOutcome;
+    if let Some(step) = context
+        .filter(|_| is_step)
+        .and_then(|context| context.violated_step(finding.time_ns?))
+    {
+        links.insert(Link::Step(step.event.fault));
+        links.extend(step.facts.log_index.map(Link::LogIndex));
+    }
+    links
+}
+
+/// Returns the node that responded to the last read of a finding.
+pub fn reader(finding: &Finding, context: &FindingContext) -> Option<u16> {
+    let reads = context
+        .operations(finding)
+        .filter(|operation| !operation.changes);
+    reads.max_by_key(|read| read.invoked_ns)?.node
+}
+
+/// Returns the index in the line with which a store halts: `entry_index=17`.
+fn halted_at(line: &str) -> Option<u64> {
+    let (_, rest) = line.split_once("entry_index")?;
+    let mut numbers = rest.split(|character: char| !character.is_ascii_digit());
+    numbers.find(|digits| !digits.is_empty())?.parse().ok()
+}
+
 pub fn follows(one: &Defect<'_>, cause: &Defect<'_>) -> bool {
     let is_later = cause.time_ns() <= one.time_ns().saturating_add(RECORDED_LATE_NS);
-    let is_same_node = cause.node().is_none() || cause.node() == one.node();
+    let is_same_node = cause.node().is_some() && cause.node() == one.node();
+    let is_linked = !one.links.is_disjoint(&cause.links);
     let is_same_finding = !one.finding.ops.is_empty()
         && (&one.finding.anomaly, &one.finding.ops) == (&cause.finding.anomaly, &cause.finding.ops);
     match (cause.kind, one.kind) {
@@ -81,39 +168,55 @@ pub fn follows(one: &Defect<'_>, cause: &Defect<'_>) -> bool {
         (Kind::Step, Kind::Step)
             if !one.finding.ops.is_empty() && !cause.finding.ops.is_empty() =>
         {
-            Symptom::of(cause.finding) < Symptom::of(one.finding)
+            is_linked && Symptom::of(cause.finding) < Symptom::of(one.finding)
         }
-        // The rules for later steps rest on the outcome of the ones before.
-        (Kind::Step, Kind::Step) => cause.time_ns() < one.time_ns(),
-        (Kind::Step, Kind::Keys | Kind::Process | Kind::Disk) => is_same_node && is_later,
-        (Kind::Step | Kind::Process | Kind::Service, Kind::Service) => is_later,
+        (Kind::Step, Kind::Step) => (is_same_node || is_linked) && cause.time_ns() < one.time_ns(),
+        (Kind::Step, Kind::Keys | Kind::Process | Kind::Disk) => {
+            (is_same_node || is_linked) && is_later
+        }
+        // The service of the cluster depends on every node that stops.
+        (Kind::Step, Kind::Service) => {
+            is_later && (is_same_node || cause.severity() == Severity::Availability)
+        }
+        (Kind::Process | Kind::Service, Kind::Service) => is_later,
+        (Kind::Keys, Kind::Service) => {
+            is_same_node || is_later && cause.severity() == Severity::Availability
+        }
         (Kind::Keys, Kind::Disk) => is_same_node && !one.finding.is_any(&LATER),
         (Kind::Keys, Kind::Keys) => is_same_node && one.finding.anomaly != Anomaly::EpochGoesBack,
         (Kind::Keys, Kind::Process) => is_same_node,
-        // The start was refused for what its sidecar says.
+        // A node that is down misses the key changes of the others.
         (Kind::Process, Kind::Disk) => {
             is_same_node && one.finding.anomaly == Anomaly::SidecarsDiffer
         }
-        (Kind::Keys, Kind::Service) => true,
-        (Kind::Process, Kind::Process) => is_same_node,
+        (Kind::Process, Kind::Process) => is_same_node && cause.time_ns() <= one.time_ns(),
+        // A node halts at an entry that it can't decode.
+        (Kind::Disk, Kind::Process) => is_linked && cause.name == PLAINTEXT_ENTRIES,
+        // A snapshot is a copy of the database.
+        (Kind::Disk, Kind::Disk) if (&*cause.name, &*one.name) == PLAINTEXT_COPY => is_same_node,
         (Kind::Disk, Kind::Disk) => {
-            let mut known = DISKS.iter();
-            let known = known.find(|(known, _)| cause.finding.anomaly == *known);
-            known.is_some_and(|(_, all)| one.finding.is_any(all))
+            let effects = DISKS
+                .iter()
+                .find(|(known, _)| cause.finding.anomaly == *known);
+            // A difference between nodes is reported on only one of them.
+            let is_related = is_same_node
+                || is_linked
+                || cause.node().is_none()
+                || one.finding.is_any(&DIFFERENCES);
+            is_related && effects.is_some_and(|(_, all)| one.finding.is_any(all))
         }
-        (Kind::PowerLoss, Kind::Replicas) => true,
         (Kind::PowerLoss | Kind::Replicas, Kind::Answers(symptom) | Kind::Objects(symptom)) => {
-            symptom >= Symptom::Lost
+            (is_same_node || is_linked) && symptom >= Symptom::Lost
         }
         (Kind::Answers(cause), Kind::Answers(symptom))
-        | (Kind::Objects(cause), Kind::Objects(symptom)) => cause <= symptom,
-        (Kind::Answers(_), Kind::Objects(_)) | (Kind::PowerLoss | Kind::Replicas, Kind::Groups) => {
-            true
+        | (Kind::Objects(cause), Kind::Objects(symptom)) => is_linked && cause <= symptom,
+        // A node that serves stale reads does so in every workload.
+        (Kind::Answers(Symptom::Order), Kind::Objects(Symptom::Order)) => {
+            cause.finding.anomaly == Anomaly::StaleRead
+                && one.reader.is_some()
+                && one.reader == cause.reader
         }
-        // A total also goes wrong by what happens within a group.
-        (Kind::Answers(_) | Kind::Objects(_), Kind::Groups) => {
-            one.finding.anomaly == Anomaly::WrongTotal
-        }
+        (Kind::PowerLoss, Kind::Groups) => is_linked,
         _ => false,
     }
 }

@@ -5,15 +5,18 @@ use keyquake_judge::Finding;
 use keyquake_record::{FindingFacts, SubjectKind};
 use keyquake_rollout::Outcome;
 
-use super::Kind;
+use super::{Defect, Kind};
 use crate::context::FindingContext;
-use crate::lasting_words::lasting_words;
+use crate::lasting_words::{constant_words, lasting_words};
 
 /// Anomalies of processes that ended or did not come back.
 const ENDED: [Anomaly; 3] = [Anomaly::Exit, Anomaly::FailedRestart, Anomaly::MemberDown];
+/// The number of words of an error that identify it. The first ten are often a prefix that all halts share.
+const ERROR_WORDS: usize = 40;
 /// Levels of a log.
 const LEVELS: [&str; 4] = ["ERROR", "WARN", "INFO", "FATAL"];
 
+/// Returns the released name of a finding. [`rename`] derives the current one.
 pub fn name(
     invariant: &str,
     finding: &Finding,
@@ -64,6 +67,59 @@ pub fn name(
     })
 }
 
+/// Identifies a crash or halt by the store's error alone, and a call without the way in which it was sent.
+pub fn rename(defect: &mut Defect<'_>, context: Option<&FindingContext>) {
+    let finding = defect.finding;
+    let step = match finding.circumstances() {
+        Some(FindingFacts::Step { subject, observed }) => Some((subject, observed)),
+        _ => None,
+    };
+    // If a start had to be rejected, the missing guard is the bug, whatever the node runs into afterwards.
+    let is_halt = matches!(&step, Some((subject, Outcome::Halts(_))) if subject.kind != SubjectKind::Start)
+        && !matches!(
+            context.and_then(|context| context.expected_at(finding.time_ns?)),
+            Some(Outcome::Halts(_))
+        );
+    let error = finding
+        .said
+        .as_deref()
+        .map(error_key)
+        .filter(|error| !error.is_empty());
+    if let Some(error) = error.filter(|_| is_halt || defect.kind == Kind::Process) {
+        let frame = finding
+            .mechanism
+            .as_ref()
+            .map(|frame| format!(" in {frame}"));
+        defect.name = format!(
+            "nodes: a process ends: {error}{}",
+            frame.unwrap_or_default()
+        );
+        defect.kind = Kind::Process;
+    } else if let Some((subject, _)) = step
+        && let SubjectKind::Call { call } = &subject.kind
+    {
+        defect.name = defect.name.replacen(
+            &format!(": {}:", without_nodes(&subject.key)),
+            &format!(": {call}:"),
+            1,
+        );
+    } else if defect.kind == Kind::Step {
+        // Both roles pass through the same admission check.
+        defect.name =
+            defect
+                .name
+                .replacen(": add-voter: not refused", ": add-learner: not refused", 1);
+    }
+}
+
+/// Returns the name of the error in a log line, or else the line without its variable parts.
+fn error_key(line: &str) -> String {
+    error_name(line).map_or_else(
+        || constant_words(&without_logger(line), ERROR_WORDS),
+        str::to_owned,
+    )
+}
+
 /// The subject of a step without the names of nodes and numbers: `start of n3` is `start`.
 pub fn without_nodes(subject: &str) -> String {
     let mut words: Vec<&str> = Vec::new();
@@ -95,13 +151,13 @@ pub fn error_name(line: &str) -> Option<&str> {
         .find(is_error)
 }
 
-pub fn without_logger(line: &str) -> String {
+fn without_logger(line: &str) -> String {
     let words = line.split_whitespace().filter(|word| !is_of_logger(word));
     words.collect::<Vec<_>>().join(" ")
 }
 
 /// Whether a logger puts this word before its message: a time, a level, or the module.
-fn is_of_logger(word: &str) -> bool {
+pub fn is_of_logger(word: &str) -> bool {
     let is_level = LEVELS.iter().any(|level| word.eq_ignore_ascii_case(level));
     let is_field = ["time=", "level="]
         .iter()

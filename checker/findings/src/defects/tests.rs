@@ -1,6 +1,8 @@
 //! Tests of the names, on findings that are written out.
 
+use elle_rs::history::{Event, FaultEvent, FaultStep};
 use keyquake_judge::{Location, Stats, Verdict};
+use keyquake_record::{Facts, Timeline};
 
 use super::*;
 use crate::violation::Circumstance;
@@ -27,6 +29,10 @@ fn names(found: &[(&str, Finding)]) -> Vec<(String, Vec<String>)> {
 }
 
 fn sightings(found: &[(&str, Finding)]) -> Vec<Sighting> {
+    defects(&judgement(found), None)
+}
+
+fn judgement(found: &[(&str, Finding)]) -> Judgement {
     let broken = |(id, finding): &(&str, Finding)| InvariantVerdict {
         id: (*id).to_owned(),
         verdict: Verdict::Violated,
@@ -34,13 +40,12 @@ fn sightings(found: &[(&str, Finding)]) -> Vec<Sighting> {
         findings: vec![finding.clone()],
     };
     let invariants = found.iter().map(broken).collect();
-    let judgement = Judgement {
+    Judgement {
         verdict: Verdict::Violated,
         invariants,
         causes: Vec::new(),
         stats: Stats::default(),
-    };
-    defects(&judgement, None)
+    }
 }
 
 fn alone(name: &str) -> (String, Vec<String>) {
@@ -69,45 +74,152 @@ fn a_crash_has_one_name_however_it_is_noticed() {
 }
 
 #[test]
-fn what_clients_see_of_one_defect_is_one_finding() {
-    let lost = finding("lost-append", None, None);
-    let cycle = finding("G-single", None, None);
-    let counter = Finding {
-        about: Some("counter".to_owned()),
-        ..finding("lost-update", None, None)
+fn a_wrong_response_follows_only_from_one_on_the_same_key() {
+    let on_key = |anomaly, key| Finding {
+        key: Some(key),
+        ..finding(anomaly, None, None)
     };
-    let below = ["clients: old answers", "clients: counter: wrong counts"];
-    assert_eq!(
-        names(&[("OBJ", counter.clone()), ("SSER", cycle), ("DUR", lost)]),
-        [(
-            "clients: acknowledged writes are lost".to_owned(),
-            below.map(str::to_owned).to_vec()
-        )]
+    let with_cycle_on = |key| {
+        names(&[
+            ("SSER", on_key("G-single", key)),
+            ("DUR", on_key("lost-append", 1)),
+        ])
+    };
+    let (lost, cycle) = (
+        "clients: acknowledged writes are lost",
+        "clients: old answers",
     );
-    // Where registers and lists are fine, it is a defect of counters.
-    let counter = names(&[("OBJ", counter)]);
-    assert_eq!(counter, [alone("clients: counter: wrong counts")]);
+    assert_eq!(
+        with_cycle_on(1),
+        [(lost.to_owned(), vec![cycle.to_owned()])]
+    );
+    assert_eq!(with_cycle_on(2), [alone(lost), alone(cycle)]);
+}
+
+fn step(about: &str, node: Option<&str>, time: u64) -> Finding {
+    Finding {
+        about: Some(about.to_owned()),
+        ..finding("unexpected-outcome", node, Some(time))
+    }
 }
 
 #[test]
-fn a_step_that_was_not_refused_explains_the_steps_after_it() {
-    let step = |about: &str, time| Finding {
-        about: Some(about.to_owned()),
-        ..finding("unexpected-outcome", None, Some(time))
-    };
+fn a_call_explains_nothing_that_merely_comes_later() {
     let found = names(&[
         (
-            "ROL-BARRIER",
-            step("enable-raft-envelope at n1: accepted", 9),
+            "ROL-REFUSE",
+            step("register-writer at n1: accepted", None, 7),
         ),
         (
-            "ROL-CAPABLE",
-            step("enable-storage-envelope at n1: accepted", 7),
+            "ROL-BARRIER",
+            step("enable-raft-envelope at n1: accepted", None, 9),
         ),
+        ("ROL-BARRIER", finding("proposed-twice", Some("n1"), None)),
     ]);
-    let below = vec!["ROL-BARRIER: enable-raft-envelope: accepted".to_owned()];
-    let first = "ROL-CAPABLE: enable-storage-envelope: accepted".to_owned();
-    assert_eq!(found, [(first, below)]);
+    assert!(
+        found.len() == 3 && found.iter().all(|(_, below)| below.is_empty()),
+        "{found:?}"
+    );
+}
+
+#[test]
+fn a_halt_is_identified_by_its_error_and_not_by_the_call() {
+    let halt = |about: &str, error: &str| {
+        let prefix =
+            "ERROR the state machine can not apply this entry and requests a halt of the node";
+        let finding = Finding {
+            said: Some(format!(
+                "{prefix} entry_index={} err=\"{error}\"",
+                about.len()
+            )),
+            ..step(about, None, 7)
+        };
+        sightings(&[("ROL-GATE", finding)]).remove(0)
+    };
+    let once = halt("rotate-storage at n1: halts", "no sidecar");
+    assert_eq!(
+        once.signature,
+        halt("rotate-raft twice within 2s at n2: halts", "no sidecar").signature
+    );
+    assert_ne!(
+        once.signature,
+        halt("rotate-storage at n1: halts", "key is in use").signature
+    );
+    assert!(once.has_id(&Signature::new("ROL-GATE: rotate-storage: halts").id()));
+}
+
+#[test]
+fn two_panics_with_one_message_differ_by_their_frame() {
+    let panic = |frame: &str| {
+        let finding = Finding {
+            said: Some("panic: nil pointer dereference".to_owned()),
+            mechanism: Some(frame.to_owned()),
+            ..finding("exit", Some("n1"), Some(3))
+        };
+        sightings(&[("ROL-RESTART", finding)]).remove(0)
+    };
+    assert_ne!(panic("kv.Get").signature, panic("kv.Scan").signature);
+    assert_eq!(
+        panic("kv.Get").title(),
+        "Node exits in kv.Get: panic: nil pointer dereference"
+    );
+}
+
+#[test]
+fn diverging_replicas_have_one_name_and_keep_their_released_ids() {
+    for mechanism in [
+        "single entries are missing",
+        "a stretch of the log is missing",
+    ] {
+        let difference = Finding {
+            mechanism: Some(mechanism.to_owned()),
+            ..finding("row-missing", Some("n2"), None)
+        };
+        let found = sightings(&[("CONV", difference)]).remove(0);
+        assert_eq!(found.signature.to_string(), "disks: replicas differ");
+        assert!(found.has_id(&Signature::new(format!("disks: replicas differ: {mechanism}")).id()));
+    }
+}
+
+#[test]
+fn all_that_follows_on_a_node_that_joined_without_keys_is_one_finding_except_plaintext() {
+    let mut context = FindingContext::default();
+    let member = Event::Fault(FaultEvent {
+        index: 0,
+        time_ns: 1,
+        fault: 0,
+        name: "member".to_owned(),
+        nodes: vec![3],
+        step: FaultStep::Armed,
+        evidence: String::new(),
+    });
+    context.timeline = Timeline::of(&[member], &Facts::default());
+    context.without_keys = vec![3];
+    let canary = Finding {
+        ops: vec![5],
+        ..finding("canary-in-the-clear", Some("n4"), None)
+    };
+    let found = [
+        ("ROL-RESTART", finding("exit", Some("n4"), Some(9))),
+        ("ROL-HALT", step("n4, because of it: serves", Some("n4"), 5)),
+        ("CONV", finding("row-missing", Some("n4"), None)),
+        ("ENC-PLAIN", canary),
+    ];
+    let all = defects(&judgement(&found), Some(&context));
+    let [node, leak] = &all[..] else {
+        panic!("{all:?}")
+    };
+    assert!(node.behind.is_empty());
+    assert_eq!(
+        leak.circumstances().unwrap(),
+        [Circumstance::NodeWithoutKeys].into()
+    );
+    for first in found.chunks(1).take(3) {
+        assert_eq!(
+            defects(&judgement(first), Some(&context))[0].signature,
+            node.signature
+        );
+    }
 }
 
 #[test]

@@ -4,29 +4,42 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{FindingFacts, SubjectKind};
 use keyquake_rollout::Outcome;
 
+use super::broken_nodes::JOINED_WITHOUT_KEYS;
 use super::clients::{Symptom, role_in};
-use super::steps::{error_name, without_logger, without_nodes};
+use super::steps::{error_name, is_of_logger, without_nodes};
 use super::{Defect, Kind, disks};
 use crate::context::FindingContext;
 use crate::roles::Role;
 use crate::text::shortened;
 
 /// The number of characters that a title quotes from the store's log.
-const QUOTED: usize = 80;
+const QUOTED: usize = 100;
 
 pub fn title(defect: &Defect<'_>, context: Option<&FindingContext>) -> String {
     let finding = defect.finding;
     let about = finding.about.as_deref();
+    if defect.name == JOINED_WITHOUT_KEYS {
+        return "A node that joins the cluster gets no keys".to_owned();
+    }
     if defect.kind == Kind::Process {
         return of_exit(defect);
     }
     if let Some(FindingFacts::Step { subject, observed }) = finding.circumstances() {
+        if observed == Outcome::Changed && finding.location.node.is_some() {
+            return "A rejected start modifies the node's files".to_owned();
+        }
         let subject = match subject.kind {
             SubjectKind::Call { call } => format!("`{call}`"),
             SubjectKind::Start => "Node start".to_owned(),
             SubjectKind::Other => format!("Step `{}`", without_nodes(&subject.key)),
         };
         let expected = context.and_then(|context| context.expected_at(finding.time_ns?));
+        if let (Outcome::Serves, Some(Outcome::Halts(error))) = (&observed, expected) {
+            let error = error
+                .as_ref()
+                .map_or(String::new(), |error| format!(" with {error}"));
+            return format!("A node keeps serving, but should halt{error}");
+        }
         if let (Outcome::Refused(_), Some(Outcome::Refused(Some(error)))) = (&observed, expected) {
             return format!("{subject} is rejected, but not with {error}");
         }
@@ -82,26 +95,73 @@ fn verb(outcome: &Outcome) -> (String, String) {
 
 fn of_exit(defect: &Defect<'_>) -> String {
     let finding = defect.finding;
-    let event = if finding.anomaly == Anomaly::Exit {
-        "Node exits"
-    } else {
-        "Node fails to restart"
+    let event = match finding.circumstances() {
+        Some(FindingFacts::Step {
+            observed: Outcome::Halts(_),
+            ..
+        }) => "Node halts",
+        _ if finding.anomaly == Anomaly::Exit => "Node exits",
+        _ => "Node fails to restart",
     };
     let line = finding.said.as_deref().unwrap_or_default();
-    let error = error_name(line).map_or_else(|| shortened(&message(line), QUOTED), str::to_owned);
+    let error = error_name(line).map_or_else(|| excerpt(&message(line)), str::to_owned);
+    let frame = finding
+        .mechanism
+        .as_ref()
+        .map_or(String::new(), |frame| format!(" in {frame}"));
     if error.is_empty() {
         format!("{event} without logging a reason")
     } else {
-        format!("{event}: {error}")
+        format!("{event}{frame}: {error}")
     }
+}
+
+/// Shortens an error to the part that is specific to it.
+///
+/// Go wraps errors from the outside in, with a colon between the layers. The outer ones are the same for many errors.
+fn excerpt(message: &str) -> String {
+    if message.chars().count() <= QUOTED {
+        return message.to_owned();
+    }
+    let wrapped = ["err=\"", "error=\""]
+        .iter()
+        .find_map(|field| message.split_once(field));
+    let error = wrapped.map_or(message, |(_, error)| error);
+    let error = error.split(';').next().unwrap_or(error).replace("\\\"", "");
+    let is_plain = |word: &str| {
+        !word.contains(|character: char| character.is_ascii_digit() || "=()<".contains(character))
+    };
+    // A layer with a single word is the name of a package.
+    let layers = error
+        .split(": ")
+        .filter(|layer| layer.split(' ').filter(|word| is_plain(word)).count() > 1);
+    let mut layers = Vec::from_iter(layers.map(|layer| {
+        let words = layer
+            .split(' ')
+            .filter_map(|word| match word.split_once('=') {
+                Some((name, _)) if is_plain(name) => Some(format!("{name}=…")),
+                _ => is_plain(word).then(|| word.to_owned()),
+            });
+        Vec::from_iter(words).join(" ")
+    }));
+    while layers.len() > 2 && layers.join(": ").chars().count() > QUOTED {
+        layers.remove(0);
+    }
+    shortened(
+        &if layers.is_empty() {
+            error
+        } else {
+            layers.join(": ")
+        },
+        QUOTED,
+    )
 }
 
 /// Returns a log line without its time, level and paths.
 fn message(line: &str) -> String {
-    let line = without_logger(line);
-    let words = line
-        .split(' ')
-        .skip_while(|word| word.starts_with(|first: char| first.is_ascii_digit()));
+    let words = line.split_whitespace().skip_while(|word| {
+        is_of_logger(word) || word.starts_with(|first: char| first.is_ascii_digit())
+    });
     let words = words.map(|word| match word.find('/') {
         Some(start) if word[start + 1..].contains('/') => {
             let end = word.trim_end_matches([':', ',', ';', ')', '"']).len();
@@ -173,6 +233,7 @@ fn of_anomaly(defect: &Defect<'_>) -> String {
             "A key change is acknowledged before it is in a sidecar"
         }
         Some(A::SidecarsDiffer | A::KeysDiffer) => "Sidecars differ between nodes",
+        Some(A::SnapshotLosesCutover) => "A snapshot omits the Raft cutover",
         Some(A::ProposedTwice) => "A write is in the Raft log twice",
         Some(A::RowDiffers | A::RowMissing) => "Replicas diverge",
         Some(A::ReplicaBehind) => "A replica does not catch up",

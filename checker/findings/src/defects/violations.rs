@@ -4,7 +4,7 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{FindingFacts, node_position};
 
 use super::clients::Symptom;
-use super::disks::WITHOUT_KEYS;
+use super::disks::{PLAINTEXT_ENTRIES, WITHOUT_KEYS};
 use super::{Defect, Kind};
 use crate::context::FindingContext;
 use crate::violation::{Circumstance, Circumstances, Violation};
@@ -22,17 +22,23 @@ pub fn circumstances(
             .collect();
     }
     let mut found = Circumstances::new();
-    // The node that a client happened to ask says nothing about the cause.
-    let Some(node) = defect.node().filter(|_| defect.finding.ops.is_empty()) else {
+    let Some(node) = defect.node().filter(|_| !defect.is_of_clients()) else {
         return found;
     };
+    let located = context.zip(node_position(node));
     let lacks_keys =
         |one: &Defect<'_>| one.node() == Some(node) && one.finding.is_any(&WITHOUT_KEYS);
-    if !lacks_keys(defect) && all.iter().any(lacks_keys) {
+    let is_without_keys = all.iter().any(lacks_keys)
+        || located.is_some_and(|(context, node)| {
+            // The leader encrypts the entries of every node's log.
+            context.without_keys.contains(&node)
+                || defect.name == PLAINTEXT_ENTRIES && context.had_leader_without_keys()
+        });
+    if is_without_keys && !lacks_keys(defect) {
         found.insert(Circumstance::NodeWithoutKeys);
-    }
-    if let Some((context, position)) = context.zip(node_position(node))
-        && context.has_joined(position, defect.time_ns())
+    } else if located
+        .and_then(|(context, node)| context.joined_at(node))
+        .is_some_and(|time| time <= defect.time_ns())
     {
         found.insert(Circumstance::NodeJoined);
     }
@@ -45,6 +51,7 @@ pub fn violations<'a>(defects: impl Iterator<Item = &'a Defect<'a>>) -> Vec<Viol
     for defect in defects {
         let (kind, circumstances) = (kind(defect), defect.circumstances.clone());
         let extent = match defect.finding.places {
+            _ if defect.is_symptom => 1,
             Some(places) => places,
             None if defect.finding.anomaly == Anomaly::LostWrite => {
                 defect.finding.ops.len().max(1) as u64

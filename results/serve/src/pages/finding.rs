@@ -1,7 +1,7 @@
 //! A finding: its history, the releases that show it, the smallest plan, commands, a bug report, log lines.
 
 use keyquake_campaigns::campaign::bug_report;
-use keyquake_campaigns::findings::evidence::{finding_of, observed};
+use keyquake_campaigns::findings::evidence::{finding_of, observed, power_loss};
 use maud::{Markup, html};
 
 use super::super::layout::{Page, command, minute, up};
@@ -48,6 +48,7 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
                 p { strong { "Expected: " } (sighting.expectation()) }
                 p { strong { "Observed: " } (explanation) }
                 @if let Some(circumstances) = finding.only_seen() { p { "Seen only " (circumstances) "." } }
+                @if let Some(common) = finding.in_common() { p { (common.replace('`', "\"")) "." } }
                 p.soft { (acceptance(one)) }
             }
             dl.figures {
@@ -103,6 +104,7 @@ fn evidence(one: &FindingHistory, open: &OpenRun) -> Markup {
             h2 { "Counterexample" }
             article.finding {
                 (super::run::evidence_of(open, finding))
+                @if let Some(lost) = power_loss(&open.run.folder) { p { (lost) } }
                 p.soft { "In run " (run_link(open.run.id(), DEPTH)) "." }
             }
         }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use keyquake_audit::EvidenceIndex;
 use keyquake_judge::{Finding, InvariantVerdict, Verdict};
 use keyquake_record::FaultInterval;
-use keyquake_results::{chart, fault_status, invariant_cells, node_name, seconds, shell_word};
+use keyquake_results::{
+    chart, fault_status, fault_targets, invariant_cells, node_name, seconds, shell_word,
+};
 use keyquake_runner::with_causes;
 use maud::{Markup, html};
 
@@ -230,13 +232,15 @@ fn faults(open: &OpenRun) -> Markup {
     }
 }
 
-/// Returns the name of a fault with its nodes: "kill n1, n2".
+/// Returns the name of a fault with its nodes: "kill n1 n2".
 fn fault_name(open: &OpenRun, fault: &FaultInterval) -> String {
-    let name = |node: &u16| node_name(open.run.info.as_ref(), *node);
-    let nodes: Vec<String> = fault.nodes.iter().map(name).collect();
-    format!("{} {}", fault.title, nodes.join(", "))
-        .trim_end()
-        .to_owned()
+    format!(
+        "{} {}",
+        fault.title,
+        fault_targets(open.run.info.as_ref(), fault)
+    )
+    .trim_end()
+    .to_owned()
 }
 
 fn clock(ns: u64) -> String {
