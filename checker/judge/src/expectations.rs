@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use elle_rs::history::Key;
-use keyquake_record::{Facts, Leadership, StarvedTime, TimeApart};
+use keyquake_record::{Facts, FailedProcess, Leadership, StarvedTime, TimeApart};
 
 /// The bounds a run is judged by, and what is known of its faults and leaders.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +23,8 @@ pub struct Expectations {
     pub max_backoff_ns: u64,
     /// When the machine had no time for the store's processes, oldest first. Nothing is asked of the store then.
     pub starved: Vec<StarvedTime>,
+    /// The processes that exited with an error code, whether or not the history records that.
+    pub failed_processes: Vec<FailedProcess>,
     /// When it had less time for them than they wanted, oldest first; the starved times are among them. The store may
     /// be slow then.
     pub busy: Vec<StarvedTime>,
@@ -126,6 +128,7 @@ impl Expectations {
             recovery_bound_ns: 10_000_000_000,
             max_backoff_ns: 0,
             starved: Vec::new(),
+            failed_processes: Vec::new(),
             busy: Vec::new(),
             planned_faults: None,
             untried: None,

@@ -62,7 +62,7 @@ pub(crate) fn judge<H: Recorded + ?Sized>(
     let verdicts = verdicts.filter_map(|one| one.verdict(&frame, expectations, &mut certified));
     let mut invariants = Vec::from_iter(verdicts);
     isolation::tell_groups_apart(history, expectations, &mut invariants, &mut certified)?;
-    invariants.extend(restart::judge(&frame, &expectations.ending_faults));
+    invariants.extend(restart::judge(&frame, expectations));
     invariants.extend(rollout::judge(&frame));
     invariants.push(survey.checks.clone().conclude(&frame));
     invariants.push(nonempty::judge(&frame, expectations));

@@ -3,9 +3,10 @@
 
 use elle_rs::history::{ExitEvent, FaultEvent, FaultStep, words};
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{ExitFacts, StepOutcome};
+use keyquake_record::{ExitFacts, FailedProcess, StepOutcome, Timeline};
+use keyquake_rollout::Outcome;
 
-use crate::expectations::EndingFaults;
+use crate::expectations::Expectations;
 use crate::finding::Finding;
 use crate::judgement::InvariantVerdict;
 use crate::rollout::Tally;
@@ -13,7 +14,8 @@ use crate::run::{Run, count, inconclusive, valid, violated};
 
 const ID: Invariant = Invariant::RolRestart;
 
-pub(crate) fn judge(run: &Run<'_>, ending_faults: &EndingFaults) -> Option<InvariantVerdict> {
+pub(crate) fn judge(run: &Run<'_>, expectations: &Expectations) -> Option<InvariantVerdict> {
+    let ending_faults = &expectations.ending_faults;
     if run.events.is_empty() {
         return None;
     }
@@ -47,14 +49,27 @@ pub(crate) fn judge(run: &Run<'_>, ending_faults: &EndingFaults) -> Option<Invar
             .filter(|_| ending_faults.may_end(kind));
         failures.extend(failed.map(failed_restart));
     }
+    let hidden = expectations
+        .failed_processes
+        .iter()
+        .filter(|process| is_hidden_by_step(process, timeline, expectations));
+    failures.extend(hidden.map(exited_during_step));
     failures.sort_by_key(|finding| finding.time_ns);
     findings.extend(failures);
+    let unchecked = unchecked_failures(timeline);
     Some(match findings.len() {
         0 if started.unknown > 0 => inconclusive(
             ID,
             format!(
                 "the outcome of {} is unknown",
                 count(started.unknown, "restart")
+            ),
+        ),
+        0 if unchecked > 0 => inconclusive(
+            ID,
+            format!(
+                "{} failed after a step with an unknown outcome, so it is unknown whether the node had to serve",
+                count(unchecked, "start")
             ),
         ),
         0 if lost > 0 => inconclusive(
@@ -82,6 +97,65 @@ pub(crate) fn judge(run: &Run<'_>, ending_faults: &EndingFaults) -> Option<Invar
             findings,
         ),
     })
+}
+
+/// Counts the failed starts for which the rollout model had no expectation, because it had lost track of the node.
+fn unchecked_failures(timeline: &Timeline) -> usize {
+    let since_unknown = timeline
+        .outcomes
+        .iter()
+        .skip_while(|one| one.is_allowed().is_some());
+    let is_unchecked = |one: &&StepOutcome| {
+        one.event.invariant == ID && one.expected.as_deref() == Some(&[Outcome::Any])
+    };
+    since_unknown
+        .filter(is_unchecked)
+        .filter(|one| one.is_halt_or_rejection())
+        .count()
+}
+
+/// Whether a member failed while a step removed or replaced it, so that its exit was taken for the requested one.
+fn is_hidden_by_step(
+    process: &FailedProcess,
+    timeline: &Timeline,
+    expectations: &Expectations,
+) -> bool {
+    let mut steps = timeline.faults.values().filter(|step| {
+        expectations
+            .member_changes
+            .get(&step.position)
+            .is_some_and(|change| change.node == process.node)
+    });
+    let Some(end_ns) = steps.find_map(|step| {
+        let end_ns = step.end_ns().unwrap_or(u64::MAX);
+        (process.started_ns < step.start_ns()
+            && (step.start_ns()..=end_ns).contains(&process.exited_ns))
+        .then_some(end_ns)
+    }) else {
+        return false;
+    };
+    let is_reported = timeline.exits.iter().any(|(exit, _)| {
+        exit.node == process.node && (process.started_ns..=end_ns).contains(&exit.time_ns)
+    });
+    // After a call that halts replicas, any node may exit at any time.
+    let may_halt = timeline
+        .outcomes
+        .iter()
+        .any(|one| one.event.time_ns <= end_ns && matches!(one.observed, Some(Outcome::Halts(_))));
+    !is_reported && !may_halt
+}
+
+fn exited_during_step(process: &FailedProcess) -> Finding {
+    let explanation = format!(
+        "{} exited with code {} at {}, while a step changed its membership",
+        words::node(process.node),
+        process.code,
+        words::time(process.exited_ns)
+    );
+    Finding {
+        time_ns: Some(process.exited_ns),
+        ..Finding::of_node(Anomaly::Exit, Some(process.node), explanation)
+    }
 }
 
 fn exited((exit, facts): &(ExitEvent, ExitFacts)) -> Finding {

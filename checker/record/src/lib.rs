@@ -23,7 +23,7 @@ pub use facts::{EventFacts, ExitFacts, Facts, FaultFacts, OutcomeFacts, facts_li
 pub use finding_facts::{FindingFacts, ReaderRole};
 pub use node::node_position;
 pub use object_entry::{ObjectEntry, object_entries};
-pub use observations::{Leadership, Observations, StarvedTime, TimeApart};
+pub use observations::{FailedProcess, Leadership, Observations, StarvedTime, TimeApart};
 pub use operations::{RecordedOperation, changes};
 pub use run::{EVENT_BYTES_MAX, ReadRunError, RecordedRun, size_of_event};
 pub use subject::{StepSubject, SubjectKind};

@@ -15,10 +15,21 @@ pub struct Observations {
     pub leaders_apart: Vec<TimeApart>,
     /// The positions of the nodes that ran without a sidecar while the cluster had keys, and never wrote one.
     pub without_keys: Vec<u16>,
+    /// The processes that exited with an error code. Only stores with a rollout record them.
+    pub failed_processes: Vec<FailedProcess>,
     /// When the host had almost no CPU time for the store.
     pub starved: Vec<StarvedTime>,
     /// When it had less than the store needed. This includes the starved times.
     pub busy: Vec<StarvedTime>,
+}
+
+/// A node's process that exited with an error code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FailedProcess {
+    pub node: u16,
+    pub started_ns: u64,
+    pub exited_ns: u64,
+    pub code: i32,
 }
 
 /// The period in which one node was the leader. It lasts until the next one starts.
@@ -55,7 +66,8 @@ struct Stored {
 }
 
 /// A state of a node's sidecar.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(default)]
 struct StoredSidecar {
     node: String,
     /// `None` if the node had no sidecar.
@@ -64,11 +76,33 @@ struct StoredSidecar {
     pid: Option<u32>,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(default)]
 struct StoredProcess {
     node: String,
     /// Whether its release and flags support encryption.
     capable: bool,
+    begun_ns: u64,
+    ended_ns: Option<u64>,
+    ending: Option<String>,
+}
+
+impl StoredProcess {
+    fn failed(&self) -> Option<FailedProcess> {
+        // The format has only this text for the exit status.
+        let code = self
+            .ending
+            .as_ref()?
+            .strip_prefix("exited with code ")?
+            .parse()
+            .ok();
+        Some(FailedProcess {
+            node: node_position(&self.node)?,
+            started_ns: self.begun_ns,
+            exited_ns: self.ended_ns?,
+            code: code.filter(|code| *code != 0)?,
+        })
+    }
 }
 
 impl Stored {
@@ -125,6 +159,11 @@ impl Observations {
             leaders: leaders.collect(),
             leaders_apart: stored.leaders_apart,
             without_keys,
+            failed_processes: stored
+                .loads
+                .iter()
+                .filter_map(StoredProcess::failed)
+                .collect(),
             starved,
             busy,
         }

@@ -165,6 +165,8 @@ impl Model {
             | Step::Member { node, .. } => {
                 self.nodes.harm(*node);
             }
+            // A request that was never sent can't have changed a node.
+            Step::Call { .. } if seen.outcome == Outcome::Failed => {}
             Step::Call { at, .. } => {
                 self.nodes.harm(*at);
                 let all: Vec<_> = self.worlds[0].members.keys().copied().collect();

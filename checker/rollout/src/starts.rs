@@ -106,6 +106,13 @@ impl Start<'_> {
                 // A snapshot brings 5D past entries that it does not know.
                 if self.setup.release == Release::R5D || !halt.certain {
                     forecast.may(Outcome::Serves, self.passed(&next));
+                } else if world.stands_still()
+                    && nodes
+                        .get(self.node)
+                        .is_some_and(|node| node.state != State::Halted)
+                {
+                    // Every node that knows of the commit has halted, so none may be left to report it.
+                    forecast.may(Outcome::Serves, world.clone());
                 }
                 forecast
             }

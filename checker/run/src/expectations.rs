@@ -70,6 +70,7 @@ pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
         leaders: observed.leaders,
         leaders_apart: observed.leaders_apart,
         starved: observed.starved,
+        failed_processes: observed.failed_processes,
         busy: observed.busy,
         wrong_clocks: wrong_clocks(plan, &run.timeline),
         facts: run.facts.clone(),

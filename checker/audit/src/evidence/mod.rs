@@ -98,6 +98,26 @@ impl RunEvidence {
         has_caught_up.then_some(catch_up.index)
     }
 
+    /// Whether a node has applied everything that was committed. [`Self::caught_up`] alone does not show that: its index
+    /// is the highest among the nodes that responded, and those that were ahead may have halted.
+    pub(crate) fn has_applied_all(&self, node: &str) -> bool {
+        let Some(catch_up) = self.index.catch_up(DEFAULT_GROUP) else {
+            return false;
+        };
+        let responded = catch_up
+            .nodes
+            .iter()
+            .filter(|one| one.applied.is_some())
+            .count();
+        let is_excused = catch_up
+            .nodes
+            .iter()
+            .any(|one| one.node == node && one.excused.is_some());
+        (responded > 1 || catch_up.nodes.len() == 1)
+            && !is_excused
+            && self.caught_up(node, DEFAULT_GROUP).is_some()
+    }
+
     /// Whether a node has run on the files that the plan had changed, and has applied since what the others had. A release
     /// with startup guards has every key again then, or would have refused the files.
     pub(crate) fn has_recovered(&self, node: &str) -> bool {
@@ -107,8 +127,7 @@ impl RunEvidence {
         let loads = self.index.loads.iter().filter(|load| load.node == node);
         let later: Vec<_> = loads.filter(|load| load.begun_ns >= *since).collect();
         let runs = later.last().is_some_and(|last| last.ended_ns.is_none());
-        runs && later.iter().all(|load| load.has_guards())
-            && self.caught_up(node, DEFAULT_GROUP).is_some()
+        runs && later.iter().all(|load| load.has_guards()) && self.has_applied_all(node)
     }
 
     /// The reason why a node's state need not be that of the others at the end, if there is one.

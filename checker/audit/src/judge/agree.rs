@@ -9,7 +9,6 @@ use keyquake_judge::Location;
 
 use super::boundary::cutovers_differ;
 use super::{Basis, DiskInvariant, Gathered, Judge};
-use crate::disk::DEFAULT_GROUP;
 use crate::finding::Findings;
 use crate::look::{FinalSidecar, Known, Look, Need, sidecar_location};
 use crate::subject::NodePaths;
@@ -55,8 +54,7 @@ impl Judge for Agreement {
         let behind = active_agree(&own, applied, findings);
         let evidence = known.evidence();
         let is_past = |node: &str, index: u64| {
-            let has_all =
-                evidence.is_some_and(|evidence| evidence.caught_up(node, DEFAULT_GROUP).is_some());
+            let has_all = evidence.is_some_and(|evidence| evidence.has_applied_all(node));
             // Some releases name no index of the last change.
             has_all || (index != 0 && applied(node) >= Some(index))
         };

@@ -231,47 +231,51 @@ fn an_older_sidecar_that_the_plan_put_there_is_no_fault_of_the_node() {
 /// n3 lacks a key that is no longer used, and the last change of keys has put its sidecar at the index of the others.
 #[test]
 fn a_node_that_runs_on_files_of_the_plan_has_every_key_again() {
-    let verdict = |applied: u64, release: &str, ended_ns: Option<u64>| {
-        let disks = registered();
-        disks.write_sidecar("n3", &without_key(&sidecar(&disks, "n3"), OLD_KEY));
-        let mut evidence = evidence();
-        evidence.tampered.insert("n3".to_owned(), 2_000_000_000);
-        evidence.index.loads.push(ProcessLoad {
-            node: "n3".to_owned(),
-            release: release.to_owned(),
-            begun_ns: 2_100_000_000,
-            ended_ns,
-            ..load()
-        });
-        let replica = |node: &str, applied| ReplicaProgress {
-            node: node.to_owned(),
-            applied: Some(applied),
-            moved: false,
-            excused: None,
-            service: None,
+    let verdict_among =
+        |others: Option<u64>, applied: u64, release: &str, ended_ns: Option<u64>| {
+            let disks = registered();
+            disks.write_sidecar("n3", &without_key(&sidecar(&disks, "n3"), OLD_KEY));
+            let mut evidence = evidence();
+            evidence.tampered.insert("n3".to_owned(), 2_000_000_000);
+            evidence.index.loads.push(ProcessLoad {
+                node: "n3".to_owned(),
+                release: release.to_owned(),
+                begun_ns: 2_100_000_000,
+                ended_ns,
+                ..load()
+            });
+            let replica = |node: &str, applied| ReplicaProgress {
+                node: node.to_owned(),
+                applied,
+                moved: false,
+                excused: None,
+                service: None,
+            };
+            evidence.index.settled = Some(CatchUp {
+                index: 100,
+                waited_ns: 0,
+                until_ns: None,
+                nodes: vec![
+                    replica("n1", others),
+                    replica("n2", others),
+                    replica("n3", Some(applied)),
+                ],
+            });
+            let audit = audited(&disks, evidence);
+            let agree = audit.invariant("ENC-AGREE").unwrap();
+            let told = agree
+                .findings
+                .first()
+                .map(|first| first.explanation.clone());
+            (
+                agree.verdict,
+                told.unwrap_or_default(),
+                agree.reason.clone(),
+            )
         };
-        evidence.index.settled = Some(CatchUp {
-            index: 100,
-            waited_ns: 0,
-            until_ns: None,
-            nodes: vec![
-                replica("n1", 100),
-                replica("n2", 100),
-                replica("n3", applied),
-            ],
-        });
-        let audit = audited(&disks, evidence);
-        let agree = audit.invariant("ENC-AGREE").unwrap();
-        let told = agree
-            .findings
-            .first()
-            .map(|first| first.explanation.clone());
-        (
-            agree.verdict,
-            told.unwrap_or_default(),
-            agree.reason.clone(),
-        )
-    };
+    let verdict = |applied, release, ended_ns| verdict_among(Some(100), applied, release, ended_ns);
+    // The only node that responds may be far behind those that have halted.
+    assert_eq!(verdict_among(None, 100, "head", None).0, Verdict::Valid);
     let (found, told, _) = verdict(100, "head", None);
     assert_eq!(found, Verdict::Violated);
     let lacks = format!(

@@ -2,9 +2,12 @@
 
 use elle_rs::history::Event;
 use elle_rs::history::FaultStep::{Armed, Effective, HealFailed, Healed};
-use keyquake_judge::{Verdict, judge};
+use keyquake_judge::{MemberChange, Verdict, judge};
+use keyquake_record::FailedProcess;
 
-use crate::build::{History, assert_valid, assert_violated, modest, on, write};
+use crate::build::{
+    History, assert_inconclusive, assert_valid, assert_violated, modest, on, write,
+};
 
 /// How released versions recorded an exit without a status.
 const LOST_STATUS: &str = "ended, and its exit status was lost";
@@ -124,6 +127,50 @@ fn a_node_that_halts_by_right_is_no_restart_that_served() {
     assert_valid(&judgement, "ROL-RESTART");
     let reason = &on(&judgement, "ROL-RESTART").reason;
     assert!(reason.ends_with("0 restarts served"), "{reason}");
+}
+
+#[test]
+fn a_halt_that_the_model_could_not_check_is_inconclusive() {
+    let mut history = History::new();
+    history
+        .ok(write(1, 10))
+        .outcome("ROL-RESTART", &["any"], "halts");
+    assert_valid(&history.judged_as_is(), "ROL-RESTART");
+    history
+        .outcome("ROL-GATE", &["accepted"], "failed")
+        .outcome("ROL-RESTART", &["any"], "halts");
+    assert_inconclusive(&history.judged(), "ROL-RESTART", "1 start failed");
+}
+
+#[test]
+fn an_exit_with_an_error_is_not_hidden_by_a_membership_step() {
+    let mut history = History::new();
+    history
+        .ok(write(1, 10))
+        .fault_of("member", 0, Armed)
+        .fault_of("member", 0, Effective);
+    let during_ns = history.events.last().unwrap().time_ns();
+    history.fault_of("member", 0, Healed);
+    let judged = |started_ns| {
+        let mut expectations = modest();
+        expectations.member_changes.insert(
+            0,
+            MemberChange {
+                node: 0,
+                votes: true,
+            },
+        );
+        expectations.failed_processes.push(FailedProcess {
+            node: 0,
+            started_ns,
+            exited_ns: during_ns,
+            code: 1,
+        });
+        history.judged_by(&expectations)
+    };
+    assert_violated(&judged(0), "ROL-RESTART", &["exit"]);
+    // The step itself started this process, and reports its outcome.
+    assert_valid(&judged(during_ns - 1), "ROL-RESTART");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use keyquake_rollout::{Call, MemberChange, Observation, Outcome, Release, Send, Setup, Step};
 
-use crate::kit::{ALL, Run, call, disturbed, halts, member, refused, sent, start};
+use crate::kit::{ALL, Run, call, call_at, disturbed, halts, member, refused, seen, sent, start};
 
 /// The life of a cluster, on the newest release.
 const LIFE: [Call; 6] = [
@@ -234,4 +234,24 @@ fn what_halts_every_replica_halts_every_start() {
     // Where nothing halted, a start that halts stays a finding.
     let run = Run::with_keys(ALL);
     run.assert_forbids(&start(1, ALL), "ROL-RESTART", &[Outcome::Halts(None)]);
+}
+
+#[test]
+fn a_node_that_missed_a_halting_commit_may_serve() {
+    let mut run = Run::with_keys(ALL);
+    let seen = Observation {
+        outcome: Outcome::Halts(None),
+        members: [(0, Outcome::Halts(None))].into(),
+    };
+    run.0.observe(&call(Call::Bootstrap), &seen);
+    run.assert_allows(&start(1, ALL), &[Outcome::Serves]);
+    run.assert_forbids(&start(0, ALL), "ROL-HALT", &[Outcome::Serves]);
+}
+
+#[test]
+fn a_call_that_was_never_sent_leaves_the_node_checked() {
+    let mut run = Run::with_keys(ALL);
+    run.0
+        .observe(&call_at(Call::RotateStorage, 0), &seen(Outcome::Failed));
+    run.assert_forbids(&start(0, ALL), "ROL-RESTART", &[Outcome::Halts(None)]);
 }

@@ -96,7 +96,8 @@ mod tests {
         assert_eq!(start(&rollout), [Outcome::Serves]);
         assert!(rollout.majority_applies() && !rollout.explains(1));
         rollout.halted_by_itself(2, 17);
-        assert_eq!(start(&rollout), [Outcome::Halts(None)]);
+        // This node has not halted, so it may be unaware of the commit.
+        assert_eq!(start(&rollout), [Outcome::Halts(None), Outcome::Serves]);
         assert!(!rollout.majority_applies() && rollout.explains(1));
     }
 
