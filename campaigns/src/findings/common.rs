@@ -6,7 +6,7 @@ use keyquake_trials::{TrialRecord, is_outcome};
 
 /// The plans of one or two occurrences share dozens of features by chance.
 pub(super) const OCCURRENCES_MIN: usize = 3;
-/// A feature is listed if so many random trials would all have it with at most this probability.
+/// A feature is listed if equally many random trials would all have it with at most this probability.
 const CHANCE_MAX: f64 = 0.01;
 const LISTED: usize = 4;
 

@@ -228,15 +228,25 @@ impl KnownFindings {
                 .all(|one| one.is_about_time() || is_accepted(one))
     }
 
-    /// The entry that accepts a finding until the latest date.
+    /// Returns the entry that accepts a finding until the latest date, preferably as itself and not as a consequence.
     fn entry(&self, sighting: &Sighting, trial: &[Sighting]) -> Option<usize> {
         let entries = self.findings.iter().enumerate();
         let accepting = entries.filter(|(_, known)| known.accepts(sighting, trial));
-        let longest = accepting.max_by_key(|(at, known)| {
+        let (_, longest) = accepting.max_by_key(|(at, known)| {
             let until = known.until;
-            (until.is_none(), until, Reverse(*at))
-        });
-        longest.map(|(at, _)| at)
+            (
+                until.is_none(),
+                until,
+                known.names(&sighting.signature),
+                Reverse(*at),
+            )
+        })?;
+        // Entries that differ only in their circumstances share one line in lists.
+        let is_alike = |known: &KnownFinding| {
+            (&known.id, &known.because, known.until)
+                == (&longest.id, &longest.because, longest.until)
+        };
+        self.findings.iter().position(is_alike)
     }
 
     /// The sightings of a trial that an entry accepts; with `None`, those that no entry accepts. What follows from an
@@ -384,6 +394,18 @@ mod tests {
         let known = accepting(&[both]);
         assert!(open(&known, &trial("2", &["cause", "effect"])).is_empty());
         assert_eq!(open(&known, &trial("2", &["effect"])), ["effect in 2"]);
+    }
+
+    #[test]
+    fn a_finding_that_two_entries_accept_is_listed_once() {
+        let mut both = trial("1", &["cause"]);
+        both.sightings[0].behind = trial("1", &["effect"]).sightings;
+        let trials = [
+            both,
+            trial("2", &["effect"]),
+            trial("3", &["cause", "effect"]),
+        ];
+        assert_eq!(accepting(&trials).findings(trials.iter()).len(), 2);
     }
 
     #[test]

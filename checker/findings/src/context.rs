@@ -93,12 +93,14 @@ impl FindingContext {
     /// Describes the allowed outcomes of the step that a finding refers to.
     pub(crate) fn expectation(&self, finding: &Finding) -> Option<String> {
         let step = &self.violated_step(finding.time_ns?)?.event;
-        Some(format!(
-            "{}: {} ({})",
-            step.subject,
-            step.expected.join(" or "),
-            step.because
-        ))
+        // The first outcomes are those that the step is about. The rest depend on timing.
+        let outcomes = match &step.expected[..] {
+            [first, second, others @ ..] if others.len() > 1 => {
+                format!("{first}, {second} or one of {} others", others.len())
+            }
+            few => few.join(" or "),
+        };
+        Some(format!("{}: {outcomes} ({})", step.subject, step.because))
     }
 
     pub(crate) fn violated_step(&self, time_ns: u64) -> Option<&StepOutcome> {
@@ -114,19 +116,16 @@ impl FindingContext {
         steps.map(FaultInterval::start_ns).min()
     }
 
-    /// Whether the step that violated an invariant at this time changed the membership of a node.
-    pub(crate) fn is_membership_step(&self, time_ns: u64, node: u16) -> bool {
+    /// Returns the node whose membership was changed by the step that violated an invariant at this time.
+    pub(crate) fn member_at(&self, time_ns: u64) -> Option<u16> {
         let step = self
-            .violated_step(time_ns)
-            .and_then(|step| self.timeline.faults.get(&step.event.fault));
-        step.is_some_and(|step| step.facts.kind == MEMBER_STEP && step.nodes.contains(&node))
-    }
-
-    /// Whether a node without keys was the leader, so that it wrote the log of all nodes.
-    pub(crate) fn had_leader_without_keys(&self) -> bool {
-        self.leaders
-            .iter()
-            .any(|leader| self.without_keys.contains(&leader.node))
+            .timeline
+            .faults
+            .get(&self.violated_step(time_ns)?.event.fault)?;
+        step.nodes
+            .first()
+            .copied()
+            .filter(|_| step.facts.kind == MEMBER_STEP)
     }
 
     /// Returns the latest fault that was active at some time in this period.

@@ -5,10 +5,13 @@
 use std::fs;
 use std::path::Path;
 
+use keyquake_invariants::Anomaly;
 use keyquake_judge::Judgement;
 
 /// The number of lines that are searched after the message.
 const TRACE_LINES: usize = 200;
+/// An exit is recorded at most this long after the log has it.
+const NOTICED_WITHIN_S: f64 = 2.0;
 /// Lowercase parts of the first line of a crash.
 const CRASHES: [&str; 3] = ["panic", "fatal error", "exception"];
 /// Packages that only report a failure of their caller.
@@ -21,19 +24,29 @@ const LOGGERS: [&str; 4] = [
 const JAVA_RUNTIME: [&str; 5] = ["java.", "javax.", "jdk.", "sun.", "scala."];
 
 /// Sets the `mechanism` of each finding that quotes a crash to its frame. `logs` is the directory of the nodes' logs.
+///
+/// An exit that the run recorded without a reason gets the last line of its process.
 pub fn add_crash_frames(judgement: &mut Judgement, logs: &Path) {
     let findings = judgement
         .invariants
         .iter_mut()
         .flat_map(|one| &mut one.findings);
     for finding in findings {
-        let (Some(line), Some(node)) = (&finding.said, &finding.location.node) else {
+        let Some(node) = &finding.location.node else {
             continue;
         };
-        if is_crash(line) {
-            // Without the log, the message alone identifies the crash.
-            let log = fs::read(logs.join(format!("{node}.log"))).unwrap_or_default();
-            finding.mechanism = frame(&String::from_utf8_lossy(&log), line);
+        // Without the log, the finding is identified by what it already has.
+        let log = || {
+            String::from_utf8_lossy(&fs::read(logs.join(format!("{node}.log"))).unwrap_or_default())
+                .into_owned()
+        };
+        if finding.anomaly == Anomaly::Exit && finding.said.is_none() {
+            finding.said = finding
+                .time_ns
+                .and_then(|time_ns| line_before_exit(&log(), time_ns));
+        }
+        if let Some(line) = finding.said.as_deref().filter(|line| is_crash(line)) {
+            finding.mechanism = frame(&log(), line);
         }
     }
 }
@@ -42,6 +55,21 @@ pub fn add_crash_frames(judgement: &mut Judgement, logs: &Path) {
 pub fn is_crash(line: &str) -> bool {
     let line = line.to_lowercase();
     CRASHES.iter().any(|part| line.contains(part))
+}
+
+/// Returns the last line of the process that exited with a code shortly before this time.
+fn line_before_exit(log: &str, time_ns: u64) -> Option<String> {
+    let lines = Vec::from_iter(log.lines());
+    let is_exit = |line: &str| {
+        let seconds = line
+            .split_once(" --- exited with code ")
+            .and_then(|(time, _)| time.trim().parse::<f64>().ok());
+        seconds.is_some_and(|seconds| {
+            (-0.1..NOTICED_WITHIN_S).contains(&(time_ns as f64 / 1e9 - seconds))
+        })
+    };
+    let exit = lines.windows(2).rfind(|pair| is_exit(pair[1]))?;
+    output(exit[0]).map(str::to_owned)
 }
 
 fn frame(log: &str, message: &str) -> Option<String> {
@@ -120,6 +148,13 @@ mod tests {
             String::from_iter(lines)
         );
         frame(&log, trace.lines().next().unwrap())
+    }
+
+    #[test]
+    fn an_exit_has_the_last_line_of_its_own_process() {
+        let log = "   5.0 err no key\n   5.1 --- exited with code 1\n   5.2 --- started n1\n   9.0 err no disk\n   9.1 --- exited with code 1\n";
+        assert_eq!(line_before_exit(log, 5_700_000_000).unwrap(), "no key");
+        assert_eq!(line_before_exit(log, 8_000_000_000), None);
     }
 
     #[test]

@@ -56,11 +56,11 @@ pub(crate) struct Defect<'a> {
     name: String,
     /// Its name in the release before crashes were identified by their whole error, and broken nodes were merged.
     released_name: String,
-    /// Whether it has the name of a broken node's state, but shows only an effect of that state.
+    /// Whether it has the name of another defect, of which it shows only an effect.
     is_symptom: bool,
     links: BTreeSet<Link>,
-    /// The node that responded to its last read.
-    reader: Option<u16>,
+    /// The node that responded to its last read, and when.
+    reader: Option<(u16, u64)>,
     pub invariant: &'a str,
     pub finding: &'a Finding,
     circumstances: Circumstances,
@@ -174,10 +174,12 @@ impl Group<'_> {
         former.sort();
         former.dedup();
         let mut renamed: Vec<Signature> = Vec::new();
-        for one in self.all().filter(|one| one.released_name != one.name) {
-            let name = Signature::new(&*one.released_name);
-            if !renamed.contains(&name) {
-                renamed.push(name);
+        if self.all().any(|one| one.released_name != one.name) {
+            // The cause comes first, even if it kept its name: accepting one of its effects must not accept it.
+            for name in self.all().map(|one| Signature::new(&*one.released_name)) {
+                if !renamed.contains(&name) {
+                    renamed.push(name);
+                }
             }
         }
         let said = self.all().find_map(|one| one.finding.said.clone());
@@ -188,7 +190,8 @@ impl Group<'_> {
             said,
             severity: self.all().map(Defect::severity).min(),
             title: titles::title(first, context),
-            expected: context.and_then(|context| context.expectation(first.finding)),
+            expected: broken_nodes::expectation(first)
+                .or_else(|| context?.expectation(first.finding)),
             violations: violations::violations(self.all()),
             ..Sighting::of(first.invariant, first.finding)
         }
@@ -231,6 +234,7 @@ pub(crate) fn causes<'a>(
     for defect in &mut defects {
         steps::rename(defect, context);
     }
+    steps::unify(&mut defects);
     broken_nodes::unify(&mut defects, context);
     defects.sort_by_key(|one| (one.kind, one.is_symptom, one.time_ns()));
     let mut groups: Vec<Group<'_>> = Vec::new();

@@ -34,7 +34,7 @@ pub struct Sighting {
     /// The names that earlier versions gave to its findings; `None` in their records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former: Option<Vec<Signature>>,
-    /// The names that the last release gave to its findings, if they have changed. The first is that of its cause.
+    /// The names that the last release gave to its findings, if any has changed. The first is that of its cause.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub renamed: Vec<Signature>,
     /// Empty in records of earlier versions; read it with [`Sighting::title`].
@@ -123,7 +123,7 @@ impl Sighting {
     /// Returns its signature, and then those of earlier versions.
     pub fn names(&self) -> impl Iterator<Item = &Signature> {
         let earlier = self.renamed.iter().chain(self.former.iter().flatten());
-        std::iter::once(&self.signature).chain(earlier)
+        std::iter::once(&self.signature).chain(earlier.filter(|name| **name != self.signature))
     }
 }
 

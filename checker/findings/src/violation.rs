@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Circumstance {
-    /// The node had no sidecar, or was missing keys. For entries in the Raft log, this node may be the leader.
+    /// The node had no sidecar, was missing keys, or got past a startup guard. For entries in the Raft log, any node
+    /// counts.
     NodeWithoutKeys,
     /// The node was added or replaced during the run, and had its keys.
     NodeJoined,

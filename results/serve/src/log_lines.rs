@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
+use keyquake_findings::shortened;
 use keyquake_results::RunFolder;
 
 /// Lines of each node.
@@ -54,7 +55,7 @@ fn lines(path: &Path, moment: f64) -> Vec<String> {
         if time > moment + AROUND_S {
             break;
         }
-        let line: String = String::from_utf8_lossy(&line).chars().take(LINE).collect();
+        let line = shortened(&String::from_utf8_lossy(&line), LINE);
         near.push((time, line));
     }
     near.sort_by(|(one, _), (other, _)| (one - moment).abs().total_cmp(&(other - moment).abs()));

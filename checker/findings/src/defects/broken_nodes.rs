@@ -23,8 +23,14 @@ pub fn unify(defects: &mut [Defect<'_>], context: Option<&FindingContext>) {
         let Some(state) = state(&node, defects, context) else {
             continue;
         };
+        // A membership step is recorded for the cluster, also if the new node halts.
+        let is_its_step = |one: &Defect<'_>| {
+            one.kind == Kind::Process
+                && context.and_then(|context| context.member_at(one.time_ns()))
+                    == node_position(&node)
+        };
         let follows = |one: &&mut Defect<'_>| {
-            one.node() == Some(&*node)
+            (one.node() == Some(&*node) || is_its_step(one))
                 && one.time_ns() >= state.since_ns
                 && !one.is_of_clients()
                 && !one.severity().is_critical()
@@ -38,6 +44,14 @@ pub fn unify(defects: &mut [Defect<'_>], context: Option<&FindingContext>) {
             defect.circumstances.clear();
         }
     }
+}
+
+/// Returns what should have happened to a node that joined without keys. Its findings may show only the effects.
+pub fn expectation(defect: &Defect<'_>) -> Option<String> {
+    let node = defect.node().unwrap_or("the node");
+    (defect.name == JOINED_WITHOUT_KEYS).then(|| {
+        format!("{node} receives the cluster's keys when it joins. It never wrote a sidecar, which explains the observation")
+    })
 }
 
 struct BrokenState {
@@ -74,20 +88,34 @@ fn state(
 
 /// Whether a node ran or joined although it had to be rejected, or a rejected start modified its files.
 fn breaks_node(defect: &Defect<'_>, node: u16, context: &FindingContext) -> bool {
-    let Some(FindingFacts::Step { subject, observed }) = defect.finding.circumstances() else {
-        return false;
-    };
     let is_on_node = defect.node().and_then(node_position) == Some(node);
-    let needed_rejection = matches!(
+    match observed(defect) {
+        Some((_, Outcome::Changed)) => is_on_node,
+        Some((_, Outcome::Accepted)) => {
+            needed_rejection(defect, context) && context.member_at(defect.time_ns()) == Some(node)
+        }
+        _ => is_on_node && missed_guard(defect, context),
+    }
+}
+
+/// Whether a node ran although a startup guard had to reject its keys.
+pub fn missed_guard(defect: &Defect<'_>, context: &FindingContext) -> bool {
+    matches!(
+        observed(defect),
+        Some((SubjectKind::Start, Outcome::Serves | Outcome::Halts(_)))
+    ) && needed_rejection(defect, context)
+}
+
+fn needed_rejection(defect: &Defect<'_>, context: &FindingContext) -> bool {
+    matches!(
         context.expected_at(defect.time_ns()),
         Some(Outcome::Refused(_))
-    );
-    match observed {
-        Outcome::Changed => is_on_node,
-        Outcome::Serves | Outcome::Halts(_) => {
-            is_on_node && needed_rejection && subject.kind == SubjectKind::Start
-        }
-        Outcome::Accepted => needed_rejection && context.is_membership_step(defect.time_ns(), node),
-        _ => false,
+    )
+}
+
+fn observed(defect: &Defect<'_>) -> Option<(SubjectKind, Outcome)> {
+    match defect.finding.circumstances()? {
+        FindingFacts::Step { subject, observed } => Some((subject.kind, observed)),
+        FindingFacts::StaleRead { .. } => None,
     }
 }

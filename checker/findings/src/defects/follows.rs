@@ -98,6 +98,8 @@ const PLAINTEXT_COPY: (&str, &str) = (
     "disks: values in the clear: database",
     "disks: values in the clear: snapshot",
 );
+/// Stale reads of one node that are at most this far apart have the same cause.
+const SAME_STALENESS_NS: u64 = 1_000_000_000;
 /// Service may end this long before the event that ends it is recorded.
 const RECORDED_LATE_NS: u64 = 2_000_000_000;
 
@@ -142,12 +144,13 @@ pub fn links(finding: &Finding, context: Option<&FindingContext>) -> BTreeSet<Li
     links
 }
 
-/// Returns the node that responded to the last read of a finding.
-pub fn reader(finding: &Finding, context: &FindingContext) -> Option<u16> {
+/// Returns the node that responded to the last read of a finding, and when.
+pub fn reader(finding: &Finding, context: &FindingContext) -> Option<(u16, u64)> {
     let reads = context
         .operations(finding)
         .filter(|operation| !operation.changes);
-    reads.max_by_key(|read| read.invoked_ns)?.node
+    let last = reads.max_by_key(|read| read.invoked_ns)?;
+    Some((last.node?, last.last_ns()))
 }
 
 /// Returns the index in the line with which a store halts: `entry_index=17`.
@@ -212,9 +215,11 @@ pub fn follows(one: &Defect<'_>, cause: &Defect<'_>) -> bool {
         | (Kind::Objects(cause), Kind::Objects(symptom)) => is_linked && cause <= symptom,
         // A node that serves stale reads does so in every workload.
         (Kind::Answers(Symptom::Order), Kind::Objects(Symptom::Order)) => {
+            let is_near = |((node, time), (other, other_time)): ((u16, u64), (u16, u64))| {
+                node == other && time.abs_diff(other_time) <= SAME_STALENESS_NS
+            };
             cause.finding.anomaly == Anomaly::StaleRead
-                && one.reader.is_some()
-                && one.reader == cause.reader
+                && one.reader.zip(cause.reader).is_some_and(is_near)
         }
         (Kind::PowerLoss, Kind::Groups) => is_linked,
         _ => false,

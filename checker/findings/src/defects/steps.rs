@@ -13,6 +13,8 @@ use crate::lasting_words::{constant_words, lasting_words};
 const ENDED: [Anomaly; 3] = [Anomaly::Exit, Anomaly::FailedRestart, Anomaly::MemberDown];
 /// The number of words of an error that identify it. The first ten are often a prefix that all halts share.
 const ERROR_WORDS: usize = 40;
+/// The exit of a process and the failure of its restart are recorded at most this far apart.
+const SAME_FAILURE_NS: u64 = 2_000_000_000;
 /// Levels of a log.
 const LEVELS: [&str; 4] = ["ERROR", "WARN", "INFO", "FATAL"];
 
@@ -109,6 +111,28 @@ pub fn rename(defect: &mut Defect<'_>, context: Option<&FindingContext>) {
             defect
                 .name
                 .replacen(": add-voter: not refused", ": add-learner: not refused", 1);
+    }
+}
+
+/// Gives a failed restart that quotes no log line the name of the exit that caused it.
+pub fn unify(defects: &mut [Defect<'_>]) {
+    let is_unexplained = |one: &Defect<'_>| one.kind == Kind::Process && one.finding.said.is_none();
+    for position in 0..defects.len() {
+        let own = &defects[position];
+        let is_cause = |one: &&Defect<'_>| {
+            one.kind == Kind::Process
+                && !is_unexplained(one)
+                && one.node() == own.node()
+                && one.time_ns().abs_diff(own.time_ns()) <= SAME_FAILURE_NS
+        };
+        if is_unexplained(own)
+            && let Some(name) = defects
+                .iter()
+                .find(is_cause)
+                .map(|cause| cause.name.clone())
+        {
+            (defects[position].name, defects[position].is_symptom) = (name, true);
+        }
     }
 }
 

@@ -149,6 +149,28 @@ fn a_halt_is_identified_by_its_error_and_not_by_the_call() {
 }
 
 #[test]
+fn a_failed_restart_has_the_name_of_the_exit_that_caused_it() {
+    let exit = Finding {
+        said: Some("wal is corrupt".to_owned()),
+        ..finding("exit", Some("n1"), Some(8))
+    };
+    let with_failure_at = |time| {
+        names(&[
+            (
+                "ROL-RESTART",
+                finding("failed-restart", Some("n1"), Some(time)),
+            ),
+            ("ROL-RESTART", exit.clone()),
+        ])
+    };
+    assert_eq!(
+        with_failure_at(7),
+        [alone("nodes: a process ends: wal is corrupt")]
+    );
+    assert_ne!(with_failure_at(1), with_failure_at(7));
+}
+
+#[test]
 fn two_panics_with_one_message_differ_by_their_frame() {
     let panic = |frame: &str| {
         let finding = Finding {

@@ -25,8 +25,14 @@ pub fn title(defect: &Defect<'_>, context: Option<&FindingContext>) -> String {
         return of_exit(defect);
     }
     if let Some(FindingFacts::Step { subject, observed }) = finding.circumstances() {
-        if observed == Outcome::Changed && finding.location.node.is_some() {
-            return "A rejected start modifies the node's files".to_owned();
+        match (&observed, &finding.location.node) {
+            (Outcome::Changed, Some(_)) => {
+                return "A rejected start modifies the node's files".to_owned();
+            }
+            (Outcome::Changed, None) => {
+                return "A rejected or repeated call changes the keys".to_owned();
+            }
+            _ => {}
         }
         let subject = match subject.kind {
             SubjectKind::Call { call } => format!("`{call}`"),
@@ -52,6 +58,9 @@ pub fn title(defect: &Defect<'_>, context: Option<&FindingContext>) -> String {
         Kind::PowerLoss => "Acknowledged writes are lost at a power loss".to_owned(),
         Kind::Answers(Symptom::Order) => of_order(defect),
         Kind::Answers(symptom) => of_symptom(symptom).to_owned(),
+        Kind::Objects(_) if finding.anomaly == Anomaly::DeletedValue => {
+            "Deleted values reappear".to_owned()
+        }
         Kind::Objects(symptom) => format!(
             "{} in the {} workload",
             of_symptom(symptom),
@@ -139,7 +148,9 @@ fn excerpt(message: &str) -> String {
         let words = layer
             .split(' ')
             .filter_map(|word| match word.split_once('=') {
-                Some((name, _)) if is_plain(name) => Some(format!("{name}=…")),
+                Some((name, _)) if is_plain(name) && !word.contains(')') => {
+                    Some(format!("{name}=…"))
+                }
                 _ => is_plain(word).then(|| word.to_owned()),
             });
         Vec::from_iter(words).join(" ")

@@ -3,6 +3,7 @@
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{FindingFacts, node_position};
 
+use super::broken_nodes::missed_guard;
 use super::clients::Symptom;
 use super::disks::{PLAINTEXT_ENTRIES, WITHOUT_KEYS};
 use super::{Defect, Kind};
@@ -26,15 +27,23 @@ pub fn circumstances(
         return found;
     };
     let located = context.zip(node_position(node));
-    let lacks_keys =
-        |one: &Defect<'_>| one.node() == Some(node) && one.finding.is_any(&WITHOUT_KEYS);
-    let is_without_keys = all.iter().any(lacks_keys)
-        || located.is_some_and(|(context, node)| {
-            // The leader encrypts the entries of every node's log.
-            context.without_keys.contains(&node)
-                || defect.name == PLAINTEXT_ENTRIES && context.had_leader_without_keys()
+    // Any node can propose entries, and they end up in the log of every node.
+    let is_relevant =
+        |other: Option<u16>| defect.name == PLAINTEXT_ENTRIES || other == node_position(node);
+    let shows_missing_keys = |one: &Defect<'_>| {
+        one.finding.is_any(&WITHOUT_KEYS)
+            || context.is_some_and(|context| missed_guard(one, context))
+    };
+    let is_without_keys = all
+        .iter()
+        .any(|one| shows_missing_keys(one) && is_relevant(one.node().and_then(node_position)))
+        || context.is_some_and(|context| {
+            context
+                .without_keys
+                .iter()
+                .any(|&other| is_relevant(Some(other)))
         });
-    if is_without_keys && !lacks_keys(defect) {
+    if is_without_keys && !shows_missing_keys(defect) {
         found.insert(Circumstance::NodeWithoutKeys);
     } else if located
         .and_then(|(context, node)| context.joined_at(node))

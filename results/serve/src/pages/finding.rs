@@ -103,6 +103,8 @@ fn evidence(one: &FindingHistory, open: &OpenRun) -> Markup {
         @if let Some(finding) = finding {
             h2 { "Counterexample" }
             article.finding {
+                // The outcome of a step has no operations and no file.
+                @if finding.ops.is_empty() && finding.location.file.is_none() { p.wrap { (finding.explanation) } }
                 (super::run::evidence_of(open, finding))
                 @if let Some(lost) = power_loss(&open.run.folder) { p { (lost) } }
                 p.soft { "In run " (run_link(open.run.id(), DEPTH)) "." }
