@@ -1,4 +1,4 @@
-//! Which combinations were tried: pairs and triples of the features of plans.
+//! Tracks coverage as the pairs and triples of plan features that trials have tested.
 
 use std::collections::BTreeMap;
 
@@ -9,44 +9,45 @@ use crate::features::{Feature, Features};
 use crate::record::TrialRecord;
 use crate::shard::Shard;
 
-/// Whether a feature is the expected outcome of a step. There are too many of these to combine each with all others.
+/// Returns whether a feature is the expected outcome of a step. There are too many outcomes to combine them with all
+/// other features.
 pub fn is_outcome(feature: &str) -> bool {
     feature.contains(':')
 }
 
-/// The place of a feature among those that make pairs and triples.
-type Place = usize;
+/// The index of a feature among the features that form pairs and triples.
+type FeatureIndex = usize;
 
-/// Which combinations of features were tried.
+/// The combinations of features that trials have covered.
 pub struct Coverage {
-    /// The part of the combinations that trials are chosen for.
+    /// The shard, which determines the combinations that trials are preferably chosen for.
     shard: Shard,
-    /// Plans that were drawn to see what is possible.
+    /// The number of plans that were sampled to find the possible combinations.
     drawn: u32,
-    /// Trials that were begun.
+    /// The number of started trials.
     begun: u32,
-    /// By the numbers of features.
-    yields: Vec<Yield>,
-    /// By place.
+    /// The statistics of each feature, indexed by its number.
+    yields: Vec<FeatureStats>,
+    /// The features that form pairs and triples, in index order.
     combined: Vec<&'static Feature>,
     outcomes: Vec<&'static Feature>,
-    /// By [`pair_at`]. Each trial changes many of them, so they lie in a row.
+    /// Indexed by [`pair_at`]. Each trial updates many pairs, so they are stored contiguously.
     pairs: Vec<Tried>,
-    /// By [`triple_at`].
+    /// Indexed by [`triple_at`].
     triples: Vec<TriedTriple>,
 }
 
-/// The trials of a pair; none, if it is only known to be possible.
+/// The trial counts of a pair. They are zero if the pair is only known to be possible.
 #[derive(Clone, Copy, Default)]
 struct Tried {
     is_possible: bool,
     times: u32,
     last: Option<Timestamp>,
-    /// Running trials with this pair.
+    /// The number of running trials with this pair.
     under_way: u32,
 }
 
-/// The same of a triple. There are many, so it is small: beyond its numbers it counts no further.
+/// The trial counts of a triple. There are many triples, so the counters are small and saturate.
 #[derive(Clone, Copy, Default)]
 struct TriedTriple {
     is_possible: bool,
@@ -54,19 +55,19 @@ struct TriedTriple {
     times: u16,
 }
 
-/// Results of the trials with a feature.
+/// The statistics of the trials with one feature.
 #[derive(Clone, Copy, Default)]
-struct Yield {
-    /// Whether any plan had it.
+struct FeatureStats {
+    /// Whether any plan had the feature.
     is_known: bool,
-    /// `None` if it makes no pairs.
-    place: Option<Place>,
-    /// Plans that have it, of those that were drawn to see what is possible.
+    /// `None` if the feature forms no pairs.
+    place: Option<FeatureIndex>,
+    /// The number of sampled plans that have the feature.
     drawn: u32,
     trials: u32,
-    /// Trials with findings.
+    /// The number of trials with findings.
     found: u32,
-    /// Trials without a verdict since the last valid or violated one.
+    /// The number of inconclusive or failed trials since the last valid or violated one.
     in_vain: u32,
 }
 
@@ -76,14 +77,14 @@ pub struct CoverageSummary {
     pub pairs_possible: usize,
     pub triples: usize,
     pub triples_possible: usize,
-    /// A pair that was never tried, or else the pair with the oldest last trial.
+    /// A pair that was never covered, or else the least recently covered pair.
     pub oldest_gap: Option<Gap>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
     pub pair: [String; 2],
-    /// `None`: never tried.
+    /// When the pair was last covered, or `None` if it never was.
     pub last: Option<Timestamp>,
 }
 
@@ -94,7 +95,8 @@ impl Default for Coverage {
 }
 
 impl Coverage {
-    /// Nothing was tried. Other shards try the other combinations at the same time, without a word of it.
+    /// Returns an empty coverage for a shard. The other shards cover the remaining combinations concurrently, without
+    /// any communication.
     pub fn of_shard(shard: Shard) -> Coverage {
         Coverage {
             shard,
@@ -108,7 +110,7 @@ impl Coverage {
         }
     }
 
-    /// Adds the combinations of a plan that can be drawn.
+    /// Marks the combinations of a sampled plan as possible.
     pub fn is_possible(&mut self, features: &Features) {
         self.change(features, |_| {}, |_| {});
         self.drawn += 1;
@@ -117,7 +119,7 @@ impl Coverage {
         }
     }
 
-    /// Adds a trial that has ended. One without a verdict has tried nothing.
+    /// Adds a finished trial. An inconclusive or failed trial covers nothing.
     pub fn add(&mut self, trial: &TrialRecord) {
         let Some(tried) = trial.tried() else {
             return self.in_vain(&trial.features);
@@ -138,14 +140,14 @@ impl Coverage {
         }
     }
 
-    /// Adds a trial that has proved nothing.
+    /// Records an inconclusive or failed trial.
     pub fn in_vain(&mut self, features: &Features) {
         for feature in features.all() {
             self.yield_of(feature).in_vain += 1;
         }
     }
 
-    /// Marks a trial as running, so that others are chosen beside it.
+    /// Marks a trial as running, so that concurrent trials prefer other combinations.
     pub fn begin(&mut self, features: &Features) {
         self.begun += 1;
         self.change(
@@ -155,7 +157,7 @@ impl Coverage {
         );
     }
 
-    /// Marks a running trial as ended.
+    /// Marks a running trial as finished.
     pub fn end(&mut self, features: &Features) {
         self.change(
             features,
@@ -164,7 +166,7 @@ impl Coverage {
         );
     }
 
-    /// Changes the entry of each pair and triple.
+    /// Updates the entry of each pair and triple of `features`.
     fn change(
         &mut self,
         features: &Features,
@@ -184,9 +186,11 @@ impl Coverage {
         }
     }
 
-    /// The value of a trial with these features: new pairs and triples count, and features that were rare or had
-    /// findings. Features that proved nothing lately count little until the rest was tried. A pair counts little if it is
-    /// left to another shard; the others are taken to have tried each feature as often as random plans have it.
+    /// Returns the score of a candidate trial with these features.
+    ///
+    /// New pairs and triples raise the score, as do features that were rarely tested or produced findings. Features
+    /// with recent inconclusive trials lower it until the rest is covered. A pair that is assigned to another shard
+    /// has less weight. Other shards are assumed to have tested each feature as often as it occurs in random plans.
     pub fn worth(&mut self, features: &Features) -> f64 {
         const RARE: f64 = 400.0;
         const TRIPLE: f64 = 0.01;
@@ -198,7 +202,7 @@ impl Coverage {
             let tried = self.pairs[pair_at(pair)];
             part / f64::from(1 + tried.times + tried.under_way)
         });
-        let is_new = |triple: &[Place; 3]| {
+        let is_new = |triple: &[FeatureIndex; 3]| {
             let tried = self.triples[triple_at(*triple)];
             (tried.times, tried.under_way) == (0, 0)
         };
@@ -216,13 +220,13 @@ impl Coverage {
         (pairs.sum::<f64>() + TRIPLE * triples + rare.sum::<f64>()) * chance
     }
 
-    /// Whether a pair is left to this shard.
-    fn is_own(&self, pair: [Place; 2]) -> bool {
+    /// Returns whether a pair is assigned to this shard.
+    fn is_own(&self, pair: [FeatureIndex; 2]) -> bool {
         let [one, other] = pair.map(|place| self.combined[place].hash);
         self.shard.owns(one.wrapping_add(other))
     }
 
-    /// The number of trials for each outcome of an operator's steps.
+    /// Returns the number of trials for each outcome of an operator step.
     pub fn outcomes(&self) -> BTreeMap<String, u32> {
         let times = self.outcomes.iter().map(|feature| {
             let trials = self.yields[feature.number].trials;
@@ -234,7 +238,7 @@ impl Coverage {
     pub fn summary(&self) -> CoverageSummary {
         let possible = || self.pairs.iter().filter(|pair| pair.is_possible);
         let triples = || self.triples.iter().filter(|triple| triple.is_possible);
-        let places: Vec<Place> = (0..self.combined.len()).collect();
+        let places: Vec<FeatureIndex> = (0..self.combined.len()).collect();
         let oldest = pairs(&places).map(|pair| (self.pairs[pair_at(pair)], pair));
         let oldest = oldest.filter(|(tried, _)| tried.is_possible);
         let oldest = oldest.min_by_key(|(tried, pair)| (tried.last, *pair));
@@ -250,20 +254,20 @@ impl Coverage {
         }
     }
 
-    /// The places of the features that make pairs and triples: all but outcomes of steps. Sorted, so that each pair has
-    /// one form.
-    fn places(&mut self, features: &Features) -> Vec<Place> {
+    /// Returns the indexes of the features that form pairs and triples, which excludes step outcomes. They are
+    /// sorted, so that each combination has one canonical form.
+    fn places(&mut self, features: &Features) -> Vec<FeatureIndex> {
         let places = features
             .all()
             .filter_map(|feature| self.yield_of(feature).place);
-        let mut places: Vec<Place> = places.collect();
+        let mut places: Vec<FeatureIndex> = places.collect();
         places.sort_unstable();
         places
     }
 
-    fn yield_of(&mut self, feature: &'static Feature) -> &mut Yield {
+    fn yield_of(&mut self, feature: &'static Feature) -> &mut FeatureStats {
         if self.yields.len() <= feature.number {
-            self.yields.resize(feature.number + 1, Yield::default());
+            self.yields.resize(feature.number + 1, FeatureStats::default());
         }
         if !self.yields[feature.number].is_known {
             self.add_feature(feature);
@@ -281,7 +285,7 @@ impl Coverage {
         let place = self.combined.len();
         of_feature.place = Some(place);
         self.combined.push(feature);
-        // As many as there are before the first one with the next place.
+        // The new length is the position of the first combination that includes the next feature.
         let pairs = pair_at([0, place + 1]);
         self.pairs.resize(pairs, Tried::default());
         let triples = triple_at([0, 1, place + 1]);
@@ -289,24 +293,24 @@ impl Coverage {
     }
 }
 
-fn pairs(places: &[Place]) -> impl Iterator<Item = [Place; 2]> + '_ {
+fn pairs(places: &[FeatureIndex]) -> impl Iterator<Item = [FeatureIndex; 2]> + '_ {
     let all = places.iter().enumerate();
     all.flat_map(|(at, higher)| places[..at].iter().map(|lower| [*lower, *higher]))
 }
 
-fn triples(places: &[Place]) -> impl Iterator<Item = [Place; 3]> + '_ {
+fn triples(places: &[FeatureIndex]) -> impl Iterator<Item = [FeatureIndex; 3]> + '_ {
     let all = places.iter().enumerate();
     all.flat_map(|(at, highest)| pairs(&places[..at]).map(|[low, high]| [low, high, *highest]))
 }
 
-/// Where a pair is in the list of all pairs, which only grows at its end when there is one more place. The lower place
-/// comes first.
-fn pair_at([low, high]: [Place; 2]) -> usize {
+/// Returns the position of a pair in the list of all pairs. Adding a feature only appends to that list. The lower
+/// index must come first.
+fn pair_at([low, high]: [FeatureIndex; 2]) -> usize {
     high * high.saturating_sub(1) / 2 + low
 }
 
-/// The same for triples.
-fn triple_at([low, high, highest]: [Place; 3]) -> usize {
+/// Like [`pair_at`], for triples.
+fn triple_at([low, high, highest]: [FeatureIndex; 3]) -> usize {
     let below = highest * highest.saturating_sub(1) * highest.saturating_sub(2) / 6;
     below + pair_at([low, high])
 }
@@ -327,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_new_is_worth_more_and_what_was_tried_is_counted() {
+    fn counts_coverage_and_prefers_new_combinations() {
         let set = |words: &str| words.split(' ').collect::<Features>();
         let mut coverage = Coverage::default();
         coverage.is_possible(&set("a b c"));
@@ -337,7 +341,7 @@ mod tests {
         let summary = coverage.summary();
         assert_eq!((summary.pairs, summary.pairs_possible), (3, 5));
         assert_eq!((summary.triples, summary.triples_possible), (1, 2));
-        let gap = summary.oldest_gap.expect("two pairs were never tried");
+        let gap = summary.oldest_gap.expect("two pairs were never covered");
         assert!(gap.pair.contains(&"d".to_owned()) && gap.last.is_none());
         assert!(coverage.worth(&set("a b d")) > coverage.worth(&set("a b c")));
         coverage.add(&record("a b d"));
@@ -347,14 +351,14 @@ mod tests {
     const FEATURES: u64 = 40;
     const PAIRS: usize = 780;
 
-    /// A plan with the first three features, and with others the more rarely the higher they are.
+    /// Returns a plan that always has the first three features. Higher-numbered features are increasingly rare.
     fn plan(dice: &mut Dice) -> Features {
         let is_in = |feature: &u64| *feature < 3 || dice.below(2 * FEATURES) < FEATURES - feature;
         let features = (0..FEATURES).filter(is_in);
         features.map(|feature| feature.to_string()).collect()
     }
 
-    /// The number of pairs that these shards leave untried.
+    /// Returns the number of pairs that these shards do not cover.
     fn left_by(shards: &[Shard], trials: usize) -> usize {
         let mut all = Coverage::default();
         for (at, shard) in shards.iter().enumerate() {
@@ -376,19 +380,19 @@ mod tests {
     }
 
     #[test]
-    fn shards_that_never_speak_leave_hardly_more_untried_than_one_machine() {
+    fn shards_cover_almost_as_much_as_one_host() {
         let shards = (1..=8).map(|number| Shard::new(number, 8).unwrap());
         let shards = left_by(&shards.collect::<Vec<_>>(), 10);
         let one = left_by(&[Shard::WHOLE], 80);
         let strangers = left_by(&[Shard::WHOLE; 8], 10);
         assert!(
             shards < one + PAIRS / 100 && 4 * shards < 3 * strangers,
-            "one machine leaves {one} pairs, shards {shards}, and as many machines by themselves {strangers}"
+            "uncovered pairs: {one} on one host, {shards} with shards, {strangers} on independent hosts"
         );
     }
 
     #[test]
-    fn what_did_not_run_or_proves_nothing_was_not_tried() {
+    fn failed_and_inconclusive_trials_cover_nothing() {
         let set = |words: &str| words.split(' ').collect::<Features>();
         let mut coverage = Coverage::default();
         coverage.is_possible(&set("a b c"));
@@ -406,9 +410,9 @@ mod tests {
         busy.note.counts = false;
         coverage.add(&busy);
         assert_eq!(coverage.summary(), before);
-        // The combination stays open, and comes after those with a better chance.
+        // The combination stays uncovered, but ranks below those that are more likely to give a verdict.
         assert!(coverage.worth(&set("a b c")) < coverage.worth(&set("a b d")));
-        // A fault that had no effect was not tried either.
+        // A fault that had no effect is not covered either.
         coverage.add(&TrialRecord {
             tried: Some(set("a b")),
             ..trial(set("a b c"))

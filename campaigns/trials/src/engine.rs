@@ -1,4 +1,4 @@
-//! Runs trials, several side by side, until there are no more or the run token is stopped.
+//! Runs trials concurrently until the queue is empty or the stop token fires.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -16,52 +16,52 @@ use super::progress::TrialProgress;
 use super::width::Width;
 use crate::clock;
 
-/// How often a full queue looks for trials that are judged for long.
-const LOOK: Duration = Duration::from_secs(1);
+/// How often the engine polls for trials with a long-running check while all slots are in use.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A plan to be run, with what its command has to know of it.
+/// A plan to run, with the metadata that its command needs.
 pub struct Trial<T> {
     pub plan: Plan,
     pub about: T,
 }
 
-/// The answer of a queue.
+/// The result of polling a queue.
 pub enum NextTrial<T> {
-    /// May run beside others.
+    /// A trial that may run concurrently with others.
     Beside(Trial<T>),
-    /// Needs the machine to itself.
+    /// A trial that must run in isolation.
     Alone(Trial<T>),
-    /// No trial, unless the results of those under way lead to more.
+    /// There is no trial, unless the results of running trials add more.
     Nothing,
 }
 
-/// A trial that has ended.
+/// A finished trial.
 pub struct EndedTrial {
     pub run: Result<JudgedRun, RunError>,
     pub took: Duration,
-    /// The number of trials that ran at the same time, itself included.
+    /// The number of concurrent trials, including this one.
     pub side_by_side: usize,
-    /// Whether it was stopped before its time.
+    /// Whether the trial was stopped early.
     pub was_stopped: bool,
 }
 
 impl EndedTrial {
-    /// The run, or why it has no verdict; `None` if it was stopped.
+    /// Returns the run or the error that prevented a verdict. Returns `None` if the trial was stopped.
     pub fn finished(self) -> Option<Result<JudgedRun, RunError>> {
         let is_stopped = matches!(&self.run, Err(error) if error.kind == RunErrorKind::Stopped);
         (!is_stopped && !self.was_stopped).then_some(self.run)
     }
 }
 
-/// A command's trials and their results.
+/// Supplies the trials of a command, and receives their results.
 pub trait TrialQueue {
     type About: Send;
     type Result: Send;
 
-    /// The next trial. Asked again whenever a trial has ended.
+    /// Returns the next trial. This is called again whenever a trial finishes.
     fn next(&mut self) -> anyhow::Result<NextTrial<Self::About>>;
 
-    /// Takes back a trial that needed the machine to itself, and was stopped before it began.
+    /// Takes back a trial that was waiting to run in isolation when the engine stopped.
     fn take_back(&mut self, _trial: Trial<Self::About>) {}
 
     /// Returns the binaries or images of a trial, if they are not those of the command.
@@ -69,21 +69,21 @@ pub trait TrialQueue {
         None
     }
 
-    /// Reads the result from the run, on the trial's own thread.
+    /// Reads the result from the run. This is called on the trial's own thread.
     fn examine(trial: &Trial<Self::About>, ended: EndedTrial) -> Self::Result;
 
-    /// The name of a trial while it runs.
+    /// Returns the name to display while a trial runs.
     fn name(trial: &Trial<Self::About>) -> String;
 
-    /// The results so far, in a few words.
+    /// Returns a short summary of the results so far.
     fn results(&self) -> String;
 
-    /// Takes note of a result.
+    /// Records a result.
     fn done(&mut self, trial: Trial<Self::About>, result: Self::Result) -> anyhow::Result<()>;
 }
 
-/// Runs all trials of a queue. When something fails, those under way are ended first. A trial that is judged for long
-/// needs no cluster any more, and makes room for another one.
+/// Runs all trials of a queue. On an error, the running trials are stopped before this returns. A trial with a
+/// long-running check no longer needs a cluster, so it frees its slot for another trial.
 pub fn run_all<Q: TrialQueue>(
     queue: &mut Q,
     mut width: Width,
@@ -116,13 +116,13 @@ pub fn run_all<Q: TrialQueue>(
             };
             let thread = thread::Builder::new().name("trial".to_owned());
             let started = thread.spawn_scoped(scope, move || {
-                // The receiver is gone only when all trials were given up.
+                // The receiver is dropped only after all trials were abandoned.
                 let _ = sender.send((shown, catch_unwind(AssertUnwindSafe(run))));
             });
             started.map(drop).context("failed to start a thread")
         };
         let mut run = || {
-            // Trials that wait until no other one is under way.
+            // These trials wait until no other trial is running.
             let mut alone = VecDeque::new();
             'all: loop {
                 let running_now = || running.load(Ordering::SeqCst);
@@ -152,9 +152,9 @@ pub fn run_all<Q: TrialQueue>(
                 }
                 clock::engine_idle(running_now());
                 let (shown, ended) = loop {
-                    match ended.recv_timeout(LOOK) {
+                    match ended.recv_timeout(POLL_INTERVAL) {
                         Ok(ended) => break ended,
-                        Err(RecvTimeoutError::Disconnected) => bail!("a trial was lost"),
+                        Err(RecvTimeoutError::Disconnected) => bail!("a trial exited without a result"),
                         Err(RecvTimeoutError::Timeout) => {}
                     }
                     if !width.is_one() && progress.long_judgements() > judged {
@@ -177,8 +177,8 @@ pub fn run_all<Q: TrialQueue>(
     })
 }
 
-/// Whether another trial may begin: `judged` of those that are running are judged for long. While a trial waits for
-/// the machine to itself, others begin only beside these.
+/// Returns whether another trial may start. `judged` is the number of running trials with a long-running check. While
+/// a trial is waiting to run in isolation, others may start only if all running trials are in such a check.
 fn has_room(width: usize, running: usize, judged: usize, is_one_waiting: bool) -> bool {
     let are_all_judged = judged > 0 && running <= judged;
     (!is_one_waiting || are_all_judged) && running < width + judged.min(width)
@@ -189,10 +189,10 @@ mod tests {
     use super::has_room;
 
     #[test]
-    fn a_long_judgement_keeps_no_trial_waiting() {
+    fn long_check_frees_a_slot() {
         assert!(has_room(2, 1, 0, false) && !has_room(2, 2, 0, false));
         assert!(has_room(2, 2, 1, false) && !has_room(2, 4, 3, false));
-        // Another trial waits for the machine to itself.
+        // Another trial is waiting to run in isolation.
         assert!(!has_room(2, 0, 0, true) && !has_room(2, 1, 0, true));
         assert!(has_room(2, 1, 1, true) && !has_room(2, 2, 1, true));
     }

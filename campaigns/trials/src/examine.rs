@@ -1,4 +1,4 @@
-//! Reads the record of a trial that has ended, on the trial's own thread.
+//! Reads the record of a finished trial, on the trial's own thread.
 
 use std::path::{Path, PathBuf};
 
@@ -9,11 +9,12 @@ use super::read::read_ended;
 use super::work_dir::remove;
 use crate::{TrialNote, TrialRecord};
 
-/// The record and folder of a trial. `None` if it was stopped; an error if it has no folder.
+/// The record and directory of a trial. It is `None` if the trial was stopped, and an error if the trial has no
+/// directory.
 pub type ExaminedTrial = Result<Option<(TrialRecord, PathBuf)>, String>;
 
-/// `note` says why the trial was made. A trial without a verdict keeps only its logs: on a full disk the next one needs
-/// the room.
+/// Stores `note`, which describes why the trial ran, and reads the trial's record. A trial without a verdict keeps
+/// only its logs, because the disk may be full and the next trial needs the space.
 pub fn examine(ended: EndedTrial, note: TrialNote) -> ExaminedTrial {
     let side_by_side = ended.side_by_side as u32;
     let Some(run) = ended.finished() else {
@@ -59,7 +60,7 @@ pub fn examine(ended: EndedTrial, note: TrialNote) -> ExaminedTrial {
     }
 }
 
-/// Removes the largest files of a trial, but not its logs.
+/// Deletes the largest files of a trial, but keeps its logs.
 fn make_room(folder: &Path) -> anyhow::Result<()> {
     let mut all = ["nodes", "evidence"].into_iter();
     all.try_for_each(|name| remove(&folder.join(name)))

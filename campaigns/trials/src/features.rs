@@ -1,4 +1,5 @@
-//! Sets of features: words for what a plan combines. Many trials have the same ones, so that each word is in memory once.
+//! Sets of features, which are labels for what a plan combines. Many trials share the same features, so the labels
+//! are interned.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -8,20 +9,20 @@ use keyquake_findings::stable_hash;
 use serde::de::Visitor;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// All words of this process.
+/// All labels that this process has interned.
 static WORDS: LazyLock<RwLock<HashMap<&'static str, &'static Feature>>> =
     LazyLock::new(RwLock::default);
 
-/// A word, which there is once.
+/// An interned label.
 #[derive(Debug)]
 pub(crate) struct Feature {
     pub word: String,
-    /// The number of words before it. It differs from process to process.
+    /// The sequence number of the label. It differs between processes.
     pub number: usize,
     pub hash: u64,
 }
 
-/// Sorted by their words.
+/// A set of features, sorted by label.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Features(Box<[&'static Feature]>);
 
@@ -44,7 +45,7 @@ impl Feature {
         if let Some(feature) = all.get(word) {
             return feature;
         }
-        // The words are few, and trials have them until the process ends.
+        // Leaking is acceptable because there are few labels, and trials refer to them until the process exits.
         let feature: &'static Feature = Box::leak(Box::new(Feature {
             word: word.to_owned(),
             number: all.len(),
@@ -129,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_come_sorted_and_once() {
+    fn features_are_sorted_and_deduplicated() {
         let all: Features = ["nodes 3", "fault kill", "nodes 3"].into_iter().collect();
         assert_eq!(all.iter().collect::<Vec<_>>(), ["fault kill", "nodes 3"]);
         let json = serde_json::to_string(&all).unwrap();

@@ -1,4 +1,4 @@
-//! Results of trials in an embedded database. Each entry is synced, so that a killed process loses none.
+//! Stores the results of trials in an embedded database. Each write is synced, so a killed process loses no entry.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,16 +20,16 @@ use serde::de::DeserializeOwned;
 use super::progress::warn;
 use crate::TrialRecord;
 
-/// Entries as JSON by key. Another format has to get another name; its entries are made anew.
+/// The table of JSON entries. A new format must use a new table name, which causes the entries to be rebuilt.
 const ENTRIES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("entries 1");
-/// Entries that are read side by side.
-const AT_ONCE: usize = 10_000;
-/// Copies that are tried: one that is taken while the owner writes may be torn.
+/// The number of entries per batch. Each batch is parsed in parallel.
+const BATCH: usize = 10_000;
+/// The number of attempts to copy a ledger. A copy may be torn if the owner is writing concurrently.
 const COPIES: usize = 3;
 
-/// What a ledger holds.
+/// A value that can be stored in a ledger.
 pub trait LedgerEntry: Serialize + DeserializeOwned + Send {
-    /// `None` if this version can't read it.
+    /// Parses an entry. Returns `None` if this version cannot read it.
     fn read(json: &[u8]) -> Option<Self> {
         serde_json::from_slice(json).ok()
     }
@@ -58,15 +58,15 @@ pub struct Ledger<E> {
 }
 
 impl<E: LedgerEntry> Ledger<E> {
-    /// Opens or makes the database in a file. A damaged one is put aside, as all entries can be made again.
+    /// Opens or creates the database. A corrupt file is renamed and replaced, because all entries can be rebuilt.
     pub fn open(path: &Path) -> anyhow::Result<Ledger<E>> {
         let database = match Database::create(path) {
             Err(error) if is_damage(&error) && path.is_file() => {
                 let aside = free_name(path);
                 fs::rename(path, &aside)
-                    .with_context(|| format!("failed to put {} aside", path.display()))?;
+                    .with_context(|| format!("failed to rename the corrupt ledger {}", path.display()))?;
                 warn(format_args!(
-                    "the ledger {} is damaged ({error}); it is kept as {}, and a new one is made",
+                    "the ledger {} is corrupt ({error}); moved it to {} and creating a new one",
                     path.display(),
                     aside.display()
                 ));
@@ -83,7 +83,7 @@ impl<E: LedgerEntry> Ledger<E> {
         })
     }
 
-    /// Reads a ledger that another process may be writing to: nothing is locked or changed.
+    /// Reads a ledger that another process may be writing to, without locking or modifying it.
     pub fn look(path: &Path) -> anyhow::Result<BTreeMap<String, E>> {
         let read = || -> anyhow::Result<BTreeMap<String, E>> {
             let copy = InMemoryBackend::new();
@@ -98,17 +98,17 @@ impl<E: LedgerEntry> Ledger<E> {
         first.with_context(|| format!("failed to read the ledger {}", path.display()))
     }
 
-    /// All entries, without those that this version can't read.
+    /// Returns all entries, except those that this version cannot read.
     pub fn all(&self) -> anyhow::Result<BTreeMap<String, E>> {
         entries(&self.database).with_context(|| self.failed("read"))
     }
 
-    /// Adds or replaces an entry; synced to the disk.
+    /// Adds or replaces an entry, and syncs it to disk.
     pub fn put(&self, key: &str, entry: &E) -> anyhow::Result<()> {
         self.put_all(std::iter::once((key, entry)))
     }
 
-    /// Adds or replaces entries, all of them or none; synced to the disk.
+    /// Adds or replaces several entries atomically, and syncs them to disk.
     pub fn put_all<'a>(&self, entries: impl Iterator<Item = (&'a str, &'a E)>) -> anyhow::Result<()>
     where
         E: 'a,
@@ -138,7 +138,7 @@ fn entries<E: LedgerEntry>(database: &Database) -> anyhow::Result<BTreeMap<Strin
     let mut all = BTreeMap::new();
     let mut table = table.iter()?;
     loop {
-        let texts = table.by_ref().take(AT_ONCE).map(|entry| {
+        let texts = table.by_ref().take(BATCH).map(|entry| {
             let (key, value) = entry?;
             Ok((key.value().to_owned(), value.value().to_owned()))
         });
@@ -152,19 +152,19 @@ fn entries<E: LedgerEntry>(database: &Database) -> anyhow::Result<BTreeMap<Strin
     }
 }
 
-/// Whether the file itself is damaged. A missing right, a full disk or too many open files are no damage.
+/// Returns whether the file itself is corrupt, as opposed to a permission error, a full disk or too many open files.
 fn is_damage(error: &DatabaseError) -> bool {
     match error {
         DatabaseError::Storage(StorageError::Corrupted(_)) | DatabaseError::UpgradeRequired(_) => {
             true
         }
-        // The error of redb for a file that is no database.
+        // redb returns this error for a file that is not a database.
         DatabaseError::Storage(StorageError::Io(error)) => error.kind() == ErrorKind::InvalidData,
         _ => false,
     }
 }
 
-/// An unused name for a damaged file.
+/// Returns an unused name for a corrupt file.
 fn free_name(path: &Path) -> PathBuf {
     let numbered = (2..).map(|number| path.with_extension(format!("damaged-{number}")));
     let mut names = std::iter::once(path.with_extension("damaged")).chain(numbered);
@@ -179,7 +179,7 @@ mod tests {
     impl LedgerEntry for u32 {}
 
     #[test]
-    fn entries_outlast_the_process_and_damage_costs_no_more_than_them() {
+    fn entries_persist_and_a_corrupt_ledger_is_replaced() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("ledger.redb");
         let open = || Ledger::<u32>::open(&path).unwrap();
@@ -189,7 +189,7 @@ mod tests {
         let expected = BTreeMap::from([("a".to_owned(), 3), ("b".to_owned(), 2)]);
         assert_eq!(open().all().unwrap(), expected);
         let ledger = open();
-        let error = Ledger::<u32>::open(&path).err().expect("one at a time");
+        let error = Ledger::<u32>::open(&path).err().expect("the ledger is locked");
         assert!(format!("{error:#}").contains("ledger.redb"), "{error:#}");
         drop(ledger);
         for content in ["no database", "nor this"] {
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ledger_in_use_can_be_read_and_stays_as_it_is() {
+    fn reads_a_ledger_in_use_without_modifying_it() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("ledger.redb");
         let ledger = Ledger::<u32>::open(&path).unwrap();
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn only_damage_puts_a_ledger_aside() {
+    fn only_corruption_counts_as_damage() {
         let io = |kind: ErrorKind| DatabaseError::Storage(StorageError::Io(kind.into()));
         for kind in [
             ErrorKind::PermissionDenied,

@@ -1,12 +1,13 @@
-//! The base of every command that makes many runs: campaign, gate, replay, shrink, bisect, matrix and crash-points.
+//! The foundation of every command that executes many runs: campaign, gate, replay, shrink, bisect, matrix and
+//! crash-points.
 //!
-//! A command has a [`TrialQueue`](engine::TrialQueue), which chooses the next trial. The [`engine`] runs as many trials
-//! concurrently as [`width`] allows, [`progress`] shows them, and the [`ledger`] stores their results. A [`TrialRecord`]
-//! has what a trial combined and what it found, and [`Coverage`] counts the combinations of all trials.
+//! A command has a [`TrialQueue`](engine::TrialQueue), which chooses the next trial. The [`engine`] runs as many
+//! trials concurrently as [`width`] allows, [`progress`] displays them, and the [`ledger`] stores their results. A
+//! [`TrialRecord`] has a trial's features and findings, and [`Coverage`] counts the combinations of all trials.
 
 #![allow(
     missing_docs,
-    reason = "an internal crate: a comment says more than a name, or is left out"
+    reason = "this crate is internal, so items with self-explanatory names have no comment"
 )]
 
 #[macro_use]

@@ -1,4 +1,4 @@
-//! What trials need of a machine, and what this one lacks.
+//! Checks whether this host has the capabilities that trials require.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use keyquake_nemesis::FaultKind;
 use keyquake_plan::{Plan, Programs};
 use serde::Serialize;
 
-/// A fault or a plan with its needs.
+/// The capabilities that a fault or plan requires.
 pub struct Needs {
     pub what: String,
     links: bool,
@@ -23,16 +23,16 @@ pub struct Needs {
     containers: bool,
 }
 
-/// A reason why some trials can't run here.
+/// A reason why some trials cannot run on this host.
 #[derive(Debug, Serialize)]
 pub struct MissingNeed {
-    /// The faults, plans or programs.
+    /// The affected faults, plans or binaries.
     pub what: Vec<String>,
     pub why: String,
 }
 
 impl Needs {
-    /// The needs of a fault on processes.
+    /// Returns the requirements of a fault in the process runtime.
     pub fn of_fault(kind: &FaultKind) -> Needs {
         Needs {
             what: kind.name.to_owned(),
@@ -75,16 +75,17 @@ impl Needs {
 }
 
 impl MissingNeed {
-    /// The releases that no program was given for; `None` without any.
+    /// Reports the releases that have no binary. Returns `None` if `releases` is empty.
     pub fn programs(releases: Vec<String>) -> Option<MissingNeed> {
         (!releases.is_empty()).then(|| MissingNeed {
             what: releases,
-            why: "there is no program for these releases".to_owned(),
+            why: "no binary was specified for these releases".to_owned(),
         })
     }
 }
 
-/// What this machine lacks. Call it before any thread is started: this process gets namespaces of its own.
+/// Returns the requirements that this host does not meet. Call this before starting any thread, because it moves the
+/// process into new namespaces.
 pub fn missing(needs: &[Needs], programs: &Programs) -> anyhow::Result<Vec<MissingNeed>> {
     let links = allow_own_networks(NetworkMode::Auto)?
         .capabilities()
@@ -95,7 +96,7 @@ pub fn missing(needs: &[Needs], programs: &Programs) -> anyhow::Result<Vec<Missi
     let groups = Groups::possible().err();
     let groups = groups.map(|error| format!("no control groups: {error}"));
     let power = (!can_lose_power()).then(|| {
-        "no disks that lose their power: they take /dev/fuse and the right to mount".into()
+        "no power-loss simulation: it requires /dev/fuse and permission to mount".into()
     });
     let disks = enter_own_mounts().err().map(|error| error.to_string());
     let clocks = check_clocks().err().map(|error| error.to_string());
@@ -125,7 +126,7 @@ pub fn missing(needs: &[Needs], programs: &Programs) -> anyhow::Result<Vec<Missi
         if let ImageSource::Program(path) = source
             && !path.is_file()
         {
-            let none = all.entry("there is no such program".to_owned());
+            let none = all.entry("the binary does not exist".to_owned());
             none.or_default().push(path.display().to_string());
         }
     }
@@ -133,7 +134,7 @@ pub fn missing(needs: &[Needs], programs: &Programs) -> anyhow::Result<Vec<Missi
     Ok(all.map(|(why, what)| MissingNeed { what, why }).collect())
 }
 
-/// Why there is no engine for containers.
+/// Returns the reason why no container engine is available, if there is none.
 fn engine_error() -> anyhow::Result<Option<String>> {
     let runtime = tokio::runtime::Runtime::new()?;
     let found = runtime.block_on(Engine::find());

@@ -1,38 +1,38 @@
-//! Limits of processor time and memory by the control groups of this process and all visible groups above them, in
-//! cgroup v1 and v2.
+//! Reads the CPU and memory limits of this process from its cgroups and their visible ancestors. Supports cgroup v1
+//! and v2.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// More bytes than a machine has stand for no limit.
+/// A memory limit of at least this many bytes means that there is no limit.
 const NO_LIMIT: u64 = 1 << 60;
 
-/// The folders of this process' groups, the innermost first.
+/// The directories of this process's cgroups, innermost first.
 #[derive(Debug, Default)]
 pub struct OwnGroups {
-    /// Folders with the quota of processor time.
+    /// The directories that have the CPU quota.
     quotas: Vec<PathBuf>,
-    /// Folders with the used processor time.
+    /// The directories that have the CPU usage.
     usages: Vec<PathBuf>,
     memory: Vec<PathBuf>,
 }
 
-/// A group's limit of processor time, and the time that it has used.
+/// The CPU quota of a cgroup, and the CPU time that it has used.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ProcessorQuota {
-    /// The group's folder.
+    /// The cgroup's directory.
     group: PathBuf,
-    /// The limit in processors.
+    /// The quota, as a number of CPUs.
     pub processors: f64,
     pub used: Duration,
 }
 
-/// A mounted hierarchy of groups.
+/// A mounted cgroup hierarchy.
 struct Hierarchy {
-    /// `None` for version 2, where one hierarchy has all controllers.
+    /// `None` for cgroup v2, where a single hierarchy has all controllers.
     controllers: Option<Vec<String>>,
-    /// The group that is seen at the mount point.
+    /// The cgroup that is visible at the mount point.
     root: String,
     mount: PathBuf,
 }
@@ -42,13 +42,13 @@ impl OwnGroups {
         OwnGroups::below(Path::new("/"))
     }
 
-    /// The groups of a machine with its files below this folder.
+    /// Reads the cgroups from a file system tree at `root`.
     fn below(root: &Path) -> OwnGroups {
         let read = |name: &str| fs::read_to_string(root.join("proc/self").join(name));
         let mounts = read("mountinfo").unwrap_or_default();
         let mounts: Vec<Hierarchy> = mounts.lines().filter_map(Hierarchy::parse).collect();
         let mut own = OwnGroups::default();
-        // "4:memory:/a/b", and "0::/a/b" of version 2.
+        // Lines look like "4:memory:/a/b" in cgroup v1, and "0::/a/b" in v2.
         for line in read("cgroup").unwrap_or_default().lines() {
             let mut fields = line.splitn(3, ':').skip(1);
             let (Some(controllers), Some(group)) = (fields.next(), fields.next()) else {
@@ -73,11 +73,11 @@ impl OwnGroups {
         own
     }
 
-    /// The groups that limit processor time.
+    /// Returns the cgroups that have a CPU quota.
     pub fn quotas(&self) -> Vec<ProcessorQuota> {
         let quotas = self.quotas.iter().enumerate().filter_map(|(at, folder)| {
             let processors = quota(folder)?;
-            // In version 1 another hierarchy with the same groups may count the used time.
+            // In cgroup v1, the usage may be in a separate hierarchy with the same groups.
             let from_top = self.quotas.len() - at;
             let counting = self.usages.len().checked_sub(from_top);
             let used = used(folder).or_else(|| used(&self.usages[counting?]))?;
@@ -90,7 +90,8 @@ impl OwnGroups {
         quotas.collect()
     }
 
-    /// The free part of the groups' memory, in the fullest group, and its bytes. `None` without a limit.
+    /// Returns the lowest free memory among the cgroups, as a fraction and in bytes. Returns `None` if there is no
+    /// limit.
     pub fn free_memory(&self) -> Option<(f64, u64)> {
         let free = self.memory.iter().filter_map(|folder| {
             let limit = number(folder, &["memory.max", "memory.limit_in_bytes"])?;
@@ -103,7 +104,7 @@ impl OwnGroups {
 }
 
 impl ProcessorQuota {
-    /// The part of the quota that was used since an earlier look at the same group.
+    /// Returns the fraction of the quota that was used since an earlier sample of the same cgroup.
     pub fn busy_since(&self, before: &[ProcessorQuota], elapsed: Duration) -> Option<f64> {
         let before = before.iter().find(|before| before.group == self.group)?;
         let used = self.used.saturating_sub(before.used).as_secs_f64();
@@ -112,7 +113,7 @@ impl ProcessorQuota {
 }
 
 impl Hierarchy {
-    /// "36 32 0:33 / /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory"
+    /// Parses a line of `mountinfo`, such as `36 32 0:33 / /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory`.
     fn parse(line: &str) -> Option<Hierarchy> {
         let (place, kind) = line.split_once(" - ")?;
         let mut place = place.split(' ').skip(3);
@@ -137,10 +138,10 @@ impl Hierarchy {
         }
     }
 
-    /// The folders of a group and of all above it, the innermost first.
+    /// Returns the directories of a cgroup and all its ancestors, innermost first.
     fn folders(&self, root: &Path, group: &str) -> Vec<PathBuf> {
         let mount = root.join(self.mount.strip_prefix("/").unwrap_or(&self.mount));
-        // A container sees its own group at the mount point.
+        // A container sees its own cgroup at the mount point.
         let below = Path::new(group).strip_prefix(&self.root);
         let below = below.unwrap_or(Path::new(""));
         let mut folders: Vec<PathBuf> = below.ancestors().map(|one| mount.join(one)).collect();
@@ -149,11 +150,11 @@ impl Hierarchy {
     }
 }
 
-/// A group's limit in processors; `None` for no limit.
+/// Returns a cgroup's quota as a number of CPUs, or `None` if it has no quota.
 fn quota(folder: &Path) -> Option<f64> {
     let read = |name: &str| fs::read_to_string(folder.join(name));
     let (quota, period) = match read("cpu.max") {
-        // "150000 100000", or "max 100000"
+        // The content is "150000 100000", or "max 100000" without a quota.
         Ok(text) => {
             let (quota, period) = text.trim().split_once(' ')?;
             (quota.parse::<f64>().ok()?, period.parse::<f64>().ok()?)
@@ -173,19 +174,19 @@ fn used(folder: &Path) -> Option<Duration> {
     number(folder, &["cpuacct.usage"]).map(Duration::from_nanos)
 }
 
-/// Cached files: the kernel gives up their memory when it is needed.
+/// Returns the size of the inactive page cache, which the kernel frees when memory is needed.
 fn reclaimable(folder: &Path) -> u64 {
     let names = ["total_inactive_file", "inactive_file"];
     field(folder, "memory.stat", &names).unwrap_or_default()
 }
 
-/// The number in the first of these files that exists; `None` for "max".
+/// Returns the number in the first of these files that exists, or `None` if it contains "max".
 fn number(folder: &Path, names: &[&str]) -> Option<u64> {
     let read = |name: &&str| fs::read_to_string(folder.join(name)).ok();
     names.iter().find_map(read)?.trim().parse().ok()
 }
 
-/// The number behind the first of these names in a file.
+/// Returns the value of the first of these keys that a file contains.
 fn field(folder: &Path, file: &str, names: &[&str]) -> Option<u64> {
     let text = fs::read_to_string(folder.join(file)).ok()?;
     let find = |name: &&str| {
@@ -199,7 +200,7 @@ fn field(folder: &Path, file: &str, names: &[&str]) -> Option<u64> {
 mod tests {
     use super::*;
 
-    /// A machine with these files.
+    /// Creates a fake root directory with these files, and reads its cgroups.
     fn machine(files: &[(&str, &str)]) -> (tempfile::TempDir, OwnGroups) {
         let root = tempfile::tempdir().unwrap();
         for (path, text) in files {
@@ -216,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn the_limits_of_all_groups_above_count_in_version_2() {
+    fn v2_applies_limits_of_ancestors() {
         let (_root, own) = machine(&[
             ("proc/self/cgroup", "0::/ci/job\n"),
             (
@@ -248,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_of_version_1_sees_its_group_at_the_mount_point() {
+    fn v1_container_sees_its_cgroup_at_the_mount_point() {
         let mount = |controller: &str| {
             format!(
                 "36 32 0:33 /docker/a1 /sys/fs/cgroup/{controller} rw master:1 - cgroup cgroup rw,{controller}\n"
@@ -286,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn without_limits_the_machine_alone_tells() {
+    fn no_cgroups_means_no_limits() {
         let (_root, own) = machine(&[]);
         assert_eq!((processors(&own).len(), own.free_memory()), (0, None));
     }

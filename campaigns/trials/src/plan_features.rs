@@ -1,5 +1,6 @@
-//! The features of a plan: a word for each release, fault, workload and setting, and for what it brings about. Expected
-//! outcomes of steps have a colon: there are too many to combine each with all other features.
+//! Derives the features of a plan. There is a label for each release, fault, workload and setting, and for each kind
+//! of event that the plan causes. Labels for expected step outcomes contain a colon, because there are too many to
+//! combine with all other features.
 
 use std::collections::BTreeSet;
 
@@ -10,11 +11,11 @@ use keyquake_workloads::Load;
 
 use crate::Features;
 
-/// From these numbers on, a plan brings about some events of a kind, or many.
+/// The expected event counts from which a plan is labeled as causing some or many events of a kind.
 const SOME: f64 = 0.5;
 const MANY: f64 = 3.0;
 
-/// Seeded bugs are no features: a campaign has to find them.
+/// Returns the features of a plan. Seeded bugs are not features, because a campaign has to find them.
 pub fn features(plan: &Plan) -> Features {
     let cluster = &plan.cluster;
     let mut all = BTreeSet::new();
@@ -52,7 +53,7 @@ pub fn features(plan: &Plan) -> Features {
     }
     for fault in &plan.faults {
         let kind = if fault.kind.step { "step" } else { "fault" };
-        // For a step that sends a call, the call tells more than the name.
+        // For a step that sends a call, the call is more specific than the step's name.
         let call = fault.details.get("call").and_then(|call| call.as_str());
         add(kind, call.unwrap_or(fault.kind.name));
         if let Some(when) = &fault.when {
@@ -70,7 +71,7 @@ pub fn features(plan: &Plan) -> Features {
     all.into_iter().collect()
 }
 
-/// The features that a run has tried; `effective` are the entries of its plan that took effect.
+/// Returns the features that a run covered. `effective` has the indexes of the plan entries that took effect.
 pub fn tried(plan: &Plan, effective: &BTreeSet<u32>) -> Features {
     let mut done = plan.clone();
     let mut entry = 0..;
@@ -104,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plan_says_what_it_combines() {
+    fn derives_features_from_a_plan() {
         let plan = "format = 1\nseed = 1\ntime = \"9s\"\n\
             faults = [\n\
               { at = \"1s\", for = \"1s\", fault = \"kill\", target = \"n1\" },\n\

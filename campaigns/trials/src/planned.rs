@@ -1,10 +1,11 @@
-//! Trials that are known from the beginning: each runs beside others, and again alone if these may have spoilt it.
+//! A queue of trials that are known in advance. They run concurrently, and are repeated in isolation if host load may
+//! have affected them.
 
 use std::collections::VecDeque;
 
 use super::engine::{NextTrial, Trial};
 
-/// Trials that have not run, or have to run again.
+/// The trials that have not run yet, or must run again.
 pub struct PlannedTrials<T> {
     waiting: VecDeque<Trial<T>>,
     repeated: VecDeque<Trial<T>>,
@@ -23,7 +24,7 @@ impl<T> PlannedTrials<T> {
         self.waiting.push_back(trial);
     }
 
-    /// Lets a trial run again with the machine to itself, after all others.
+    /// Schedules a trial to run again in isolation, after all other trials.
     pub fn repeat(&mut self, trial: Trial<T>) {
         self.repeated.push_back(trial);
     }
@@ -35,17 +36,17 @@ impl<T> PlannedTrials<T> {
         }
     }
 
-    /// The number of trials that wait.
+    /// Returns the number of waiting trials.
     pub fn left(&self) -> usize {
         self.waiting.len() + self.repeated.len()
     }
 
-    /// The next trial, which stays.
+    /// Returns the next trial without removing it.
     pub fn first(&self) -> Option<&Trial<T>> {
         self.waiting.front().or(self.repeated.front())
     }
 
-    /// Takes all trials out.
+    /// Removes and returns all trials.
     pub fn drain(&mut self) -> impl Iterator<Item = Trial<T>> {
         self.waiting.drain(..).chain(self.repeated.drain(..))
     }

@@ -5,7 +5,8 @@ use keyquake_docker::ImageSource;
 use keyquake_plan::Programs;
 use keyquake_results::digest_file;
 
-/// Splits `RELEASE=WHAT`; a word without a release is all `WHAT`. An `=` after a `/` belongs to the path or image.
+/// Splits `RELEASE=WHAT`. An argument without a release is returned as `WHAT`. An `=` after a `/` belongs to the path
+/// or image.
 pub fn split_release(word: &str) -> (Option<&str>, &str) {
     let named = word.split_once('=');
     let named = named.filter(|(release, _)| !release.contains('/'));
@@ -35,7 +36,7 @@ fn add(
     let (release, what) = split_release(word);
     ensure!(
         !what.is_empty() && release != Some(""),
-        "{option} {word} can't be used: write RELEASE=…, or … for all others"
+        "invalid {option} {word}: expected RELEASE=…, or a value without a release for all other releases"
     );
     let is_new = programs.add(release, source(what));
     let releases = release.map_or("all other releases".to_owned(), |one| {
@@ -43,8 +44,8 @@ fn add(
     });
     ensure!(
         is_new,
-        "{option} {word} can't be used: two options both say what runs {releases}; \
-         give each release one (RELEASE=…), or all others one"
+        "invalid {option} {word}: another option already applies to {releases}; specify at most one per release \
+         (RELEASE=…), and one for all others"
     );
     Ok(())
 }

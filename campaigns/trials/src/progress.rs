@@ -1,5 +1,5 @@
-//! The trials under way, on standard error: in a terminal one line that is rewritten, in a log a line with the time of
-//! day for each event, and one for each minute without any.
+//! Displays the running trials on stderr. On a terminal, a single line is updated in place. Otherwise, a timestamped
+//! line is printed for each event, and after each minute without one.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal};
@@ -13,32 +13,32 @@ use keyquake_results::counted;
 use keyquake_runner::Observer;
 use keyquake_terminal::{self as terminal, visible};
 
-/// How often the line of a terminal is rewritten.
+/// How often the status line on a terminal is redrawn.
 const EVERY: Duration = Duration::from_secs(1);
-/// When a log names the first trials.
+/// The delay before the first status line in a log.
 const FIRST: Duration = Duration::from_secs(2);
-/// A log names the trials under way after so much time without a line.
+/// A log gets a status line after this long without output.
 const SILENT: Duration = Duration::from_secs(60);
-/// A trial that is judged for longer than this does not keep others waiting.
+/// A trial whose check takes longer than this no longer blocks other trials.
 const LONG: Duration = Duration::from_secs(20);
 
-/// The trials of one command while it runs.
+/// The progress display for the trials of one command.
 pub struct TrialProgress(Arc<Mutex<Shown>>);
 
 struct Shown {
-    /// `None` where standard error is no terminal.
+    /// `None` if stderr is not a terminal.
     bar: Option<ProgressBar>,
     began: Instant,
     running: Vec<Arc<RunningTrial>>,
-    /// The results so far, in a few words.
+    /// A short summary of the results so far.
     results: String,
-    /// When a log got its last line.
-    told: Instant,
+    /// When the last line was written to the log.
+    last_logged: Instant,
     silence: Duration,
     is_over: bool,
 }
 
-/// A trial under way.
+/// A running trial.
 pub struct RunningTrial {
     name: String,
     began: Instant,
@@ -51,22 +51,22 @@ impl Observer for RunningTrial {
     }
 }
 
-/// Prints a line without the time of day.
+/// Prints a line without a timestamp.
 pub fn note(text: impl Display) {
     eprintln!("{text}");
 }
 
-/// Prints a problem that does not stop the command.
+/// Prints a warning about a problem that does not stop the command.
 pub fn warn(text: impl Display) {
     eprintln!("warning: {text}");
 }
 
-/// Prints a line with the time of day.
+/// Prints a line with a timestamp.
 pub fn say(text: impl Display) {
     eprintln!("{} {text}", clock());
 }
 
-/// Prints a line with the time of day, but not in a terminal.
+/// Prints a line with a timestamp, unless stderr is a terminal.
 pub fn log(text: impl Display) {
     if !io::stderr().is_terminal() {
         say(text);
@@ -78,14 +78,14 @@ fn clock() -> String {
 }
 
 impl Default for TrialProgress {
-    /// Shows nothing before [`TrialProgress::start`].
+    /// Returns a display that prints nothing until [`TrialProgress::start`] is called.
     fn default() -> TrialProgress {
         TrialProgress(Arc::new(Mutex::new(Shown {
             bar: None,
             began: Instant::now(),
             running: Vec::new(),
             results: String::new(),
-            told: Instant::now(),
+            last_logged: Instant::now(),
             silence: FIRST,
             is_over: false,
         })))
@@ -93,7 +93,7 @@ impl Default for TrialProgress {
 }
 
 impl TrialProgress {
-    /// Starts a thread that shows the trials.
+    /// Starts the thread that displays the trials.
     pub fn start(&self) {
         let bar = terminal::bar(ProgressBar::new_spinner(), "{wide_msg}");
         terminal::set_last_line(bar.clone());
@@ -108,7 +108,7 @@ impl TrialProgress {
         });
     }
 
-    /// Adds a trial, which has to be the observer of its run.
+    /// Adds a trial. The caller must install the returned value as the observer of the run.
     pub fn begin(&self, name: String) -> Arc<RunningTrial> {
         let trial = Arc::new(RunningTrial {
             name,
@@ -124,13 +124,14 @@ impl TrialProgress {
         shown.running.retain(|one| !Arc::ptr_eq(one, trial));
     }
 
-    /// Takes the results so far. A log had a line for the trial that brought them.
+    /// Updates the summary of results. This also resets the log's idle timer, because the finished trial was just
+    /// logged.
     pub fn set_results(&self, results: String) {
         let mut shown = self.shown();
-        (shown.results, shown.told) = (results, Instant::now());
+        (shown.results, shown.last_logged) = (results, Instant::now());
     }
 
-    /// The number of trials that are judged for long.
+    /// Returns the number of trials with a long-running check.
     pub fn long_judgements(&self) -> usize {
         let shown = self.shown();
         let judged = shown.running.iter();
@@ -155,34 +156,34 @@ impl Drop for TrialProgress {
 }
 
 impl Shown {
-    /// False when all is over.
+    /// Updates the display. Returns false once the command has finished.
     fn show(&mut self) -> bool {
         if self.is_over {
             return false;
         }
         match &self.bar {
-            // Programs that build a store write here between trials.
+            // Clear the line between trials, because commands that build a store write to the terminal then.
             Some(bar) if self.running.is_empty() => bar.set_message(""),
             Some(bar) => {
                 let passed = passed(self.began);
                 let line = format!("{} ({passed})  {}", clock(), self.line());
                 bar.set_message(visible(&line).into_owned());
             }
-            None if self.running.is_empty() || self.told.elapsed() < self.silence => {}
+            None if self.running.is_empty() || self.last_logged.elapsed() < self.silence => {}
             None => {
                 say(self.line());
-                (self.told, self.silence) = (Instant::now(), SILENT);
+                (self.last_logged, self.silence) = (Instant::now(), SILENT);
             }
         }
         true
     }
 
-    /// `3 done; 2 trials under way: kill, pause (0:31), plan.toml (0:50, judged for 0:04)`
+    /// Returns a line such as `3 done; 2 trials running: kill, pause (0:31), plan.toml (0:50, checking for 0:04)`.
     fn line(&self) -> String {
         let running = self.running.iter().map(|trial| {
             let judged = trial.judged_since.get();
             let judged = judged.map_or(String::new(), |since| {
-                format!(", judged for {}", passed(*since))
+                format!(", checking for {}", passed(*since))
             });
             format!("{} ({}{judged})", trial.name, passed(trial.began))
         });
@@ -192,16 +193,16 @@ impl Shown {
             results => format!("{results}; "),
         };
         let count = counted(running.len() as u64, "trial");
-        format!("{results}{count} under way: {}", running.join(", "))
+        format!("{results}{count} running: {}", running.join(", "))
     }
 }
 
-/// The time since then as `0:31` or `1:02:03`.
+/// Formats the time elapsed since an instant as `0:31` or `1:02:03`.
 fn passed(since: Instant) -> String {
     minutes(since.elapsed())
 }
 
-/// A time as `0:31` or `1:02:03`.
+/// Formats a duration as `0:31` or `1:02:03`.
 pub fn minutes(time: Duration) -> String {
     let seconds = time.as_secs();
     let (hours, minutes, seconds) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
@@ -220,18 +221,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_line_names_each_trial_with_its_time() {
+    fn status_line_lists_each_trial_with_its_duration() {
         let progress = TrialProgress::default();
         let one = progress.begin("kill, pause".to_owned());
         let two = progress.begin("plan.toml".to_owned());
         two.judging();
         let line = |progress: &TrialProgress| progress.shown().line();
-        let expected = "2 trials under way: kill, pause (0:00), plan.toml (0:00, judged for 0:00)";
+        let expected = "2 trials running: kill, pause (0:00), plan.toml (0:00, checking for 0:00)";
         assert_eq!(line(&progress), expected);
         assert_eq!(progress.long_judgements(), 0);
         progress.end(&one);
         progress.set_results("1 done".to_owned());
-        let expected = "1 done; 1 trial under way: plan.toml (0:00, judged for 0:00)";
+        let expected = "1 done; 1 trial running: plan.toml (0:00, checking for 0:00)";
         assert_eq!(line(&progress), expected);
         assert_eq!(minutes(Duration::from_secs(3723)), "1:02:03");
     }

@@ -1,4 +1,4 @@
-//! Reads the record of a trial from its folder.
+//! Reads the record of a trial from its run directory.
 
 use std::path::Path;
 
@@ -13,13 +13,13 @@ use keyquake_systems::SystemName;
 use super::plan_features::{features, tried};
 use crate::{TrialNote, TrialRecord};
 
-/// Reads the record of a trial that has just ended.
+/// Reads the record of a trial that has just finished.
 pub fn read_ended(folder: &Path) -> anyhow::Result<TrialRecord> {
     let run = Runs::at("").find(&folder.to_string_lossy())?;
-    read_trial(&run)?.context("it has no verdict")
+    read_trial(&run)?.context("the run has no verdict")
 }
 
-/// Reads the record from a run's folder. `None` for a run that was cut off.
+/// Reads the record from a run directory. Returns `None` for a run that was interrupted.
 pub fn read_trial(folder: &RunFolder) -> anyhow::Result<Option<TrialRecord>> {
     let note = TrialNote::read(folder.path()).unwrap_or_default();
     let judgement = folder.read_verdict().ok();
@@ -43,7 +43,7 @@ pub fn read_trial(folder: &RunFolder) -> anyhow::Result<Option<TrialRecord>> {
         system: run.system,
         builds: programs.chain(images).collect(),
         verdict: judged.map(|judgement| judgement.verdict),
-        lacks: judged.and_then(lacks),
+        lacks: judged.and_then(inconclusive_reason),
         is_incomplete: run.ended_early.is_some()
             || judged
                 .and_then(|judgement| judgement.invariant(Invariant::SelfNonempty))
@@ -61,8 +61,8 @@ pub fn read_trial(folder: &RunFolder) -> anyhow::Result<Option<TrialRecord>> {
     }))
 }
 
-/// Bugs of two stores are never the same one, so their names begin with that of the store. Only stores that an operator
-/// changes are built alike, and share them.
+/// Prefixes signatures with the store's name, because different stores never have the same bug. Stores that support a
+/// rollout are built alike, so they share signatures and get no prefix.
 fn of_store(system: SystemName, sightings: Vec<Sighting>) -> Vec<Sighting> {
     if keyquake_systems::system(system).has_rollout() {
         return sightings;
@@ -77,7 +77,7 @@ fn of_store(system: SystemName, sightings: Vec<Sighting>) -> Vec<Sighting> {
     sightings.into_iter().map(named).collect()
 }
 
-fn lacks(judgement: &Judgement) -> Option<String> {
+fn inconclusive_reason(judgement: &Judgement) -> Option<String> {
     let undecided = judgement.verdict == Verdict::Inconclusive;
     let mut invariants = judgement.invariants.iter().filter(|_| undecided);
     let first = invariants.find(|one| one.verdict == Verdict::Inconclusive)?;
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stores_have_bugs_of_their_own() {
+    fn signatures_differ_between_stores() {
         let lost = Sighting {
             signature: Signature::new("clients: lost"),
             ..Sighting::default()

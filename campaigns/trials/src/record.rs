@@ -1,4 +1,4 @@
-//! The record of a trial. All of it can be read from the trial's folder again.
+//! The record of a trial. It can be rebuilt entirely from the trial's run directory.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,29 +16,30 @@ use crate::shard::Shard;
 const NOTE: &str = "trial.json";
 const NOTE_FORMAT: u32 = 1;
 
-/// What the campaign adds to a run's own files.
+/// The metadata that a campaign adds to the files of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrialNote {
     pub format: u32,
-    /// The number of trials that ran at the same time, itself included.
+    /// The number of concurrent trials, including this one.
     pub side_by_side: u32,
-    /// Whether its verdict counts. If a busy machine may explain it, the trial is repeated alone and does not count.
+    /// Whether the verdict counts. If host load could explain the verdict, the trial is repeated in isolation and
+    /// does not count.
     pub counts: bool,
-    /// The trial that it repeats.
+    /// The ID of the trial that this trial repeats.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeats: Option<String>,
-    /// The file of a plan that the campaign runs again and again.
+    /// The path of the fixed plan, unless the trial is random.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<String>,
     /// The reason for a missing verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<String>,
-    /// The job of many machines that it is a part of.
+    /// The job and shard that the trial belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part: Option<JobShard>,
 }
 
-/// A part of a job.
+/// Identifies one shard of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobShard {
     pub job: String,
@@ -46,7 +47,7 @@ pub struct JobShard {
 }
 
 impl Default for TrialNote {
-    /// The note of a run outside of campaigns.
+    /// Returns the note for a run that is not part of a campaign.
     fn default() -> Self {
         TrialNote {
             format: NOTE_FORMAT,
@@ -67,7 +68,7 @@ impl TrialNote {
         fs::write(&path, text).with_context(|| format!("failed to write {}", path.display()))
     }
 
-    /// The note in a run's folder, if there is one.
+    /// Reads the note in a run directory, if there is one.
     pub fn read(folder: &Path) -> Option<TrialNote> {
         let text = fs::read(folder.join(NOTE)).ok()?;
         serde_json::from_slice(&text).ok()
@@ -76,41 +77,41 @@ impl TrialNote {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct TrialRecord {
-    /// The run's id.
+    /// The run ID.
     pub id: String,
     pub started: Timestamp,
     pub system: String,
-    /// The store's programs and images, by release and digest.
+    /// The store's binaries and images, as release and digest.
     pub builds: Vec<String>,
-    /// `None`: the note says why.
+    /// The verdict. If it is `None`, `note` has the reason.
     pub verdict: Option<Verdict>,
     /// The reason for an inconclusive verdict.
     pub lacks: Option<String>,
-    /// Whether it ended early, completed too few operations, or had a fault without effect. Its findings count, but the
-    /// absence of others proves nothing.
+    /// Whether the trial ended early, completed too few operations, or had a fault without effect. Its findings
+    /// count, but the absence of others proves nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_incomplete: bool,
-    /// The features of its plan.
+    /// The features of the plan.
     pub features: Features,
-    /// The features that took effect; `None` if that is not known.
+    /// The features that took effect, or `None` if they are unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tried: Option<Features>,
     pub sightings: Vec<Sighting>,
-    /// The plan's time in seconds.
+    /// The plan's duration in seconds.
     pub plan_s: f64,
     pub entries: usize,
-    /// Milliseconds by phase.
+    /// The duration of each phase in milliseconds.
     pub phases: BTreeMap<String, u64>,
-    /// The kind of machine that ran it; `None` if that is not known. Times are only compared within one kind.
+    /// The kind of host that ran the trial, if known. Timings are compared only within one kind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<String>,
-    /// Bytes on the disk; `None` once its data was removed.
+    /// The size on disk in bytes, or `None` once the data was deleted.
     pub data_bytes: Option<u64>,
     pub note: TrialNote,
 }
 
-/// Whether a busy machine may have kept a run from being valid: it is inconclusive, or has only anomalies that such a
-/// machine can cause.
+/// Returns whether host load could explain why a run is not valid. That is the case if the run is inconclusive or has
+/// only timing-related anomalies.
 pub fn may_be_spoilt<'a>(
     verdict: Option<Verdict>,
     mut anomalies: impl Iterator<Item = &'a str>,
@@ -119,7 +120,8 @@ pub fn may_be_spoilt<'a>(
 }
 
 impl TrialRecord {
-    /// Reads its JSON. Ledgers have many records, so this crate's optimized code does it; `None` for another format.
+    /// Parses a record from JSON, or returns `None` for an unknown format. Ledgers have many records, so the parser
+    /// is instantiated in this crate, which is built with optimizations.
     pub fn read(json: &[u8]) -> Option<TrialRecord> {
         serde_json::from_slice(json).ok()
     }
@@ -132,19 +134,20 @@ impl TrialRecord {
         has(&self.sightings, signature)
     }
 
-    /// The finding with this id, which may be a name of an earlier version, or follow from another finding.
+    /// Returns the finding with this ID. This also matches IDs from earlier versions, and consequences of other
+    /// findings.
     pub fn find(&self, id: &str) -> Option<&Sighting> {
         let behind = self.sightings.iter().flat_map(|one| &one.behind);
         let mut all = self.sightings.iter().chain(behind);
         all.find(|one| one.has_id(id))
     }
 
-    /// The part that findings over many trials are derived from: the rest is much to copy.
+    /// Returns a copy with only the fields needed to aggregate findings. The other fields are expensive to copy.
     pub fn for_findings(&self) -> TrialRecord {
         self.with_sightings(self.sightings.clone())
     }
 
-    /// The part of the record that findings are derived from, with other sightings.
+    /// Like [`TrialRecord::for_findings`], but with different occurrences.
     pub fn with_sightings(&self, sightings: Vec<Sighting>) -> TrialRecord {
         TrialRecord {
             id: self.id.clone(),
@@ -161,24 +164,25 @@ impl TrialRecord {
         }
     }
 
-    /// The reason for a missing verdict.
+    /// Returns the reason for a missing verdict.
     pub fn failure(&self) -> &str {
         let reason = self.note.failed.as_deref();
-        reason.unwrap_or("it has no verdict")
+        reason.unwrap_or("the run has no verdict")
     }
 
-    /// Whether it is valid or violated.
+    /// Returns whether the trial is valid or violated.
     pub fn is_decided(&self) -> bool {
         matches!(self.verdict, Some(Verdict::Valid | Verdict::Violated))
     }
 
-    /// The features that it has tried; `None` without a verdict that counts.
+    /// Returns the features that the trial covered, or `None` unless it is valid or violated and counts.
     pub fn tried(&self) -> Option<&Features> {
         let tried = self.tried.as_ref().unwrap_or(&self.features);
         (self.is_decided() && self.note.counts).then_some(tried)
     }
 
-    /// Whether its findings are named by their cause, and have circumstances. Records of earlier versions don't.
+    /// Returns whether the findings are named by their cause and have circumstances. This is false for records from
+    /// earlier versions.
     pub fn names_causes(&self) -> bool {
         self.sightings.iter().all(|one| !one.violations.is_empty())
     }
@@ -189,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_busy_machine_spoils_what_is_about_time() {
+    fn load_explains_only_timing_anomalies() {
         let is_spoilt =
             |verdict, anomalies: &[&'static str]| may_be_spoilt(verdict, anomalies.iter().copied());
         assert!(is_spoilt(Some(Verdict::Violated), &["unavailable"]));

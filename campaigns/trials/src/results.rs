@@ -1,5 +1,5 @@
-//! Results that outlast the process: the same command goes on where an earlier one was ended. A trial runs again once
-//! its plan, this program or the store's programs have changed.
+//! Persists results, so that rerunning a command resumes where it was interrupted. A trial runs again if its plan,
+//! the keyquake binary or the store's binaries have changed.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -16,19 +16,19 @@ use super::planned::PlannedTrials;
 use super::programs::digests;
 use super::setup::TrialSetup;
 
-/// Results of trials by name.
+/// The results of trials, by name.
 pub struct StoredResults<R> {
-    /// Those of this call's trials.
+    /// The results for the trials of this invocation.
     pub known: BTreeMap<String, R>,
     stored: BTreeMap<String, StoredResult<R>>,
     ledger: Ledger<StoredResult<R>>,
-    /// Digests of this program and the store's.
+    /// The digests of the keyquake binary and the store's binaries.
     programs: String,
 }
 
 #[derive(Serialize, Deserialize)]
 struct StoredResult<R> {
-    /// Of programs and plan.
+    /// The digest of the binaries and the plan.
     digest: String,
     result: R,
 }
@@ -46,7 +46,7 @@ impl<R: Clone + Serialize + DeserializeOwned + Send> StoredResults<R> {
         })
     }
 
-    /// The trials without a result, which have to run; `name` gives the name in the ledger.
+    /// Returns the trials that have no stored result and must run. `name` returns a trial's key in the ledger.
     pub fn missing<T>(
         &mut self,
         trials: impl IntoIterator<Item = Trial<T>>,
@@ -64,7 +64,7 @@ impl<R: Clone + Serialize + DeserializeOwned + Send> StoredResults<R> {
         Ok(PlannedTrials::new(missing))
     }
 
-    /// Stores a result for later calls.
+    /// Stores a result for later invocations.
     pub fn put(&mut self, name: &str, plan: &Plan, result: R) -> anyhow::Result<()> {
         self.known.insert(name.to_owned(), result.clone());
         let digest = self.digest(plan)?;
@@ -72,7 +72,7 @@ impl<R: Clone + Serialize + DeserializeOwned + Send> StoredResults<R> {
     }
 
     fn digest(&self, plan: &Plan) -> anyhow::Result<String> {
-        // Another program may hash in another way, and runs everything again.
+        // The hash need not be stable across builds, because a different keyquake binary reruns everything anyway.
         let mut hasher = DefaultHasher::new();
         plan.to_toml()?.hash(&mut hasher);
         Ok(format!("{} {:016x}", self.programs, hasher.finish()))
@@ -80,7 +80,7 @@ impl<R: Clone + Serialize + DeserializeOwned + Send> StoredResults<R> {
 }
 
 fn digest(programs: &Programs) -> anyhow::Result<String> {
-    let own = std::env::current_exe().context("failed to find this program")?;
+    let own = std::env::current_exe().context("failed to locate the keyquake binary")?;
     let mut all = digests(programs)?;
     all.insert(0, digest_file(&own)?);
     Ok(all.join(" "))

@@ -1,4 +1,4 @@
-//! Records of trials in one file, as machines leave them for each other.
+//! A batch of trial records in one file, which hosts exchange through a share.
 
 use std::collections::BTreeSet;
 
@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 use crate::record::TrialRecord;
 
 const FORMAT: u32 = 1;
-/// The level at which zstd packs: records are much alike.
+/// The zstd compression level. A low level is enough, because records are very similar.
 const LEVEL: i32 = 1;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Segment {
     format: u32,
     pub trials: Vec<TrialRecord>,
-    /// The trials with a run folder in the share.
+    /// The IDs of the trials whose run directory is in the share.
     #[serde(default)]
     pub stored: BTreeSet<String>,
 }
@@ -31,17 +31,17 @@ impl Default for Segment {
 }
 
 impl Segment {
-    /// Packed JSON.
+    /// Serializes the segment as compressed JSON.
     pub fn to_bytes(&self) -> anyhow::Result<Vec<u8>> {
         Ok(zstd::encode_all(&*serde_json::to_vec(self)?, LEVEL)?)
     }
 
     pub fn read(bytes: &[u8]) -> anyhow::Result<Segment> {
-        let text = zstd::decode_all(bytes).context("it is damaged")?;
-        let segment: Segment = serde_json::from_slice(&text).context("it is damaged")?;
+        let text = zstd::decode_all(bytes).context("the trial records are corrupt")?;
+        let segment: Segment = serde_json::from_slice(&text).context("the trial records are corrupt")?;
         ensure!(
             segment.format <= FORMAT,
-            "it has format {}, this keyquake knows up to {FORMAT}",
+            "unsupported format {} (this version of keyquake supports up to {FORMAT})",
             segment.format
         );
         Ok(segment)
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_are_read_back_and_damage_is_told() {
+    fn round_trips_and_reports_corruption() {
         let mut segment = Segment::default();
         segment.trials.push(TrialRecord {
             id: "1".to_owned(),
@@ -64,6 +64,6 @@ mod tests {
         let read = Segment::read(&bytes).unwrap();
         assert_eq!((read.trials[0].id.as_str(), read.stored.len()), ("1", 1));
         let error = Segment::read(&bytes[..bytes.len() / 2]).unwrap_err();
-        assert_eq!(error.to_string(), "it is damaged");
+        assert_eq!(error.to_string(), "the trial records are corrupt");
     }
 }

@@ -1,4 +1,5 @@
-//! What all trials of a command share: a work folder, the network, a token that stops them, and the line that shows them.
+//! The state that all trials of a command share: a work directory, the network, a stop token and the progress
+//! display.
 
 use std::path::Path;
 
@@ -18,7 +19,7 @@ pub struct TrialSetup {
 }
 
 impl TrialSetup {
-    /// Takes the work folder `name` below the results for the command `command`. No thread may have been started.
+    /// Locks the work directory `name` within `results` for `command`. Call this before starting any thread.
     pub fn open(
         results: &Path,
         (name, command): (&str, &str),
@@ -40,8 +41,8 @@ impl TrialSetup {
         })
     }
 
-    /// Lets this process mount disks, if trials need them, and makes Ctrl-C end the trials: `then` is printed. Threads
-    /// may be started afterwards.
+    /// Enters a mount namespace if the trials mount disks, and installs a Ctrl-C handler that prints `then` and stops
+    /// the trials. Threads may be started afterwards.
     pub fn begin(&mut self, mounts_disks: bool, then: &'static str) -> anyhow::Result<()> {
         if mounts_disks {
             enter_own_mounts()?;

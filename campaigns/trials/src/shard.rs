@@ -1,4 +1,4 @@
-//! One of the parts that the trials of a job are split into.
+//! A shard, which is one of the parts into which the trials of a job are split.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,32 +7,32 @@ use anyhow::{Context, ensure};
 use keyquake_findings::stable_hash;
 use serde::{Deserialize, Serialize};
 
-/// `3/20`: the third of 20.
+/// A shard, written as `3/20` for the third of 20.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Shard {
-    /// From 1 to `total`.
+    /// The shard's number, from 1 to `total`.
     number: u32,
     total: u32,
 }
 
 impl Shard {
-    /// All trials.
+    /// The single shard that has all trials.
     pub const WHOLE: Shard = Shard {
         number: 1,
         total: 1,
     };
 
-    /// Number 0 is the same shard as the last one: numbers that begin at 0 and those that begin at 1 both give `total`
-    /// shards.
+    /// Creates a shard. Number 0 is an alias for the last shard, so that 0-based and 1-based numbering both cover all
+    /// `total` shards.
     ///
     /// # Errors
-    /// When there is no such shard.
+    /// If there is no such shard.
     pub fn new(number: u32, total: u32) -> anyhow::Result<Shard> {
-        ensure!(total > 0, "there are no shards of 0: the first one is 1/1");
+        ensure!(total > 0, "the number of shards must be at least 1, as in 1/1");
         ensure!(
             number <= total,
-            "{number} is more than the number of shards, {total}: they are counted from 1 to {total}, or from 0"
+            "{number} is more than the number of shards ({total}); shards are numbered from 1 to {total}, or from 0"
         );
         let number = if number == 0 { total } else { number };
         Ok(Shard { number, total })
@@ -50,7 +50,7 @@ impl Shard {
         self.total == 1
     }
 
-    /// The seed of this shard's random choices, where the job has this one.
+    /// Derives this shard's RNG seed from the job's seed.
     pub fn seed(self, of_job: u64) -> u64 {
         match self.is_whole() {
             true => of_job,
@@ -58,7 +58,7 @@ impl Shard {
         }
     }
 
-    /// Whether a thing with this hash is left to this shard: each is left to one of them.
+    /// Returns whether an item with this hash is assigned to this shard. Each item is assigned to exactly one shard.
     pub fn owns(self, hash: u64) -> bool {
         hash % u64::from(self.total) == u64::from(self.number - 1)
     }
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_from_0_and_from_1_both_name_every_shard() {
+    fn zero_and_one_based_numbers_cover_all_shards() {
         let all = |numbers: std::ops::Range<u32>| -> BTreeSet<Shard> {
             let shards = numbers.map(|number| format!("{number}/20").parse().unwrap());
             shards.collect()
@@ -117,10 +117,10 @@ mod tests {
     }
 
     #[test]
-    fn a_shard_that_does_not_exist_is_refused_in_words() {
+    fn rejects_invalid_shards() {
         for (text, why) in [
             ("21/20", "more than the number of shards"),
-            ("0/0", "no shards of 0"),
+            ("0/0", "must be at least 1"),
             ("3", "write 3/20"),
             ("-1/20", "write 3/20"),
             ("a/b", "write 3/20"),

@@ -1,8 +1,8 @@
-//! A trial in a few words, by what disturbs its cluster.
+//! Builds a short title for a trial from its faults.
 
 use crate::Features;
 
-/// `kill, partition-one, operator`, from the features of a plan.
+/// Returns a title such as `kill, partition-one, operator` from the features of a plan.
 pub fn title(features: &Features) -> String {
     let faults = features.iter();
     let faults = faults.filter_map(|feature| feature.strip_prefix("fault "));

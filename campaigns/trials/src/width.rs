@@ -1,4 +1,4 @@
-//! The number of trials side by side: a fixed one, or as many as the machine bears.
+//! The number of concurrent trials, which is either fixed or adapts to the host's load.
 
 use std::fs;
 use std::ops::RangeInclusive;
@@ -6,29 +6,30 @@ use std::time::{Duration, Instant};
 
 use super::own_limits::{OwnGroups, ProcessorQuota};
 
-/// With more clusters, shared disks and the kernel are the limit, and not the processors.
+/// The maximum adaptive width. With more clusters, the shared disks and the kernel become the bottleneck instead of
+/// the CPUs.
 const MOST: usize = 16;
-/// Trials for each processor where the width is fixed: clusters mostly wait.
-const FOR_EACH_PROCESSOR: usize = 3;
-/// Above this load of the processors, repeating late trials costs more than one trial more brings.
+/// The default number of trials per CPU for a fixed width. Clusters spend most of their time waiting.
+const TRIALS_PER_CPU: usize = 3;
+/// Above this CPU utilization, repeating delayed trials costs more than an additional trial gains.
 const TOO_BUSY: f64 = 0.97;
-/// Below this load of the processors, another trial is added.
-const ROOM: f64 = 0.88;
-/// Part of the memory that stays free.
+/// Below this CPU utilization, the width grows by one.
+const NOT_BUSY: f64 = 0.88;
+/// The fraction of memory that must stay free.
 const FREE_MEMORY: f64 = 0.25;
-/// Memory that the nodes and clients of a trial take, in bytes.
+/// The memory that the nodes and clients of one trial use, in bytes.
 const MEMORY_OF_TRIAL: u64 = 256 << 20;
-/// Time between two measurements; shorter ones vary too much.
-const LOOK: Duration = Duration::from_secs(20);
+/// The interval between load measurements. Shorter intervals are too noisy.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(20);
 
-/// The number of trials side by side.
+/// The number of concurrent trials.
 pub struct Width {
     pub now: usize,
-    /// `None` for a fixed number.
+    /// `None` if the width is fixed.
     load: Option<Load>,
 }
 
-/// A measurement of the machine, to compare the next one with.
+/// The previous sample of the host's load.
 struct Load {
     since: Instant,
     processors: ProcessorTimes,
@@ -36,7 +37,7 @@ struct Load {
     quotas: Vec<ProcessorQuota>,
 }
 
-/// Ticks of the processors that this process may use, since the machine was started.
+/// The ticks since boot of the CPUs that this process may use.
 #[derive(Clone, Copy, Default)]
 struct ProcessorTimes {
     busy: u64,
@@ -44,7 +45,7 @@ struct ProcessorTimes {
 }
 
 impl Width {
-    /// Begins with one trial for each processor that this process may use, or fewer if its memory is too small.
+    /// Returns an adaptive width. It starts at one trial per available CPU, or fewer if memory is limited.
     pub fn measured() -> Width {
         let processors = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         let groups = OwnGroups::find();
@@ -65,31 +66,31 @@ impl Width {
         }
     }
 
-    /// The number that was asked for, or three trials for each processor.
+    /// Returns a fixed width, which is `given` or else three trials per CPU.
     pub fn fixed(given: Option<u32>) -> Width {
-        let usual = || Width::measured().now * FOR_EACH_PROCESSOR;
+        let usual = || Width::measured().now * TRIALS_PER_CPU;
         Width {
             now: given.map_or_else(usual, |number| number as usize),
             load: None,
         }
     }
 
-    /// Whether only one trial was asked for at a time.
+    /// Returns whether the width is fixed at one trial.
     pub fn is_one(&self) -> bool {
         self.load.is_none() && self.now == 1
     }
 
-    /// Measures the machine's load, and changes the number by one at most.
+    /// Measures the host's load, and changes the width by at most one.
     pub fn adapt(&mut self) {
         let Some(before) = &mut self.load else {
             return;
         };
-        if before.since.elapsed() < LOOK {
+        if before.since.elapsed() < SAMPLE_INTERVAL {
             return;
         }
         let (processors, quotas) = (ProcessorTimes::read(), before.groups.quotas());
         let elapsed = before.since.elapsed();
-        // This process may be at its limit on an idle machine, or far from it on a busy one.
+        // This process may be at its cgroup quota on an idle host, or far below it on a busy host.
         let of_quotas = quotas
             .iter()
             .filter_map(|quota| quota.busy_since(&before.quotas, elapsed));
@@ -102,24 +103,24 @@ impl Width {
     }
 }
 
-/// The next number; `busy` is the busy part of the processors' time, `free_memory` the free part of the memory.
+/// Returns the next width. `busy` is the CPU utilization and `free_memory` the fraction of free memory.
 fn next(now: usize, busy: f64, free_memory: f64) -> usize {
     match (busy, free_memory) {
         _ if busy > TOO_BUSY || free_memory < FREE_MEMORY => now.saturating_sub(1).max(1),
-        _ if busy < ROOM && free_memory > 2.0 * FREE_MEMORY => (now + 1).min(MOST),
+        _ if busy < NOT_BUSY && free_memory > 2.0 * FREE_MEMORY => (now + 1).min(MOST),
         _ => now,
     }
 }
 
 impl ProcessorTimes {
-    /// Zero if the kernel has no such file: then memory alone limits the number of trials.
+    /// Reads `/proc/stat`. If it is missing, returns zeros, and only memory limits the number of trials.
     fn read() -> ProcessorTimes {
         let text = fs::read_to_string("/proc/stat").unwrap_or_default();
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
         ProcessorTimes::parse(&text, &allowed_processors(&status))
     }
 
-    /// The sum over these processors, from the lines of `/proc/stat`.
+    /// Sums the lines of `/proc/stat` for the `allowed` CPUs.
     fn parse(stat: &str, allowed: &[RangeInclusive<usize>]) -> ProcessorTimes {
         let mut sum = ProcessorTimes::default();
         for line in stat.lines() {
@@ -129,7 +130,7 @@ impl ProcessorTimes {
             if !number.is_some_and(|number| allowed.iter().any(|range| range.contains(&number))) {
                 continue;
             }
-            // user nice system idle iowait irq softirq steal
+            // The columns are user, nice, system, idle, iowait, irq, softirq and steal.
             let times: Vec<u64> = words.take(8).filter_map(|time| time.parse().ok()).collect();
             let all: u64 = times.iter().sum();
             let idle: u64 = times.iter().skip(3).take(2).sum();
@@ -145,7 +146,8 @@ impl ProcessorTimes {
     }
 }
 
-/// The processors that a process may use, as its `/proc/self/status` has them: "0-3,7". Batch systems give each job some.
+/// Parses the CPUs that a process may use, such as "0-3,7", from its `/proc/self/status`. Batch systems restrict each
+/// job to a subset of the CPUs.
 fn allowed_processors(status: &str) -> Vec<RangeInclusive<usize>> {
     let mut lines = status.lines();
     let list = lines.find_map(|line| line.strip_prefix("Cpus_allowed_list:"));
@@ -157,7 +159,7 @@ fn allowed_processors(status: &str) -> Vec<RangeInclusive<usize>> {
     ranges.collect()
 }
 
-/// The free part of the machine's memory.
+/// Returns the fraction of the host's memory that is available.
 fn free_memory() -> Option<f64> {
     let text = fs::read_to_string("/proc/meminfo").ok()?;
     let number = |name: &str| -> Option<f64> {
@@ -172,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_grows_while_there_is_room_and_gives_way_where_there_is_none() {
+    fn width_adapts_to_cpu_and_memory() {
         assert_eq!(next(2, 0.3, 0.9), 3);
         assert_eq!(next(2, 0.9, 0.9), 2);
         assert_eq!(next(2, 0.98, 0.9), 1);
@@ -183,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn only_processors_that_this_process_may_use_count() {
+    fn counts_only_allowed_cpus() {
         let stat = "cpu  9 9 9 9 9 9 9 9 9 9\n\
                     cpu0 10 0 0 90 0 0 0 0 0 0\n\
                     cpu1 50 0 0 50 0 0 0 0 0 0\n\
@@ -199,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn this_machine_says_how_busy_it_is() {
+    fn reads_the_load_of_this_host() {
         let before = ProcessorTimes::default();
         let busy = ProcessorTimes::read().busy_since(before);
         assert!(busy > 0.0 && busy <= 1.0, "{busy}");

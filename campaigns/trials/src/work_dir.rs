@@ -1,4 +1,5 @@
-//! Where the folders of running trials are: below the results, locked for one command at a time.
+//! The work directory of running trials. It is inside the results directory, and only one command can lock it at a
+//! time.
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
@@ -12,27 +13,27 @@ use nix::fcntl::{Flock, FlockArg};
 
 use super::progress::{note, warn};
 
-/// The ledger in a work folder.
+/// The file name of the ledger in a work directory.
 const LEDGER: &str = "ledger.redb";
 
-/// A locked work folder.
+/// A locked work directory.
 pub struct WorkDir {
     root: PathBuf,
     _lock: Flock<File>,
 }
 
 impl WorkDir {
-    /// Locks the folder `name` below the results for `command`, and clears away what a killed process left.
+    /// Locks the directory `name` within `results` for `command`, and cleans up after any killed process.
     pub fn open(results: &Path, name: &str, command: &str) -> anyhow::Result<WorkDir> {
         let root = results.join(name);
-        let failed = || format!("failed to make {}", root.display());
+        let failed = || format!("failed to create {}", root.display());
         fs::create_dir_all(&root).with_context(failed)?;
         let root = root.canonicalize().with_context(failed)?;
         let file = File::create(root.join("lock")).with_context(failed)?;
         let lock = Flock::lock(file, FlockArg::LockExclusiveNonblock);
         let lock = lock.map_err(|(_, error)| match error {
             Errno::EWOULDBLOCK => anyhow!(
-                "another {command} is under way in {}; wait for it, or give another --results",
+                "another {command} is running in {}; wait for it to finish, or use a different --results",
                 root.display()
             ),
             error => anyhow!("failed to lock {}: {error}", root.display()),
@@ -50,39 +51,39 @@ impl WorkDir {
         self.root.join(LEDGER)
     }
 
-    /// The results folder of running trials.
+    /// Returns the results directory for running trials.
     pub fn results(&self) -> PathBuf {
         self.root.join("now")
     }
 
-    /// Clears away at the end. The next call does it again, so what can't be removed costs no result.
+    /// Cleans up at the end of a command. A failure is only a warning, because the next invocation cleans up again.
     pub fn end(&self) {
         if let Err(error) = self.clear() {
             warn(with_causes(&error));
         }
     }
 
-    /// Undoes and removes the leftovers of running trials.
+    /// Heals the faults of leftover trials, and deletes their files.
     fn clear(&self) -> anyhow::Result<()> {
         let results = self.results();
         heal_dead_runs(&results)?;
         remove(&results)?;
-        fs::create_dir(&results).with_context(|| format!("failed to make {}", results.display()))
+        fs::create_dir(&results).with_context(|| format!("failed to create {}", results.display()))
     }
 }
 
-/// The ledger in the work folder `name`, which may be in use or missing.
+/// Returns the path of the ledger in the work directory `name`. The ledger may be in use or missing.
 pub fn ledger_below(results: &Path, name: &str) -> PathBuf {
     results.join(name).join(LEDGER)
 }
 
-/// Moves a run that has ended to the results, and gives its new folder.
+/// Moves a finished run to the results directory, and returns its new location.
 pub fn keep(run: &Path, results: &Path) -> anyhow::Result<RunFolder> {
     let stored = Runs::at(results).take(run);
     stored.with_context(|| format!("failed to store a run in {}", results.display()))
 }
 
-/// Undoes what dead runs with these results left, and prints it.
+/// Heals what dead runs in this results directory left behind, and prints a report.
 pub fn heal_dead_runs(results: &Path) -> anyhow::Result<()> {
     let report = keyquake_runner::heal(results)?;
     if !report.is_empty() {
@@ -91,7 +92,7 @@ pub fn heal_dead_runs(results: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Removes a folder, if there is one.
+/// Deletes a directory if it exists.
 pub fn remove(folder: &Path) -> anyhow::Result<()> {
     match fs::remove_dir_all(folder) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
