@@ -1,4 +1,4 @@
-//! The commands that make many runs, without their options.
+//! The commands that execute many runs, without their command-line parsing.
 //!
 //! [`campaign`], [`gate`], [`repeat`], [`matrix`] and [`crash_points`] each provide a queue of trials for
 //! `keyquake-trials`. [`findings`] tracks findings across trials, and [`share`] distributes a job over several hosts.

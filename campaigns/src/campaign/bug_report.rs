@@ -1,4 +1,4 @@
-//! A finding as a bug report that the store's maintainers can work with.
+//! Renders a finding as a bug report for the store's maintainers.
 
 use std::fmt::Write;
 use std::fs;
@@ -11,14 +11,15 @@ use super::page::minute;
 use crate::findings::evidence::{evidence, observed};
 use crate::findings::tracked::TrackedFinding;
 
-/// Lines of a log before the quoted one. Of lines with the same words only the last one counts.
+/// The number of log lines to show before the quoted line. Of several lines with the same template, only the last is
+/// shown.
 const BEFORE: usize = 12;
-/// Lines of the stack trace after a crash.
+/// The number of stack trace lines to show after a crash.
 const TRACE: usize = 16;
-/// Letters of a line: stores put whole stack traces into one.
+/// The maximum number of characters per line. Some stores log an entire stack trace on one line.
 const LINE: usize = 400;
 
-/// Parts of the run that can't be read are left out.
+/// Returns the bug report as Markdown. Parts of the run that cannot be read are omitted.
 pub fn markdown(finding: &TrackedFinding, run: &RunFolder) -> String {
     let sighting = &finding.sighting;
     let mut text = format!("# {}\n\n", finding.title);
@@ -34,14 +35,14 @@ pub fn markdown(finding: &TrackedFinding, run: &RunFolder) -> String {
         let _ = writeln!(text, "**The store's log**\n\n```text\n{log}\n```\n");
     }
     if let Some(circumstances) = finding.only_seen() {
-        let _ = writeln!(text, "Seen only {circumstances}.\n");
+        let _ = writeln!(text, "Observed only {circumstances}.\n");
     }
     if let Some(common) = finding.in_common() {
         let _ = writeln!(text, "{common}.\n");
     }
     let _ = writeln!(
         text,
-        "Seen in {} ({:.1} % of those on this store), from {} to {}.\n",
+        "Occurred in {} ({:.1} % of all trials on this store), between {} and {}.\n",
         counted(finding.trials.len() as u64, "trial"),
         finding.rate * 100.0,
         minute(finding.first),
@@ -62,13 +63,14 @@ pub fn markdown(finding: &TrackedFinding, run: &RunFolder) -> String {
         let id = run.id();
         let _ = writeln!(
             text,
-            "\nA picture of it is in the `report.html` of run {id}."
+            "\nSee `report.html` of run {id} for a diagram."
         );
     }
     without_paths(&text, run.id())
 }
 
-/// Leaves out where files are on this machine: those of the run get their path in its folder, others their name alone.
+/// Removes host-specific paths. A file of the run gets its path within the run directory, and any other file only its
+/// name.
 fn without_paths(text: &str, run: &str) -> String {
     let is_between = |letter: char| letter.is_whitespace() || "\"'`=(),;<>[]".contains(letter);
     let mut short = String::with_capacity(text.len());
@@ -76,7 +78,7 @@ fn without_paths(text: &str, run: &str) -> String {
         let own = word.rsplit_once(&format!("{run}/"));
         let is_here = |word: &str| {
             let path = word.trim_end_matches(is_between);
-            // A position may follow: `raft.go:12`.
+            // The path may be followed by a line number, as in `raft.go:12`.
             let path = path.split(':').next().unwrap_or_default();
             path.starts_with('/') && path[1..].contains('/') && Path::new(path).exists()
         };
@@ -89,7 +91,7 @@ fn without_paths(text: &str, run: &str) -> String {
     short
 }
 
-/// The log up to the quoted line, if one has it, and has more.
+/// Returns the log excerpt that leads up to the line `said`, or `None` if no log has that line with any context.
 fn log(run: &RunFolder, said: &str) -> Option<String> {
     let logs = fs::read_dir(run.logs()).into_iter().flatten().flatten();
     let mut found = logs.filter_map(|entry| lines_before(&entry.path(), said));
@@ -127,14 +129,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_path_of_this_host_is_left() {
+    fn strips_host_paths() {
         let text = "panic at /proc/self/status:12 (\"/x/runs/.campaign/now/R-1/nodes/n1/wal\"), GET /v1/keys/3";
         let short = "panic at status:12 (\"nodes/n1/wal\"), GET /v1/keys/3";
         assert_eq!(without_paths(text, "R-1"), short);
     }
 
     #[test]
-    fn what_a_log_repeats_is_quoted_once() {
+    fn quotes_repeated_log_lines_once() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("n1.log");
         let retries = (0..50).map(|at| format!("  {at}.0 err retrying to reach n2\n"));

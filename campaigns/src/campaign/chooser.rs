@@ -1,4 +1,4 @@
-//! Chooses the next trial: of many random plans the one that adds most to the coverage.
+//! Chooses the next trial by generating random plans and picking the one that adds the most coverage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,39 +15,39 @@ use toml::{Table, Value};
 use super::file::CampaignFile;
 use super::named::{Named, NamedKind};
 
-/// Random plans from which each trial is chosen.
+/// The number of random plans from which each trial is chosen.
 const CANDIDATES: usize = 20;
-/// Random plans that show which combinations are possible.
+/// The number of random plans that are sampled to estimate which combinations are possible.
 const SAMPLES: usize = 400;
 
-/// One random choice from the file.
+/// One random combination of the values in the campaign file.
 struct Choice {
     shape: PlanOptions,
-    /// The trigger of a fault in place of its time.
+    /// A trigger that replaces the start time of a fault.
     when: Option<Table>,
-    /// The chosen words of the file.
+    /// The values that were picked from the file.
     named: BTreeSet<Named>,
 }
 
-/// A plan with the words of the file that it was drawn for.
+/// A generated plan, and the values of the campaign file that it was generated from.
 pub struct DrawnPlan {
     pub plan: Plan,
     pub named: BTreeSet<Named>,
 }
 
-/// Draws plans as a campaign file shapes them.
+/// Generates plans from the values in a campaign file.
 pub struct Chooser<'a> {
     file: &'a CampaignFile,
     programs: &'a Programs,
     machine: Machine<'a>,
     dice: Dice,
     shard: Shard,
-    /// Counts the trials of all shards: seeded bugs take turns.
+    /// A counter over the trials of all shards, which selects the seeded bugs round-robin.
     turn: usize,
 }
 
 impl<'a> Chooser<'a> {
-    /// The same seed draws the same plans, and other ones for each shard.
+    /// Creates a chooser. A seed always generates the same plans, and different plans for each shard.
     pub fn new(
         file: &'a CampaignFile,
         programs: &'a Programs,
@@ -65,7 +65,8 @@ impl<'a> Chooser<'a> {
         }
     }
 
-    /// Adds all possible combinations to the coverage. Fails if a word of the file can be in no trial.
+    /// Samples random plans and marks their combinations as possible in `coverage`. Fails if a value in the file
+    /// cannot be used in any trial.
     pub fn survey(&mut self, coverage: &mut Coverage) -> anyhow::Result<()> {
         let mut used = BTreeSet::new();
         let mut refused = None;
@@ -84,22 +85,23 @@ impl<'a> Chooser<'a> {
             return Ok(());
         };
         match named.into_iter().find(|one| !used.contains(one)) {
-            Some(one) => Err(error.context(format!("no trial can have `{}`", one.word.trim_end()))),
+            Some(one) => Err(error.context(format!("`{}` cannot be used in any trial", one.word.trim_end()))),
             None => Ok(()),
         }
     }
 
-    /// The next plan. Half of the plans are drawn without the features to `avoid`, if possible.
+    /// Returns the next plan. Half of the plans omit the features in `avoid`, if possible.
     pub fn next(&mut self, coverage: &mut Coverage, avoid: &Features) -> anyhow::Result<DrawnPlan> {
         let mut best: Option<((bool, f64), DrawnPlan)> = None;
         let mut refused = None;
         self.turn += self.shard.total() as usize;
-        // Drawn before the candidates: plans with an operator combine more, so one without would never be the best.
+        // Decide this before generating candidates. Plans with an operator cover more combinations, so a plan without
+        // one would never win.
         let operates = !self.dice.once_in(4);
         let avoids = !avoid.is_empty() && self.dice.once_in(2);
         let tried = coverage.outcomes();
         for candidate in 0..SAMPLES {
-            // Where few words of the file fit together, all of the first candidates may be impossible.
+            // If few of the file's values are compatible, all of the first candidates may be invalid.
             if candidate >= CANDIDATES && best.is_some() {
                 break;
             }
@@ -119,8 +121,8 @@ impl<'a> Chooser<'a> {
         }
         match (best, refused) {
             (Some((_, plan)), _) => Ok(plan),
-            (None, Some(error)) => Err(error.context("no trial can be drawn")),
-            (None, None) => anyhow::bail!("no trial can be drawn"),
+            (None, Some(error)) => Err(error.context("failed to generate a trial")),
+            (None, None) => anyhow::bail!("failed to generate a trial"),
         }
     }
 
@@ -129,13 +131,14 @@ impl<'a> Chooser<'a> {
         if let Some(when) = &choice.when {
             plan = triggered(&plan, when)?;
         }
-        // A fault that one trial has no time for is tried by another one.
+        // If a fault does not fit into this trial, a later trial covers it.
         plan.untried.clear();
-        plan.check().context("the plan can't be run")?;
+        plan.check().context("the generated plan is invalid")?;
         Ok(plan)
     }
 
-    /// Takes one value of each kind from the file; with an operator, if `operates` and the file has one.
+    /// Picks a random value of each kind from the file. Includes the operator if `operates` is set and the file lists
+    /// it.
     fn choice(&mut self, operates: bool) -> Choice {
         let combine = &self.file.combine;
         let release = pick(&mut self.dice, &combine.release);
@@ -149,14 +152,14 @@ impl<'a> Chooser<'a> {
         faults.extend(operator.into_iter().filter(|_| operates));
         let workload = some(&mut self.dice, &combine.workload, 4);
         let encryption = pick(&mut self.dice, &combine.encryption);
-        // An operator's steps have their own triggers.
+        // Operator steps have their own triggers.
         let when = pick(&mut self.dice, &combine.when);
         let when = when.filter(|_| !operates && self.dice.once_in(2));
         let split = |words: Option<&String>| -> Vec<String> {
             let words = words.iter().flat_map(|words| words.split(','));
             words.map(str::to_owned).collect()
         };
-        // A file without groups uses no dice for them, so that its seeds draw the same plans.
+        // Do not advance the RNG if the file has no `groups`, so that its seeds keep generating the same plans.
         let groups = (!combine.groups.is_empty()).then(|| pick(&mut self.dice, &combine.groups));
         let groups = groups.flatten();
         let leaders = groups.filter(|groups| *groups > 1);
@@ -205,7 +208,7 @@ impl<'a> Chooser<'a> {
     }
 }
 
-/// Gives the first held fault a trigger in place of its time.
+/// Replaces the start time of the first fault that has a duration with the trigger `when`.
 fn triggered(plan: &Plan, when: &Table) -> anyhow::Result<Plan> {
     let mut text: Table = plan.to_toml()?.parse()?;
     let faults = text.get_mut("faults").and_then(Value::as_array_mut);
@@ -222,7 +225,7 @@ fn pick<T: Clone>(dice: &mut Dice, all: &[T]) -> Option<T> {
     all.get(dice.below(all.len() as u64) as usize).cloned()
 }
 
-/// One to `most` random elements.
+/// Returns between one and `most` random elements.
 fn some(dice: &mut Dice, all: &[String], most: u64) -> Vec<String> {
     let mut taken = dice.shuffled(all);
     taken.truncate(1 + dice.below(most) as usize);

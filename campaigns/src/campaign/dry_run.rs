@@ -1,4 +1,4 @@
-//! What a campaign or gate would run, and what that takes, without running it.
+//! Describes the trials and resource needs of a campaign or gate without running it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,14 +21,14 @@ use crate::findings::store::{self, of_system};
 
 #[derive(Debug, Serialize)]
 pub struct DryRun {
-    /// The trials that are known before the first one, in their order.
+    /// The trials that are known in advance, in execution order.
     pub trials: Vec<PlannedTrial>,
-    /// About so many random trials come beside them.
+    /// The estimated number of additional random trials.
     pub random: usize,
-    /// The words of the file that random trials are drawn from, by kind.
+    /// The values from which random trials are generated, by kind.
     pub drawn_from: BTreeMap<String, Vec<String>>,
     pub side_by_side: usize,
-    /// How long all of it takes, about.
+    /// The estimated total duration in seconds.
     pub takes_s: u64,
     pub disk: DiskUse,
     pub missing: Vec<MissingNeed>,
@@ -37,21 +37,21 @@ pub struct DryRun {
 #[derive(Debug, Serialize)]
 pub struct PlannedTrial {
     pub name: String,
-    /// How long its clients work.
+    /// The duration of the workloads in seconds.
     pub time_s: u64,
-    /// What disturbs its cluster.
+    /// A summary of the trial's faults.
     pub what: String,
-    /// It comes once in so many trials.
+    /// The trial runs once every this many trials.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub every: Option<usize>,
 }
 
-/// Bytes on the disk.
+/// Disk usage in bytes.
 #[derive(Debug, Serialize)]
 pub struct DiskUse {
-    /// The mean of the stored trials on the same store; `None` without any.
+    /// The mean size of the stored trials on the same store, or `None` if there are none.
     pub of_trial: Option<u64>,
-    /// More is removed again.
+    /// The storage limit. Data above it is deleted.
     pub keep: u64,
     pub free: Option<u64>,
 }
@@ -73,7 +73,7 @@ impl DiskUse {
         let sizes = of_system(trials.iter(), file.system).filter_map(|trial| trial.data_bytes);
         let sizes: Vec<u64> = sizes.collect();
         let mean = sizes.iter().sum::<u64>().checked_div(sizes.len() as u64);
-        // A folder that no run has made has a parent.
+        // The results directory may not exist yet, so use its nearest existing ancestor.
         let disk = results.ancestors().find_map(|path| {
             let path = if path.as_os_str().is_empty() {
                 Path::new(".")
@@ -90,7 +90,7 @@ impl DiskUse {
     }
 }
 
-/// The words that random trials are drawn from, by kind.
+/// Returns the values from which random trials are generated, by kind.
 pub fn drawn_from(file: &CampaignFile) -> BTreeMap<String, Vec<String>> {
     let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for named in Untried::drawn(file).all() {
@@ -98,7 +98,7 @@ pub fn drawn_from(file: &CampaignFile) -> BTreeMap<String, Vec<String>> {
         all.entry(kind).or_default().push(named.word.clone());
     }
     let unnamed = match file.combine.faults.as_slice() {
-        [] => "all that this machine allows",
+        [] => "all that this host supports",
         _ => NONE,
     };
     let faults = all.entry("fault".to_owned());
@@ -106,7 +106,7 @@ pub fn drawn_from(file: &CampaignFile) -> BTreeMap<String, Vec<String>> {
     all
 }
 
-/// The number of trials of this length that fit into a time.
+/// Returns how many trials of duration `one` fit into `time`.
 pub fn fitting(time: Duration, one: Duration, side_by_side: usize) -> usize {
     let in_a_row = time.as_secs() / (one + AROUND).as_secs().max(1);
     in_a_row as usize * side_by_side
@@ -131,11 +131,11 @@ impl fmt::Display for DryRun {
                 one.name, one.time_s, one.what
             )?;
             match one.every {
-                Some(every) => writeln!(f, "; once in {every} trials")?,
+                Some(every) => writeln!(f, "; once every {every} trials")?,
                 None => writeln!(f)?,
             }
         }
-        writeln!(f, "random trials are drawn from")?;
+        writeln!(f, "random trials are generated from")?;
         for (kind, words) in &self.drawn_from {
             writeln!(f, "  {kind:<10}  {}", words.join(", "))?;
         }
@@ -145,19 +145,19 @@ impl fmt::Display for DryRun {
             free,
         } = &self.disk;
         let needed = of_trial.map(|one| (one * all as u64).min(*keep));
-        let needed = needed.map_or("not known before the first trial".to_owned(), |needed| {
+        let needed = needed.map_or("unknown until a trial has run".to_owned(), |needed| {
             format!("about {}", size(needed))
         });
-        let free = free.map_or(String::new(), |free| format!(", {} are free", size(free)));
+        let free = free.map_or(String::new(), |free| format!(", {} free", size(free)));
         writeln!(
             f,
-            "disk space: {needed}; {} are kept at most{free}",
+            "disk space: {needed}; limit {}{free}",
             size(*keep)
         )?;
         for MissingNeed { what, why } in &self.missing {
             writeln!(
                 f,
-                "can't be had on this machine: {}: {why}",
+                "unavailable on this host: {}: {why}",
                 what.join(", ")
             )?;
         }

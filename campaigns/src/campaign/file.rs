@@ -1,4 +1,4 @@
-//! The campaign file: the store, and what is combined.
+//! The campaign file, which specifies the store and the values that trials combine.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,18 +12,18 @@ use serde::{Deserialize, Deserializer, de};
 use toml::Table;
 
 const FORMAT: u32 = 1;
-/// The example for stores with releases and keys, which an operator changes.
+/// The example for stores that support a rollout of releases and keys.
 const EXAMPLE: &str = include_str!("example.toml");
 /// The example for all other stores.
 const STORE_EXAMPLE: &str = include_str!("store-example.toml");
 
-/// What `keyquake campaign --example` prints for this store, a name or the path of its file.
+/// Returns the output of `keyquake campaign --example`. `word` is the name of a store or the path of a store file.
 pub fn example(word: &str) -> Result<String, SystemError> {
     for_store(word, EXAMPLE, STORE_EXAMPLE)
 }
 
-/// The first text for a store with releases and keys, which an operator changes, and the second for all other stores.
-/// The file will name the store by this word.
+/// Returns `text` if the store supports a rollout of releases and keys, and `other` if not, with `word` filled in as
+/// the `system`.
 pub fn for_store(word: &str, text: &str, other: &str) -> Result<String, SystemError> {
     let has_rollout = keyquake_systems::system(word.parse()?).has_rollout();
     let text = if has_rollout { text } else { other };
@@ -31,62 +31,63 @@ pub fn for_store(word: &str, text: &str, other: &str) -> Result<String, SystemEr
     Ok(text.replacen("\"{system}\"", &quoted, 1))
 }
 
-/// Missing fields have the defaults of `keyquake run`.
+/// A parsed campaign file. Missing fields have the defaults of `keyquake run`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct CampaignFile {
     pub format: u32,
     #[serde(default = "reference")]
     pub system: SystemName,
-    /// As `--binary` has them; paths from this file's folder.
+    /// The store's binaries, in the syntax of `--binary`. Paths are relative to this file's directory.
     #[serde(default)]
     pub binary: Vec<String>,
-    /// As `--image` has them.
+    /// The store's images, in the syntax of `--image`.
     #[serde(default)]
     pub image: Vec<String>,
     /// How long the workloads of a trial run.
     #[serde(default = "trial_time", deserialize_with = "duration")]
     pub time: Duration,
-    /// Bytes that the data of trials may take.
-    #[serde(default = "room", deserialize_with = "bytes")]
+    /// The storage limit for trial data, in bytes.
+    #[serde(default = "default_keep", deserialize_with = "bytes")]
     pub keep: u64,
-    /// The file of known findings, from this file's folder.
+    /// The file of known findings, relative to this file's directory.
     pub known: Option<PathBuf>,
-    /// A command for a shell in this file's folder: a campaign runs it for each new finding.
+    /// A shell command that a campaign runs in this file's directory for each new finding.
     pub on_new: Option<String>,
-    /// Where the results of many machines meet, as `--share` has it; a folder is named from this file's.
+    /// The share to which shards upload their results, in the syntax of `--share`. A path is relative to this file's
+    /// directory.
     pub share: Option<String>,
-    /// This file's folder.
+    /// The directory that contains this file.
     #[serde(skip)]
     pub folder: PathBuf,
     #[serde(default)]
     pub combine: Combine,
-    /// Plans that are run again and again.
+    /// Fixed plans that run periodically.
     #[serde(default, rename = "plan")]
     pub plans: Vec<FixedPlan>,
     #[serde(default)]
     pub gate: GateRules,
 }
 
-/// What a build must hold to pass `keyquake gate`.
+/// The requirements that a build must meet to pass `keyquake gate`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct GateRules {
-    /// Random trials beside the plans.
+    /// The number of random trials to run in addition to the plans.
     pub random: usize,
-    /// Trials that would not end within this time are not run.
+    /// The time limit. Trials that would not finish within it are not started.
     #[serde(deserialize_with = "duration")]
     pub limit: Duration,
-    /// The file with the speed of the last release, from this file's folder.
+    /// The file with the performance of the last release, relative to this file's directory.
     pub baseline: Option<PathBuf>,
-    /// A build that is slower than the baseline by this factor does not pass.
+    /// A build fails the gate if it is slower than the baseline by this factor.
     pub slower: f64,
-    /// Plans that may be inconclusive; `random` stands for the random trials.
+    /// The plans that are allowed to be inconclusive. The name `random` refers to the random trials.
     pub inconclusive: Vec<PathBuf>,
     /// The previous release, in the form of `binary` and `image`.
     pub previous_binary: Vec<String>,
     pub previous_image: Vec<String>,
-    /// Whether findings that the previous release has too must be accepted.
+    /// Whether findings that also occur in the previous release block the gate, unless they are accepted.
     pub block_pre_existing: bool,
     /// Whether to run the built-in plan that triggers each startup guard.
     pub startup_guards: bool,
@@ -108,24 +109,24 @@ impl Default for GateRules {
     }
 }
 
-/// The choices for each trial.
+/// The values from which each random trial is generated.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Combine {
     pub nodes: Vec<u16>,
-    /// Numbers of Raft groups.
+    /// The possible numbers of Raft groups.
     pub groups: Vec<u16>,
-    /// Where the leaders of several groups are kept.
+    /// The possible placements of leaders, if there are several groups.
     pub leaders: Vec<Leaders>,
     pub release: Vec<String>,
     pub encryption: Vec<Encryption>,
-    /// One to three at a time, and an operator in three of four trials.
+    /// Each trial has one to three of these faults. If the operator is listed, three out of four trials include it.
     pub faults: Vec<String>,
-    /// Triggers that a fault may have in place of a time, as `when` in a plan.
+    /// Triggers that may replace the start time of a fault, in the syntax of a plan's `when`.
     pub when: Vec<Table>,
     /// Calls that the operator never makes.
     pub without: Vec<String>,
-    /// Up to four at a time.
+    /// Each trial runs up to four of these workloads.
     pub workload: Vec<String>,
     /// Operations per second of each workload.
     pub rate: Vec<f64>,
@@ -133,19 +134,19 @@ pub struct Combine {
     pub target: Vec<String>,
     pub runtime: Vec<RuntimeName>,
     pub snapshot_every: Vec<u64>,
-    /// Seeded bugs of the reference store, to see what a campaign finds. Each trial has one entry, which may name
-    /// several with commas.
+    /// Seeded bugs of the reference store, for measuring what a campaign detects. Each trial uses one entry, which
+    /// may be a comma-separated list.
     pub bug: Vec<String>,
 }
 
-/// A plan that is run again and again.
+/// A plan that a campaign runs periodically.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FixedPlan {
-    /// From this file's folder.
+    /// The plan's path, relative to the campaign file's directory.
     pub file: PathBuf,
-    /// The plan runs once in this many trials.
-    #[serde(default = "now_and_then")]
+    /// The plan runs once every this many trials.
+    #[serde(default = "default_interval")]
     pub every: usize,
 }
 
@@ -157,11 +158,11 @@ fn trial_time() -> Duration {
     Duration::from_secs(40)
 }
 
-fn now_and_then() -> usize {
+fn default_interval() -> usize {
     10
 }
 
-fn room() -> u64 {
+fn default_keep() -> u64 {
     20_000_000_000
 }
 
@@ -169,7 +170,7 @@ fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::E
     let text = String::deserialize(deserializer)?;
     let time = humantime::parse_duration(&text);
     time.map_err(|error| {
-        de::Error::custom(format!("{text:?} is no duration ({error}); write \"40s\""))
+        de::Error::custom(format!("invalid duration {text:?} ({error}); expected a value such as \"40s\""))
     })
 }
 
@@ -185,17 +186,17 @@ fn bytes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
         let number: u64 = text.strip_suffix(unit)?.trim_end().parse().ok()?;
         number.checked_mul(*bytes)
     });
-    size.ok_or_else(|| de::Error::custom(format!("{text:?} is no amount of room; write \"20GB\"")))
+    size.ok_or_else(|| de::Error::custom(format!("invalid size {text:?}; expected a value such as \"20GB\"")))
 }
 
 impl CampaignFile {
-    /// Reads a file, and makes its paths relative to the current folder.
+    /// Reads a campaign file, and makes its paths relative to the current directory.
     pub fn read(path: &Path) -> anyhow::Result<CampaignFile> {
         let text = text_file::read(path)
-            .with_context(|| format!("failed to read the campaign {}", path.display()))?;
+            .with_context(|| format!("failed to read the campaign file {}", path.display()))?;
         let folder = path.parent().unwrap_or(Path::new(""));
         let file = in_folder(folder, || CampaignFile::parse(&text)).map(|file| file.within(folder));
-        file.with_context(|| format!("the campaign {} can't be used", path.display()))
+        file.with_context(|| format!("invalid campaign file {}", path.display()))
     }
 
     pub fn parse(text: &str) -> anyhow::Result<CampaignFile> {
@@ -203,17 +204,17 @@ impl CampaignFile {
             toml::from_str(text).map_err(|error| names::unknown_in_file(&error))?;
         ensure!(
             file.format <= FORMAT,
-            "it has format {}, this keyquake knows up to {FORMAT}",
+            "unsupported format {} (this version of keyquake supports up to {FORMAT})",
             file.format
         );
         ensure!(
             file.time >= Duration::from_secs(5),
-            "a trial of {} is too short to judge anything: give it 5s or more",
+            "a trial of {} is too short to check anything; set `time` to 5s or more",
             humantime::format_duration(file.time)
         );
         ensure!(
             file.gate.slower > 1.0,
-            "`slower` is {}: a build that is as fast as the last one must pass, so it has to be above 1",
+            "`slower` is {}, but must be above 1 so that an equally fast build passes",
             file.gate.slower
         );
         for FixedPlan { file, every } in &file.plans {
@@ -227,7 +228,7 @@ impl CampaignFile {
     }
 
     fn within(mut self, folder: &Path) -> CampaignFile {
-        // A folder without a name is the current one.
+        // An empty path means the current directory.
         self.folder = Path::new(".").join(folder);
         for word in self.binary.iter_mut().chain(&mut self.gate.previous_binary) {
             let (release, path) = split_release(word);
@@ -252,7 +253,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_example_is_a_campaign() {
+    fn examples_parse() {
         for system in SystemName::all() {
             let file = CampaignFile::parse(&example(system.as_str()).unwrap()).unwrap();
             assert_eq!((file.system, file.keep), (system, 20_000_000_000));
@@ -261,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_are_from_the_folder_of_the_file() {
+    fn paths_are_relative_to_the_file() {
         let text = "format = 1\nsystem = \"elastickv\"\nbinary = [\"6b=./a\", \"/b\"]\nknown = \"k.toml\"\n\
                     [[plan]]\nfile = \"p.toml\"\nevery = 5\n";
         let file = CampaignFile::parse(text).unwrap().within(Path::new("x"));
@@ -271,11 +272,11 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused_in_words() {
+    fn rejects_invalid_files() {
         for (text, expected) in [
             ("format = 2", "format 2"),
             ("format = 1\ntime = \"1s\"", "too short"),
-            ("format = 1\nkeep = \"20\"", "write \"20GB\""),
+            ("format = 1\nkeep = \"20\"", "such as \"20GB\""),
             (
                 "format = 1\n[combine]\nfault = [\"kill\"]",
                 "did you mean `faults`",

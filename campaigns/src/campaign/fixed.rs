@@ -1,4 +1,4 @@
-//! Plans that a campaign repeats between random trials.
+//! Fixed plans that a campaign runs periodically between random trials.
 
 use std::path::PathBuf;
 
@@ -9,11 +9,11 @@ use keyquake_trials::Shard;
 
 use super::file::CampaignFile;
 
-/// The plans of a campaign, with their turns.
+/// The fixed plans of a campaign, and their schedule.
 pub struct FixedTrials {
     pub all: Vec<FixedTrial>,
     pub shard: Shard,
-    /// Trials of this shard that were begun.
+    /// The number of trials that this shard has started.
     pub begun: u32,
 }
 
@@ -21,18 +21,18 @@ pub struct FixedTrial {
     pub plan: Plan,
     pub file: PathBuf,
     pub every: usize,
-    /// Trials of all shards that were begun since the plan's last one.
+    /// The number of trials that all shards have started since this plan last ran.
     since: usize,
 }
 
-/// The plans of a campaign file, which come before the first random trial.
+/// Reads the fixed plans of a campaign file. They are due before the first random trial.
 pub fn fixed_trials(file: &CampaignFile) -> anyhow::Result<Vec<FixedTrial>> {
     let mut trials = Vec::new();
     for fixed in &file.plans {
         let plan = Plan::read(&fixed.file)?;
         ensure!(
             plan.cluster.system == file.system,
-            "the plan {} is for {}, and the campaign for {}",
+            "the plan {} is for {}, but the campaign is for {}",
             fixed.file.display(),
             plan.cluster.system,
             file.system
@@ -48,8 +48,10 @@ pub fn fixed_trials(file: &CampaignFile) -> anyhow::Result<Vec<FixedTrial>> {
 }
 
 impl FixedTrials {
-    /// The plan of the next trial, if one is due. Called once for each trial. Shards take turns without speaking to each
-    /// other: each knows what is due for all of them, and takes a place that changes from round to round.
+    /// Returns the fixed plan for the next trial, if one is due. Call this once per trial.
+    ///
+    /// Shards take turns without communicating. Each shard computes the schedule for all shards, and takes a slot
+    /// that changes from round to round.
     pub fn due(&mut self) -> Option<&FixedTrial> {
         let shards = self.shard.total();
         let shift = stable_hash(&self.begun.to_le_bytes()) % u64::from(shards);
@@ -59,7 +61,7 @@ impl FixedTrials {
         self.all.get(round[place as usize]?)
     }
 
-    /// The position of the plan that is due next, on whichever shard.
+    /// Advances the schedule of all shards by one trial, and returns the index of the plan that is due.
     fn due_for_all(&mut self) -> Option<usize> {
         let is_due = |trial: &FixedTrial| trial.since + 1 >= trial.every;
         let due = self.all.iter().position(is_due);
@@ -73,7 +75,7 @@ impl FixedTrials {
 mod tests {
     use super::*;
 
-    /// The order in which a shard runs the plans a and b, of which each has to come once in so many trials.
+    /// Returns the order in which a shard runs the plans `a` and `b`, given their intervals. A random trial is `-`.
     fn order(shard: &str, every: [usize; 2], trials: usize) -> String {
         let text = "format = 1\nseed = 1\ntime = \"9s\"\n[cluster]\nsystem = \"reference\"\nnodes = 3\n\
                     [[workloads]]\nname = \"register\"\n";
@@ -96,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn each_comes_as_often_as_it_must() {
+    fn plans_run_at_their_intervals() {
         assert_eq!(order("1/1", [3, 4], 12), "ab-a-ba--ab-");
     }
 

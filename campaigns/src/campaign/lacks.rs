@@ -1,4 +1,4 @@
-//! Why a campaign proves less about a store than it was asked to.
+//! Determines why a campaign is inconclusive.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,29 +9,29 @@ use serde::{Deserialize, Serialize};
 
 use super::named::Untried;
 
-/// The campaign is inconclusive if one of this many trials could not be run.
+/// A campaign is inconclusive if at least one in this many trials failed to run.
 const FAILED: usize = 10;
-/// Characters of a reason.
+/// The maximum length of a reason, in characters.
 const REASON: usize = 300;
 
-/// What a campaign knows of its trials beside their records.
+/// The state of a campaign that is not part of any trial record.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CampaignNotes {
-    /// What is missing of a job of many machines.
+    /// Messages about the results that a sharded job is missing.
     #[serde(skip)]
     pub missing: Vec<String>,
-    /// Why trials have neither a verdict nor a folder.
+    /// The errors of trials that have neither a verdict nor a run directory.
     pub failures: Vec<String>,
-    /// Why the campaign ended before its time.
+    /// The reason why the campaign was aborted early.
     pub gave_up: Option<String>,
-    /// Ids of trials that wait to be repeated alone.
+    /// The IDs of trials that are waiting to be repeated in isolation.
     pub waiting: BTreeSet<String>,
-    /// The words of the file that no trial has tried.
+    /// The values in the campaign file that no trial has covered.
     pub untried: Untried,
 }
 
-/// The trials that count, each once: a repeated trial is replaced by its repetition, unless it counts itself.
+/// Deduplicates trials. A repetition replaces the original trial, unless the original counts.
 pub fn once<'a>(trials: &[&'a TrialRecord]) -> Vec<&'a TrialRecord> {
     let repeats = trials.iter().filter_map(|one| one.note.repeats.as_deref());
     let repeated: BTreeSet<&str> = repeats.collect();
@@ -45,8 +45,9 @@ pub fn once<'a>(trials: &[&'a TrialRecord]) -> Vec<&'a TrialRecord> {
     trials.iter().filter(is_once).copied().collect()
 }
 
-/// The worst reason comes first. `trials` are those of the campaign, each once.
-pub fn lacks(trials: &[&TrialRecord], notes: &CampaignNotes) -> Vec<String> {
+/// Returns the reasons why a campaign is inconclusive, most serious first. `trials` must be the campaign's
+/// deduplicated trials.
+pub fn inconclusive_reasons(trials: &[&TrialRecord], notes: &CampaignNotes) -> Vec<String> {
     let all = trials.len() + notes.failures.len();
     let without_verdict = trials.iter().filter(|trial| trial.verdict.is_none());
     let failed: Vec<&str> = (notes.failures.iter().map(String::as_str))
@@ -63,31 +64,31 @@ pub fn lacks(trials: &[&TrialRecord], notes: &CampaignNotes) -> Vec<String> {
         return lacks;
     }
     if failed.len() * FAILED >= all {
-        let text = format!("{} of {all} trials could not be run", failed.len());
+        let text = format!("{} of {all} trials failed to run", failed.len());
         lacks.push(text + &most(&failed));
     }
-    // A single trial of these two kinds is enough for a lack.
+    // A single trial of either of the following two kinds makes the campaign inconclusive.
     let is_waiting = |trial: &TrialRecord| notes.waiting.contains(&trial.id);
     let violated = trials.iter();
     let violated = violated.filter(|one| one.verdict == Some(Verdict::Violated));
     let (waiting, judged): (Vec<&TrialRecord>, Vec<&TrialRecord>) =
         violated.partition(|trial| is_waiting(trial));
     let silent = judged.iter().filter(|trial| trial.sightings.is_empty());
-    let spoilt = "may have been spoilt by a busy machine, with no time to repeat alone";
-    let unexplained = "violated, without a finding that says by what";
+    let spoilt = "possibly affected by host load, and there was no time to repeat in isolation";
+    let unexplained = "violated, but no finding explains the violation";
     for (count, why) in [(waiting.len(), spoilt), (silent.count(), unexplained)] {
         if count > 0 {
             lacks.push(format!("{}: {why}", counted(count as u64, "trial")));
         }
     }
     if undecided.len() * 2 > all {
-        let text = format!("{} of {all} trials proved nothing", undecided.len());
+        let text = format!("{} of {all} trials were inconclusive", undecided.len());
         lacks.push(text + &most(&undecided));
     }
     let untried: Vec<String> = notes.untried.all().map(ToString::to_string).collect();
     if !untried.is_empty() {
         let untried = untried.join(", ");
-        lacks.push(format!("the file names what no trial has tried: {untried}"));
+        lacks.push(format!("no trial covered these values of the campaign file: {untried}"));
     }
     lacks
 }
@@ -95,8 +96,8 @@ pub fn lacks(trials: &[&TrialRecord], notes: &CampaignNotes) -> Vec<String> {
 fn undecided(trial: &TrialRecord) -> &str {
     match (trial.verdict, &trial.lacks) {
         (Some(Verdict::Inconclusive), Some(lacks)) => lacks,
-        (Some(Verdict::Inconclusive), None) => "it is inconclusive",
-        _ => "the machine was busy, and there was no time to repeat it alone",
+        (Some(Verdict::Inconclusive), None) => "no reason was recorded",
+        _ => "the host was busy, and there was no time to repeat the trial in isolation",
     }
 }
 
@@ -126,23 +127,23 @@ mod tests {
         trial
     }
 
-    fn told(trials: &[TrialRecord], notes: &CampaignNotes) -> Vec<String> {
+    fn reasons(trials: &[TrialRecord], notes: &CampaignNotes) -> Vec<String> {
         let trials: Vec<&TrialRecord> = trials.iter().collect();
-        lacks(&once(&trials), notes)
+        inconclusive_reasons(&once(&trials), notes)
     }
 
     #[test]
-    fn trials_that_could_not_run_are_the_first_reason() {
+    fn reports_failed_trials_first() {
         let night = |valid: usize, failed: usize| {
             let valid = (0..valid).map(|id| with(id, Some(Verdict::Valid)));
             let failed = (100..100 + failed).map(|id| with(id, None));
-            told(
+            reasons(
                 &valid.chain(failed).collect::<Vec<_>>(),
                 &CampaignNotes::default(),
             )
         };
         assert_eq!(night(20, 2), [] as [String; 0]);
-        let text = "2 of 20 trials could not be run: no control groups";
+        let text = "2 of 20 trials failed to run: no control groups";
         assert_eq!(night(18, 2), [text]);
         assert_eq!(night(0, 0), ["no trial was run"]);
         assert_eq!(night(0, 3).len(), 1);
@@ -150,25 +151,25 @@ mod tests {
             failures: vec!["disk full".to_owned(); 150],
             ..CampaignNotes::default()
         };
-        let lacks = told(&[with(1, Some(Verdict::Valid))], &notes);
-        assert_eq!(lacks, ["150 of 151 trials could not be run: disk full"]);
+        let lacks = reasons(&[with(1, Some(Verdict::Valid))], &notes);
+        assert_eq!(lacks, ["150 of 151 trials failed to run: disk full"]);
     }
 
     #[test]
-    fn mostly_inconclusive_trials_are_a_reason() {
+    fn reports_mostly_inconclusive_trials() {
         let verdicts = |all: &[Verdict]| {
             let trials = all.iter().enumerate();
             let trials: Vec<_> = trials.map(|(id, one)| with(id, Some(*one))).collect();
-            told(&trials, &CampaignNotes::default())
+            reasons(&trials, &CampaignNotes::default())
         };
         use Verdict::{Inconclusive, Valid};
         assert_eq!(verdicts(&[Valid, Inconclusive]), [] as [String; 0]);
-        let text = "2 of 3 trials proved nothing: it is inconclusive";
+        let text = "2 of 3 trials were inconclusive: no reason was recorded";
         assert_eq!(verdicts(&[Inconclusive, Valid, Inconclusive]), [text]);
     }
 
     #[test]
-    fn a_violation_that_is_not_explained_is_no_pass() {
+    fn unexplained_violation_does_not_pass() {
         let (valid, silent) = (
             with(1, Some(Verdict::Valid)),
             with(2, Some(Verdict::Violated)),
@@ -179,15 +180,15 @@ mod tests {
         };
         let notes = CampaignNotes::default();
         assert_eq!(
-            told(&[valid.clone(), late.clone()], &notes),
+            reasons(&[valid.clone(), late.clone()], &notes),
             [] as [String; 0]
         );
-        assert_eq!(told(&[valid.clone(), silent], &notes).len(), 1);
+        assert_eq!(reasons(&[valid.clone(), silent], &notes).len(), 1);
         let waiting = CampaignNotes {
             waiting: ["3".to_owned()].into(),
             ..CampaignNotes::default()
         };
-        assert_eq!(told(&[valid, late], &waiting).len(), 1);
+        assert_eq!(reasons(&[valid, late], &waiting).len(), 1);
     }
 
     #[test]

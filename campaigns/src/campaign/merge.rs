@@ -1,4 +1,5 @@
-//! Joins what the machines have left in a share: records, runs of findings, and a summary of each job.
+//! Merges the results that shards uploaded to a share: trial records, the runs of findings, and a summary of each
+//! job.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,13 +21,13 @@ use crate::share::jobs::{Job, ShardState};
 use crate::share::place::SharedPlace;
 use crate::share::room::{SharedRoom, data_sizes};
 
-/// Trials that the summary of a job lists.
+/// The maximum number of trials that a job's summary lists.
 const LISTED: usize = 1000;
 
-/// Copies the records of all machines into the local ledger.
+/// Copies the records of all hosts into the local ledger.
 pub fn join_records(found: &CampaignResults, store: &mut TrialStore) -> anyhow::Result<()> {
     let new = found.trials.values().filter(|trial| !store.has(&trial.id));
-    // The data is on the machine that ran the trial.
+    // The data is on the host that ran the trial.
     let new = new.map(|trial| TrialRecord {
         data_bytes: None,
         ..trial.clone()
@@ -35,7 +36,7 @@ pub fn join_records(found: &CampaignResults, store: &mut TrialStore) -> anyhow::
     store.put_all(new)
 }
 
-/// Fetches the runs that findings are shown by: the shortest trial of each. Says which are missing.
+/// Downloads the shortest run of each finding. Returns a message for each run that could not be downloaded.
 pub fn fetch_runs(
     place: &SharedPlace,
     found: &CampaignResults,
@@ -56,7 +57,7 @@ pub fn fetch_runs(
             }
             Ok(None) => {}
             Err(error) => missing.push(format!(
-                "the run {id}, the shortest one that shows {}: {}",
+                "run {id}, the shortest run with finding {}: {}",
                 finding.id,
                 with_causes(&error)
             )),
@@ -65,7 +66,7 @@ pub fn fetch_runs(
     Ok(missing)
 }
 
-/// Removes data from the share that is more than the latest job may keep.
+/// Deletes run data from the share until it fits the storage limit of the latest job.
 pub fn make_room(place: &SharedPlace, found: &CampaignResults) -> anyhow::Result<()> {
     let Some(latest) = found.sessions.last() else {
         return Ok(());
@@ -77,7 +78,8 @@ pub fn make_room(place: &SharedPlace, found: &CampaignResults) -> anyhow::Result
         .try_for_each(|id| place.remove(&RunPart::Data.object(id)))
 }
 
-/// A summary of each job, the latest last. Each knows the trials up to its end, so that later ones don't change it.
+/// Returns a summary of each job, oldest first. A summary includes only trials that started before the job finished,
+/// so later trials do not change it.
 pub fn summaries(
     found: &CampaignResults,
     known: &KnownFindings,
@@ -132,7 +134,7 @@ pub fn summaries(
     jobs.iter().map(summary).collect()
 }
 
-/// The latest job of each campaign file, or the named one: these decide the verdict.
+/// Returns the summaries that determine the verdict: the `named` job, or else the latest job of each campaign file.
 pub fn deciding<'a>(
     summaries: &'a [(String, CampaignSummary)],
     named: Option<&str>,

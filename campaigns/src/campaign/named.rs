@@ -1,5 +1,5 @@
-//! The words of a campaign file that trials are drawn from. The campaign proves nothing about words that no trial has
-//! tried.
+//! Tracks which values of a campaign file the trials have covered. A campaign proves nothing about a value that no
+//! trial covered.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::file::CampaignFile;
 
-/// A word of the file with its kind.
+/// A value from the campaign file, and its kind.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Named {
     pub kind: NamedKind,
@@ -52,12 +52,13 @@ impl Named {
         words.map(move |word| Named::new(kind, word))
     }
 
-    /// Whether a trial that was drawn for this word has tried it: `tried` are the features that took effect.
+    /// Returns whether a trial that was generated with this value covered it. `tried` contains the features that took
+    /// effect.
     fn was_tried(&self, tried: &Features) -> bool {
         let is_fault = |feature: &str| {
             let fault = feature.strip_prefix("fault ");
             let rest = fault.and_then(|fault| fault.strip_prefix(self.word.as_str()));
-            // The word may name a whole family: `partition` for `partition-halves`.
+            // The value may name a family of faults. For example, `partition` includes `partition-halves`.
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
         };
         match self.kind {
@@ -70,7 +71,7 @@ impl Named {
     }
 }
 
-/// "fault slow-cpu".
+/// Formats the kind and the value, as in `fault slow-cpu`.
 impl fmt::Display for Named {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = format!("{:?}", self.kind).to_lowercase();
@@ -78,13 +79,13 @@ impl fmt::Display for Named {
     }
 }
 
-/// The words that no trial has tried.
+/// The values that no trial has covered.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Untried(BTreeSet<Named>);
 
 impl Untried {
-    /// The words that random trials are drawn from.
+    /// Returns the values from which random trials are generated.
     pub fn drawn(file: &CampaignFile) -> Untried {
         let combine = &file.combine;
         let faults = combine.faults.iter().filter(|word| *word != NONE);
@@ -101,7 +102,7 @@ impl Untried {
         Untried(all.collect())
     }
 
-    /// The words of random trials, and the file's plans.
+    /// Returns the values for random trials, plus the file's fixed plans.
     pub fn of(file: &CampaignFile) -> Untried {
         let mut untried = Untried::drawn(file);
         let plans = file.plans.iter().map(|plan| plan.file.display());
@@ -109,13 +110,14 @@ impl Untried {
         untried
     }
 
-    /// Removes the words that a trial was drawn for and has tried.
+    /// Removes the values that a trial was generated with and has covered.
     pub fn note(&mut self, named: &BTreeSet<Named>, tried: &Features) {
         let is_done = |one: &Named| named.contains(one) && one.was_tried(tried);
         self.0.retain(|one| !is_done(one));
     }
 
-    /// The words that none of several machines has tried. Each is given as all words of its file, and those that are left.
+    /// Returns the values that no host has covered. Each host is a pair of all values in its file and the values that
+    /// it has not covered.
     pub fn of_all<'a>(
         machines: impl Iterator<Item = (&'a Untried, &'a Untried)> + Clone,
     ) -> Untried {
@@ -137,14 +139,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_word_is_untried_if_no_machine_has_tried_it() {
+    fn value_is_untried_if_no_host_covered_it() {
         let words = |words: &[&str]| {
             let words = Named::all(NamedKind::Release, words);
             Untried(words.collect())
         };
         let all = words(&["a", "b", "c"]);
         let machines = [
-            // One that has just begun, one that has tried `a`, and one with another file.
+            // The first host has just started, the second has covered `a`, and the third uses a different file.
             (&all, &all),
             (&all, &words(&["b", "c"])),
             (&words(&["b", "d"]), &words(&["d"])),
@@ -155,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_was_tried_only_if_it_took_effect() {
+    fn fault_is_covered_only_if_it_took_effect() {
         let text = "format = 1\n[combine]\nfaults = [\"kill\", \"partition\", \"slow-cpu\", \"operator\"]\n\
                     encryption = [\"off\", \"raft\"]\n";
         let file = CampaignFile::parse(text).unwrap();

@@ -1,4 +1,4 @@
-//! New findings of a campaign: each is told once, when it comes.
+//! Announces each new finding of a campaign once, as soon as it appears.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -10,27 +10,27 @@ use super::bug_report;
 use super::on_new::{NewFinding, OnNew};
 use super::summary::CampaignSummary;
 
-/// Tells of new findings on standard error, and by the command of the campaign file.
+/// Announces new findings on stderr and through the campaign file's `on-new` command.
 #[derive(Default)]
 pub struct NewFindings {
-    told: BTreeSet<String>,
+    announced: BTreeSet<String>,
     command: Option<OnNew>,
 }
 
 impl NewFindings {
     pub fn new(command: Option<OnNew>) -> NewFindings {
         NewFindings {
-            told: BTreeSet::new(),
+            announced: BTreeSet::new(),
             command,
         }
     }
 
-    /// Tells of findings that are new and not accepted. Says whether there was one.
-    pub fn tell(&mut self, summary: &CampaignSummary, results: &Path) -> bool {
+    /// Announces the findings that are new and not accepted. Returns whether there were any.
+    pub fn announce(&mut self, summary: &CampaignSummary, results: &Path) -> bool {
         let mut is_any = false;
         for listed in summary.open.iter().filter(|one| one.is_new) {
             let finding = &listed.finding;
-            if !self.told.insert(finding.id.clone()) {
+            if !self.announced.insert(finding.id.clone()) {
                 continue;
             }
             is_any = true;
@@ -43,7 +43,7 @@ impl NewFindings {
             let run = Runs::at(results).find(&finding.shortest);
             if let (Some(command), Ok(run)) = (&self.command, run) {
                 let path = std::path::absolute(run.path());
-                command.tell(NewFinding {
+                command.notify(NewFinding {
                     id: finding.id.clone(),
                     sentence,
                     run: path.unwrap_or_else(|_| run.path().to_owned()),
@@ -54,7 +54,7 @@ impl NewFindings {
         is_any
     }
 
-    /// Waits for the command.
+    /// Waits for the `on-new` command to finish.
     pub fn end(&mut self) {
         if let Some(command) = self.command.take() {
             command.end();

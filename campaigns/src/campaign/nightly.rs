@@ -1,4 +1,5 @@
-//! The trials of a campaign: chosen one by one, stored beside other runs, and noted in the ledger.
+//! The trial queue of a campaign. Trials are chosen one at a time, stored with the other runs, and recorded in the
+//! ledger.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
@@ -31,27 +32,27 @@ use crate::findings::known::KnownFile;
 use crate::findings::store::{TrialStore, of_system};
 use crate::share::uploads::Uploads;
 
-/// Time that a trial takes to start its cluster and to be judged.
+/// The time that a trial needs in addition to its workloads, for starting the cluster and checking the results.
 pub const AROUND: Duration = Duration::from_secs(15);
-/// Trials are repeated in groups of this size, as all others have to end before the first of them.
+/// Repetitions are run in batches of this size, because all other trials must finish before a batch can start.
 const REPEAT_TOGETHER: usize = 3;
-/// How often a pause looks at the stop token.
+/// How often the stop token is polled during a backoff.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The reason for a trial.
+/// The reason why a trial was scheduled.
 #[derive(Default)]
 pub struct TrialReason {
-    /// The words of the campaign file that it was drawn for.
+    /// The values of the campaign file that the trial was generated from.
     pub named: BTreeSet<Named>,
-    /// The trial that it repeats.
+    /// The ID of the trial that this trial repeats.
     pub repeats: Option<String>,
-    /// The file of a plan that is run again and again.
+    /// The path of the fixed plan, unless the trial is random.
     pub fixed: Option<PathBuf>,
-    /// The job that it is a part of.
+    /// The job and shard that the trial belongs to.
     pub part: Option<JobShard>,
 }
 
-/// The queue of a campaign: chooses trials and takes note of them until the time is over.
+/// The trial queue of a campaign. It chooses trials and records their results until the deadline.
 pub struct Nightly<'a> {
     pub file: &'a CampaignFile,
     pub fixed: FixedTrials,
@@ -59,30 +60,30 @@ pub struct Nightly<'a> {
     pub coverage: Coverage,
     pub store: TrialStore,
     pub results: &'a Path,
-    /// The number of trials under way.
+    /// The number of running trials.
     pub running: usize,
     pub began: Timestamp,
     pub until: Instant,
     pub stop: StopToken,
     pub patience: Patience,
     pub new_findings: NewFindings,
-    /// Whether the first new finding ends the campaign.
+    /// Whether to stop the campaign at the first new finding.
     pub until_found: bool,
-    /// Whether that has happened.
+    /// Whether a new finding has stopped the campaign.
     pub has_found: bool,
     /// The number of findings that are not accepted.
     pub open: usize,
-    /// Features of plans that accepted findings never come without.
+    /// Plan features that accepted findings have never occurred without.
     pub avoid: Features,
-    /// The command that began the campaign.
+    /// The command line that started the campaign.
     pub command: String,
-    /// Trials that a busy machine may have spoilt, to be repeated alone.
+    /// Trials that host load may have affected, and that will be repeated in isolation.
     pub repeats: VecDeque<Trial<TrialReason>>,
     pub known: KnownFile,
     pub notes: CampaignNotes,
-    /// The job of many machines that the campaign is a part of.
+    /// The job and shard that this campaign belongs to, if it is sharded.
     pub part: Option<JobShard>,
-    /// Brings results to the share.
+    /// Uploads results to the share.
     pub uploads: Option<Uploads<CampaignWork>>,
 }
 
@@ -91,7 +92,7 @@ impl Nightly<'_> {
         self.until.saturating_duration_since(clock::now())
     }
 
-    /// The results so far, with the file of known findings as it is at this moment.
+    /// Returns the results so far, using the current content of the file of known findings.
     pub fn summary(&mut self) -> CampaignSummary {
         let trials: Vec<&TrialRecord> = of_system(self.store.trials(), self.file.system).collect();
         let tonight = trials.iter().filter(|one| one.started >= self.began);
@@ -108,8 +109,8 @@ impl Nightly<'_> {
         }
     }
 
-    /// Writes the campaign's page, at its beginning and after each trial, so that a killed campaign has one too. Tells of
-    /// new findings.
+    /// Writes the campaign's summary pages and announces new findings. This is called at the start and after each
+    /// trial, so that a killed campaign also has a summary.
     pub fn write_page(&mut self) {
         let summary = CampaignSummary {
             under_way: true,
@@ -129,17 +130,17 @@ impl Nightly<'_> {
         let known = summary.known.iter();
         let companions = known.filter_map(|one| companion(&one.finding, &trials));
         self.avoid = companions.map(|one| one.feature).collect();
-        if self.new_findings.tell(&summary, self.results) && self.until_found {
+        if self.new_findings.announce(&summary, self.results) && self.until_found {
             self.has_found = true;
             self.stop.stop("a new finding");
         }
     }
 
-    /// Counts a trial that could not be run. After too many in a row the campaign ends.
+    /// Records a trial that failed to run. Aborts the campaign after too many consecutive failures.
     fn failed(&mut self, reason: &str) {
         if let Some(failures) = self.patience.failed(clock::now()) {
             let text = format!(
-                "it gave up, as {failures} trials in a row could not be run, the last one because: {reason}"
+                "the campaign was aborted after {failures} consecutive trials failed to run; last error: {reason}"
             );
             say(format_args!("warning: {text}"));
             self.notes.gave_up.get_or_insert(text);
@@ -147,7 +148,7 @@ impl Nightly<'_> {
         }
     }
 
-    /// Waits after failed trials, unless the campaign is stopped.
+    /// Sleeps for the current backoff, or until the campaign is stopped.
     fn pause(&self) {
         let until = (clock::now() + self.patience.wait()).min(self.until);
         while clock::now() < until && !self.stop.is_stopped() {
@@ -192,7 +193,7 @@ impl TrialQueue for Nightly<'_> {
 
     fn next(&mut self) -> anyhow::Result<NextTrial<TrialReason>> {
         if !self.patience.wait().is_zero() {
-            // A trial under way may still succeed, and end the series of failures.
+            // A running trial may still succeed and reset the backoff.
             if self.running > 0 {
                 return Ok(NextTrial::Nothing);
             }
@@ -240,7 +241,7 @@ impl TrialQueue for Nightly<'_> {
         let done = trials.filter(|trial| trial.started >= self.began).count();
         let pairs = self.coverage.summary();
         format!(
-            "{done} done, {}, {} of all pairs tried, until {}",
+            "{done} done, {}, {} of pairs covered, runs until {}",
             counted(self.open as u64, "open finding"),
             percent(pairs.pairs, pairs.pairs_possible),
             (clock::local() + self.time_left()).strftime("%H:%M")
@@ -278,7 +279,7 @@ impl TrialQueue for Nightly<'_> {
         if !self.is_counted(&record) {
             self.coverage.add(&record);
         }
-        // The ledger needs room before it can take the record.
+        // Free disk space first, or writing the record to the ledger could fail.
         self.store.make_room(self.file.keep)?;
         self.store.put(record.clone())?;
         if let Some(uploads) = &mut self.uploads {

@@ -1,4 +1,5 @@
-//! The command of a campaign file that is run for each new finding, on a thread of its own: trials don't wait for it.
+//! Runs the campaign file's `on-new` command for each new finding. It runs on a separate thread, so that trials do
+//! not wait for it.
 
 use std::fs::{self, File};
 use std::io;
@@ -16,25 +17,25 @@ use keyquake_trials::progress::say;
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 
-/// How long the command may take.
+/// The timeout for the command.
 const LIMIT: Duration = Duration::from_secs(60);
-/// How often it is looked at.
-const LOOK: Duration = Duration::from_millis(50);
-/// Its name in the heal journal.
+/// How often to check whether the command has exited.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The command's name in the heal journal.
 const NAME: &str = "on-new";
 
-/// A new finding as its command is told of it.
+/// The information about a new finding that is passed to the command.
 pub struct NewFinding {
     pub id: String,
-    /// The broken invariant, the anomaly, and what was seen.
+    /// The violated invariant, the anomaly and the explanation.
     pub sentence: String,
-    /// The folder of the run that shows it.
+    /// The directory of the run that shows the finding.
     pub run: PathBuf,
     /// The bug report, as Markdown.
     pub report: String,
 }
 
-/// Runs the command for one finding after the other.
+/// Runs the command for one finding at a time.
 pub struct OnNew {
     findings: Sender<NewFinding>,
     worker: JoinHandle<()>,
@@ -42,14 +43,14 @@ pub struct OnNew {
 
 struct Hook {
     command: String,
-    /// The folder of the campaign file.
+    /// The directory of the campaign file.
     folder: PathBuf,
-    /// A folder for temporary files and the heal journal.
+    /// The directory for temporary files and the heal journal.
     work: PathBuf,
 }
 
 impl OnNew {
-    /// `work` is the results folder of running trials.
+    /// Starts the worker thread. `work` is the results directory of running trials.
     pub fn start(command: &str, folder: &Path, work: &Path) -> OnNew {
         let hook = Hook {
             command: command.to_owned(),
@@ -62,7 +63,7 @@ impl OnNew {
                 if let Err(error) = hook.run(&finding) {
                     let (id, error) = (&finding.id, with_causes(&error));
                     say(format_args!(
-                        "warning: `{}` was to tell of {id}: {error}",
+                        "warning: the `on-new` command `{}` failed for finding {id}: {error}",
                         hook.command
                     ));
                 }
@@ -71,12 +72,12 @@ impl OnNew {
         OnNew { findings, worker }
     }
 
-    pub fn tell(&self, finding: NewFinding) {
-        // The worker ends only with this channel.
+    pub fn notify(&self, finding: NewFinding) {
+        // Sending cannot fail, because the worker exits only when this channel is closed.
         let _ = self.findings.send(finding);
     }
 
-    /// Waits until all findings are told.
+    /// Waits until the command has run for all findings.
     pub fn end(self) {
         drop(self.findings);
         let _ = self.worker.join();
@@ -84,16 +85,16 @@ impl OnNew {
 }
 
 impl Hook {
-    /// Runs the command, and ends what it leaves behind.
+    /// Runs the command, and then kills any processes that it left running.
     fn run(&self, finding: &NewFinding) -> anyhow::Result<()> {
         let journal = Journal::open(&journal_dir(&self.work), NAME)?;
         let undo = journal.record(Undo::Process {
             node: NAME.to_owned(),
         })?;
         let ended = self.run_marked(finding, &journal);
-        let left = journal.kill(NAME).context("failed to look for processes")?;
+        let left = journal.kill(NAME).context("failed to list its processes")?;
         if !left.is_empty() {
-            bail!("it left processes behind: {}", left.join(", "));
+            bail!("it left processes running: {}", left.join(", "));
         }
         journal.done(undo)?;
         journal.finish()?;
@@ -119,32 +120,32 @@ impl Hook {
             .stdout(log.try_clone()?)
             .stderr(log)
             .process_group(0);
-        // SAFETY: a system call, nothing that allocates or locks.
+        // SAFETY: the closure only makes a system call. It does not allocate or take locks.
         unsafe { command.pre_exec(|| Ok(set_pdeathsig(Signal::SIGKILL)?)) };
         let mut child = command.spawn().context("failed to start a shell")?;
         let Some(status) = wait(&mut child)? else {
             journal.kill(NAME)?;
             child.wait()?;
-            bail!("it was ended after {} s", LIMIT.as_secs());
+            bail!("timed out after {} s", LIMIT.as_secs());
         };
         if !status.success() {
             let said = fs::read(&output).unwrap_or_default();
             let said = String::from_utf8_lossy(&said);
-            let last = said.lines().last().unwrap_or("it printed nothing");
+            let last = said.lines().last().unwrap_or("no output");
             bail!("{status}: {last}");
         }
         Ok(())
     }
 }
 
-/// `None` if it takes too long.
+/// Waits for the child to exit. Returns `None` on timeout.
 fn wait(child: &mut Child) -> io::Result<Option<ExitStatus>> {
     let until = Instant::now() + LIMIT;
     while Instant::now() < until {
         if let Some(status) = child.try_wait()? {
             return Ok(Some(status));
         }
-        thread::sleep(LOOK);
+        thread::sleep(POLL_INTERVAL);
     }
     Ok(None)
 }

@@ -1,4 +1,4 @@
-//! The summary of a campaign as Markdown, as HTML and as data.
+//! Renders the summary of a campaign as Markdown, HTML and JSON.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,12 +17,12 @@ use super::section::{LinkedText, Section, page};
 use super::stored::StoredSummary;
 use super::summary::{CampaignSummary, ListedFinding, ListedShard, ListedTrial};
 
-/// Characters of an explanation in a table.
+/// The maximum length of an explanation in a table, in characters.
 const SHOWN: usize = 240;
-/// The folder of the summaries, beside the runs.
+/// The directory of the summaries, next to the runs.
 pub const SUMMARIES: &str = "campaigns";
 
-/// All tables but those of findings and trials.
+/// Returns all tables except those of findings and trials.
 pub fn circumstances(summary: &CampaignSummary) -> [Section; 6] {
     let lacks = summary.lacks.iter().map(|why| vec![why.clone()]);
     let coverage = coverage_rows(&summary.coverage).into_iter();
@@ -32,20 +32,20 @@ pub fn circumstances(summary: &CampaignSummary) -> [Section; 6] {
     let phases = summary.phases.iter();
     let phases = phases.map(|(phase, mean)| vec![phase.clone(), format!("{mean:.1} s")]);
     [
-        Section::new("What this campaign does not prove", &["why"], lacks),
+        Section::new("Gaps in this campaign", &["reason"], lacks),
         Section::new(
-            "Machines",
-            &["shard", "state", "trials", "machine", "last seen"],
+            "Hosts",
+            &["shard", "state", "trials", "host", "last seen"],
             summary.shards.iter().map(shard_row),
         ),
-        Section::new("Combined so far", &["", "tried"], coverage),
-        Section::new("Shown on a busy machine only", &["run"], flaky),
+        Section::new("Coverage so far", &["", "covered"], coverage),
+        Section::new("Seen only on a busy host", &["run"], flaky),
         Section::new(
-            "Trials without a verdict either way",
-            &["trials", "why"],
+            "Inconclusive and failed trials",
+            &["trials", "reason"],
             inconclusive,
         ),
-        Section::new("Where the time goes", &["phase", "mean"], phases),
+        Section::new("Time per phase", &["phase", "mean"], phases),
     ]
 }
 
@@ -54,7 +54,7 @@ fn sections(summary: &CampaignSummary) -> Vec<Section> {
         let heads = &[
             "finding",
             "severity",
-            "what was seen",
+            "description",
             "seen in",
             "first seen",
             "release",
@@ -64,7 +64,7 @@ fn sections(summary: &CampaignSummary) -> Vec<Section> {
     };
     let trials = summary.all_trials.iter().map(trial_row);
     let heads = &[
-        "run", "began", "verdict", "what", "release", "shows", "took",
+        "run", "started", "verdict", "plan", "release", "findings", "duration",
     ];
     let [lacks, others @ ..] = circumstances(summary);
     let title = match summary.more_trials {
@@ -75,7 +75,7 @@ fn sections(summary: &CampaignSummary) -> Vec<Section> {
         lacks,
         findings("Findings", &summary.open),
         findings("Known findings", &summary.known),
-        findings("Gone", &summary.gone),
+        findings("No longer seen", &summary.gone),
     ];
     all.extend(others);
     all.push(Section::new(title, heads, trials));
@@ -85,7 +85,7 @@ fn sections(summary: &CampaignSummary) -> Vec<Section> {
 fn shard_row(shard: &ListedShard) -> Vec<String> {
     let again = match shard.sessions {
         0 | 1 => String::new(),
-        sessions => format!(", begun {sessions} times"),
+        sessions => format!(", started {sessions} times"),
     };
     vec![
         shard.number.to_string(),
@@ -97,10 +97,10 @@ fn shard_row(shard: &ListedShard) -> Vec<String> {
 }
 
 fn trial_row(trial: &ListedTrial) -> Vec<LinkedText> {
-    let verdict = trial.verdict.map_or("could not be run", Verdict::as_str);
+    let verdict = trial.verdict.map_or("failed to run", Verdict::as_str);
     let but = match trial.counts {
         true => "",
-        false => ", does not count: the machine was busy",
+        false => ", not counted because the host was busy",
     };
     vec![
         match trial.verdict {
@@ -132,8 +132,8 @@ fn coverage_rows(coverage: &CoverageSummary) -> Vec<Vec<String>> {
         ),
     ];
     if let Some(Gap { pair, last }) = &coverage.oldest_gap {
-        let last = last.map_or("never tried".to_owned(), |last| {
-            format!("last tried {}", minute(last))
+        let last = last.map_or("never covered".to_owned(), |last| {
+            format!("last covered {}", minute(last))
         });
         rows.push(row(
             "oldest gap",
@@ -158,7 +158,7 @@ fn finding_row(listed: &ListedFinding) -> Vec<LinkedText> {
     if let Some(accepted) = &listed.accepted {
         what += &format!(" — accepted: {}", accepted.reason());
         if listed.is_over {
-            what += ", which has passed";
+            what += ", expired";
         }
     }
     if !finding.symptoms.is_empty() {
@@ -175,36 +175,36 @@ fn finding_row(listed: &ListedFinding) -> Vec<LinkedText> {
         id.into(),
         finding.severity.to_string().into(),
         what.into(),
-        format!("{tonight}, {all} in all ({rate:.1} %)").into(),
+        format!("{tonight}, {all} in total ({rate:.1} %)").into(),
         minute(finding.first).into(),
         releases.join(", ").into(),
         LinkedText::run(&finding.shortest),
     ]
 }
 
-/// The reason for the verdict.
+/// Returns the reason for the verdict.
 fn reason(summary: &CampaignSummary) -> String {
     let new = summary.open.iter().filter(|one| one.is_new).count();
     match (summary.verdict, summary.lacks.first()) {
         (Verdict::Violated, _) => match summary.open.len() {
             1 => format!(
                 "1 open finding{}",
-                if new == 1 { ", a new one" } else { "" }
+                if new == 1 { " (new)" } else { "" }
             ),
             open => format!("{open} open findings, {new} of them new"),
         },
         (Verdict::Inconclusive, Some(why)) => why.clone(),
-        _ => "no finding that is not accepted".to_owned(),
+        _ => "no open findings".to_owned(),
     }
 }
 
-/// The verdict with its reason, and the numbers of trials.
+/// Returns two lines: the verdict with its reason, and the trial counts.
 fn headline(summary: &CampaignSummary) -> [String; 2] {
     let what = reason(summary);
     let so_far = if summary.under_way { " so far" } else { "" };
     let trials = &summary.trials;
     let counts = format!(
-        "{} ({} valid, {} violated, {} inconclusive, {} failed), up to {} side by side, {:.0} an hour",
+        "{} ({} valid, {} violated, {} inconclusive, {} failed), up to {} in parallel, {:.0} per hour",
         counted(trials.all as u64, "trial"),
         trials.valid,
         trials.violated,
@@ -216,7 +216,7 @@ fn headline(summary: &CampaignSummary) -> [String; 2] {
     [format!("{}{so_far}: {what}", summary.verdict), counts]
 }
 
-/// "campaign of 2026-12-01 22:04 UTC", and the job if many machines ran it.
+/// Returns a name such as "campaign of 2026-12-01 22:04 UTC", followed by the job if the campaign was sharded.
 fn name(summary: &CampaignSummary) -> String {
     let began = minute(summary.began);
     match &summary.job {
@@ -239,13 +239,13 @@ fn html(summary: &CampaignSummary, results: &Path) -> String {
     let [verdict, counts] = headline(summary);
     let heading = format!("keyquake {}", name(summary));
     let ended = match summary.under_way {
-        true => "Trials were under way when this was written",
-        false => "It ended",
+        true => "Still running at",
+        false => "Finished at",
     };
     let lines = html! {
         p { (reason(summary)) }
         p { (counts) }
-        p { (ended) ", " (minute(summary.ended)) "." }
+        p { (ended) " " (minute(summary.ended)) "." }
         p { code { (summary.command) } }
     };
     let mut sections = sections(summary);
@@ -256,7 +256,7 @@ fn html(summary: &CampaignSummary, results: &Path) -> String {
     page((&verdict, &heading), summary.verdict, &lines, &sections)
 }
 
-/// Writes all forms, each whole or not at all, and gives the path of the HTML page.
+/// Writes the summary in all formats, each atomically. Returns the path of the HTML page.
 pub fn write(results: &Path, summary: &CampaignSummary) -> anyhow::Result<PathBuf> {
     let folder = results.join(SUMMARIES);
     let name = match &summary.job {
@@ -270,7 +270,7 @@ pub fn write(results: &Path, summary: &CampaignSummary) -> anyhow::Result<PathBu
             .and_then(|()| fs::write(&part, text))
             .and_then(|()| fs::rename(&part, &path));
         if written.is_err() {
-            // Half a page is of no use, and takes room.
+            // A partial file is useless and wastes disk space.
             let _ = fs::remove_file(&part);
         }
         written.with_context(|| format!("failed to write {}", path.display()))?;
@@ -282,7 +282,7 @@ pub fn write(results: &Path, summary: &CampaignSummary) -> anyhow::Result<PathBu
     write("html", html(summary, results))
 }
 
-/// `2026-12-01 22:04 UTC`
+/// Formats a timestamp as `2026-12-01 22:04 UTC`.
 pub fn minute(time: Timestamp) -> String {
     time.strftime("%Y-%m-%d %H:%M UTC").to_string()
 }

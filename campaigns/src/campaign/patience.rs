@@ -1,18 +1,18 @@
-//! How long a campaign waits after trials that could not be run, and when it gives up.
+//! Exponential backoff after trials that failed to run, and the rule for aborting a campaign.
 
 use std::time::{Duration, Instant};
 
 use keyquake_trials::clock;
 
-/// The first wait; each further one is twice as long.
+/// The initial delay. It doubles with each further failure.
 const FIRST_WAIT: Duration = Duration::from_millis(100);
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
-/// A campaign does not give up after fewer failures in a row.
+/// The minimum number of consecutive failures before a campaign is aborted.
 const FAILURES: u32 = 6;
-/// Failures have to last for this part of the campaign's time: 1/20.
+/// The failures must also persist for this fraction (1/20) of the campaign's duration.
 const PART: u32 = 20;
 
-/// Trials in a row that could not be run.
+/// Tracks consecutive trials that failed to run.
 pub struct Patience {
     failures: u32,
     since: Instant,
@@ -20,7 +20,7 @@ pub struct Patience {
 }
 
 impl Patience {
-    /// `time` is that of the campaign.
+    /// Creates the backoff for a campaign of duration `time`.
     pub fn new(time: Duration) -> Patience {
         Patience {
             failures: 0,
@@ -29,7 +29,8 @@ impl Patience {
         }
     }
 
-    /// Counts a trial that could not be run. Gives the number of failures in a row if there are too many.
+    /// Records a trial that failed to run. Returns the number of consecutive failures if the campaign should be
+    /// aborted.
     pub fn failed(&mut self, now: Instant) -> Option<u32> {
         if self.failures == 0 {
             self.since = now;
@@ -43,7 +44,7 @@ impl Patience {
         self.failures = 0;
     }
 
-    /// The time before the next trial.
+    /// Returns the delay before the next trial.
     pub fn wait(&self) -> Duration {
         match self.failures.checked_sub(1) {
             None => Duration::ZERO,
@@ -57,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_waits_longer_each_time_and_ends_in_time() {
+    fn backs_off_and_eventually_aborts() {
         let run = |time: Duration| {
             let mut patience = Patience::new(time);
             let mut now = Instant::now();
@@ -78,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trial_that_runs_ends_the_row() {
+    fn successful_trial_resets_backoff() {
         let mut patience = Patience::new(Duration::ZERO);
         for _ in 0..5 {
             assert_eq!(patience.failed(Instant::now()), None);

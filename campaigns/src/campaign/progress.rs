@@ -1,16 +1,16 @@
-//! The words for a campaign's progress.
+//! Formats the progress messages of a campaign.
 
 use keyquake_trials::TrialRecord;
 
-/// A whole number of percent, which is 100 only if nothing is missing.
+/// Formats a percentage. It is rounded down, so that 100 % means that nothing is missing.
 pub fn percent(part: usize, all: usize) -> String {
     format!("{} %", (part * 100).checked_div(all).unwrap_or(0))
 }
 
-/// The result of a trial in a few words.
+/// Returns a short description of a trial's result.
 pub fn how(trial: &TrialRecord) -> String {
     let verdict = match (trial.verdict, trial.sightings.as_slice()) {
-        (None, _) => format!("could not be run: {}", trial.failure()),
+        (None, _) => format!("failed to run: {}", trial.failure()),
         (Some(verdict), []) => format!("is {verdict}"),
         (Some(_), sightings) => {
             let ids: Vec<_> = sightings.iter().map(|one| one.signature.id()).collect();
@@ -19,6 +19,6 @@ pub fn how(trial: &TrialRecord) -> String {
     };
     match trial.note.counts || trial.verdict.is_none() {
         true => verdict,
-        false => format!("{verdict}, which does not count: the machine was busy"),
+        false => format!("{verdict} (not counted because the host was busy)"),
     }
 }

@@ -1,4 +1,4 @@
-//! The releases that random trials can have: those that the user gave a program or image for.
+//! Restricts random trials to the releases for which the user provided a binary or image.
 
 use anyhow::ensure;
 use keyquake_plan::Programs;
@@ -8,13 +8,13 @@ use keyquake_trials::progress::warn;
 
 use super::file::CampaignFile;
 
-/// Leaves the releases without a program out of random trials, and returns their words. A program that was given for no
-/// release by name is one release too: it counts as the newest of those without an own program.
+/// Removes the releases that have no binary from the values for random trials, and returns them. A binary without a
+/// release name counts as the newest release that has no binary of its own.
 pub fn leave_out_missing(
     file: &mut CampaignFile,
     programs: &Programs,
 ) -> anyhow::Result<Vec<String>> {
-    // A built-in store has all of its releases, and another one without any program is refused by its first trial.
+    // A built-in store has all its releases. For another store without any binary, the first trial reports the error.
     if programs.all().next().is_none() {
         return Ok(Vec::new());
     }
@@ -26,7 +26,7 @@ pub fn leave_out_missing(
     let all: Vec<String> = words.flat_map(|word| of_word(word)).collect();
     let unnamed = all.iter().filter(|release| !programs.names(release));
     let Ok(newest) = newest(unnamed.map(String::as_str)) else {
-        // Names without an order say nothing of which release the program is.
+        // If the release names have no order, the release of the unnamed binary cannot be determined.
         return Ok(Vec::new());
     };
     let has_program = |release: &String| {
@@ -38,19 +38,19 @@ pub fn leave_out_missing(
         words.partition(|word| of_word(word).iter().all(has_program));
     ensure!(
         missing.is_empty() || !present.is_empty(),
-        "there is a program for none of the releases {}: `binary` must name one of them, or be a path alone",
+        "none of the releases {} has a binary; set `binary` to `RELEASE=PATH` for one of them, or to a plain path",
         missing.join(", ")
     );
     file.combine.release = present;
     Ok(missing)
 }
 
-/// Says on standard error which releases no trial has.
+/// Prints a warning about the releases that random trials skip.
 pub fn warn_of_missing(releases: &[String]) {
     if !releases.is_empty() {
         warn(format_args!(
-            "no random trial has release {}, as there is no program for it: add `RELEASE=PATH` to `binary`, or \
-             take it out of `release`",
+            "random trials skip release {}, which has no binary; add `RELEASE=PATH` to `binary`, or remove it from \
+             `release`",
             releases.join(" or ")
         ));
     }
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_releases_with_a_program_are_drawn() {
+    fn skips_releases_without_a_binary() {
         let drawn = |binary: &str| {
             let text = format!(
                 "format = 1\nsystem = \"elastickv\"\nbinary = [{binary}]\n\

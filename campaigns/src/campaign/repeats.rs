@@ -1,4 +1,4 @@
-//! Trials that a busy machine may have spoilt: they are repeated alone, and count only then.
+//! Repeats trials in isolation if host load may have affected them. Only the repetition counts.
 
 use std::collections::BTreeSet;
 
@@ -12,13 +12,13 @@ use keyquake_trials::engine::Trial;
 use super::nightly::{Nightly, TrialReason};
 use crate::findings::tracked::Certain;
 
-/// Repetitions that must miss a finding before it counts as a sign of a busy machine.
+/// The number of repetitions that must miss a finding before it is attributed to host load.
 const REPEATS: usize = 2;
 
 impl Nightly<'_> {
-    /// Takes up the repetitions that an earlier campaign had no time for.
+    /// Schedules the repetitions that an earlier campaign had no time for.
     pub fn take_up(&mut self) -> anyhow::Result<()> {
-        // A run without its folder can't be repeated.
+        // A run whose directory was deleted cannot be repeated.
         let may_need = |trial: &&TrialRecord| {
             let is_doubtful = trial.verdict != Some(Verdict::Valid) && trial.note.side_by_side > 1;
             is_doubtful && self.results.join(&trial.id).is_dir()
@@ -47,13 +47,13 @@ impl Nightly<'_> {
         self.repeats.push_back(Trial { plan, about });
     }
 
-    /// The trials that wait to be repeated.
+    /// Returns the IDs of the trials that are waiting to be repeated.
     pub(super) fn waiting(&self) -> impl Iterator<Item = &String> {
         let repeats = self.repeats.iter();
         repeats.filter_map(|one| one.about.repeats.as_ref())
     }
 
-    /// Whether a busy machine can explain everything that a trial shows, or why it shows nothing.
+    /// Returns whether host load could explain all findings of a trial, or its inconclusive result.
     pub(super) fn is_doubtful(&self, trial: &TrialRecord) -> bool {
         let certain = Certain::of(self.store.trials());
         let is_doubtful = |one: &Sighting| !certain.has(trial, one);
@@ -62,8 +62,8 @@ impl Nightly<'_> {
             && trial.sightings.iter().all(is_doubtful)
     }
 
-    /// Whether a trial has to be repeated alone: it proved nothing, or has a finding that a busy machine can explain
-    /// and that was in fewer than [`REPEATS`] repeated trials.
+    /// Returns whether a trial must be repeated in isolation. That is the case if it was inconclusive, or if it has a
+    /// finding that host load could explain and fewer than [`REPEATS`] trials with that finding were repeated.
     pub(super) fn needs_repeat(&self, trial: &TrialRecord) -> bool {
         if trial.verdict == Some(Verdict::Valid) || trial.note.side_by_side == 1 {
             return false;
@@ -84,7 +84,7 @@ impl Nightly<'_> {
         trial.sightings.is_empty() || trial.sightings.iter().any(is_open)
     }
 
-    /// Whether a trial repeats another one that counts too.
+    /// Returns whether a trial repeats another trial that already counts.
     pub(super) fn is_counted(&self, trial: &TrialRecord) -> bool {
         let original = trial.note.repeats.as_ref();
         let mut trials = self.store.trials();

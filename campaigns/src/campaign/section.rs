@@ -1,4 +1,4 @@
-//! Tables of a summary as Markdown and as HTML.
+//! Renders the tables of a summary as Markdown and HTML.
 
 use std::fmt::Write;
 
@@ -6,22 +6,22 @@ use keyquake_judge::Verdict;
 use keyquake_results::document;
 use maud::{Markup, html};
 
-/// A table with a heading; left out where it is empty.
+/// A table with a heading. An empty table is not rendered.
 pub struct Section {
     pub title: &'static str,
     pub heads: &'static [&'static str],
     pub rows: Vec<Vec<LinkedText>>,
 }
 
-/// The text of a cell, which may lead to a report.
+/// The text of a cell, which may link to a report.
 pub struct LinkedText {
     pub text: String,
-    /// Whether the text is the id of a run with a report.
+    /// Whether the text is the ID of a run that has a report.
     is_run: bool,
 }
 
 impl LinkedText {
-    /// The id of a run, which leads to its report.
+    /// Creates a cell with a run ID that links to the run's report.
     pub fn run(id: impl Into<String>) -> LinkedText {
         let text = id.into();
         LinkedText { text, is_run: true }
@@ -35,7 +35,8 @@ impl<T: Into<String>> From<T> for LinkedText {
     }
 }
 
-/// A page for a browser, in a folder beside the runs: the verdict with some lines below it, then the tables.
+/// Renders an HTML page with the verdict, `lines` and the tables. Its links assume that it is stored in a directory
+/// next to the runs.
 pub fn page(
     (title, heading): (&str, &str),
     verdict: Verdict,
@@ -77,7 +78,7 @@ impl Section {
         Section { title, heads, rows }
     }
 
-    /// Leaves only links to runs that have a report.
+    /// Removes the links to runs that have no report.
     pub fn unlink(&mut self, has_report: impl Fn(&str) -> bool) {
         for cell in self.rows.iter_mut().flatten() {
             cell.is_run &= has_report(&cell.text);

@@ -19,20 +19,20 @@ pub type CampaignResults = SharedResults<CampaignWork>;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct CampaignWork {
-    /// The campaign file's name without its ending: the latest job of each campaign decides.
+    /// The campaign file's name without its extension. The latest job of each campaign determines the verdict.
     pub campaign: String,
-    /// The store.
+    /// The name of the store.
     pub system: String,
     pub command: String,
-    /// The kind of machine.
+    /// The kind of host.
     #[serde(default)]
     pub machine: Option<String>,
-    /// Its trials in the share.
+    /// The number of trials that this session uploaded to the share.
     #[serde(default)]
     pub trials: usize,
-    /// Bytes that the data of all trials in the share may take.
+    /// The storage limit for the data of all trials in the share, in bytes.
     pub keep: u64,
-    /// The words of the campaign file. The notes have those that were not tried.
+    /// All values in the campaign file. `notes` lists those that were not covered.
     #[serde(default)]
     pub words: Untried,
     #[serde(default)]
@@ -84,10 +84,10 @@ fn missing(
     for (state, text) in [
         (
             ShardState::Died,
-            "died: run them again as parts of this job",
+            "died; rerun them as part of this job",
         ),
-        (ShardState::NeverBegan, "never began"),
-        (ShardState::AtWork, "are still at work"),
+        (ShardState::NeverBegan, "never started"),
+        (ShardState::AtWork, "are still running"),
     ] {
         let of_state = shards.iter().filter(|shard| shard.state == state);
         let numbers: Vec<u32> = of_state.map(|shard| shard.number).collect();
@@ -95,7 +95,7 @@ fn missing(
     }
     let totals = job.sessions.iter().map(|one| one.part.shard.total());
     if totals.collect::<BTreeSet<u32>>().len() > 1 {
-        missing.push("its machines were not told the same number of shards".to_owned());
+        missing.push("the hosts of this job disagree on the number of shards".to_owned());
     }
     for session in &job.sessions {
         let found = results.records.get(&session.prefix()).copied();
@@ -108,14 +108,14 @@ fn missing(
         });
         if lost > 0 && !may_have_come_since {
             missing.push(format!(
-                "{lost} of {} trials of shard {} are not in the share any more",
+                "{lost} of {} trials of shard {} are no longer in the share",
                 session.work.trials, session.part.shard
             ));
         }
     }
     let damaged = results.damaged.iter();
     let damaged = damaged.filter(|object| object.is_ours && object.job() == Some(job.name));
-    missing.extend(damaged.map(|object| format!("{} can't be read: {}", object.name, object.why)));
+    missing.extend(damaged.map(|object| format!("failed to read {}: {}", object.name, object.why)));
     missing
 }
 
@@ -154,10 +154,10 @@ mod tests {
     }
 
     #[test]
-    fn shards_that_died_or_never_began_are_named() {
+    fn reports_dead_and_unstarted_shards() {
         let sessions = [
             session("1/5", 0, 60, true),
-            // Died, and ran again.
+            // This shard died and was rerun.
             session("2/5", 0, 20, false),
             session("2/5", 21, 61, true),
             session("3/5", 0, 20, false),
@@ -176,7 +176,7 @@ mod tests {
             missing[0].starts_with("1 of 5 shards died") && missing[0].ends_with("(3)"),
             "{missing:?}"
         );
-        // Later all that go on are dead.
+        // Without further heartbeats, a running shard is later considered dead.
         let later = shards(&jobs[0], now + 10.minutes());
         assert_eq!(later[3].state, Died);
     }

@@ -1,4 +1,4 @@
-//! The share of a campaign: what other machines have left there, and what this one adds.
+//! Reads the results of other hosts from a campaign's share, and starts uploading the results of this host.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -22,21 +22,21 @@ use crate::share::room::{SharedRoom, data_sizes};
 use crate::share::session::ShardSession;
 use crate::share::uploads::{Uploader, Uploads};
 
-/// A share with what lies there.
+/// An open share and its content.
 pub struct OpenShare<'a> {
     job: &'a SharedJob,
     place: SharedPlace,
     pub found: CampaignResults,
-    /// False if it could not be reached.
+    /// False if the share was unreachable.
     is_read: bool,
 }
 
 impl<'a> OpenShare<'a> {
-    /// Opens the share and reads it; what was tried on a store is added to the coverage. Starts threads. A share that can't be reached at this time is a warning: results
-    /// are brought there later.
+    /// Opens and reads the share, and adds its trials on `system` to `coverage`. Starts threads. If the share is
+    /// currently unreachable, this only prints a warning, and results are uploaded later.
     ///
     /// # Errors
-    /// When the share can't be used at all.
+    /// If the share cannot be used at all.
     pub fn open(
         job: &'a SharedJob,
         system: SystemName,
@@ -53,7 +53,7 @@ impl<'a> OpenShare<'a> {
         if let Err(error) = &read {
             let error = with_causes(error);
             warn(format_args!(
-                "{error}; this campaign does not know what others have tried"
+                "{error}; continuing without the coverage of other hosts"
             ));
         }
         let is_read = read.is_ok();
@@ -64,7 +64,7 @@ impl<'a> OpenShare<'a> {
         if is_read {
             job.check_name(&place, JobKind::Campaign)?;
         }
-        job.tell(found.trials.len(), began);
+        job.print_status(found.trials.len(), began);
         Ok(OpenShare {
             job,
             place,
@@ -73,7 +73,7 @@ impl<'a> OpenShare<'a> {
         })
     }
 
-    /// The rest of a time that earlier sessions of this shard have left: those since the last one that came to its end.
+    /// Returns `time` minus the time that this shard has used in earlier sessions since its last completed one.
     pub fn time_left(&self, time: Duration) -> Duration {
         let is_own = |session: &&ShardSession<_>| {
             self.job.is_one_of_its_kind && session.part == self.job.part
@@ -89,15 +89,15 @@ impl<'a> OpenShare<'a> {
         time.saturating_sub(used)
     }
 
-    /// The number of trials that this shard has run in earlier sessions.
+    /// Returns the number of trials that this shard ran in earlier sessions.
     pub fn trials_before(&self) -> usize {
         let trials = self.found.trials.values();
         let own = trials.filter(|trial| trial.note.part.as_ref() == Some(&self.job.part));
         own.count()
     }
 
-    /// Starts the session, and uploads the results that earlier campaigns could not upload. Adds the trials of all hosts
-    /// to `store`. `words` includes the values in the campaign file that this host cannot test.
+    /// Starts the session, and uploads the results that earlier campaigns could not upload. Adds the trials of all
+    /// hosts to `store`. `words` includes the values in the campaign file that this host cannot test.
     pub fn upload(
         self,
         file: &CampaignFile,
@@ -123,7 +123,7 @@ impl<'a> OpenShare<'a> {
             ..CampaignWork::default()
         };
         let session = ShardSession::new(self.job.part.clone(), work);
-        // Without the list there seems to be more room than there is.
+        // If listing fails, the share appears to have more free space than it does.
         let mut data = data_sizes(&self.place).unwrap_or_default();
         data.retain(|id, _| shard.owns(stable_hash(id.as_bytes())));
         let keep = file.keep / u64::from(shard.total());
@@ -134,7 +134,8 @@ impl<'a> OpenShare<'a> {
             let is_there = found.trials.contains_key(&trial.id) && found.stored.contains(&trial.id);
             trial.note.part.is_some() && !is_there && results.join(&trial.id).is_dir()
         };
-        // Where the share could not be read, all seem to be missing: those of this shard may really be.
+        // If the share was unreadable, every trial appears to be missing. Upload only the trials of this shard in
+        // that case.
         let may_be_missing =
             |trial: &&TrialRecord| self.is_read || trial.note.part.as_ref() == Some(&self.job.part);
         let missing = store.trials().filter(is_missing).filter(may_be_missing);

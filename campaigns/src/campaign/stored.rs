@@ -1,4 +1,4 @@
-//! The summary of a campaign as data, in a file beside its pages.
+//! The JSON summary of a campaign, which is stored next to its pages.
 
 use std::fs;
 use std::path::Path;
@@ -10,13 +10,13 @@ use super::summary::CampaignSummary;
 
 const FORMAT: u32 = 1;
 
-/// `S` is a [`CampaignSummary`], or a reference to one.
+/// The content of the JSON file. `S` is a [`CampaignSummary`] or a reference to one.
 #[derive(Serialize, Deserialize)]
 pub struct StoredSummary<S> {
     format: u32,
-    /// The verdict with its reason, and the numbers of trials.
+    /// The verdict with its reason, and the trial counts.
     pub headline: Vec<String>,
-    /// Without its findings, when it is read: they are derived from the runs again.
+    /// The summary. Findings are not deserialized, because they are derived from the runs again.
     #[serde(flatten)]
     pub summary: S,
 }
@@ -35,10 +35,10 @@ impl StoredSummary<CampaignSummary> {
     pub fn read(path: &Path) -> anyhow::Result<Self> {
         let text = fs::read(path).with_context(|| format!("failed to read {}", path.display()))?;
         let stored: Self = serde_json::from_slice(&text)
-            .with_context(|| format!("{} can't be used", path.display()))?;
+            .with_context(|| format!("failed to parse {}", path.display()))?;
         ensure!(
             stored.format <= FORMAT,
-            "{} has format {}, this keyquake knows up to {FORMAT}",
+            "{} has unsupported format {} (this version of keyquake supports up to {FORMAT})",
             path.display(),
             stored.format
         );

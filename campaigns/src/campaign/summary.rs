@@ -1,4 +1,4 @@
-//! The results of a campaign as data.
+//! Summarizes the results of a campaign.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -8,49 +8,49 @@ use keyquake_trials::title::title;
 use keyquake_trials::{CoverageSummary, JobShard, TrialRecord, clock};
 use serde::{Deserialize, Serialize};
 
-use super::lacks::{CampaignNotes, lacks, once};
+use super::lacks::{CampaignNotes, inconclusive_reasons, once};
 use crate::findings::known::{KnownFinding, KnownFindings};
 use crate::findings::tracked::TrackedFinding;
 use crate::share::jobs::ShardState;
 
-/// A finding is gone if at its rate this many sightings were expected, and there was none.
+/// A finding counts as gone if its rate predicts at least this many occurrences and there were none.
 const DUE: f64 = 3.0;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct CampaignSummary {
-    /// Violated: a finding is not accepted. Inconclusive: `lacks` says why.
+    /// Violated if there is a finding that is not accepted. If it is inconclusive, `lacks` has the reasons.
     pub verdict: Verdict,
-    /// Why the campaign proves less than it was asked to, the worst reason first.
+    /// The gaps that make the campaign inconclusive, most serious first.
     pub lacks: Vec<String>,
-    /// Whether trials are still to come.
+    /// Whether the campaign is still running.
     pub under_way: bool,
-    /// The command that began it.
+    /// The command line that started the campaign.
     pub command: String,
     pub began: Timestamp,
     pub ended: Timestamp,
     pub trials: TrialCounts,
-    /// Seen this time, and not accepted.
+    /// The findings that occurred in this campaign and are not accepted.
     #[serde(skip_deserializing)]
     pub open: Vec<ListedFinding>,
-    /// Seen this time, and accepted.
+    /// The findings that occurred in this campaign and are accepted.
     #[serde(skip_deserializing)]
     pub known: Vec<ListedFinding>,
-    /// Not seen this time, though it was due.
+    /// Earlier findings that were expected to recur in this campaign, but did not.
     #[serde(skip_deserializing)]
     pub gone: Vec<ListedFinding>,
     pub coverage: CoverageSummary,
-    /// Trials that were repeated alone and then showed nothing.
+    /// The trials whose repetition in isolation was valid.
     pub flaky: Vec<String>,
-    /// Numbers of inconclusive and failed trials by reason.
+    /// The number of inconclusive and failed trials, by reason.
     pub inconclusive: BTreeMap<String, usize>,
-    /// The mean of each phase in seconds, the longest first.
+    /// The mean duration of each phase in seconds, longest first.
     pub phases: Vec<(String, f64)>,
-    /// Every trial, the latest first.
+    /// All trials, latest first.
     pub all_trials: Vec<ListedTrial>,
-    /// Trials of a job of many machines that `all_trials` leaves out.
+    /// The number of trials of a sharded job that `all_trials` omits.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub more_trials: usize,
-    /// The shard, if this is the part of one machine.
+    /// The job and shard, if this is the summary of a single shard.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part: Option<JobShard>,
     /// The name of the job, if this is a summary of all its shards.
@@ -60,57 +60,57 @@ pub struct CampaignSummary {
     pub shards: Vec<ListedShard>,
 }
 
-/// A part of a job.
+/// The status of one shard of a job.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ListedShard {
     pub number: u32,
     pub state: ShardState,
-    /// How often it was begun.
+    /// The number of times that the shard was started.
     pub sessions: usize,
     pub trials: usize,
-    /// The kind of machine that it ran on last.
+    /// The kind of host on which the shard last ran.
     pub machine: Option<String>,
-    /// Its last sign of life.
+    /// The time of the shard's last heartbeat.
     pub seen: Option<Timestamp>,
 }
 
 #[expect(
     clippy::trivially_copy_pass_by_ref,
-    reason = "serde asks for a reference"
+    reason = "serde requires a reference"
 )]
 fn is_zero(number: &usize) -> bool {
     *number == 0
 }
 
-/// A trial in the list of a campaign.
+/// An entry in a campaign's list of trials.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ListedTrial {
-    /// The id of its run.
+    /// The run ID.
     pub id: String,
     pub began: Timestamp,
-    /// From the start of the cluster to the verdict.
+    /// The seconds from the start of the cluster to the verdict.
     pub took_s: f64,
     pub verdict: Option<Verdict>,
-    /// False if a busy machine may have spoilt it.
+    /// False if host load may have affected the trial.
     pub counts: bool,
-    /// The file of its plan, or what disturbed its cluster.
+    /// The path of the fixed plan, or else a summary of the faults.
     pub what: String,
     pub release: String,
-    /// The findings that it shows.
+    /// The IDs of the trial's findings.
     pub found: Vec<String>,
 }
 
-/// Numbers of trials by their results. A repeated trial counts once.
+/// The number of trials by result. A repeated trial counts once.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct TrialCounts {
     pub all: usize,
     pub valid: usize,
     pub violated: usize,
-    /// Includes trials that a busy machine may have spoilt and that were not repeated.
+    /// Includes trials that host load may have affected and that were not repeated.
     pub inconclusive: usize,
-    /// The suite failed.
+    /// Trials without a verdict, because keyquake itself failed.
     pub failed: usize,
-    /// The most trials that ran at the same time.
+    /// The maximum number of concurrent trials.
     pub side_by_side: u32,
 }
 
@@ -120,15 +120,15 @@ pub struct ListedFinding {
     #[serde(flatten)]
     pub finding: TrackedFinding,
     pub is_new: bool,
-    /// Trials of this campaign that show it.
+    /// The number of trials in this campaign that show the finding.
     pub tonight: usize,
     pub accepted: Option<KnownFinding>,
-    /// Whether the date of its entry has passed.
+    /// Whether the entry has expired.
     pub is_over: bool,
 }
 
 impl CampaignSummary {
-    /// `trials` are all of one store, `tonight` those of this campaign.
+    /// Builds the summary. `trials` contains all trials on one store, and `tonight` the trials of this campaign.
     pub fn of(
         trials: &[&TrialRecord],
         tonight: &[&TrialRecord],
@@ -160,7 +160,7 @@ impl CampaignSummary {
                 _ => open.push(listed),
             }
         }
-        let lacks = lacks(&counting, notes);
+        let lacks = inconclusive_reasons(&counting, notes);
         let valid = (tonight.iter()).filter(|one| one.verdict == Some(Verdict::Valid));
         CampaignSummary {
             verdict: match (open.is_empty(), lacks.is_empty()) {
@@ -233,7 +233,7 @@ fn counts(trials: &[&TrialRecord], failures: &[String]) -> TrialCounts {
     counts
 }
 
-/// Reasons without digits, so that equal ones are counted together.
+/// Counts inconclusive and failed trials by reason. Digits are masked, so that similar reasons are grouped.
 fn reasons(trials: &[&TrialRecord], failures: &[String]) -> BTreeMap<String, usize> {
     let of_trials = trials.iter().filter(|trial| trial.note.counts);
     let of_trials = of_trials.filter_map(|trial| trial.note.failed.clone().or(trial.lacks.clone()));
@@ -267,7 +267,7 @@ mod tests {
     use crate::findings::tracked::tests::trial;
 
     #[test]
-    fn only_decided_trials_make_a_finding_gone_or_a_campaign_valid() {
+    fn only_conclusive_trials_clear_a_finding_or_pass_a_campaign() {
         let old = |id: usize| trial(&format!("old {id}"), &["lost"]);
         let later: Timestamp = "2026-12-01T00:00:00Z".parse().unwrap();
         let night = |verdict: Option<Verdict>| {

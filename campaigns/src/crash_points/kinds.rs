@@ -8,21 +8,21 @@ use serde::{Deserialize, Serialize};
 /// The operations that a crash can interrupt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ClusterOperation {
-    /// Make the first keys
+    /// Create the initial keys
     Bootstrap,
-    /// Make a new storage key
+    /// Create a new storage key
     RotateStorage,
-    /// Make a new raft key
+    /// Create a new Raft key
     RotateRaft,
-    /// Begin to encrypt values
+    /// Start encrypting values
     EnableStorageEnvelope,
-    /// Begin to encrypt log entries
+    /// Start encrypting log entries
     EnableRaftEnvelope,
-    /// Start a single node with its next key, on a store that a file describes
+    /// Restart a single node with its next key (for stores defined by a store file)
     RotateKey,
-    /// Start the node again, which registers it as a writer
+    /// Restart the node, which registers it as a writer
     Start,
-    /// Start the node once the others have cut their logs, so that it installs a snapshot
+    /// Restart the node after the others have compacted their logs, so that it installs a snapshot
     InstallSnapshot,
     /// Add a node
     AddVoter,
@@ -39,9 +39,9 @@ impl fmt::Display for ClusterOperation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CrashKind {
-    /// By SIGKILL: what was written stays
+    /// SIGKILL: all written data survives
     Kill,
-    /// By a power loss: what was not synced is gone
+    /// Power loss: unsynced data is lost
     PowerLoss,
 }
 

@@ -1,7 +1,7 @@
-//! Crashes of a node at each step that an operation takes on its disk.
+//! Crashes a node at each disk step of an operation.
 //!
-//! [`operation`] makes the plans. [`recorded`] lists the steps of a run without a crash, [`sweep`] runs a trial for
-//! each of them, and [`page`] prints the results.
+//! [`operation`] builds the plans. [`recorded`] lists the steps of a run without a crash, [`sweep`] runs a trial for
+//! each step, and [`page`] prints the results.
 
 pub mod kinds;
 pub mod operation;

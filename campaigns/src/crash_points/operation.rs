@@ -1,4 +1,4 @@
-//! The plans of the trials: the operation, and a crash at one step.
+//! Builds the plans of crash-point trials. Each plan runs the operation and crashes a node at one step.
 
 use std::path::Path;
 
@@ -11,22 +11,23 @@ use toml::Value;
 
 use super::kinds::{ClusterOperation, CrashKind};
 
-/// More steps than any operation has: the trigger of the listing never fires.
+/// A step number that no operation reaches, so that the crash trigger never fires while the steps are listed.
 const NEVER: u32 = 1_000_000;
 
 /// An operation with a plan that prepares the cluster for it.
 pub struct CrashedOperation {
-    /// The plan without a crash; its last entry is the operation.
+    /// The plan without a crash. Its last entry is the operation.
     plan: Plan,
     pub name: ClusterOperation,
     pub node: String,
     pub crashes: Vec<CrashKind>,
-    /// The file system that a power loss imitates.
+    /// The file system whose behavior a power loss simulates.
     like: Option<String>,
 }
 
 impl CrashedOperation {
-    /// Prepares an operation on the cluster of the plan at `cluster`, or else on three nodes of `system`.
+    /// Prepares an operation. It uses the cluster of the plan file `cluster` if one is given, and otherwise three
+    /// nodes of `system`.
     pub fn new(
         operation: ClusterOperation,
         node: Option<&str>,
@@ -52,7 +53,7 @@ impl CrashedOperation {
             }
         }
         if operation == ClusterOperation::RotateKey && cluster.is_none() {
-            // Others would give the node back what it loses.
+            // Use a single node, because its peers would restore any data that it loses.
             (plan.cluster.nodes, plan.cluster.spares) = (1, 0);
         }
         operation.prepare(&mut plan.cluster);
@@ -65,16 +66,16 @@ impl CrashedOperation {
         };
         crashed
             .listing()
-            .with_context(|| format!("{operation} can't be run"))?;
+            .with_context(|| format!("cannot run {operation}"))?;
         Ok(crashed)
     }
 
-    /// The operation's place among the plan's faults and steps.
+    /// Returns the index of the operation among the plan's faults and steps.
     pub fn number(&self) -> usize {
         self.plan.faults.len() - 1
     }
 
-    /// A plan that records all steps, without a crash.
+    /// Returns a plan that records all disk steps and does not crash.
     pub fn listing(&self) -> anyhow::Result<Plan> {
         let never = StepPattern {
             file: "*".to_owned(),
@@ -85,7 +86,7 @@ impl CrashedOperation {
         self.with_crash(&never, 0, CrashKind::Kill)
     }
 
-    /// The plan with a crash at a step; `draw` chooses what a power loss leaves.
+    /// Returns the plan with a crash at `step`. `draw` seeds the choice of which data survives a power loss.
     pub fn with_crash(
         &self,
         step: &StepPattern,
@@ -123,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_power_loss_is_like_a_file_system() {
+    fn like_applies_only_to_power_loss() {
         let plan = "format = 1\nseed = 1\ntime = \"10s\"\n[cluster]\nsystem = \"reference\"\nnodes = 3\n\
                     [[workloads]]\nname = \"register\"\n";
         let crashed = CrashedOperation {

@@ -1,4 +1,4 @@
-//! The results of all crashes as Markdown.
+//! Renders the results of all crashes as Markdown.
 
 use std::fmt::Write;
 
@@ -6,7 +6,7 @@ use keyquake_judge::Verdict;
 
 use super::point::CrashPoint;
 
-/// `all` is the number of crashes that were asked for.
+/// Returns the table of results. `all` is the number of requested crashes.
 pub fn table(points: &[CrashPoint], all: usize) -> String {
     let mut text =
         "| step | crash | after | next start | verdict |\n|---|---|---|---|---|\n".to_owned();
@@ -30,7 +30,7 @@ pub fn table(points: &[CrashPoint], all: usize) -> String {
     if !missed.is_empty() {
         let _ = writeln!(
             text,
-            "{} did not come at the step that they were to try, so nothing is known of these:",
+            "{} missed the target step, so the following remain untested:",
             missed.len()
         );
     }
@@ -42,12 +42,12 @@ pub fn table(points: &[CrashPoint], all: usize) -> String {
         );
     }
     if points.len() < all {
-        let _ = writeln!(text, "{} were not tried", all - points.len());
+        let _ = writeln!(text, "{} not run", all - points.len());
     }
     text
 }
 
-/// Valid if every step had its crash, and each is valid.
+/// Returns the overall verdict, which is valid only if every crash hit its step and is valid.
 pub fn verdict(points: &[CrashPoint], all: usize) -> Verdict {
     let has = |verdict| points.iter().any(|point| point.verdict == Some(verdict));
     if has(Verdict::Violated) {
@@ -65,7 +65,7 @@ mod tests {
     use crate::crash_points::kinds::CrashKind;
 
     #[test]
-    fn a_crash_elsewhere_is_no_pass() {
+    fn crash_that_misses_its_step_does_not_pass() {
         let point = |step, hit| CrashPoint {
             step,
             wanted: format!("step-{step} renamed"),

@@ -12,28 +12,28 @@ use super::steps::ListedStep;
 /// The result of a crash at a step.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CrashPoint {
-    /// Place of the step, from 1.
+    /// The 1-based index of the step.
     pub step: u32,
-    /// The step of the operation: what it does to a file.
+    /// A description of the target step: the file and the event.
     pub wanted: String,
-    /// Whether the node crashed at that step. If not, the verdict says nothing about it.
+    /// Whether the node crashed at the target step. If not, the verdict does not apply to that step.
     pub hit: bool,
     /// How the node crashed.
     pub by: CrashKind,
     /// The last step before the crash.
     pub at: String,
-    /// How the node started again.
+    /// The outcome of the node's restart.
     pub then: String,
-    /// `None`: `then` says why.
+    /// The verdict. If it is `None`, `then` has the reason.
     pub verdict: Option<Verdict>,
     /// The violated invariants.
     pub broken: Vec<String>,
-    /// The stored run; valid ones are removed.
+    /// The directory of the run. Valid runs are deleted.
     pub run: Option<PathBuf>,
 }
 
 impl CrashPoint {
-    /// A crash that was not tried.
+    /// Returns the result for a crash that has not run yet.
     pub fn new(step: &ListedStep, by: CrashKind) -> CrashPoint {
         CrashPoint {
             step: step.place,
@@ -48,7 +48,7 @@ impl CrashPoint {
         }
     }
 
-    /// Whether it shows that a crash at this step does no harm.
+    /// Returns whether the result shows that a crash at this step is harmless.
     pub fn is_passed(&self) -> bool {
         self.hit && self.verdict == Some(Verdict::Valid)
     }
@@ -60,7 +60,7 @@ impl fmt::Display for CrashPoint {
         let by = self.by.to_string();
         write!(f, "{:>4} {by:<10} {verdict:<12} {}", self.step, self.at)?;
         if !self.hit {
-            write!(f, "\n     it did not crash at {}", self.wanted)?;
+            write!(f, "\n     the crash missed the step {}", self.wanted)?;
         }
         if self.verdict != Some(Verdict::Valid) {
             write!(f, "\n     {} {}", self.broken.join(", "), self.then)?;

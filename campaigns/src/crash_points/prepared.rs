@@ -1,17 +1,19 @@
-//! How a plan prepares the cluster for an operation, and the entries that do it.
+//! Defines the cluster settings and plan entries for each operation.
 
 use keyquake_plan::{ClusterPlan, Encryption};
 
 use super::kinds::ClusterOperation;
 
-/// Clients are silent from the fifth to the eighth second, so that the steps are the operation's own.
+/// When the operation starts. Clients pause from the fifth to the eighth second, so that all disk steps belong to the
+/// operation.
 const QUIET: &str = "5300ms";
 
-/// Entries between snapshots: few enough that the others cut their logs while a node is down for some seconds.
+/// The number of entries between snapshots. It is low enough that the other nodes compact their logs while a node is
+/// down for a few seconds.
 const SNAPSHOT_EVERY: u64 = 20;
 
 impl ClusterOperation {
-    /// The node that crashes by default.
+    /// Returns the node that crashes by default.
     pub(super) fn node(self) -> &'static str {
         match self {
             ClusterOperation::AddVoter => "n4",
@@ -30,7 +32,7 @@ impl ClusterOperation {
             (ClusterOperation::EnableRaftEnvelope, _) => Encryption::Storage,
             (ClusterOperation::RotateStorage, Encryption::Off) => Encryption::Storage,
             (_, Encryption::Off) => Encryption::Raft,
-            // Not every release of a store has all levels.
+            // Not every release of a store supports all encryption levels.
             (_, of_the_plan) => of_the_plan,
         };
         match self {
@@ -40,16 +42,16 @@ impl ClusterOperation {
         }
     }
 
-    /// How long a crash may wait for its step, from when the operation's entry begins.
+    /// Returns how long the crash may wait for its step, measured from the start of the operation's entry.
     pub(super) fn within(self) -> &'static str {
         match self {
-            // The node is away first.
+            // The node is down for some time before it installs the snapshot.
             ClusterOperation::InstallSnapshot => "7s",
             _ => "2500ms",
         }
     }
 
-    /// The entries of a plan that do it. The last one is the operation.
+    /// Returns the plan entries that perform the operation. The last entry is the operation itself.
     pub(super) fn entries(self, node: &str) -> String {
         let kill = |at, hold| {
             format!("{{ at = \"{at}\", for = \"{hold}\", fault = \"kill\", target = \"{node}\" }}")
@@ -79,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_release_without_all_levels_can_rotate_its_keys() {
+    fn keeps_the_plans_encryption_level_if_possible() {
         let prepared = |level: &str, operation: ClusterOperation| {
             let plan = format!(
                 "format = 1\nseed = 1\ntime = \"10s\"\n[cluster]\nsystem = \"reference\"\nnodes = 3\n\

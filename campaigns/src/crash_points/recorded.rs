@@ -1,4 +1,4 @@
-//! What a run recorded of the operation, the crash, and the node's disk.
+//! Reads the operation, the crash and the node's disk steps from a recorded run.
 
 use anyhow::Context;
 use elle_rs::history::FaultStep;
@@ -14,19 +14,19 @@ use keyquake_trials::work_dir::remove;
 use super::operation::CrashedOperation;
 use super::steps::{ListedStep, TimedStep, is_hit, listed, was_written};
 
-/// The operation is listed again, up to this many times, while clients write during it.
+/// The maximum number of attempts to list the steps. An attempt is repeated if clients wrote during the operation.
 const LISTINGS: u32 = 3;
-/// Followers finish the operation a little later than the leader, which answers.
+/// The time that followers may need to finish the operation after the leader has responded.
 const FOLLOWERS_NS: u64 = 500_000_000;
 
-/// A run, as far as it concerns the node that crashes.
+/// The parts of a run that concern the crashing node.
 #[derive(Default)]
 pub struct CrashRecording {
     run: RecordedRun,
     steps: Vec<TimedStep>,
 }
 
-/// Does the operation once without a crash, and gives each step of the node.
+/// Runs the operation without a crash, and returns the node's disk steps.
 pub fn list(operation: &CrashedOperation, setup: &TrialSetup) -> anyhow::Result<Vec<ListedStep>> {
     let shown = setup.progress.begin("without a crash".to_owned());
     let options = RunOptions {
@@ -52,9 +52,9 @@ fn steps_of_runs(
         remove(run.folder.path())?;
         let number = operation.number();
         let begun = recorded.begun_ns(number);
-        let begun = begun.context("the operation did not begin")?;
+        let begun = begun.context("the operation did not start")?;
         let ended = recorded.entry(number).and_then(|entry| entry.events.last());
-        let ended = ended.context("the operation did not end")?.time_ns + FOLLOWERS_NS;
+        let ended = ended.context("the operation did not finish")?.time_ns + FOLLOWERS_NS;
         steps = listed(&recorded.steps, ended);
         let mut taken = recorded.steps.iter().map(|(time_ns, _)| *time_ns);
         let first = taken.find(|time_ns| *time_ns >= begun);
@@ -63,7 +63,7 @@ fn steps_of_runs(
         }
         let name = operation.name;
         say(format_args!(
-            "clients were still writing during {name}: the machine is busy"
+            "clients were still writing during {name}, because the host is busy"
         ));
     }
     Ok(steps)
@@ -87,7 +87,7 @@ impl CrashRecording {
         self.run.timeline.faults.get(&(position as u32))
     }
 
-    /// When the operation began to change the node. If it starts the node again, that is when the node is down.
+    /// Returns when the operation started to affect the node. For a restart, this is when the node went down.
     fn begun_ns(&self, operation: usize) -> Option<u64> {
         let entry = self.entry(operation)?;
         if entry.facts.kind == KILL.name {
@@ -96,7 +96,8 @@ impl CrashRecording {
         Some(entry.start_ns())
     }
 
-    /// Whether the node crashed at the wanted step; `crash` is the plan's entry behind the operation.
+    /// Returns whether the node crashed at the step `wanted`. `crash` is the index of the plan entry that follows the
+    /// operation.
     pub fn is_hit(&self, wanted: &ListedStep, crash: usize) -> bool {
         let crashed = self
             .entry(crash)

@@ -1,24 +1,24 @@
-//! The steps that an operation takes on a node's disk, and whether a crash came at one of them.
+//! Lists the disk steps of an operation, and determines whether a crash hit one of them.
 
 use std::fmt;
 
 use elle_rs::history::{Action, Event, Kind};
 use keyquake_cluster::{DiskStep, StepPattern};
 
-/// Shorter names are not drawn.
+/// The minimum length of a name that is treated as randomly generated.
 const RANDOM_MIN: usize = 8;
 
-/// A step of a node on its disk, with its time in the run in nanoseconds.
+/// A node's disk step, and its time since the start of the run in nanoseconds.
 pub type TimedStep = (u64, DiskStep);
 
-/// A step of the operation, with a pattern that finds it in other runs.
+/// A step of the operation, with a pattern that matches the same step in other runs.
 #[derive(Clone, Debug)]
 pub struct ListedStep {
-    /// Its place among all steps, from 1.
+    /// The 1-based index among all steps.
     pub place: u32,
-    /// Its number tells equal steps apart.
+    /// The pattern. Its `number` distinguishes otherwise identical steps.
     pub pattern: StepPattern,
-    /// Whether the node does the same for clients.
+    /// Whether the node also takes this step for client requests.
     pub is_usual: bool,
     step: DiskStep,
 }
@@ -29,7 +29,7 @@ impl fmt::Display for ListedStep {
     }
 }
 
-/// The steps that a node took by `answered`, of all that it took in a run.
+/// Returns the operation's steps, which are those of `steps` up to the time `answered_ns`.
 pub fn listed(steps: &[TimedStep], answered_ns: u64) -> Vec<ListedStep> {
     let (of_operation, later): (Vec<_>, Vec<_>) = steps
         .iter()
@@ -53,7 +53,7 @@ pub fn listed(steps: &[TimedStep], answered_ns: u64) -> Vec<ListedStep> {
     of_operation.iter().enumerate().map(one).collect()
 }
 
-/// Replaces numbers and random names by `*`, as files have other ones in the next run.
+/// Replaces numbers and random names with `*`, because they differ between runs.
 fn without_numbers(path: &str) -> String {
     let mut pattern = String::new();
     for word in path.split_inclusive(|letter: char| !letter.is_ascii_alphanumeric()) {
@@ -73,15 +73,16 @@ fn without_numbers(path: &str) -> String {
     pattern
 }
 
-/// Whether a name looks drawn: it is long, and has small letters before large ones, as `or0cSRBv`.
+/// Returns whether a name looks randomly generated, such as `or0cSRBv`: it is long, and a lowercase letter precedes
+/// an uppercase one.
 fn is_random(name: &str) -> bool {
     let small = name.find(|letter: char| letter.is_ascii_lowercase());
     let large = name.rfind(|letter: char| letter.is_ascii_uppercase());
     name.len() >= RANDOM_MIN && small.zip(large).is_some_and(|(small, large)| small < large)
 }
 
-/// Whether a crash at `crashed_ns` was at this step of the operation, which began at `begun_ns`: the first ones of its
-/// kind were the operation's own, and the node took no other step before it was down.
+/// Returns whether a crash at `crashed_ns` hit the step `wanted` of the operation that started at `begun_ns`. All
+/// matching steps must belong to the operation, and the node must have taken no other step before it went down.
 pub fn is_hit(
     wanted: &ListedStep,
     steps: &[TimedStep],
@@ -99,7 +100,7 @@ pub fn is_hit(
     is_last && !had_same && !is_others
 }
 
-/// Whether a client's write was under way in this time.
+/// Returns whether a client write was in flight during this interval.
 pub fn was_written(events: &[Event], since_ns: u64, until_ns: u64) -> bool {
     let mut under_way = std::collections::BTreeSet::new();
     for event in events {
@@ -137,7 +138,7 @@ mod tests {
         taken.iter().map(step).collect()
     }
 
-    /// A write by one process, from one moment to another.
+    /// Returns the events of one write between two timestamps.
     fn write(from_ns: u64, to_ns: u64) -> [Event; 2] {
         let event = |time_ns, kind| {
             Event::Op(Op {
@@ -156,7 +157,8 @@ mod tests {
         [event(from_ns, Kind::Invoke), event(to_ns, Kind::Ok)]
     }
 
-    /// A key is made: its entry is synced, the sidecar written, and the answer synced.
+    /// Returns the steps of a key rotation: the log entry is synced, the sidecar is written, and the response is
+    /// synced.
     fn rotation() -> Vec<ListedStep> {
         let steps = steps(&[
             (10, "synced", "wal/0001/0.jnl"),
@@ -169,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_are_told_apart_by_file_and_number() {
+    fn distinguishes_steps_by_file_and_number() {
         let listed = rotation();
         let of = |step: &ListedStep| {
             let pattern = &step.pattern;
@@ -187,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn random_names_are_left_open() {
+    fn replaces_random_names_with_wildcards() {
         for (path, pattern) in [
             ("_js_/S-R3F-or0cSRBv/msgs/1.blk", "_js_/S-R*F-*/msgs/*.blk"),
             ("MANIFEST-000012", "MANIFEST-*"),
@@ -201,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_that_clients_may_have_caused_is_not_the_operations_own() {
+    fn step_that_clients_may_have_caused_is_not_a_hit() {
         let listed = rotation();
         let at_log = steps(&[(10, "synced", "wal/0001/0.jnl"), (99, "created", "x")]);
         let hit = |step: usize, steps: &[TimedStep], events: &[Event]| {
@@ -216,7 +218,8 @@ mod tests {
             (12, "renamed", "keys/sidecar.json"),
         ]);
         assert!(hit(2, &at_name, &write(1, 30)));
-        // The node crashed elsewhere, took another step before it was down, or had taken the same step earlier.
+        // The node crashed at another step, took a further step before it went down, or had taken the same step
+        // earlier.
         assert!(!hit(2, &at_log, &[]) && !hit(1, &at_name, &[]) && !hit(0, &[], &[]));
         let early = steps(&[
             (3, "synced", "wal/0001/0.jnl"),

@@ -1,4 +1,4 @@
-//! Runs a trial for each step and kind of crash that has no result. Runs that are not valid are kept.
+//! Runs a trial for each step and kind of crash that has no stored result. Runs that are not valid are kept.
 
 use std::path::{Path, PathBuf};
 
@@ -19,10 +19,10 @@ use super::point::CrashPoint;
 use super::recorded::CrashRecording;
 use super::steps::ListedStep;
 
-/// A crash that missed its step is tried again alone, up to this many times.
+/// The maximum number of times that a crash that missed its step is retried in isolation.
 const ALONE: u32 = 2;
 
-/// Runs what is missing. The points come in the order of the steps.
+/// Runs the trials that have no stored result, and returns all results in step order.
 pub fn sweep(
     operation: &CrashedOperation,
     steps: &[ListedStep],
@@ -48,7 +48,7 @@ pub fn sweep(
     let mut points = StoredResults::open(setup)?;
     let trials = points.missing(trials, |crash| crash.name.clone())?;
     if !points.known.is_empty() {
-        eprintln!("{} trials are done already", points.known.len());
+        eprintln!("{} of {all} trials already done", points.known.len());
     }
     let mut sweep = Sweep {
         all,
@@ -64,25 +64,25 @@ pub fn sweep(
 }
 
 struct PlannedCrash {
-    /// In the ledger.
+    /// The key in the ledger.
     name: String,
     step: ListedStep,
     node: String,
     by: CrashKind,
-    /// How many times it was put off to have the machine to itself.
+    /// The number of times that the trial was rescheduled to run in isolation.
     alone: u32,
 }
 
 struct Sweep<'a> {
-    /// The number of crashes that were asked for.
+    /// The number of requested crashes.
     all: usize,
     trials: PlannedTrials<PlannedCrash>,
     points: StoredResults<CrashPoint>,
-    /// Where runs are kept.
+    /// The directory in which runs are kept.
     results: &'a Path,
 }
 
-/// A trial that was not stopped.
+/// The result of a trial that was not stopped.
 struct CrashRun {
     point: CrashPoint,
     folder: Option<PathBuf>,
@@ -128,11 +128,11 @@ impl TrialQueue for Sweep<'_> {
         let broken = broken.filter(|one| one.verdict == Verdict::Violated);
         point.broken = broken.map(|one| one.id.clone()).collect();
         let anomalies = judgement.causes.iter().map(|cause| &*cause.anomaly);
-        // A node that has too little of the processor does not serve in time.
+        // A node that is starved of CPU does not serve in time.
         let is_late =
             !point.broken.is_empty() && point.broken.iter().all(|id| *id == Invariant::Avail);
         let is_spoilt = is_late || may_be_spoilt(point.verdict, anomalies);
-        // A violation is a bug wherever the node crashed.
+        // A violation is a bug regardless of where the node crashed.
         let is_bug = point.verdict == Some(Verdict::Violated) && !is_spoilt;
         let is_missed = !point.hit && !is_bug && *alone < ALONE;
         Some(CrashRun {
@@ -168,7 +168,7 @@ impl TrialQueue for Sweep<'_> {
         if is_doubtful {
             let (step, place) = (&crash.step, crash.step.place);
             say(format_args!(
-                "{place:>4} {step}: tried again with the machine to itself"
+                "{place:>4} {step}: retrying in isolation"
             ));
             crash.alone += 1;
             self.trials.repeat(trial);
@@ -184,7 +184,7 @@ impl TrialQueue for Sweep<'_> {
         if point.hit || point.verdict == Some(Verdict::Violated) {
             return self.points.put(&crash.name, &trial.plan, point);
         }
-        // The same command tries again what missed its step.
+        // Do not persist a missed step, so that rerunning the command retries it.
         self.points.known.insert(crash.name.clone(), point);
         Ok(())
     }

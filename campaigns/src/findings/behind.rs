@@ -1,5 +1,5 @@
-//! What lies behind an accepted finding: one that ends many trials early hides others. The part of the plans that it
-//! never comes without is left out to see them.
+//! Finds the plan feature that an accepted finding depends on. A finding that ends many trials early masks other
+//! bugs, and omitting the feature exposes them.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -9,25 +9,25 @@ use keyquake_trials::{TrialRecord, is_outcome};
 use super::common::OCCURRENCES_MIN;
 use super::tracked::TrackedFinding;
 
-/// A part of the plans counts if trials without it would have shown the finding with this probability.
+/// A feature qualifies if the trials without it would have shown the finding with at least this probability.
 const SURE: f64 = 0.95;
-/// No finding is taken to come more often than this: few trials show little.
+/// The upper limit for the estimated rate of a finding, because a small sample is unreliable.
 const MOST_OFTEN: f64 = 0.9;
-/// Entries between snapshots of a trial that takes none.
+/// A snapshot interval, in entries, that is large enough to disable snapshots.
 const NO_SNAPSHOTS: u64 = 100_000;
 
-/// A feature of plans that a finding never comes without.
+/// A plan feature that a finding has never occurred without.
 pub struct Companion {
     pub feature: String,
-    /// Trials with the feature, and those of them that show the finding.
+    /// The number of trials with the feature, and how many of them show the finding.
     with: (usize, usize),
-    /// Trials without the feature: none of them shows the finding.
+    /// The number of trials without the feature. None of them shows the finding.
     without: usize,
 }
 
-/// The likeliest companion of a finding among the trials of its store.
+/// Returns the feature that a finding most likely requires, given the trials on its store.
 pub fn companion(finding: &TrackedFinding, trials: &[&TrialRecord]) -> Option<Companion> {
-    // Those of other machines may lack their features.
+    // Records from other hosts may have no features.
     let trials = trials.iter().filter(|trial| !trial.features.is_empty());
     let trials: Vec<&TrialRecord> = trials.copied().collect();
     let ids: HashSet<&String> = finding.trials.iter().collect();
@@ -57,7 +57,8 @@ pub fn companion(finding: &TrackedFinding, trials: &[&TrialRecord]) -> Option<Co
 }
 
 impl Companion {
-    /// The probability that the trials without the feature would miss the finding if it came as often there.
+    /// Returns the probability that all trials without the feature miss the finding, if its rate did not depend on
+    /// the feature.
     fn chance(&self) -> f64 {
         let (with, shown) = self.with;
         let rate = (shown as f64 / with.max(1) as f64).min(MOST_OFTEN);
@@ -65,7 +66,7 @@ impl Companion {
     }
 }
 
-/// How a campaign file looks behind a finding.
+/// Returns advice on changing the campaign file to expose the bugs that a finding masks.
 pub fn look_behind(finding: &TrackedFinding, trials: &[TrialRecord]) -> Option<String> {
     if finding.trials.len() < OCCURRENCES_MIN {
         return None;
@@ -78,7 +79,8 @@ pub fn look_behind(finding: &TrackedFinding, trials: &[TrialRecord]) -> Option<S
     if let Some(companion) = companion(finding, &trials) {
         let (with, shown) = companion.with;
         return Some(format!(
-            "it came in {shown} of {with} trials with `{}`, and in none of {} without: to see what is behind it, {}",
+            "it occurred in {shown} of {with} trials with `{}`, and in none of {} without; to find bugs that it \
+             masks, {}",
             companion.feature,
             companion.without,
             advice(&companion.feature)?
@@ -91,25 +93,25 @@ pub fn look_behind(finding: &TrackedFinding, trials: &[TrialRecord]) -> Option<S
     };
     (!trials.iter().any(takes_none)).then(|| {
         format!(
-            "no part of the plans explains it so far, and every trial took snapshots: `snapshot-every = \
-             [{NO_SNAPSHOTS}]` in [combine] tells whether it needs them"
+            "no plan feature explains it so far, but every trial took snapshots; set `snapshot-every = \
+             [{NO_SNAPSHOTS}]` in [combine] to check whether it depends on them"
         )
     })
 }
 
-/// The change of a campaign file that leaves a feature out; `None` if the file can't name it.
+/// Returns the change to a campaign file that omits a feature, or `None` if the file cannot control that feature.
 fn advice(feature: &str) -> Option<String> {
     let (kind, word) = feature.split_once(' ')?;
-    let from = |list: &str, word: &str| format!("leave `{word}` out of `{list}` in [combine]");
+    let from = |list: &str, word: &str| format!("remove `{word}` from `{list}` in [combine]");
     Some(match kind {
         "fault" => from("faults", word),
         "step" if Call::ALL.iter().any(|call| call.to_string() == word) => {
-            format!("write `without = [\"{word}\"]` into [combine]")
+            format!("set `without = [\"{word}\"]` in [combine]")
         }
         "step" => from("faults", "operator"),
         "encryption" | "release" | "nodes" | "runtime" => from(kind, word),
         "workload" => from("workload", word.split(' ').next()?),
-        "snapshots" => format!("write `snapshot-every = [{NO_SNAPSHOTS}]` into [combine]"),
+        "snapshots" => format!("set `snapshot-every = [{NO_SNAPSHOTS}]` in [combine]"),
         _ => return None,
     })
 }
@@ -128,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_finding_never_comes_without_is_to_be_left_out() {
+    fn suggests_omitting_a_required_feature() {
         let both = ["nodes 3", "step rotate-raft", "snapshots 500"];
         let shown = (0..4).map(|id| with(id, &both, &["lost"]));
         let clean = (4..8).map(|id| with(id, &["nodes 3", "fault kill", "snapshots 500"], &[]));
@@ -140,14 +142,14 @@ mod tests {
             "{told}"
         );
         assert!(
-            told.ends_with("write `without = [\"rotate-raft\"]` into [combine]"),
+            told.ends_with("set `without = [\"rotate-raft\"]` in [combine]"),
             "{told}"
         );
         let once = &trials[3..];
         let finding = &findings(once.iter())[0];
         assert_eq!(look_behind(finding, once), None);
         assert!(companion(finding, &Vec::from_iter(once)).is_none());
-        // Two trials may miss a finding of this rate by chance.
+        // With so few trials, those without the feature may have missed the finding by chance.
         let few: Vec<TrialRecord> = trials[..5].to_vec();
         let told = look_behind(&findings(few.iter())[0], &few).unwrap();
         assert!(told.contains("snapshot-every = [100000]"), "{told}");

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_features_that_other_trials_lack_are_listed() {
+    fn lists_only_distinctive_features() {
         let trials = Vec::from_iter((0..20).map(|id| {
             let features: &[&str] = if id < 4 {
                 &["nodes 3", "step member"]

@@ -1,4 +1,4 @@
-//! Looks findings up by their ids.
+//! Looks up findings by ID.
 
 use std::path::Path;
 
@@ -10,17 +10,17 @@ use keyquake_trials::TrialRecord;
 use super::store;
 use super::tracked::{TrackedFinding, findings};
 
-/// The finding with this id in stored runs. A symptom of another finding is found too.
+/// Returns the finding with this ID in the stored runs. This also finds consequences of other findings.
 pub fn find(results: &Path, id: &str) -> anyhow::Result<TrackedFinding> {
     Ok(find_all(results, id)?.swap_remove(0))
 }
 
-/// All findings with this id: ids are short, so that two findings may share one.
+/// Returns all findings with this ID. IDs are short, so two findings may share one.
 pub fn find_all(results: &Path, id: &str) -> anyhow::Result<Vec<TrackedFinding>> {
     find_among(store::read(results)?, results, id)
 }
 
-/// The same among trials that were read from this folder.
+/// Like [`find_all`], for trials that were already read from `results`.
 pub fn find_among(
     mut trials: Vec<TrialRecord>,
     results: &Path,
@@ -45,7 +45,7 @@ pub fn find_among(
     Err(unknown(error, id, &known))
 }
 
-/// Removes all but the wanted sightings from a trial; consequences of others become sightings.
+/// Keeps only the wanted occurrences in a trial. A wanted consequence becomes a top-level occurrence.
 fn alone(trial: &mut TrialRecord, is_wanted: impl Fn(&Sighting) -> bool) {
     let all = std::mem::take(&mut trial.sightings).into_iter();
     let all = all.flat_map(|one| {
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_finding_that_is_named_as_before_keeps_what_follows_from_it() {
+    fn lookup_by_former_id_keeps_consequences() {
         let mut both = trial("1", &["old answers"]);
         both.sightings[0].former = Some(vec![signature("clients: out of order")]);
         both.sightings[0].behind = trial("1", &["wrong counts"]).sightings;

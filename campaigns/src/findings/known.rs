@@ -1,4 +1,5 @@
-//! Findings that a team has accepted, in a file of its own repository. Campaigns ignore them until their date.
+//! The findings that a team has accepted, stored in a file in its own repository. Campaigns ignore them until they
+//! expire.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +20,7 @@ use super::tracked::{TrackedFinding, by_store, findings_among};
 
 const FORMAT: u32 = 1;
 
-/// The whole file.
+/// The content of the file of known findings.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KnownFindings {
@@ -28,32 +29,33 @@ pub struct KnownFindings {
     pub findings: Vec<KnownFinding>,
 }
 
-/// The file, which is read again each time: people change it while a campaign runs.
+/// The file of known findings. It is reread on every access, because users edit it while a campaign runs.
 #[derive(Default)]
 pub struct KnownFile {
     path: Option<PathBuf>,
     last: KnownFindings,
     /// The last error that was printed.
-    told: Option<String>,
+    last_warning: Option<String>,
 }
 
 /// An accepted finding.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KnownFinding {
-    /// `F-3k9q`.
+    /// The finding's ID, such as `F-3k9q`.
     pub id: String,
-    /// Its signature, for a reader of the file.
+    /// The finding's signature, for people who read the file.
     #[serde(default)]
     pub what: String,
-    /// The circumstances in which it is accepted. Entries of earlier versions have none, and accept it in all.
+    /// The circumstances in which the finding is accepted. Entries from earlier versions have none, and accept it in
+    /// all circumstances.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub circumstances: Option<Circumstances>,
-    /// Its consequences, which are accepted only in a trial that also shows the finding itself.
+    /// The IDs of the finding's consequences. They are accepted only in a trial that also shows the finding itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub symptoms: Vec<String>,
     pub because: String,
-    /// The last day on which it is accepted.
+    /// The last day on which the finding is accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Date>,
 }
@@ -64,22 +66,22 @@ impl KnownFile {
         Ok(KnownFile {
             path,
             last: last.unwrap_or_default(),
-            told: None,
+            last_warning: None,
         })
     }
 
-    /// The present content; the last good one, as long as the file can't be used.
+    /// Returns the current content. While the file is unreadable or invalid, returns the last valid content.
     pub fn read(&mut self) -> &KnownFindings {
         let Some(path) = &self.path else {
             return &self.last;
         };
         match KnownFindings::read(path) {
-            Ok(known) => (self.last, self.told) = (known, None),
+            Ok(known) => (self.last, self.last_warning) = (known, None),
             Err(error) => {
                 let error = with_causes(&error);
-                if self.told.as_ref() != Some(&error) {
-                    warn(format_args!("{error}; what was known before stays known"));
-                    self.told = Some(error);
+                if self.last_warning.as_ref() != Some(&error) {
+                    warn(format_args!("{error}; using the previous content of the file"));
+                    self.last_warning = Some(error);
                 }
             }
         }
@@ -105,8 +107,8 @@ impl KnownFinding {
         }
     }
 
-    /// Whether the entry names a signature. Two signatures may share a short id, so the words of `what` count too if
-    /// they fit the id.
+    /// Returns whether the entry refers to a signature. Two signatures may share a short ID, so `what` must match too
+    /// if it hashes to the entry's ID.
     fn names(&self, signature: &Signature) -> bool {
         let own = Signature::new(&*self.what);
         self.id == signature.id() && (own.id() != self.id || own == *signature)
@@ -156,8 +158,8 @@ impl KnownFinding {
     }
 }
 
-/// Whether `is_wanted` holds for the name of a defect, for its name in the last release, or for each name that
-/// still earlier versions gave to its findings.
+/// Returns whether `is_wanted` holds for a defect's signature, for its signature in the last release, or for every
+/// signature that older versions gave to its findings.
 fn has_name(sighting: &Sighting, is_wanted: impl Fn(&Signature) -> bool) -> bool {
     let former = sighting.former.as_deref().unwrap_or_default();
     is_wanted(&sighting.signature)
@@ -166,7 +168,7 @@ fn has_name(sighting: &Sighting, is_wanted: impl Fn(&Signature) -> bool) -> bool
 }
 
 impl KnownFindings {
-    /// Reads the file; a missing one is empty.
+    /// Reads the file. A missing file is treated as empty.
     pub fn read(path: &Path) -> anyhow::Result<KnownFindings> {
         let text = match text_file::read(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Self::default()),
@@ -174,17 +176,18 @@ impl KnownFindings {
         };
         let known: KnownFindings = toml::from_str(&text)
             .map_err(|error| unknown_in_file(&error))
-            .with_context(|| format!("the known findings {} can't be used", path.display()))?;
+            .with_context(|| format!("invalid file of known findings {}", path.display()))?;
         ensure!(
             known.format <= FORMAT,
-            "the known findings {} have format {}, this keyquake knows up to {FORMAT}",
+            "the file of known findings {} has unsupported format {} (this version of keyquake supports up to \
+             {FORMAT})",
             path.display(),
             known.format
         );
         Ok(known)
     }
 
-    /// The findings of all trials, most severe first, each with the entry that accepts it.
+    /// Returns the findings of all trials, most severe first, each with the entry that accepts it.
     pub fn findings<'a>(
         &self,
         trials: impl Iterator<Item = &'a TrialRecord> + Clone,
@@ -215,7 +218,7 @@ impl KnownFindings {
         found
     }
 
-    /// Whether one of the defects of a trial, and all that follows from it, is accepted on this day.
+    /// Returns whether a defect of a trial and all its consequences are accepted on the date `today`.
     pub fn accepts(&self, sighting: &Sighting, trial: &[Sighting], today: Date) -> bool {
         let is_accepted = |one: &Sighting| {
             let mut current = self.findings.iter().filter(|known| !known.is_over(today));
@@ -249,8 +252,8 @@ impl KnownFindings {
         self.findings.iter().position(is_alike)
     }
 
-    /// The sightings of a trial that an entry accepts; with `None`, those that no entry accepts. What follows from an
-    /// accepted finding and is not accepted itself is one of these.
+    /// Returns the occurrences in a trial that `entry` accepts. For `None`, returns those that no entry accepts,
+    /// including unaccepted consequences of accepted findings.
     fn part(&self, sightings: &[Sighting], entry: Option<usize>) -> Vec<Sighting> {
         let is_in = |one: &&Sighting| self.entry(one, sightings) == entry;
         let mut part: Vec<Sighting> = sightings.iter().filter(is_in).cloned().collect();
@@ -265,7 +268,7 @@ impl KnownFindings {
         part
     }
 
-    /// Appends an entry to the file. Returns false, and writes nothing, if an entry already accepts as much.
+    /// Appends an entry to the file. Returns false without writing if an existing entry already covers it.
     pub fn accept(path: &Path, finding: KnownFinding) -> anyhow::Result<bool> {
         #[derive(Serialize)]
         struct Added {
@@ -298,7 +301,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_accepted_finding_is_known_until_its_date_and_the_file_keeps_its_comments() {
+    fn accept_records_expiry_and_preserves_comments() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("known.toml");
         let finding = |name: &str, until: Option<&str>| KnownFinding {
@@ -316,7 +319,7 @@ mod tests {
         assert!(fs::read_to_string(&path).unwrap().starts_with("# ours\n"));
 
         let known = KnownFindings::read(&path).unwrap();
-        // Nothing but the file tells the two apart.
+        // The two findings differ only in whether the file accepts them.
         let both = ["slow", "other"];
         let found = known.findings([trial("1", &both), trial("2", &both)].iter());
         let of = |name: &str| {
@@ -326,13 +329,13 @@ mod tests {
                 .unwrap()
                 .1
         };
-        let slow = of("slow").expect("it is known");
+        let slow = of("slow").expect("the finding is accepted");
         assert!(!slow.is_over("2027-03-01".parse().unwrap()));
         assert!(slow.is_over("2027-03-02".parse().unwrap()));
         assert_eq!(of("other"), None);
     }
 
-    /// Accepts all that these trials show, in a new file.
+    /// Accepts all findings of these trials in a new file.
     fn accepting(trials: &[TrialRecord]) -> KnownFindings {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("known.toml");
@@ -345,7 +348,7 @@ mod tests {
         KnownFindings::read(&path).unwrap()
     }
 
-    /// Explanations of a trial's findings that are not accepted.
+    /// Returns the explanations of a trial's unaccepted findings.
     fn open(known: &KnownFindings, trial: &TrialRecord) -> Vec<String> {
         let found = known.findings([trial].into_iter()).into_iter();
         let open = found.filter(|(_, entry)| entry.is_none());
@@ -353,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_of_an_earlier_version_accepts_all_that_it_covered() {
+    fn former_id_accepts_everything_that_it_covered() {
         let known: KnownFindings = toml::from_str(
             "format = 1\n[[finding]]\nid = \"F-taq6\"\nwhat = \"stale reads\"\nbecause = \"x\"\n",
         )
@@ -374,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_there_when_a_finding_was_accepted_is_not_hidden_behind_it() {
+    fn accepted_finding_does_not_mask_new_consequences() {
         let with = |behind: &[&str]| {
             let mut trial = trial("1", &["CONV row-missing"]);
             trial.sightings[0].behind = self::trial("1", behind).sightings;
@@ -427,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn two_findings_with_the_same_letters_do_not_hide_each_other() {
+    fn findings_with_colliding_ids_stay_distinct() {
         let mut known: BTreeMap<String, String> = BTreeMap::new();
         let mut names = (0..).map(|number| format!("CONV anomaly-{number}"));
         let (one, other) = names
@@ -443,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_is_read_again_and_a_broken_one_changes_nothing() {
+    fn rereads_the_file_and_ignores_invalid_content() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("known.toml");
         let mut file = KnownFile::open(Some(path.clone())).unwrap();

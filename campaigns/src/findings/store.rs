@@ -1,4 +1,4 @@
-//! The ledger of a results folder: every run that is stored there, whether a campaign made it or not.
+//! The ledger of a results directory. It has a record of every stored run, whether or not a campaign started it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -17,9 +17,9 @@ use nix::sys::statvfs::statvfs;
 
 use super::tracked::findings;
 
-/// The disk must have room for this many of the largest trials.
+/// The disk must have free space for this many trials of the largest size.
 const FREE_TRIALS: u64 = 2;
-/// The work folder of campaigns.
+/// The work directory of campaigns.
 pub const FOLDER: &str = ".campaign";
 
 pub struct TrialStore {
@@ -29,7 +29,7 @@ pub struct TrialStore {
 }
 
 impl TrialStore {
-    /// Opens the ledger, and adds missing runs.
+    /// Opens the ledger, and adds the stored runs that it does not have yet.
     pub fn open(results: &Path, work_dir: &WorkDir) -> anyhow::Result<TrialStore> {
         let ledger = Ledger::open(&work_dir.ledger())?;
         let mut store = TrialStore {
@@ -43,7 +43,7 @@ impl TrialStore {
         Ok(store)
     }
 
-    /// The oldest trial comes first.
+    /// Returns all trials, oldest first.
     pub fn trials(&self) -> impl Iterator<Item = &TrialRecord> + Clone {
         self.trials.values()
     }
@@ -52,15 +52,15 @@ impl TrialStore {
         self.trials.contains_key(id)
     }
 
-    /// Adds trials of other machines for this process. They have no data here, and no features: combinations are counted
-    /// before.
+    /// Adds trials from other hosts, in memory only. They have no local data, and no features because their coverage
+    /// was already counted.
     pub fn add_others(&mut self, trials: BTreeMap<String, TrialRecord>) {
         for (id, trial) in trials {
             self.trials.entry(id).or_insert(trial);
         }
     }
 
-    /// Adds many trials at once; synced to the disk.
+    /// Adds several trials in one transaction, and syncs the ledger to disk.
     pub fn put_all(&mut self, trials: Vec<TrialRecord>) -> anyhow::Result<()> {
         let entries = trials.iter().map(|trial| (trial.id.as_str(), trial));
         self.ledger.put_all(entries)?;
@@ -69,14 +69,14 @@ impl TrialStore {
         Ok(())
     }
 
-    /// Adds or replaces a trial; synced to the disk.
+    /// Adds or replaces a trial, and syncs the ledger to disk.
     pub fn put(&mut self, trial: TrialRecord) -> anyhow::Result<()> {
         self.ledger.put(&trial.id, &trial)?;
         self.trials.insert(trial.id.clone(), trial);
         Ok(())
     }
 
-    /// Removes data of trials until the rest takes `keep` bytes at most, and the disk has room for new ones.
+    /// Deletes trial data until the rest is at most `keep` bytes and the disk has space for new trials.
     pub fn make_room(&mut self, keep: u64) -> anyhow::Result<()> {
         let sizes = || self.trials().filter_map(|trial| trial.data_bytes);
         let free = statvfs(&self.results).map_or(u64::MAX, |disk| {
@@ -96,7 +96,7 @@ impl TrialStore {
                 break;
             }
             excess = excess.saturating_sub(trial.data_bytes.unwrap_or_default());
-            // Without a folder there is no data either.
+            // If the run directory is gone, there is no data to delete.
             if let Ok(folder) = Runs::at(&self.results).find(&trial.id) {
                 folder.remove_data()?;
             }
@@ -109,8 +109,8 @@ impl TrialStore {
     }
 }
 
-/// The trials in the order in which their data is removed: first those without a verdict, then valid ones, and never the
-/// shortest trial of a finding.
+/// Returns the trials in the order in which their data is deleted: first those without a verdict, then valid ones,
+/// then the rest. The shortest trial of each finding is excluded.
 pub fn removal_order<'a>(
     trials: impl Iterator<Item = &'a TrialRecord> + Clone,
 ) -> Vec<&'a TrialRecord> {
@@ -128,7 +128,7 @@ pub fn removal_order<'a>(
     order_of
 }
 
-/// Reads all trials of a results folder, also while a campaign has the ledger open.
+/// Reads all trials in a results directory. This also works while a campaign has the ledger open.
 pub fn read(results: &Path) -> anyhow::Result<Vec<TrialRecord>> {
     let ledger = ledger_below(results, FOLDER);
     let stored = match ledger.exists() {
@@ -138,7 +138,7 @@ pub fn read(results: &Path) -> anyhow::Result<Vec<TrialRecord>> {
     let mut trials = stored.unwrap_or_else(|error| {
         let why = with_causes(&error);
         warn(format_args!(
-            "{why}; trials whose folders were removed are missing here"
+            "{why}; trials whose directories were deleted are omitted"
         ));
         BTreeMap::new()
     });
@@ -156,14 +156,15 @@ pub fn of_system<'a>(
     trials.filter(move |trial| trial.system == system)
 }
 
-/// The judged runs that are not known, or have a record of an earlier version without circumstances.
+/// Reads the runs with a verdict that are not in `known`, or whose record is from an earlier version without
+/// circumstances.
 fn read_folders(
     results: &Path,
     known: &BTreeMap<String, TrialRecord>,
 ) -> anyhow::Result<Vec<TrialRecord>> {
     let runs = Runs::at(results)
         .folders()
-        .context("failed to look for runs")?;
+        .context("failed to list the runs")?;
     let mut new = Vec::new();
     let is_complete = |run: &&RunFolder| {
         let known = known.get(run.id());
@@ -173,7 +174,7 @@ fn read_folders(
         match read_trial(folder) {
             Ok(trial) => new.extend(trial),
             Err(error) => warn(format_args!(
-                "{} is left out: {}",
+                "skipping run {}: {}",
                 folder.id(),
                 with_causes(&error)
             )),

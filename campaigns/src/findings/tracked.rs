@@ -1,4 +1,4 @@
-//! Findings over many trials: one for each defect, with all that follows from it.
+//! Aggregates findings over many trials. There is one finding per defect, which includes its consequences.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,38 +10,38 @@ use serde::Serialize;
 
 use super::common::common_features;
 
-/// A bug, as its trials show it.
+/// A bug, aggregated over the trials that show it.
 #[derive(Clone, Debug, Serialize)]
 pub struct TrackedFinding {
-    /// `F-3k9q`: derived from the signature.
+    /// The ID, such as `F-3k9q`, which is derived from the signature.
     pub id: String,
     pub signature: Signature,
     pub title: String,
     pub severity: Severity,
-    /// The circumstances of its occurrences, without those that include another one.
+    /// The minimal sets of circumstances among its occurrences. A superset of another set is omitted.
     pub circumstances: Vec<Circumstances>,
-    /// The names that earlier versions gave to it and to what follows from it.
+    /// The signatures that earlier versions gave to the finding and its consequences.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub former: BTreeSet<Signature>,
-    /// The names of what follows from it.
+    /// The signatures of its consequences.
     pub symptoms: Vec<Signature>,
-    /// Their titles, in the same order.
+    /// The titles of its consequences, in the order of `symptoms`.
     #[serde(skip)]
     pub symptom_titles: Vec<String>,
     /// The plan features that set its occurrences apart; empty until [`TrackedFinding::with_common`] is called.
     #[serde(skip)]
     pub common: Vec<&'static str>,
-    /// The sighting of the shortest trial.
+    /// The occurrence in the shortest trial.
     pub sighting: Sighting,
-    /// The trials that show it, oldest first.
+    /// The IDs of the trials that show the finding, oldest first.
     pub trials: Vec<String>,
-    /// The part of all trials on the same store that shows it.
+    /// The fraction of all trials on the same store that show the finding.
     pub rate: f64,
     pub first: Timestamp,
     pub last: Timestamp,
-    /// The releases and builds that show it.
+    /// The releases and builds that show the finding.
     pub builds: BTreeSet<String>,
-    /// The trial with the shortest plan.
+    /// The ID of the trial with the shortest plan.
     pub shortest: String,
 }
 
@@ -82,7 +82,7 @@ impl TrackedFinding {
     }
 }
 
-/// What trials that ran alone have shown: a busy machine does not explain it.
+/// The findings that trials have shown in isolation, which rules out host load as the cause.
 pub struct Certain<'a>(BTreeSet<(&'a Signature, Option<&'a str>)>);
 
 impl<'a> Certain<'a> {
@@ -95,8 +95,8 @@ impl<'a> Certain<'a> {
         Certain(shown.collect())
     }
 
-    /// Whether a trial shows a defect for certain. What is about time has to be confirmed on the same kind of machine, or
-    /// on one of an unknown kind.
+    /// Returns whether an occurrence is confirmed. A timing-related finding must have occurred in isolation on the
+    /// same kind of host, or on a host of unknown kind.
     pub fn has(&self, trial: &TrialRecord, sighting: &Sighting) -> bool {
         let machine = trial.machine.as_deref();
         let is_shown = |machine| self.0.contains(&(&sighting.signature, machine));
@@ -111,7 +111,7 @@ impl<'a> Certain<'a> {
     }
 }
 
-/// The number of trials that count, by their stores.
+/// The number of trials that count, by store.
 pub type TrialsByStore = BTreeMap<String, usize>;
 
 pub fn by_store<'a>(trials: impl Iterator<Item = &'a TrialRecord>) -> TrialsByStore {
@@ -125,12 +125,12 @@ pub fn by_store<'a>(trials: impl Iterator<Item = &'a TrialRecord>) -> TrialsBySt
     all
 }
 
-/// The findings of all trials that count, most severe first.
+/// Returns the findings of all trials that count, most severe first.
 pub fn findings<'a>(trials: impl Iterator<Item = &'a TrialRecord> + Clone) -> Vec<TrackedFinding> {
     findings_among(trials.clone(), &by_store(trials))
 }
 
-/// The same where trials without a finding may be left out: `all` counts them.
+/// Like [`findings`], but `trials` may omit the trials without findings, because `all` provides the totals.
 pub fn findings_among<'a>(
     trials: impl Iterator<Item = &'a TrialRecord> + Clone,
     all: &TrialsByStore,
@@ -212,7 +212,7 @@ pub mod tests {
 
     use super::*;
 
-    /// A trial that found what these words stand for.
+    /// Returns a violated trial with one finding for each name in `found`.
     pub fn trial(id: &str, found: &[&str]) -> TrialRecord {
         let sighting = |name: &&str| Sighting {
             signature: signature(name),
@@ -245,7 +245,7 @@ pub mod tests {
     }
 
     #[test]
-    fn what_follows_from_a_defect_is_listed_below_it() {
+    fn lists_consequences_under_their_cause() {
         let mut both = trial("1", &["lost"]);
         both.sightings[0].behind = trial("1", &["stale"]).sightings;
         let found = findings([both, trial("2", &["lost", "other"])].iter());
@@ -257,7 +257,7 @@ pub mod tests {
     }
 
     #[test]
-    fn what_a_busy_machine_explains_counts_once_a_trial_alone_shows_it() {
+    fn timing_finding_counts_once_seen_in_isolation() {
         let wide = |id: &str| {
             let mut trial = trial(id, &["slower"]);
             trial.note.side_by_side = 4;
@@ -269,7 +269,7 @@ pub mod tests {
     }
 
     #[test]
-    fn a_slow_kind_of_machine_proves_nothing_of_a_faster_one() {
+    fn slow_host_does_not_confirm_finding_on_faster_host() {
         let on = |id: &str, side_by_side: u32, machine: &str| {
             let mut trial = trial(id, &["slower"]);
             trial.note.side_by_side = side_by_side;
@@ -283,7 +283,7 @@ pub mod tests {
     }
 
     #[test]
-    fn a_trial_that_does_not_count_shows_nothing() {
+    fn uncounted_trial_has_no_findings() {
         let mut busy = trial("1", &["slow"]);
         busy.note.counts = false;
         assert!(findings([busy].iter()).is_empty());

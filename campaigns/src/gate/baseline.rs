@@ -1,4 +1,4 @@
-//! The speed of the last release by plan, in a file that CI keeps.
+//! The performance of the last release under each plan, in a file that CI stores.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,15 +12,15 @@ use super::speed::Speed;
 
 const FORMAT: u32 = 1;
 
-/// The speed of a build that has passed.
+/// The performance of a build that passed the gate.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Baseline {
     format: u32,
-    /// Releases and digests.
+    /// The releases and digests of the build.
     pub builds: Vec<String>,
-    /// By plan, as the gate file names them.
+    /// The performance under each plan, keyed by the plan's name in the gate file.
     pub plans: BTreeMap<String, Speed>,
-    /// The kinds of machines that they ran on, also by plan.
+    /// The kind of host on which each plan ran.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub machines: BTreeMap<String, String>,
 }
@@ -39,13 +39,13 @@ impl Baseline {
         }
     }
 
-    /// The speed that a result is compared with. `None` too if the last release ran on another kind of machine.
+    /// Returns the baseline for a result, or `None` if there is none or it was measured on a different kind of host.
     pub fn before(&self, result: &GateResult) -> Option<&Speed> {
         let before = self.plans.get(&result.name);
         before.filter(|_| !self.is_of_other_machine(result))
     }
 
-    /// Whether the last release ran a result's plan on another kind of machine.
+    /// Returns whether the baseline for a result was measured on a different kind of host.
     pub fn is_of_other_machine(&self, result: &GateResult) -> bool {
         let kinds = self
             .machines
@@ -62,15 +62,15 @@ impl Baseline {
     pub fn read(path: &Path) -> anyhow::Result<Baseline> {
         let text = fs::read_to_string(path).with_context(|| {
             format!(
-                "failed to read the baseline {}; a build that passes writes it with --save-baseline",
+                "failed to read the baseline {}; create it by running a passing gate with --save-baseline",
                 path.display()
             )
         })?;
         let baseline: Baseline = serde_json::from_str(&text)
-            .with_context(|| format!("the baseline {} can't be used", path.display()))?;
+            .with_context(|| format!("invalid baseline {}", path.display()))?;
         ensure!(
             baseline.format <= FORMAT,
-            "the baseline {} has format {}, this keyquake knows up to {FORMAT}",
+            "the baseline {} has unsupported format {} (this version of keyquake supports up to {FORMAT})",
             path.display(),
             baseline.format
         );

@@ -23,7 +23,7 @@ pub struct ComparedFinding {
     pub run: String,
     pub candidate: Occurrences,
     pub previous: Occurrences,
-    /// Why the plan was given up.
+    /// The reason why the comparison of the plan was abandoned.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
 }
@@ -84,7 +84,7 @@ impl ComparedFinding {
                 candidate.median_extent, previous.median_extent
             );
         } else if self.is_known_from_another_plan() {
-            text += ", which has it under another plan";
+            text += ", which shows it under another plan";
         }
         text
     }

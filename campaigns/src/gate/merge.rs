@@ -1,4 +1,4 @@
-//! One verdict on a gate that many machines have run.
+//! Merges the shards of a gate into one verdict.
 
 use std::path::Path;
 
@@ -29,7 +29,7 @@ pub fn merge(
     let found = read_job(place, job)?;
     let mut report = whole_report(&found.sessions, known);
     for object in found.damaged {
-        let text = format!("it can't be read: {object}");
+        let text = format!("failed to read {object}");
         report.add(Problem::new(ProblemKind::Shard, "share", text, None));
     }
     let work_dir = WorkDir::open(results, ".gate", "gate or merge")?;
@@ -48,11 +48,11 @@ pub fn merge(
 
 /// Returns the report for the sessions of one job, oldest first. The latest session defines the gate.
 fn whole_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport {
-    let PlannedShards { job, last, lacks } = PlannedShards::of(sessions);
+    let PlannedShards { job, last, missing: unfinished } = PlannedShards::of(sessions);
     let outline = &job.latest().work.outline;
     let done = last.iter().flat_map(|one| one.work.done.clone());
     let mut done: Vec<GateResult> = done.collect();
-    // A violation counts, whatever a repetition showed.
+    // A violation counts even if a later session did not reproduce it.
     let is_violated = |result: &&GateResult| result.trial.verdict == Some(Verdict::Violated);
     let all = job.sessions.iter().flat_map(|one| &one.work.done);
     for result in all.filter(is_violated) {
@@ -60,7 +60,7 @@ fn whole_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport {
             done.push(result.clone());
         }
     }
-    // What a session had before it that was ended early is no problem of the plans.
+    // The trials that an interrupted session did not reach are reported as a problem of the shard, not of the plans.
     let ended = last.iter().filter(|one| one.is_done);
     let missing = ended.flat_map(|one| one.work.missing.clone());
     let missing: Vec<(String, String)> = missing.collect();
@@ -71,7 +71,7 @@ fn whole_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport {
         all.any(|one| one == name)
     };
     let mut baseline = outline.baseline.clone();
-    // The shard that lacks it is a problem of its own.
+    // Drop the plans that an unfinished shard has not run. That shard is reported separately.
     baseline
         .plans
         .retain(|name, _| was_run(name) || !outline.names(name));
@@ -81,7 +81,7 @@ fn whole_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport {
         block_pre_existing: outline.block_pre_existing,
         ..GateRules::default()
     };
-    let are_all_there = lacks.is_empty();
+    let are_all_there = unfinished.is_empty();
     let untried = match are_all_there && outline.random > 0 {
         true => Untried::of_all((last.iter()).map(|one| (&outline.words, &one.work.untried))),
         false => Untried::default(),
@@ -103,13 +103,13 @@ fn whole_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport {
     let mut report = GateReport::of(trials, &rules, &baseline, known, &untried, began);
     report.ended = job.seen();
 
-    for text in lacks {
+    for text in unfinished {
         report.add(Problem::new(ProblemKind::Shard, "shards", text, None));
     }
     if are_all_there {
         let plans = outline.plans.iter().map(|(name, _)| name.as_str());
         for name in plans.filter(|name| !was_run(name)) {
-            let text = "no shard has run it";
+            let text = "no shard ran this plan";
             report.add(Problem::new(ProblemKind::Missing, name, text, None));
         }
         let names = done
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gate_passes_only_if_all_shards_are_done_and_no_plan_is_left_out() {
+    fn passes_only_if_all_shards_finish_and_all_plans_run() {
         use Verdict::{Inconclusive, Valid, Violated};
         let [a, b, c] = ["a", "b", "c"].map(|name| result(name, name, Valid));
         let first = session("1/2", 0, &[a.clone(), b.clone()]);
@@ -212,7 +212,7 @@ mod tests {
         );
         let (verdict, why) = judged(std::slice::from_ref(&first));
         assert_eq!(verdict, Inconclusive);
-        assert!(why.contains("1 of 2 shards never began (2)"), "{why}");
+        assert!(why.contains("1 of 2 shards never started (2)"), "{why}");
 
         let died = GateSession {
             is_done: false,
@@ -220,8 +220,8 @@ mod tests {
         };
         let (verdict, why) = judged(&[first.clone(), died.clone()]);
         assert_eq!(verdict, Inconclusive);
-        assert!(why.contains("did not come to their end"), "{why}");
-        // It ran again.
+        assert!(why.contains("did not finish"), "{why}");
+        // The dead shard was rerun.
         let again = session("2/2", 9, std::slice::from_ref(&c));
         assert_eq!(judged(&[first.clone(), died, again]).0, Valid);
 
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_violation_outlasts_a_repetition_and_another_gate_does_not_count() {
+    fn keeps_earlier_violations_and_ignores_incompatible_sessions() {
         use Verdict::{Inconclusive, Valid, Violated};
         let [a, b, c] = ["a", "b", "c"].map(|name| result(name, name, Valid));
         let first = session("1/2", 0, &[a, b]);
@@ -248,6 +248,6 @@ mod tests {
         of_before.work.outline.seed = 2;
         let (verdict, why) = judged(&[of_before, second]);
         assert_eq!(verdict, Inconclusive);
-        assert!(why.contains("with other options or files"), "{why}");
+        assert!(why.contains("with different options or files"), "{why}");
     }
 }

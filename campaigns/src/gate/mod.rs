@@ -1,11 +1,12 @@
-//! `keyquake gate`: may this build be released?
+//! `keyquake gate`: decides whether a build can be released.
 //!
-//! [`queue`] runs the plans that must pass and some random trials, [`speed`] measures each, [`baseline`] keeps the
-//! numbers of the last release, [`report`] says what stands against a release, [`page`] writes that for people and CI.
-//! [`previous`] runs violated plans on the previous release, and [`compared`] lists the results.
+//! [`queue`] runs the required plans and some random trials, [`speed`] measures their performance, and [`baseline`]
+//! stores the numbers of the last release. [`report`] lists the problems that block a release, and [`page`] renders
+//! them for people and CI. [`previous`] runs violated plans on the previous release, and [`compared`] lists the
+//! results.
 //!
-//! Many machines can run a gate together: [`parts`] says which of them runs what, each leaves a [`session`] in a share, and
-//! [`merge`] has the verdict on the whole.
+//! A gate can be sharded across hosts. [`parts`] assigns trials to shards, each shard uploads a [`session`] to a
+//! share, and [`merge`] computes the overall verdict.
 
 pub mod baseline;
 pub mod compared;
@@ -19,7 +20,7 @@ pub mod result;
 pub mod session;
 pub mod speed;
 
-/// The example for stores with releases and keys, which an operator changes.
+/// The example for stores that support a rollout of releases and keys.
 pub const EXAMPLE: &str = include_str!("example.toml");
 /// The example for all other stores.
 pub const STORE_EXAMPLE: &str = include_str!("store-example.toml");

@@ -1,4 +1,4 @@
-//! The report of a gate: Markdown, HTML, JUnit XML, and annotations of GitHub Actions.
+//! Renders a gate's report as Markdown, HTML, JUnit XML and GitHub Actions annotations.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
@@ -20,9 +20,9 @@ use super::result::RANDOM;
 use super::speed::Speed;
 use crate::campaign::section::{LinkedText, Section, page};
 
-/// The folder of the last report, below the results.
+/// The directory of the latest report, within the results directory.
 const FOLDER: &str = "gate";
-/// Characters of a problem in a table.
+/// The maximum length of a problem in a table, in characters.
 const SHOWN: usize = 600;
 
 fn headline(report: &GateReport) -> String {
@@ -30,13 +30,13 @@ fn headline(report: &GateReport) -> String {
     if let Some(part) = report.part.as_ref().filter(|_| problems == 0) {
         let shard = part.shard;
         return format!(
-            "shard {shard} has nothing against a release; `keyquake merge` has the verdict on all of them"
+            "shard {shard} found no problems; run `keyquake merge` for the overall verdict"
         );
     }
     match report.verdict {
         Verdict::Valid => "this build may be released".to_owned(),
-        _ if problems == 1 => "1 problem stands against a release".to_owned(),
-        _ => format!("{problems} problems stand against a release"),
+        _ if problems == 1 => "1 problem blocks the release".to_owned(),
+        _ => format!("{problems} problems block the release"),
     }
 }
 
@@ -63,11 +63,11 @@ fn sections(report: &GateReport) -> [Section; 5] {
         let verdict = line.verdict.map_or("none", Verdict::as_str);
         let verdict = match line.accepted.as_slice() {
             [] => verdict.to_owned(),
-            accepted => format!("{verdict}, as accepted ({})", accepted.join(", ")),
+            accepted => format!("{verdict} (accepted: {})", accepted.join(", ")),
         };
         let (now, before) = (speed(line.speed), speed(line.before));
         let before = match line.is_other_machine {
-            true => "on another kind of machine".to_owned(),
+            true => "measured on a different kind of host".to_owned(),
             false => before,
         };
         vec![
@@ -86,15 +86,15 @@ fn sections(report: &GateReport) -> [Section; 5] {
         "plan",
         "verdict",
         "run",
-        "took",
-        "operations, median, 99 %, recovery",
+        "duration",
+        "throughput, median, p99, recovery",
         "last release",
     ];
     let problems = report.problems.iter().map(problem);
     let accepted = report.accepted_because.iter().map(accepted);
-    let heads_of_accepted = &["finding", "breaks", "because", "until"];
+    let heads_of_accepted = &["finding", "violates", "reason", "until"];
     [
-        Section::new("Problems", &["what", "why", "run"], problems),
+        Section::new("Problems", &["subject", "problem", "run"], problems),
         Section::new(
             "Warnings",
             &["warning"],
@@ -115,7 +115,7 @@ fn sections(report: &GateReport) -> [Section; 5] {
         ),
         Section::new("Trials", heads, trials),
         Section::new(
-            "Accepted findings that were seen",
+            "Accepted findings that occurred",
             heads_of_accepted,
             accepted,
         ),
@@ -170,10 +170,10 @@ fn html(report: &GateReport) -> String {
     page(titles, report.verdict, &lines, &sections(report))
 }
 
-/// JUnit XML: a case for each plan and random trial, and one for each finding.
+/// Returns JUnit XML with a test case for each plan, random trial and finding.
 pub fn junit(report: &GateReport) -> String {
     let mut random = 0;
-    // Plans that were not run have no line in the report.
+    // Plans that did not run have no entry in `report.trials`, so their cases come from the problems.
     let mut cases: BTreeMap<String, (Option<(Verdict, String)>, Duration)> = BTreeMap::new();
     let told = |problem: &Problem| (problem.kind.verdict(), problem.text.clone());
     for line in &report.trials {
@@ -210,7 +210,7 @@ pub fn junit(report: &GateReport) -> String {
     junit_of_checks("keyquake.gate", cases)
 }
 
-/// Lines that GitHub Actions shows as errors of a job.
+/// Returns the workflow commands that GitHub Actions displays as errors of the job.
 pub fn annotations(report: &GateReport) -> String {
     let escape = |text: &str, more: &[(char, &str)]| {
         let always = [('%', "%25"), ('\r', "%0D"), ('\n', "%0A")];
@@ -224,8 +224,8 @@ pub fn annotations(report: &GateReport) -> String {
     report.problems.iter().map(line).collect()
 }
 
-/// Writes the reports below the results, and the summary and annotations of GitHub Actions where this runs there. Gives
-/// the HTML page.
+/// Writes the reports to the results directory, and returns the path of the HTML page. Under GitHub Actions, also
+/// writes the step summary and annotations.
 pub fn write(results: &Path, report: &GateReport) -> anyhow::Result<PathBuf> {
     let folder = &results.join(FOLDER);
     for (name, text) in [
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn every_problem_is_a_failing_case_of_its_own() {
+    fn each_problem_is_a_failing_test_case() {
         let xml = junit(&report());
         assert!(xml.contains("tests=\"5\" failures=\"3\""), "{xml}");
         for name in ["a.toml", "b.toml", "F-3k9q", "random 1", "random 2"] {
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn annotations_stay_on_their_line() {
+    fn annotations_escape_newlines() {
         let lines = annotations(&report());
         assert_eq!(lines.lines().count(), 3);
         assert!(

@@ -1,4 +1,4 @@
-//! The parts of a gate that many machines run: each trial is left to one shard, and all shards take about the same time.
+//! Splits a gate into shards. Each trial is assigned to one shard, and all shards take about the same time.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -11,8 +11,8 @@ use super::queue::GateTrial;
 use super::result::{GateResult, RANDOM, digest};
 use crate::campaign::nightly::AROUND;
 
-/// The trials that are left to a shard. Random ones count with the time `random`: each machine may draw other ones, and
-/// all machines must come to the same owners.
+/// Returns the trials that are assigned to a shard. Every random trial is assumed to take the time `random`, because
+/// hosts may generate different plans but must compute the same assignment.
 pub fn of_shard(
     trials: Vec<Trial<GateTrial>>,
     shard: Shard,
@@ -28,9 +28,9 @@ pub fn of_shard(
     own.map(|(trial, _)| trial).collect()
 }
 
-/// The number of the shard that each trial is left to: the longest go first, always to the shard with least to do.
+/// Returns the shard number for each trial. Trials are assigned longest first, each to the least loaded shard.
 fn owners(times: &[Duration], shards: u32) -> Vec<u32> {
-    // More shards than trials have nothing to do.
+    // If there are more shards than trials, the extra shards stay idle.
     let mut work = vec![Duration::ZERO; times.len().min(shards as usize)];
     let mut longest_first: Vec<usize> = (0..times.len()).collect();
     longest_first.sort_by_key(|at| Reverse(times[*at]));
@@ -44,8 +44,8 @@ fn owners(times: &[Duration], shards: u32) -> Vec<u32> {
     owners
 }
 
-/// Takes out the trials that earlier sessions of a shard have settled, and gives their results. What proved nothing or
-/// was slow runs again.
+/// Removes the trials that earlier sessions of this shard have completed, and returns their results. Trials that were
+/// inconclusive or slow run again.
 pub fn take_settled(
     trials: &mut Vec<Trial<GateTrial>>,
     earlier: Vec<GateResult>,
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_trial_has_one_owner_and_all_shards_take_the_same_time() {
+    fn assigns_each_trial_once_and_balances_shards() {
         let times: Vec<Duration> = (1..=40).map(|n| Duration::from_secs(n * 5)).collect();
         let owners = owners(&times, 8);
         let work = |shard: u32| -> u64 {
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn more_shards_than_trials_have_nothing_to_do() {
+    fn extra_shards_stay_idle() {
         let times = [Duration::from_secs(5), Duration::from_secs(9)];
         assert_eq!(owners(&times, u32::MAX), [2, 1]);
         assert!(owners(&[], 3).is_empty());

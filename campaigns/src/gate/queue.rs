@@ -1,5 +1,5 @@
-//! The trials of a gate: each plan once, then random ones. A trial that a busy machine may have spoilt or slowed down
-//! is repeated alone.
+//! The trial queue of a gate, which runs each plan once and then the random trials. A trial that host load may have
+//! affected or slowed down is repeated in isolation.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -30,15 +30,15 @@ use crate::campaign::nightly::AROUND;
 use crate::findings::known::KnownFile;
 use crate::share::uploads::Uploads;
 
-/// A plan of the gate, or a random one.
+/// A trial of one of the gate's plans, or of a random plan.
 pub struct GateTrial {
-    /// The plan's file, as the gate file names it, or [`RANDOM`].
+    /// The plan's path as written in the gate file, or [`RANDOM`].
     pub name: String,
-    /// The words of the gate file that a random trial was drawn for.
+    /// The values of the gate file that a random trial was generated from.
     pub named: BTreeSet<Named>,
-    /// The job of many machines that it is a part of.
+    /// The job and shard that the trial belongs to.
     pub part: Option<JobShard>,
-    /// The result of a trial that is repeated alone.
+    /// The result of the first attempt, if this trial is a repetition in isolation.
     first: Option<GateResult>,
     /// The random trials that replace this one, in turn, if it is incomplete.
     pub spares: Vec<DrawnPlan>,
@@ -57,21 +57,21 @@ impl GateTrial {
 pub struct GateQueue<'a> {
     pub trials: PlannedTrials<GateTrial>,
     pub baseline: &'a Baseline,
-    /// A build that is slower than the baseline by this factor does not pass.
+    /// A build fails the gate if it is slower than the baseline by this factor.
     pub slower: f64,
     pub until: Instant,
     pub results: &'a Path,
     pub known: KnownFile,
-    /// The words of the gate file that no random trial has tried.
+    /// The values in the gate file that no random trial has covered.
     pub untried: Untried,
     pub done: Vec<GateResult>,
-    /// Trials without a result, and why.
+    /// The name of each trial without a result, and the reason.
     pub missing: Vec<(String, String)>,
-    /// Where the results of all shards meet.
+    /// Uploads results to the share, if the gate is sharded.
     pub share: Option<Uploads<GateWork>>,
 }
 
-/// Returns the plans of a gate file by their names in it, and the built-in ones that it asks for.
+/// Returns the plans that a gate file lists, and the built-in plans that it enables.
 pub fn plans(file: &CampaignFile, path: &Path) -> anyhow::Result<Vec<Trial<GateTrial>>> {
     let folder = path.parent().unwrap_or(Path::new(""));
     let plans = file.plans.iter().map(|fixed| {
@@ -110,7 +110,7 @@ fn startup_guards(file: &CampaignFile) -> anyhow::Result<Trial<GateTrial>> {
     ))
 }
 
-/// A trial of a plan with its name in the gate file.
+/// Creates a trial for a plan. `name` is the plan's name in the gate file.
 pub fn trial(name: String, DrawnPlan { plan, named }: DrawnPlan) -> Trial<GateTrial> {
     let about = GateTrial {
         name,
@@ -123,8 +123,8 @@ pub fn trial(name: String, DrawnPlan { plan, named }: DrawnPlan) -> Trial<GateTr
 }
 
 impl GateQueue<'_> {
-    /// Records the reason for every trial that was not run. The first result of a trial that waits for its repetition
-    /// does not count.
+    /// Records `why` as the reason for every trial that has not run. The first result of a trial that is waiting for
+    /// its repetition does not count.
     pub fn give_up(&mut self, why: &str) {
         let trials = self.trials.drain();
         let missing = trials.map(|trial| (trial.about.name, why.to_owned()));
@@ -138,7 +138,7 @@ impl GateQueue<'_> {
         self.done.push(result);
     }
 
-    /// Whether a busy machine can explain everything that a trial shows and that is not accepted.
+    /// Returns whether host load could explain all unaccepted findings of a trial.
     fn may_be_spoilt(&mut self, trial: &TrialRecord) -> bool {
         let today = clock::local().date();
         let known = self.known.read();
@@ -158,7 +158,7 @@ impl TrialQueue for GateQueue<'_> {
     fn next(&mut self) -> anyhow::Result<NextTrial<GateTrial>> {
         let next = self.trials.first();
         if next.is_some_and(|next| clock::now() + next.plan.time + AROUND > self.until) {
-            self.give_up("there was no time left for it: raise `limit`");
+            self.give_up("the time limit was reached; increase `limit`");
         }
         Ok(self.trials.pop())
     }
@@ -193,7 +193,7 @@ impl TrialQueue for GateQueue<'_> {
     }
 
     fn results(&self) -> String {
-        format!("{} done, {} to come", self.done.len(), self.trials.left())
+        format!("{} done, {} remaining", self.done.len(), self.trials.left())
     }
 
     fn done(
@@ -204,11 +204,11 @@ impl TrialQueue for GateQueue<'_> {
         let (record, folder) = match examined {
             Ok(Some(examined)) => examined,
             Ok(None) => {
-                self.missing.push((trial.name, "it was stopped".to_owned()));
+                self.missing.push((trial.name, "the trial was stopped".to_owned()));
                 return Ok(());
             }
             Err(reason) => {
-                say(format_args!("{} could not be run: {reason}", trial.name));
+                say(format_args!("{} failed to run: {reason}", trial.name));
                 self.missing.push((trial.name, reason));
                 return Ok(());
             }
@@ -235,7 +235,7 @@ impl TrialQueue for GateQueue<'_> {
             name => name.to_owned(),
         };
         if is_repeated {
-            say(format_args!("{name} {verdict}; it is repeated alone"));
+            say(format_args!("{name} {verdict}; repeating it in isolation"));
             result.trial.note.counts = false;
             result.trial.note.write(&folder)?;
         } else {
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_busy_machine_may_have_added_to_an_accepted_finding_is_looked_at_again() {
+    fn repeats_accepted_finding_with_extra_timing_findings() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("known.toml");
         let id = signature("CONV row-missing").id();
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trial_without_a_result_that_counts_is_missing() {
+    fn trial_without_a_counted_result_is_missing() {
         let text = "format = 1\nseed = 1\ntime = \"9s\"\n[cluster]\nsystem = \"reference\"\nnodes = 3\n\
                     [[workloads]]\nname = \"register\"\n";
         let plan = Plan::parse(text).unwrap();
@@ -326,7 +326,7 @@ mod tests {
         let baseline = Baseline::default();
         let mut queue = queue(&baseline, Some(planned("stopped")));
         let Ok(NextTrial::Beside(stopped)) = queue.next() else {
-            panic!("there is a trial");
+            panic!("expected a trial");
         };
         queue.done(stopped, (Ok(None), None)).unwrap();
         let mut spoilt = planned("spoilt");
@@ -338,7 +338,7 @@ mod tests {
             is_replaced: false,
         });
         queue.take_back(spoilt);
-        queue.give_up("the gate was ended before");
+        queue.give_up("the gate was stopped");
         let missing = queue.missing.iter().map(|(name, _)| name);
         assert_eq!(missing.collect::<Vec<_>>(), ["stopped", "spoilt"]);
         assert!(queue.done.is_empty());

@@ -1,4 +1,4 @@
-//! The answer of a gate: the problems that stand against a release.
+//! The result of a gate: its verdict, and the problems that block a release.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,21 +21,21 @@ use crate::findings::tracked::TrackedFinding;
 
 #[derive(Debug, Serialize)]
 pub struct GateReport {
-    /// Valid: the build may be released.
+    /// Valid if the build can be released.
     pub verdict: Verdict,
     pub began: Timestamp,
     pub ended: Timestamp,
-    /// The command that began it.
+    /// The command line that started the gate.
     pub command: String,
-    /// The part of a gate that this is about, where other machines run the rest.
+    /// The job and shard, if this report covers only one shard of the gate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub part: Option<JobShard>,
-    /// Releases and digests.
+    /// The releases and digests of the tested builds.
     pub builds: BTreeSet<String>,
     pub problems: Vec<Problem>,
-    /// Accepted findings that were seen.
+    /// The IDs of the accepted findings that occurred.
     pub accepted: Vec<String>,
-    /// The entries that accept them.
+    /// The entries that accept those findings.
     pub accepted_because: Vec<AcceptedFinding>,
     /// The findings in comparison with the previous release, if the gate has one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -49,7 +49,7 @@ pub struct GateReport {
 #[derive(Clone, Copy, Default)]
 pub struct GateTrials<'a> {
     pub done: &'a [GateResult],
-    /// Trials without a result, and why.
+    /// The name of each trial without a result, and the reason.
     pub missing: &'a [(String, String)],
     /// `None` for a gate without a previous release.
     pub comparison: Option<GateComparison<'a>>,
@@ -62,26 +62,26 @@ pub struct GateComparison<'a> {
     pub advice: &'a str,
 }
 
-/// A finding that was seen and is accepted.
+/// An accepted finding that occurred in the gate.
 #[derive(Clone, Debug, Serialize)]
 pub struct AcceptedFinding {
     pub id: String,
-    /// The invariant that it breaks, and how.
+    /// The violated invariant and the anomaly.
     pub what: String,
     pub because: String,
-    /// The last day on which it is accepted.
+    /// The last day on which the finding is accepted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<Date>,
 }
 
-/// One reason against a release.
+/// A problem that blocks a release.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Problem {
     pub kind: ProblemKind,
-    /// The id of a finding, or the name of a plan.
+    /// The ID of a finding, or the name of a plan.
     pub name: String,
     pub text: String,
-    /// The run to look at.
+    /// The ID of the run that shows the problem.
     pub run: Option<String>,
 }
 
@@ -94,13 +94,13 @@ pub enum ProblemKind {
     Regression,
     /// The comparison of a finding with the previous release needs more trials.
     Undecided,
-    /// A plan of the file or of the baseline was not run.
+    /// A plan in the gate file or in the baseline did not run.
     Missing,
     /// The store is slower than the baseline.
     Slower,
-    /// A run is inconclusive, or a word of the file was not tried.
+    /// A run is inconclusive, or no trial covered a value in the gate file.
     Inconclusive,
-    /// The results of a shard are missing, or are about another build.
+    /// The results of a shard are missing, or are for a different build.
     Shard,
 }
 
@@ -144,18 +144,18 @@ pub struct GateLine {
     pub name: String,
     pub run: String,
     pub verdict: Option<Verdict>,
-    /// The findings that it shows, if all of them are accepted.
+    /// The IDs of the trial's findings, if all of them are accepted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub accepted: Vec<String>,
-    /// From the start of the cluster to the verdict.
+    /// The seconds from the start of the cluster to the verdict.
     pub took_s: f64,
     pub speed: Option<Speed>,
-    /// The speed of the last release.
+    /// The performance of the last release.
     pub before: Option<Speed>,
-    /// The kind of machine that it ran on.
+    /// The kind of host on which the trial ran.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub machine: Option<String>,
-    /// Whether the last release ran on another kind of machine: then there is nothing to compare with.
+    /// Whether the baseline was measured on a different kind of host, so that it cannot be compared.
     pub is_other_machine: bool,
 }
 
@@ -201,14 +201,14 @@ impl GateReport {
             allowed.any(|allowed| allowed.as_os_str() == name)
         };
         for (name, why) in missing {
-            let text = format!("it was not run: {why}");
+            let text = format!("not run: {why}");
             problems.push(Problem::new(ProblemKind::Missing, name, text, None));
         }
         let was_named = |name: &str| {
             done.iter().any(|one| one.name == name) || missing.iter().any(|(one, _)| one == name)
         };
         for name in baseline.plans.keys().filter(|name| !was_named(name)) {
-            let text = "the last release had to pass it, and the gate file does not name it";
+            let text = "the plan is in the baseline of the last release, but missing from the gate file";
             problems.push(Problem::new(ProblemKind::Missing, name, text, None));
         }
         for result in done {
@@ -224,18 +224,18 @@ impl GateReport {
                 && !is_allowed
                 && !is_blocked
             {
-                let text = "a known finding cut it short, so it proves nothing about other bugs: fix that finding, or \
-                            list the plan in `inconclusive`";
+                let text = "a known finding ended the trial early, so other bugs may have been missed; fix that \
+                     finding, or list the plan in `inconclusive`";
                 add(ProblemKind::Inconclusive, text.to_owned());
             }
             if !trial.is_decided() && !is_allowed {
                 let why = trial.note.failed.clone().or(trial.lacks.clone());
-                let why = why.unwrap_or_else(|| "it proves nothing".to_owned());
+                let why = why.unwrap_or_else(|| "the trial is inconclusive".to_owned());
                 add(ProblemKind::Inconclusive, why);
             }
             match (baseline.before(result), speed) {
                 (Some(_), None) => {
-                    let text = "how fast it was can't be told from its history";
+                    let text = "failed to measure performance from the trial's history";
                     add(ProblemKind::Inconclusive, text.to_owned());
                 }
                 (Some(before), Some(now)) => {
@@ -248,7 +248,7 @@ impl GateReport {
             }
         }
         for named in untried.all().filter(|_| !may_prove_nothing(RANDOM)) {
-            let text = "the gate file names it, and no random trial has tried it: raise `random`, or leave it out";
+            let text = "no random trial covered this value; increase `random`, or remove the value from the gate file";
             let name = named.to_string();
             problems.push(Problem::new(ProblemKind::Inconclusive, &name, text, None));
         }
@@ -257,7 +257,7 @@ impl GateReport {
                 .iter()
                 .any(|one| one.trial.is_decided() && !one.trial.is_incomplete)
         {
-            let (name, text) = ("all trials", "none of them proved anything");
+            let (name, text) = ("all trials", "no trial was complete and conclusive");
             problems.push(Problem::new(ProblemKind::Inconclusive, name, text, None));
         }
         let line = |result: &GateResult| GateLine {
@@ -291,13 +291,13 @@ impl GateReport {
         }
     }
 
-    /// Adds what else stands against a release.
+    /// Adds a problem, and updates the verdict.
     pub fn add(&mut self, problem: Problem) {
         self.verdict = self.verdict.max(problem.kind.verdict());
         self.problems.push(problem);
     }
 
-    /// The baseline for the next release.
+    /// Returns the baseline for the next release.
     pub fn baseline(&self) -> Baseline {
         let plans = || self.trials.iter().filter(|line| line.name != RANDOM);
         let speeds = plans().filter_map(|line| Some((line.name.clone(), line.speed?)));
@@ -348,7 +348,7 @@ impl GateFindings {
                     && !self.accepted_by_trial.contains_key(&result.trial.id)
             })
             .map(|result| {
-                let text = "it has a violation that no finding explains: see its report";
+                let text = "the run has a violation that no finding explains; see its report";
                 Problem::new(
                     ProblemKind::Finding,
                     &result.name,
@@ -387,7 +387,7 @@ impl GateFindings {
         });
     }
 
-    /// The findings of a trial, if all of them are accepted.
+    /// Returns the findings of a trial, if all of them are accepted.
     fn accepted_of(&self, trial: &str) -> Vec<String> {
         let accepted = self.accepted_by_trial.get(trial);
         let accepted = accepted.filter(|_| !self.open.contains(trial));
@@ -452,7 +452,7 @@ fn compared_problem(finding: &ComparedFinding, rules: &GateRules, advice: &str) 
 
 fn open_finding(finding: &TrackedFinding, entry: Option<&KnownFinding>) -> Problem {
     let until = entry.and_then(|known| known.until);
-    let passed = until.map(|until| format!("accepted until {until} only"));
+    let passed = until.map(|until| format!("acceptance expired after {until}"));
     let but = passed.map_or(String::new(), |but| format!("{but}; "));
     let sighting = &finding.sighting;
     let text = format!(

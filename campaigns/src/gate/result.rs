@@ -13,9 +13,9 @@ pub const RANDOM: &str = "random";
 /// The result of a trial.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GateResult {
-    /// The plan's file, as the gate file names it, or [`RANDOM`].
+    /// The plan's path as written in the gate file, or [`RANDOM`].
     pub name: String,
-    /// The digest of its plan, which tells random trials from each other.
+    /// The digest of the plan, which distinguishes random trials.
     pub plan: String,
     pub trial: TrialRecord,
     pub speed: Option<Speed>,
@@ -24,7 +24,7 @@ pub struct GateResult {
     pub is_replaced: bool,
 }
 
-/// A digest that is the same on all machines.
+/// Returns a digest of a plan that is the same on all hosts.
 pub fn digest(plan: &Plan) -> anyhow::Result<String> {
     let digest = stable_hash(plan.to_toml()?.as_bytes());
     Ok(format!("{digest:016x}"))

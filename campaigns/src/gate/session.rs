@@ -1,4 +1,4 @@
-//! What a shard of a gate leaves in a share.
+//! The data that a gate's shard stores in its session.
 
 use std::path::PathBuf;
 
@@ -15,33 +15,33 @@ pub type GateSession = ShardSession<GateWork>;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GateWork {
-    /// The gate file's name without its ending.
+    /// The gate file's name without its extension.
     pub gate: String,
     pub outline: GateOutline,
     pub done: Vec<GateResult>,
-    /// Trials without a result, and why.
+    /// The name of each trial without a result, and the reason.
     pub missing: Vec<(String, String)>,
-    /// The words of the gate file that none of its random trials has tried.
+    /// The values in the gate file that none of this shard's random trials has covered.
     pub untried: Untried,
     /// The comparisons of its violated plans with the previous release.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub compared: Vec<PlanSamples>,
 }
 
-/// The whole gate.
+/// The definition of the entire gate, which all shards must agree on.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GateOutline {
-    /// The plans, by their names in the gate file, each with its digest.
+    /// The name and digest of each plan in the gate file.
     pub plans: Vec<(String, String)>,
     /// The number of random trials.
     pub random: usize,
     pub seed: u64,
-    /// The store's programs and images with their digests.
+    /// The store's binaries and images with their digests.
     pub programs: Vec<String>,
-    /// The words that random trials are drawn from.
+    /// The values from which random trials are generated.
     pub words: Untried,
     pub slower: f64,
-    /// Plans that may prove nothing.
+    /// The plans that are allowed to be inconclusive.
     pub inconclusive: Vec<PathBuf>,
     pub baseline: Baseline,
     /// The binaries and images of the previous release with their digests.

@@ -1,4 +1,4 @@
-//! The speed of a store in one run.
+//! Measures the performance of a store in one run.
 
 use std::time::Duration;
 
@@ -6,25 +6,25 @@ use elle_rs::history::pairs::pair;
 use elle_rs::history::{Event, FaultStep, Kind, Phase};
 use serde::{Deserialize, Serialize};
 
-/// Differences below these come from the machine.
+/// Differences below these thresholds are attributed to noise on the host.
 const NOISE_MS: f64 = 20.0;
 const NOISE_P99_MS: f64 = 200.0;
 const NOISE_RECOVERY_S: f64 = 2.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Speed {
-    /// Successful operations in a second, while the workloads ran.
+    /// Successful operations per second while the workloads ran.
     pub operations_per_s: f64,
-    /// The median time of a successful operation.
+    /// The median latency of successful operations.
     pub median_ms: f64,
-    /// The time that 99 % of them stayed below.
+    /// The 99th percentile latency of successful operations.
     pub p99_ms: f64,
-    /// The longest time from the end of a fault to the next success.
+    /// The longest time from healing a fault to the next successful operation.
     pub recovery_s: f64,
 }
 
 impl Speed {
-    /// `None` if no operation of the history succeeded.
+    /// Measures a history. Returns `None` if no operation succeeded.
     pub fn of(events: &[Event]) -> Option<Speed> {
         let phase = |wanted| {
             events.iter().find_map(|event| match event {
@@ -65,7 +65,7 @@ impl Speed {
         })
     }
 
-    /// The better of each number: the worse one may come from a busy machine.
+    /// Returns the better value of each metric, because the worse value may be caused by host load.
     pub fn best(self, other: Speed) -> Speed {
         Speed {
             operations_per_s: self.operations_per_s.max(other.operations_per_s),
@@ -75,30 +75,30 @@ impl Speed {
         }
     }
 
-    /// The numbers that are more than `ratio` times worse than before, in words.
+    /// Describes the metrics that are more than `ratio` times worse than in `before`.
     pub fn slower_than(&self, before: &Speed, ratio: f64) -> Option<String> {
         let grown =
             |now: f64, before: f64, noise: f64| now > before * ratio && now - before > noise;
         let mut worse = Vec::new();
         if self.operations_per_s * ratio < before.operations_per_s {
             worse.push(format!(
-                "{:.0} operations a second, and {:.0} before",
+                "throughput fell to {:.0} operations/s from {:.0}",
                 self.operations_per_s, before.operations_per_s
             ));
         }
         for (what, now, before, noise) in [
-            ("half of them", self.median_ms, before.median_ms, NOISE_MS),
-            ("one of 100", self.p99_ms, before.p99_ms, NOISE_P99_MS),
+            ("median", self.median_ms, before.median_ms, NOISE_MS),
+            ("p99", self.p99_ms, before.p99_ms, NOISE_P99_MS),
         ] {
             if grown(now, before, noise) {
                 worse.push(format!(
-                    "{what} took more than {now:.0} ms, and {before:.0} ms before"
+                    "{what} latency rose to {now:.0} ms from {before:.0} ms"
                 ));
             }
         }
         if grown(self.recovery_s, before.recovery_s, NOISE_RECOVERY_S) {
             worse.push(format!(
-                "after a fault the store was back in {:.1} s, and in {:.1} s before",
+                "recovery time after a fault rose to {:.1} s from {:.1} s",
                 self.recovery_s, before.recovery_s
             ));
         }
@@ -106,7 +106,7 @@ impl Speed {
     }
 }
 
-/// The time in milliseconds that this many percent of the sorted nanoseconds stay below; `None` without any.
+/// Returns a percentile of the sorted nanosecond values, in milliseconds. Returns `None` if there are no values.
 pub fn percentile_ms(sorted: &[u64], percent: usize) -> Option<f64> {
     let time = sorted.get(sorted.len() * percent / 100)?;
     Some(*time as f64 / 1e6)
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_history_is_measured_between_its_phases() {
+    fn measures_only_the_main_phase() {
         let healed = Event::Fault(FaultEvent {
             index: 1_500,
             time_ns: 1_500_000_000,
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_clearly_worse_counts() {
+    fn ignores_differences_within_noise() {
         let before = Speed {
             operations_per_s: 100.0,
             median_ms: 10.0,
@@ -200,7 +200,7 @@ mod tests {
         let said = slow.slower_than(&before, 1.5).unwrap();
         assert_eq!(
             said,
-            "60 operations a second, and 100 before; half of them took more than 40 ms, and 10 ms before"
+            "throughput fell to 60 operations/s from 100; median latency rose to 40 ms from 10 ms"
         );
         assert_eq!(slow.best(before), before);
     }

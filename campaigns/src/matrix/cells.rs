@@ -1,4 +1,4 @@
-//! The cells of the matrix: each is a run of a plan with a seeded bug, or without one.
+//! The cells of the detection matrix. Each cell is one run of a plan, with or without a seeded bug.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -27,15 +27,15 @@ impl NamedPlan {
     }
 }
 
-/// A bug under a plan, or a plan without one.
+/// A plan with a seeded bug, or a plan without one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Row {
-    /// `None`: the clean store, which must be valid.
+    /// `None` for the store without bugs, which must be valid.
     pub bug: Option<SeededBug>,
     pub plan: NamedPlan,
 }
 
-/// A seeded bug, and the invariant that it breaks.
+/// A seeded bug, and the invariant that it violates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SeededBug {
     pub name: &'static str,
@@ -50,7 +50,7 @@ pub struct Cell {
 }
 
 impl Cell {
-    /// Its name in the ledger, and that of its folder.
+    /// Returns the cell's key in the ledger, which is also the name of its directory.
     pub fn key(&self) -> String {
         let bug = self.row.bug.as_ref().map_or("clean", |bug| bug.name);
         let plan = self.row.plan.name.replace(['/', '\\'], ".");
@@ -93,7 +93,7 @@ pub fn rows(table: &Table, selection: &RowSelection<'_>) -> anyhow::Result<Vec<R
             .as_ref()
             .filter(|_| selection.plans.is_empty())
         {
-            anyhow::bail!("no plan shows {bug}: {why}");
+            anyhow::bail!("no plan can detect {bug}: {why}");
         }
     }
     let folder = selection.table.parent().unwrap_or(Path::new(""));
@@ -105,7 +105,7 @@ pub fn rows(table: &Table, selection: &RowSelection<'_>) -> anyhow::Result<Vec<R
         if !named && !selection.bugs.is_empty() {
             continue;
         }
-        // A table names every bug of the catalogue.
+        // Indexing cannot fail, because a parsed table has every bug in the catalogue.
         let own = table.bugs[info.name].plans.iter();
         let own = own.map(|plan| NamedPlan::new(folder, &folder.join(plan)));
         let own: Vec<_> = own.collect();
@@ -125,12 +125,13 @@ pub fn rows(table: &Table, selection: &RowSelection<'_>) -> anyhow::Result<Vec<R
     }
     ensure!(
         !rows.is_empty(),
-        "the table names no bug for these plans: name one with --bug, or ask for --clean"
+        "the table lists no bug for these plans; select one with --bug, or pass --clean"
     );
     Ok(rows)
 }
 
-/// Every run of these rows: the first run of each row comes first, so that early results cover all rows.
+/// Returns a trial for each run of these rows. The first run of every row comes first, so that early results cover
+/// all rows.
 pub fn cells(rows: &[Row], runs: u32) -> anyhow::Result<Vec<Trial<Cell>>> {
     let mut cells = Vec::new();
     for number in 0..runs {
@@ -138,11 +139,11 @@ pub fn cells(rows: &[Row], runs: u32) -> anyhow::Result<Vec<Trial<Cell>>> {
             let mut plan = Plan::read(&row.plan.path)?;
             ensure!(
                 plan.cluster.bugs.is_empty(),
-                "the plan {} has a bug in it: leave `bugs` out, the matrix puts them in",
+                "the plan {} enables a seeded bug; remove `bugs`, because the matrix sets it",
                 row.plan.path.display()
             );
             plan.cluster.bugs = row.bug.iter().map(|bug| bug.name.to_owned()).collect();
-            // The runs of a row differ by their seeds.
+            // Each run of a row uses a different seed.
             plan.seed += u64::from(number);
             let row = row.clone();
             cells.push(Trial {

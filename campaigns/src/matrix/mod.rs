@@ -1,7 +1,7 @@
-//! Every seeded bug of the reference store under the plans that have to show it, and every plan without a bug.
+//! Runs every seeded bug of the reference store under the plans that must detect it, and every plan without a bug.
 //!
-//! [`table`] says which plan is for which bug, [`cells`] makes trials of that, [`sweep`] runs them, [`tally`] counts
-//! their results, and [`page`] writes the table of the manual.
+//! [`table`] maps bugs to plans, [`cells`] turns that mapping into trials, [`sweep`] runs them, [`tally`] counts
+//! their results, and [`page`] renders the table for the manual.
 
 pub mod cells;
 pub mod page;

@@ -1,25 +1,25 @@
-//! The matrix as a page of the manual, in Markdown.
+//! Renders the matrix as a Markdown page of the manual.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use super::tally::{BugRow, CleanRow, Matrix};
 
-/// `command` is the one that made the matrix.
+/// Returns the page. `command` is the command line that produced the matrix.
 pub fn page(matrix: &Matrix, command: &str) -> String {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let mut page = format!(
         "# Detection matrix\n\n\
-         Each [seeded bug](reference-store.md#seeded-bugs) of the reference store is run under the plans that must show\n\
-         it: the invariant that it breaks must be violated. Made on {cores} cores by\n\n\
+         Each [seeded bug](reference-store.md#seeded-bugs) of the reference store runs under the plans that must\n\
+         detect it. A bug counts as found if its invariant is violated. Generated on {cores} cores by:\n\n\
          ```sh\n{command}\n```\n\n"
     );
     let _ = writeln!(page, "{}", summary(matrix));
-    page += "Evidence on the disks counts from the end of the run.\n";
+    page += "Evidence on disk is timed at the end of the run.\n";
     let is_missed = |row: &&BugRow| row.found < row.runs;
     let missed: Vec<_> = matrix.bugs.iter().filter(is_missed).collect();
     if !missed.is_empty() {
-        page += "\n## Not found in each run\n\n\
+        page += "\n## Not found in every run\n\n\
                  | bug | breaks | plan | found | also violated |\n|---|---|---|---|---|\n";
     }
     for row in missed {
@@ -58,7 +58,7 @@ pub fn page(matrix: &Matrix, command: &str) -> String {
         }
     }
     if !matrix.left_out.is_empty() {
-        page += "\n## Shown by no plan\n\n| bug | breaks | why |\n|---|---|---|\n";
+        page += "\n## Not detectable by any plan\n\n| bug | breaks | reason |\n|---|---|---|\n";
         for row in &matrix.left_out {
             let _ = writeln!(page, "| `{}` | {} | {} |", row.bug, row.breaks, row.why);
         }
@@ -66,7 +66,7 @@ pub fn page(matrix: &Matrix, command: &str) -> String {
     page
 }
 
-/// The totals in a line.
+/// Returns a one-line summary of the totals.
 pub fn summary(matrix: &Matrix) -> String {
     let mut found: BTreeMap<&str, bool> = BTreeMap::new();
     for row in &matrix.bugs {
@@ -77,7 +77,7 @@ pub fn summary(matrix: &Matrix) -> String {
     if let (Some(median), Some(slowest)) = (matrix.median_s, matrix.slowest_s) {
         let _ = write!(
             text,
-            "; the evidence comes after {median:.1} s in the median, and after {slowest:.1} s at most"
+            "; time to evidence: median {median:.1} s, slowest {slowest:.1} s"
         );
     }
     if !matrix.clean.is_empty() {
@@ -88,7 +88,7 @@ pub fn summary(matrix: &Matrix) -> String {
         let _ = write!(text, "; {valid} of {runs} clean runs valid");
     }
     if matrix.missing > 0 {
-        let _ = write!(text, "; {} runs are missing", matrix.missing);
+        let _ = write!(text, "; {} missing", keyquake_results::counted(matrix.missing, "run"));
     }
     text + "."
 }

@@ -17,22 +17,22 @@ use super::time_to_detection::seconds;
 /// The result of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CellResult {
-    /// `None`: the suite failed, or refused the plan.
+    /// `None` if keyquake itself failed or rejected the plan.
     pub verdict: Option<Verdict>,
     /// The violated invariants.
     pub broken: Vec<String>,
     /// Seconds until the invariant of the seeded bug was violated.
     pub found_after_s: Option<f64>,
-    /// The reason for an unexpected result; empty for the expected one.
+    /// The reason for an unexpected result. It is empty if the result was expected.
     pub reason: String,
 }
 
-/// A run that has ended.
+/// A finished run.
 pub struct CellRun {
-    /// `None` if it was stopped before its time.
+    /// `None` if the run was stopped early.
     pub result: Option<CellResult>,
     pub folder: Option<PathBuf>,
-    /// Whether the runs beside it may have kept it from the expected result.
+    /// Whether concurrent runs may have caused an unexpected result.
     pub is_doubtful: bool,
 }
 
@@ -40,7 +40,7 @@ impl CellRun {
     pub fn of(trial: &Trial<Cell>, ended: EndedTrial) -> CellRun {
         let took_s = ended.took.as_secs_f64();
         match ended.run {
-            // A run that has lost its majority ends early as well, and shows why.
+            // A run that lost its majority also ends early, but it has a result that explains why.
             Ok(run) => {
                 let result = (!ended.was_stopped).then(|| CellResult::of(trial, &run, took_s));
                 let is_unexpected = result.as_ref().is_some_and(|one| !one.reason.is_empty());
@@ -99,7 +99,7 @@ impl CellResult {
             found_after_s,
             reason: match reasons.is_empty() {
                 _ if is_expected => String::new(),
-                true => format!("it ended {verdict}"),
+                true => format!("the verdict was {verdict}"),
                 false => reasons.join("\n"),
             },
         }

@@ -1,4 +1,5 @@
-//! Runs the cells that have no result. Runs with the expected result are removed; the others are kept for inspection.
+//! Runs the cells that have no stored result. Runs with the expected result are deleted, and the others are kept for
+//! inspection.
 
 use std::fs;
 use std::path::PathBuf;
@@ -15,10 +16,10 @@ use keyquake_trials::work_dir::{WorkDir, keep, remove};
 use super::cells::Cell;
 use super::result::{CellResult, CellRun};
 
-/// A cell with its result; `None` if it was not run.
+/// A cell and its result, which is `None` if the cell did not run.
 pub type FinishedCell = (Cell, Option<CellResult>);
 
-/// Runs what is missing. The cells come back in their order.
+/// Runs the cells that have no stored result, and returns all cells in their original order.
 pub fn sweep(
     trials: Vec<Trial<Cell>>,
     width: Width,
@@ -29,7 +30,7 @@ pub fn sweep(
     let trials = results.missing(trials, Cell::key)?;
     let (all, done) = (cells.len(), results.known.len());
     if done > 0 {
-        note(format_args!("{done} of {all} runs are done already"));
+        note(format_args!("{done} of {all} runs already done"));
     }
     let mut sweep = Sweep {
         trials,
@@ -47,7 +48,7 @@ pub fn sweep(
     Ok(cells.into_iter().map(result).collect())
 }
 
-/// The folder of a cell's run, if that is kept.
+/// Returns the directory in which a cell's run is kept.
 pub fn kept(work_dir: &WorkDir, cell: &Cell) -> PathBuf {
     work_dir.root().join("kept").join(cell.key())
 }
@@ -56,7 +57,7 @@ struct Sweep<'a> {
     trials: PlannedTrials<Cell>,
     results: StoredResults<CellResult>,
     work_dir: &'a WorkDir,
-    /// The number of runs that were asked for.
+    /// The number of requested runs.
     all: usize,
 }
 
@@ -84,8 +85,8 @@ impl TrialQueue for Sweep<'_> {
         let cell = &trial.about;
         if run.is_doubtful {
             run.folder.as_deref().map_or(Ok(()), remove)?;
-            let why = "as the machine was busy";
-            say(format_args!("{cell}: to be repeated alone, {why}"));
+            let why = "because the host was busy";
+            say(format_args!("{cell}: will be repeated in isolation {why}"));
             self.trials.repeat(trial);
             return Ok(());
         }
@@ -95,7 +96,7 @@ impl TrialQueue for Sweep<'_> {
             let mut result = run.result.iter();
             if result.any(|result| !result.reason.is_empty()) {
                 fs::create_dir_all(&kept)
-                    .with_context(|| format!("failed to make {}", kept.display()))?;
+                    .with_context(|| format!("failed to create {}", kept.display()))?;
                 keep(folder, &kept)?;
             } else {
                 remove(folder)?;

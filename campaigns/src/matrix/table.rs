@@ -1,4 +1,4 @@
-//! The table that says which plan is to show which bug (`docs/matrix.toml`).
+//! The table that maps each seeded bug to the plans that must detect it (`docs/matrix.toml`).
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,57 +13,58 @@ const FORMAT: u32 = 1;
 #[serde(deny_unknown_fields)]
 pub struct Table {
     pub format: u32,
-    /// Every seeded bug by its name.
+    /// All seeded bugs, by name.
     pub bugs: BTreeMap<String, Entry>,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Entry {
-    /// The invariant that has to name it.
+    /// The invariant that must report the bug.
     pub breaks: String,
-    /// The plans that have to show it, from the table's folder.
+    /// The plans that must detect the bug, relative to the table's directory.
     #[serde(default)]
     pub plans: Vec<PathBuf>,
-    /// Why no plan can reach it.
+    /// The reason why no plan can trigger the bug.
     pub unreachable: Option<String>,
-    /// The bug that is the same defect.
+    /// Another seeded bug that is the same defect.
     pub same_as: Option<String>,
 }
 
 impl Table {
-    /// Reads a table, and refuses one that does not fit the catalogue of bugs.
+    /// Reads a table. Fails if it does not match the catalogue of bugs.
     pub fn read(path: &Path) -> anyhow::Result<Table> {
         let text = std::fs::read_to_string(path).with_context(|| {
             format!(
-                "failed to read the table {}: name it with --table, or run this from where docs/ is",
+                "failed to read the table {}; specify it with --table, or run this in the directory that contains \
+                 docs/",
                 path.display()
             )
         })?;
-        Table::parse(&text).with_context(|| format!("the table {} can't be used", path.display()))
+        Table::parse(&text).with_context(|| format!("invalid table {}", path.display()))
     }
 
     fn parse(text: &str) -> anyhow::Result<Table> {
         let table: Table = toml::from_str(text)?;
         ensure!(
             table.format <= FORMAT,
-            "it has format {}, this keyquake knows up to {FORMAT}",
+            "unsupported format {} (this version of keyquake supports up to {FORMAT})",
             table.format
         );
         for info in bugs::catalogue() {
             let Some(entry) = table.bugs.get(info.name) else {
-                bail!("it says nothing of {}", info.name);
+                bail!("there is no entry for {}", info.name);
             };
             ensure!(
                 entry.breaks == info.breaks,
-                "{} breaks {} by the catalogue, and {} by the table",
+                "{} breaks {} in the catalogue, but {} in the table",
                 info.name,
                 info.breaks,
                 entry.breaks
             );
             ensure!(
                 entry.plans.is_empty() == entry.unreachable.is_some(),
-                "{} needs either `plans` or `unreachable` (the reason why no plan shows it)",
+                "{} needs either `plans` or `unreachable` (the reason why no plan detects it)",
                 info.name
             );
         }
@@ -85,7 +86,7 @@ impl Table {
 mod tests {
     use super::*;
 
-    /// A table of all bugs with one plan each, after a replacement in its text.
+    /// Returns a table with one plan for each bug, with `from` replaced by `to` in its text.
     fn text(from: &str, to: &str) -> String {
         let entries = bugs::catalogue().iter().map(|info| {
             let (name, breaks) = (info.name, info.breaks);
@@ -96,13 +97,13 @@ mod tests {
     }
 
     #[test]
-    fn a_table_has_every_bug_once() {
+    fn table_must_match_the_catalogue() {
         assert!(Table::parse(&text("", "")).is_ok());
         let parsed = |from, to| Table::parse(&text(from, to)).unwrap_err().to_string();
         assert!(parsed("format = 1", "format = 2").contains("format 2"));
-        assert!(parsed("stale-read", "stale-reads").contains("nothing of stale-read"));
+        assert!(parsed("stale-read", "stale-reads").contains("no entry for stale-read"));
         let other = parsed("breaks = \"LIN\"", "breaks = \"DUR\"");
-        assert!(other.contains("LIN by the catalogue"), "{other}");
+        assert!(other.contains("LIN in the catalogue"), "{other}");
         let none = parsed("plans = [\"a.toml\"]", "plans = []");
         assert!(none.contains("needs either `plans` or"), "{none}");
         let two = parsed("plans = ", "unreachable = \"so\", plans = ");

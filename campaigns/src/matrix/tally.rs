@@ -1,4 +1,4 @@
-//! Counts the results of cells for the rows of the matrix, and derives one verdict.
+//! Aggregates the results of cells into the rows of the matrix, and derives the overall verdict.
 
 use std::collections::BTreeMap;
 
@@ -12,53 +12,53 @@ use super::table::Table;
 
 #[derive(Debug, Serialize)]
 pub struct Matrix {
-    /// Violated: a bug was not found, or an invariant of the clean store was.
+    /// Violated if a bug was not found, or if the store without bugs violated an invariant.
     pub verdict: Verdict,
-    /// Median over bugs of each bug's median time, in seconds.
+    /// The median over all bugs of each bug's median time to detection, in seconds.
     pub median_s: Option<f64>,
     /// The longest of the bugs' medians, in seconds.
     pub slowest_s: Option<f64>,
-    /// Bugs under plans, in the catalogue's order.
+    /// One row for each bug and plan, in the catalogue's order.
     pub bugs: Vec<BugRow>,
-    /// Plans on the clean store.
+    /// One row for each plan on the store without bugs.
     pub clean: Vec<CleanRow>,
-    /// Bugs that no plan shows.
+    /// The bugs that no plan can detect.
     pub left_out: Vec<UnshownBug>,
-    /// Runs that are not done.
+    /// The number of runs without a result.
     pub missing: u64,
 }
 
-/// A bug under a plan.
+/// The results of one bug under one plan.
 #[derive(Debug, Serialize)]
 pub struct BugRow {
     pub bug: String,
     pub breaks: String,
     pub plan: String,
-    /// Runs that violate the bug's own invariant.
+    /// The number of runs that violated the bug's own invariant.
     pub found: u64,
     pub runs: u64,
-    /// Runs without a verdict either way.
+    /// The number of runs that were neither valid nor violated.
     pub inconclusive: u64,
     pub median_s: Option<f64>,
-    /// Other violated invariants, and their number of runs.
+    /// The other violated invariants, each with its number of runs.
     pub beside: BTreeMap<String, u64>,
-    /// Seconds until it was found, for each run that found it.
+    /// The time to detection in seconds, for each run that found the bug.
     #[serde(skip)]
     times: Vec<f64>,
 }
 
-/// A plan on the clean store.
+/// The results of one plan on the store without bugs.
 #[derive(Debug, Serialize)]
 pub struct CleanRow {
     pub plan: String,
     pub valid: u64,
     pub violated: u64,
     pub inconclusive: u64,
-    /// Violated invariants, and their number of runs.
+    /// The violated invariants, each with its number of runs.
     pub broken: BTreeMap<String, u64>,
 }
 
-/// A bug that no plan shows.
+/// A bug that no plan can detect.
 #[derive(Debug, Serialize)]
 pub struct UnshownBug {
     pub bug: String,
@@ -67,7 +67,7 @@ pub struct UnshownBug {
 }
 
 impl Matrix {
-    /// `done` has all cells that were asked for, with a result or without.
+    /// Builds the matrix. `done` contains all requested cells, with or without a result.
     pub fn of(table: &Table, rows: &[Row], done: &[FinishedCell]) -> Matrix {
         let mut matrix = Matrix {
             verdict: Verdict::Valid,
@@ -92,7 +92,7 @@ impl Matrix {
     }
 
     fn judge(&mut self) {
-        // Times and missed runs of each bug, over all its rows.
+        // For each bug, collect the times to detection and the number of misses over all its rows.
         let mut bugs: BTreeMap<&str, (Vec<f64>, u64)> = BTreeMap::new();
         for row in &self.bugs {
             let (times, missed) = bugs.entry(&row.bug).or_default();
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bug_is_found_if_its_own_invariant_ever_names_it() {
+    fn bug_is_found_if_any_run_violates_its_invariant() {
         let found = || Some(result(Verdict::Violated, &["LIN", "DUR"], Some(4.0)));
         let other = || Some(result(Verdict::Violated, &["DUR"], None));
         let late = || Some(result(Verdict::Violated, &["LIN"], Some(7.0)));

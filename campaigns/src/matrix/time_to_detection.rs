@@ -1,8 +1,8 @@
-//! The time until the evidence of a finding was there, on the history's clock.
+//! Determines when the evidence for a finding first existed, on the history's clock.
 //!
-//! An anomaly of operations is there when the last of them is complete, an unexpected outcome of a step when it was
-//! recorded, and the end of a node when it ended. Lost writes show once all keys are read back. Findings on disks, and
-//! outages, have no such time: the whole run counts for them.
+//! An anomaly in operations exists once the last of them completes, an unexpected step outcome once it is recorded,
+//! and a node's exit once the node exits. Lost writes become visible after all keys are read back. Findings on disks
+//! and outages have no such time, so the duration of the entire run is used for them.
 
 use elle_rs::history::FaultStep;
 use keyquake_findings::FindingContext;
@@ -10,14 +10,15 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Finding, InvariantVerdict};
 use keyquake_record::Timeline;
 
-/// Seconds from the start of the workloads to the first evidence; `None` if the histories have none.
+/// Returns the seconds from the start of the workloads to the first evidence, or `None` if the histories have no
+/// evidence.
 pub fn seconds(context: &FindingContext, broken: &InvariantVerdict) -> Option<f64> {
     let is_on_disk = |finding: &Finding| {
         let file = finding.location.file.as_ref();
         file.is_some_and(|file| !file.ends_with(".jsonl"))
     };
     let complete = |finding: &Finding| context.operations(finding).map(|one| one.last_ns()).max();
-    // The operations of an outage are not its evidence.
+    // The operations that an outage refers to are not evidence for it.
     let present = broken.findings.iter();
     let present = present.filter(|one| one.anomaly != Anomaly::Unavailable && !is_on_disk(one));
     let timeline = &context.timeline;
@@ -55,8 +56,8 @@ mod tests {
 
     use super::*;
 
-    /// A history with workloads from 1 s on: an operation from 2 s to 3 s, a step that came to
-    /// something else at 5 s, all read back at 9 s.
+    /// Returns a history whose workloads start at 1 s. It has an operation from 2 s to 3 s, a step with an unexpected
+    /// outcome at 5 s, and a final read that completes at 9 s.
     fn events() -> Vec<Event> {
         let phase = |index, second: u64, phase| {
             let time_ns = second * 1_000_000_000;
@@ -126,14 +127,14 @@ mod tests {
     }
 
     #[test]
-    fn a_finding_on_objects_is_timed_by_their_own_history() {
+    fn object_finding_is_timed_by_its_own_history() {
         let folder = tempfile::tempdir().unwrap();
         let line = |index, second, kind| {
             format!(
                 "{{\"index\":{index},\"process\":3,\"time\":{second}000000000,\"type\":\"{kind}\",\"f\":\"read\"}}\n"
             )
         };
-        // The run's own history has an operation of this index too, which ends at 3 s.
+        // The run's main history also has an operation with this index, which completes at 3 s.
         let lines = [(0, 1, "invoke"), (1, 6, "invoke"), (2, 7, "ok")];
         let text: String = lines
             .map(|(index, at, kind)| line(index, at, kind))
@@ -150,12 +151,12 @@ mod tests {
     }
 
     #[test]
-    fn a_finding_is_there_with_the_last_of_its_evidence() {
+    fn finding_is_timed_by_its_last_evidence() {
         let found = |id, anomaly, ops: &[u64]| found(Path::new(""), id, anomaly, ops, None);
         assert_eq!(found("LIN", "stale-read", &[1]), Some(2.0));
         assert_eq!(found("ROL-GATE", "unexpected-outcome", &[]), Some(4.0));
         assert_eq!(found("DUR", "lost-append", &[1]), Some(8.0));
-        // Findings on disks, and missing answers, have no time in the history.
+        // Findings on disks and missing responses have no time in the history.
         assert_eq!(found("ENC-OPEN", "moved", &[]), None);
         assert_eq!(found("AVAIL", "unavailable", &[1]), None);
         assert_eq!(found("ROL-HALT", "unexpected-outcome", &[]), None);

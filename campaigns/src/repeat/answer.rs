@@ -1,4 +1,5 @@
-//! The answer of a replay: how often the finding came back, and whether that is what a kept plan says.
+//! The result of a replay: how often the finding reproduced, and whether that matches the expectation in a pinned
+//! plan.
 
 use std::path::PathBuf;
 
@@ -18,22 +19,22 @@ pub struct ReplayAnswer {
     /// The release of the nodes.
     release: String,
     expected: Expected,
-    /// How often the plan showed the finding before.
+    /// How often the plan reproduced the finding in the past.
     known: Option<Frequency>,
     tally: Tally,
     hints: Vec<String>,
-    /// Whether the first trial with the finding ended the replay.
+    /// Whether the replay stopped at the first trial with the finding.
     pub until_found: bool,
     /// The run that was kept.
     pub run: Option<PathBuf>,
-    /// What is missing of a job of many machines.
-    pub lacks: Vec<String>,
+    /// Messages about the results that a sharded job is missing.
+    pub missing: Vec<String>,
 }
 
-/// What a plan says of its own outcome.
+/// Returns the outcome that a plan expects on its release.
 ///
 /// # Errors
-/// The release can't be compared with that in the plan.
+/// If the release cannot be compared with the releases in the plan's expectation.
 pub fn expected(plan: &Plan) -> anyhow::Result<Expected> {
     let must = plan.must.as_ref();
     let expected = must.map(|must| must.of(&plan.cluster.release));
@@ -41,7 +42,7 @@ pub fn expected(plan: &Plan) -> anyhow::Result<Expected> {
 }
 
 impl ReplayAnswer {
-    /// The answer of these trials of a plan, of which so many ran `side_by_side`.
+    /// Creates the result for the trials in `tally`, of which `side_by_side` ran concurrently.
     pub fn new(
         subject: &Subject,
         plan: &Plan,
@@ -63,14 +64,14 @@ impl ReplayAnswer {
             hints,
             until_found: false,
             run: None,
-            lacks: Vec::new(),
+            missing: Vec::new(),
         })
     }
 
     /// Returns the text to print and the verdict. A complete replay of a plan without expectations has no verdict.
     pub fn render(&self, is_json: bool) -> anyhow::Result<(String, Option<Verdict>)> {
         let (words, verdict) = held(self.expected, self.tally, self.known);
-        let verdict = match self.lacks.is_empty() {
+        let verdict = match self.missing.is_empty() {
             true => verdict,
             false => Some(so_far(self.expected, verdict)),
         };
@@ -85,7 +86,7 @@ impl ReplayAnswer {
         if self.expected != Expected::Anything {
             lines.push(format!("on release {}: {words}", self.release));
         }
-        lines.extend(self.lacks.iter().map(|what| format!("lacks    {what}")));
+        lines.extend(self.missing.iter().map(|what| format!("missing  {what}")));
         Ok((lines.join("\n"), verdict))
     }
 
@@ -98,7 +99,7 @@ impl ReplayAnswer {
             return Ok(serde_json::to_string_pretty(&answer)?);
         }
         Ok(format!(
-            "{}\nthis is shard {}; the rate of all:\n  keyquake merge {} --job {}",
+            "{}\nthis is only shard {}; for the overall rate, run:\n  keyquake merge {} --job {}",
             self.rate(),
             job.part.shard,
             shell_word(job.place.as_ref()),
@@ -111,7 +112,7 @@ impl ReplayAnswer {
             1.. if self.until_found => format!("trial {}", self.tally.trials),
             _ => self.tally.to_string(),
         };
-        format!("{}  {}\ncame back in {came_back}", self.id, self.what)
+        format!("{}  {}\nreproduced in {came_back}", self.id, self.what)
     }
 
     fn json(&self, verdict: Option<Verdict>) -> serde_json::Value {
@@ -119,21 +120,22 @@ impl ReplayAnswer {
         json!({
             "finding": self.id, "shown": self.tally.shown, "valid": self.tally.valid, "trials": self.tally.trials,
             "low": low, "high": high, "as_expected": verdict.map(|verdict| verdict == Verdict::Valid),
-            "verdict": verdict.map(Verdict::as_str), "run": self.run, "hints": self.hints, "lacks": self.lacks,
+            "verdict": verdict.map(Verdict::as_str), "run": self.run, "hints": self.hints, "lacks": self.missing,
         })
     }
 }
 
-/// Whether the trials met the plan's expectation; no verdict without one. Trials without the finding prove nothing if
-/// so few often miss a bug of the `known` rate.
+/// Returns a message and a verdict on whether the trials met the plan's expectation. Without an expectation, there is
+/// no verdict. If the finding did not occur, the result is inconclusive when that many trials often miss a bug with
+/// the `known` rate.
 fn held(expected: Expected, tally: Tally, known: Option<Frequency>) -> (String, Option<Verdict>) {
     let (must, does, is_met) = match expected {
         Expected::Anything => return (String::new(), None),
         _ if tally.trials == 0 => {
-            let text = "no trial came to its end".to_owned();
+            let text = "no trial finished".to_owned();
             return (text, Some(Verdict::Inconclusive));
         }
-        Expected::Shows => ("it must show this", "does", tally.shown > 0),
+        Expected::Shows => ("the finding must reproduce", "does", tally.shown > 0),
         Expected::Valid => {
             let are_valid = tally.valid == tally.trials;
             ("every trial must be valid", "is", are_valid)
@@ -141,13 +143,13 @@ fn held(expected: Expected, tally: Tally, known: Option<Frequency>) -> (String, 
     };
     let not = if is_met { "" } else { " not" };
     let text = format!("{must}, and {does}{not}");
-    // The finding was not seen, which a store with the bug can come to by chance.
+    // If the finding did not occur, a store with the bug may have missed it by chance.
     let is_open = is_met == (expected == Expected::Valid);
     let missing = known.filter(|known| is_open && missed(*known, tally.trials) >= ERROR);
     match missing.map(enough) {
         Some(needed) => {
-            let few = format!("{} trials are too few to tell", tally.trials);
-            let text = format!("{text}, but {few}: --times {needed} or more");
+            let few = keyquake_results::counted(tally.trials.into(), "trial");
+            let text = format!("{text}, but a sample of {few} is too small; use --times {needed} or more");
             (text, Some(Verdict::Inconclusive))
         }
         None if is_met => (text, Some(Verdict::Valid)),
@@ -155,7 +157,8 @@ fn held(expected: Expected, tally: Tally, known: Option<Frequency>) -> (String, 
     }
 }
 
-/// The verdict while trials are missing. They can't make up for one that had to be valid, and was not.
+/// Returns the verdict while some trials are missing. Further trials cannot undo a violation in a plan that must be
+/// valid.
 fn so_far(expected: Expected, verdict: Option<Verdict>) -> Verdict {
     match (expected, verdict) {
         (Expected::Valid, Some(Verdict::Violated)) => Verdict::Violated,
@@ -168,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn that_nothing_was_seen_tells_something_only_after_enough_trials() {
+    fn absence_is_conclusive_only_after_enough_trials() {
         let tally = |shown, trials| Tally {
             shown,
             valid: trials - shown,
@@ -193,7 +196,7 @@ mod tests {
         assert_eq!(held(Expected::Anything, tally(0, 1), rare).1, None);
     }
     #[test]
-    fn missing_trials_leave_all_open_but_a_broken_promise() {
+    fn partial_result_is_inconclusive_unless_a_valid_plan_failed() {
         let (valid, violated) = (Some(Verdict::Valid), Some(Verdict::Violated));
         for (expected, verdict, known_by_now) in [
             (Expected::Anything, None, Verdict::Inconclusive),

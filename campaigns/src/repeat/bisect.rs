@@ -1,25 +1,27 @@
-//! The first of several builds that shows a finding.
+//! Finds the first of several builds that shows a finding.
 //!
-//! A finding that comes in some runs only can't be halved towards: a build that shows nothing may still have it. So
-//! each place where it may have begun has a probability, and each trial changes all of them.
+//! Plain binary search does not work for an intermittent finding, because a build may have the bug without showing
+//! it. Instead, each build has a probability of being the first with the bug, and each trial updates all
+//! probabilities.
 
 use super::rate::{LIKELY_RATES, Tally};
 
-/// The probability that ends the search.
+/// The search stops when one result reaches this probability.
 pub const SURE: f64 = 0.95;
-/// The rate of the finding in builds without the bug: another bug may look alike.
+/// The assumed rate of the finding in builds without the bug, because another bug may look the same.
 const BY_CHANCE: f64 = 0.01;
 
-/// The probabilities of each build to be the first with the bug.
+/// The probability of each build being the first with the bug.
 pub struct Beginning {
-    /// For each build the probability to be the first with the bug, and for none at the end, by each possible rate of
-    /// the finding. A single assumed rate would make the answer too certain, as there are few trials.
+    /// The joint probabilities of the first build with the bug and the rate of the finding. The last element
+    /// represents no build having the bug. With so few trials, assuming a single rate would make the result
+    /// overconfident.
     probabilities: Vec<[f64; LIKELY_RATES.len()]>,
 }
 
 impl Beginning {
-    /// The probabilities before the first trial. A search begins only if one of the `first` trials of the last build
-    /// shows the finding, so that this must not speak for a high rate.
+    /// Returns the prior probabilities. A search starts only if the last build shows the finding within its `first`
+    /// trials, so the prior is weighted to keep that from counting as evidence of a high rate.
     pub fn among(builds: usize, first: u32) -> Beginning {
         let weights = LIKELY_RATES.map(|rate| 1.0 / (1.0 - (1.0 - rate).powi(first as i32)));
         let all = weights.iter().sum::<f64>() * (builds + 1) as f64;
@@ -28,7 +30,7 @@ impl Beginning {
         }
     }
 
-    /// Updates the probabilities by trials of one build.
+    /// Updates the probabilities with the trials of one build.
     pub fn learn(&mut self, build: usize, tally: Tally) {
         let missed = tally.trials - tally.shown;
         for (first, of_first) in self.probabilities.iter_mut().enumerate() {
@@ -42,12 +44,14 @@ impl Beginning {
         each.for_each(|one| *one /= all);
     }
 
-    /// The probability of each build to be the first with the bug, and of none.
+    /// Returns the probability of each build being the first with the bug, followed by the probability that no build
+    /// has it.
     fn firsts(&self) -> impl Iterator<Item = f64> {
         self.probabilities.iter().map(|rates| rates.iter().sum())
     }
 
-    /// The likeliest first build and its probability; `None` if no build is likely to have the bug.
+    /// Returns the most likely first build and its probability. The build is `None` if most likely no build has the
+    /// bug.
     pub fn likeliest(&self) -> (Option<usize>, f64) {
         let all = self.firsts().enumerate();
         let (at, probability) = all
@@ -57,7 +61,8 @@ impl Beginning {
         (is_build.then_some(at), probability)
     }
 
-    /// The build with the most informative trial: as likely to have the bug as not.
+    /// Returns the most informative build to test next, which is the one whose probability of having the bug is
+    /// closest to 50 %.
     pub fn next(&self) -> usize {
         let builds = self.probabilities.len() - 1;
         let has_bug = |build: usize| self.firsts().take(build + 1).sum::<f64>();
@@ -73,10 +78,10 @@ mod tests {
 
     use super::*;
 
-    /// Trials as `keyquake bisect` makes them, which knows of a rate only what they show. Of the answers that are given
-    /// for sure, as many are right as was said.
+    /// Simulates `keyquake bisect`, which does not know the true rate. Its confident results must be correct as often
+    /// as the reported probability claims.
     #[test]
-    fn the_first_build_is_named_as_surely_as_it_says() {
+    fn reported_confidence_is_calibrated() {
         const ROUNDS: usize = 400;
         const FIRST: u32 = 6;
         let mut dice = Dice::new(*b"keyquake test of build bisection", 1);
@@ -95,7 +100,7 @@ mod tests {
                 for round in 0..ROUNDS {
                     let first = round % builds;
                     let mut beginning = Beginning::among(builds, FIRST);
-                    // The last build shows it at least once, or nothing is looked for.
+                    // A search starts only if the last build shows the finding at least once.
                     let of_last = std::iter::repeat_with(|| some(rate, FIRST));
                     let of_last = of_last.take(1_000).find(|tally| tally.shown > 0);
                     beginning.learn(builds - 1, of_last.unwrap());
@@ -112,10 +117,10 @@ mod tests {
                         right += usize::from(named == Some(first));
                     }
                 }
-                // The bounds allow for chance in this number of rounds.
+                // The bounds allow for sampling error in this number of rounds.
                 assert!(
                     right * 1000 >= sure * 935 && sure * 2 >= ROUNDS,
-                    "{right} of {sure} right, at a rate of {rate} among {builds}"
+                    "{right} of {sure} correct, at a rate of {rate} with {builds} builds"
                 );
             }
         }

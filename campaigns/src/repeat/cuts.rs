@@ -1,4 +1,4 @@
-//! The parts of a plan that can be left out or simplified.
+//! The simplifications that shrinking can apply to a plan.
 
 use std::time::Duration;
 
@@ -6,44 +6,44 @@ use keyquake_nemesis::{PlannedFault, Target};
 use keyquake_plan::Plan;
 use keyquake_workloads::Load;
 
-/// Clients go on for this time after the last fault: some findings show only then.
+/// How long clients keep running after the last fault. Some findings appear only then.
 const AFTERWARDS: Duration = Duration::from_secs(4);
-/// A plan is not made shorter than this, and a fault not held for less.
+/// The minimum duration of a shrunk plan, and the minimum duration of a fault in it.
 const SHORTEST: Duration = Duration::from_secs(6);
 const SHORTEST_HOLD: Duration = Duration::from_secs(1);
-/// Only schedules with no more entries than this are cut in detail.
+/// Details are cut only from schedules with at most this many entries.
 const FEW: usize = 4;
-/// The earliest fault comes when clients are at work.
+/// The first fault is not moved before this time, so that clients are already running.
 const FIRST: Duration = Duration::from_secs(1);
 
 /// A simplification of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cut {
-    /// The fault or step at this place, and what it triggers.
+    /// Removes the fault or step at this index, and the entries that it triggers.
     Entry(usize),
-    /// A detail of a fault or step: the places of both.
+    /// Removes an option of a fault or step. The fields are the indexes of the entry and the option.
     Detail(usize, usize),
-    /// Joins the entry at this place with the next one, which does the same to other nodes.
+    /// Merges the entry at this index with the next one, which does the same to other nodes.
     Next(usize),
-    /// The workload at this place.
+    /// Removes the workload at this index.
     Workload(usize),
-    /// Five nodes or more become three.
+    /// Reduces the cluster to three nodes.
     Nodes,
-    /// No node waits to be added.
+    /// Removes the spare nodes.
     Spares,
-    /// All nodes begin on one release.
+    /// Starts all nodes on the same release.
     MixedReleases,
-    /// Nodes take snapshots by their own rule.
+    /// Uses the store's default snapshot interval.
     Snapshots,
-    /// Two clients for each workload.
+    /// Limits each workload to two clients.
     Clients,
-    /// One key for each workload.
+    /// Limits each workload to one key.
     Keys,
-    /// Clients work steadily, each for itself, on small values.
+    /// Uses a steady load of small values, without dedicated readers or relays.
     SpecialLoad,
 }
 
-/// The cuts that change a plan and leave one that can be run.
+/// Returns the cuts that change a plan and keep it valid.
 pub fn cuts(plan: &Plan) -> Vec<Cut> {
     let entries = (0..plan.faults.len()).map(Cut::Entry);
     let few = plan.faults.iter().take_while(|_| plan.faults.len() <= FEW);
@@ -65,7 +65,8 @@ pub fn cuts(plan: &Plan) -> Vec<Cut> {
     all.filter(|cut| without(plan, &[*cut]).is_some()).collect()
 }
 
-/// Cuts of a quarter of a long schedule each.
+/// Splits a long schedule into quarters, and returns a group of cuts that removes each. Returns nothing for a short
+/// schedule.
 pub fn quarters(plan: &Plan) -> Vec<Vec<Cut>> {
     let entries: Vec<_> = (0..plan.faults.len()).map(Cut::Entry).collect();
     if entries.len() <= FEW {
@@ -75,7 +76,7 @@ pub fn quarters(plan: &Plan) -> Vec<Vec<Cut>> {
     parts.map(<[Cut]>::to_vec).collect()
 }
 
-/// The plan after these cuts; `None` if they change nothing, or leave a plan that can't be run.
+/// Applies cuts to a plan. Returns `None` if they change nothing or make the plan invalid.
 pub fn without(plan: &Plan, cuts: &[Cut]) -> Option<Plan> {
     let mut next = plan.clone();
     let mut entries = vec![true; plan.faults.len()];
@@ -85,7 +86,7 @@ pub fn without(plan: &Plan, cuts: &[Cut]) -> Option<Plan> {
             Cut::Entry(at) => {
                 entries[at] = false;
                 if plan.faults[at].call().is_some() {
-                    // Entries that are triggered by this call go with it.
+                    // Also remove the entries that this call triggers.
                     let behind = plan.faults[at + 1..].iter();
                     let triggered = behind.take_while(|fault| fault.when.is_some());
                     entries[at + 1..][..triggered.count()].fill(false);
@@ -129,7 +130,7 @@ pub fn without(plan: &Plan, cuts: &[Cut]) -> Option<Plan> {
     (next != *plan && !next.workloads.is_empty() && next.check().is_ok()).then_some(next)
 }
 
-/// The nodes of two entries that do the same.
+/// Returns the combined target of two entries that differ only in their time and nodes.
 fn both(one: &PlannedFault, other: &PlannedFault) -> Option<Target> {
     let alike = PlannedFault {
         at: one.at,
@@ -147,7 +148,7 @@ fn both(one: &PlannedFault, other: &PlannedFault) -> Option<Target> {
     }
 }
 
-/// The plan without the entries after the finding.
+/// Returns the plan without the entries that start after the finding.
 pub fn until(plan: &Plan, seen_at: Duration) -> Option<Plan> {
     let mut next = plan.clone();
     let is_late = |fault: &PlannedFault| fault.when.is_none() && fault.at > seen_at;
@@ -160,12 +161,12 @@ pub fn until(plan: &Plan, seen_at: Duration) -> Option<Plan> {
     (next.time < plan.time && next.check().is_ok()).then_some(next)
 }
 
-/// The plan without idle time after its last fault.
+/// Returns the plan without the idle time after its last fault.
 pub fn without_end(plan: &Plan) -> Option<Plan> {
     ending(plan, plan.clone())
 }
 
-/// The plan in half the time: faults follow each other sooner, and are held for less.
+/// Returns the plan at twice the speed, with shorter faults and shorter gaps between them.
 pub fn faster(plan: &Plan) -> Option<Plan> {
     let mut next = plan.clone();
     let first = next.faults.iter().filter(|fault| fault.when.is_none());
@@ -184,12 +185,12 @@ pub fn faster(plan: &Plan) -> Option<Plan> {
     ending(plan, next)
 }
 
-/// To a tenth of a second, so that the plan stays readable.
+/// Rounds down to a tenth of a second, so that the plan stays readable.
 fn rounded(time: Duration) -> Duration {
     Duration::from_millis(time.as_millis() as u64 / 100 * 100)
 }
 
-/// Gives the next plan the shortest time that its schedule fits in; `None` if that saves too little.
+/// Shortens `next` to the minimum duration that fits its schedule. Returns `None` if that saves too little time.
 fn ending(before: &Plan, mut next: Plan) -> Option<Plan> {
     let nodes = (next.cluster.nodes, next.cluster.spares);
     if !next.faults.is_empty() {
@@ -218,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_leaves_a_plan_that_runs_is_cut() {
+    fn cuts_keep_the_plan_valid() {
         let plan = plan();
         // n5 is needed by a step, and a plan needs a workload.
         assert_eq!(
@@ -230,14 +231,14 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_for_a_call_goes_with_it() {
+    fn removing_a_call_removes_the_entries_it_triggers() {
         let left = without(&plan(), &[Cut::Entry(1)]).unwrap();
         let names: Vec<_> = left.faults.iter().map(|fault| fault.kind.name).collect();
         assert_eq!(names, ["kill", "transfer"]);
     }
 
     #[test]
-    fn steps_that_do_the_same_to_several_nodes_become_one() {
+    fn merges_identical_steps_on_different_nodes() {
         let text = "format = 1\nseed = 1\ntime = \"20s\"\n\
             faults = [\n\
               { at = \"2s\", fault = \"roll\", target = [\"n2\", \"n3\"], release = \"6f\", encryption = \"on\" },\n\
@@ -258,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_after_the_finding_is_left_out() {
+    fn drops_entries_after_the_finding() {
         let short = until(&plan(), Duration::from_secs(7)).unwrap();
         assert_eq!(short.faults.len(), 3);
         assert!(short.time < Duration::from_secs(25), "{:?}", short.time);
@@ -266,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_gets_faster_until_it_can_not() {
+    fn speeding_up_terminates() {
         let mut plan = without_end(&plan()).unwrap();
         assert!(plan.time < Duration::from_secs(30), "{:?}", plan.time);
         let mut times = Vec::new();

@@ -1,4 +1,4 @@
-//! Brings a finding back in an emulated machine, where a seed then shows it each time.
+//! Reproduces a finding in an exact run, whose seed then shows the finding every time.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,12 +18,12 @@ use super::trials::PlanRunner;
 /// A finding that an exact run shows.
 pub struct ExactFinding {
     pub run: ExactRun,
-    /// When the run shows it, if that has a time.
+    /// The time of the finding in the run, if it has one.
     pub at: Option<Duration>,
 }
 
-/// Runs plans with up to `most` seeds, the same number for each, until one shows the finding, and then that again. `None`
-/// if none does.
+/// Runs the plans with up to `most` seeds, split evenly between them, until a run shows the finding. Then repeats
+/// that run to verify it. Returns `None` if no run shows the finding.
 pub fn bring_back(
     session: &mut Session,
     plans: &[&Plan],
@@ -43,7 +43,7 @@ pub fn bring_back(
     Ok(None)
 }
 
-/// Runs the plan with a seed that has shown the finding before. `None` if it does not any more.
+/// Runs the plan with a seed that showed the finding before. Returns `None` if the finding no longer occurs.
 pub fn show_again(
     session: &mut Session,
     plan: &Plan,
@@ -57,24 +57,24 @@ pub fn show_again(
     }
 }
 
-/// Makes the run that has shown the finding again, and compares all that both left.
+/// Repeats the run that showed the finding, and checks that both runs produced identical output.
 fn prove(session: &mut Session, plan: &Plan) -> anyhow::Result<ExactFinding> {
     let first = shown(session)?;
     let seed = first.run.seed;
-    say(format_args!("seed {seed} shows it: running that again"));
+    say(format_args!("seed {seed} reproduces the finding; repeating the run to verify it"));
     use_seeds(session, std::iter::once(seed))?;
     session.trials.left = 1;
     session.trials.run_times(plan, 1)?;
     let second = shown(session)?;
     ensure!(
         first.run == second.run,
-        "two runs with the seed {seed} are not the same, so the emulated machine does not work as it must on this \
-         computer; `keyquake replay` without --exact does without it"
+        "two runs with seed {seed} differ, so the VM is not deterministic on this host; use `keyquake replay` \
+         without --exact"
     );
     Ok(second)
 }
 
-/// Lets the next trials take these seeds.
+/// Makes the following trials exact runs with these seeds.
 pub fn use_seeds(
     session: &mut Session,
     seeds: impl Iterator<Item = ExactSeed> + Send + 'static,
@@ -83,7 +83,7 @@ pub fn use_seeds(
     Ok(())
 }
 
-/// The last run that has shown the finding.
+/// Returns the last run that showed the finding.
 fn shown(session: &Session) -> anyhow::Result<ExactFinding> {
     let path: &PathBuf = session
         .trials
@@ -101,6 +101,6 @@ fn shown(session: &Session) -> anyhow::Result<ExactFinding> {
     let run = run
         .read_run()?
         .exact
-        .context("the run was not made in an emulated machine")?;
+        .context("the run is not an exact run")?;
     Ok(ExactFinding { run, at })
 }

@@ -1,4 +1,4 @@
-//! How often replays of a plan showed a finding: `findings pin` writes it into the plan that it keeps.
+//! Stores how often replays of a plan reproduced a finding. `findings pin` writes this rate into the pinned plan.
 
 use std::fs;
 use std::path::Path;
@@ -8,13 +8,13 @@ use keyquake_plan::{Frequency, Plan};
 use keyquake_trials::ledger::Ledger;
 use keyquake_trials::work_dir::ledger_below;
 
-/// The work folder of replay, shrink and bisect.
+/// The work directory of replay, shrink and bisect.
 pub const FOLDER: &str = ".repeat";
 
-/// What comes between a plan and the job that ran it. No plan has such a line.
+/// Separates the plan from the job name in a key. No plan contains such a line.
 const JOB: &str = "\njob ";
 
-/// The finding and the plan, without its `[must]`.
+/// Returns the ledger key, which consists of the finding and the plan without its `[must]`.
 fn key(finding: &str, plan: &Plan) -> anyhow::Result<String> {
     let plan = Plan {
         must: None,
@@ -23,7 +23,7 @@ fn key(finding: &str, plan: &Plan) -> anyhow::Result<String> {
     Ok(format!("{finding}\n{}", plan.to_toml()?))
 }
 
-/// Adds trials of a plan on the store that has the bug.
+/// Adds the results of more trials of a plan on a store that has the bug.
 pub fn add(ledger: &Path, finding: &str, plan: &Plan, more: Frequency) -> anyhow::Result<()> {
     let ledger = Ledger::<Frequency>::open(ledger)?;
     let key = key(finding, plan)?;
@@ -33,7 +33,7 @@ pub fn add(ledger: &Path, finding: &str, plan: &Plan, more: Frequency) -> anyhow
     ledger.put(&key, &all.unwrap_or(more))
 }
 
-/// Stores the trials of a job of many machines, in place of what was known of the same job.
+/// Stores the results of a sharded job, replacing any earlier results of the same job.
 pub fn put_job(
     results: &Path,
     job: &str,
@@ -43,12 +43,12 @@ pub fn put_job(
 ) -> anyhow::Result<()> {
     let path = ledger_below(results, FOLDER);
     let folder = path.parent().unwrap_or(results);
-    fs::create_dir_all(folder).with_context(|| format!("failed to make {}", folder.display()))?;
+    fs::create_dir_all(folder).with_context(|| format!("failed to create {}", folder.display()))?;
     let key = key(finding, plan)? + JOB + job;
     Ledger::<Frequency>::open(&path)?.put(&key, &all)
 }
 
-/// The sum of all replays of a plan with these results.
+/// Returns the total over all replays of a plan in this results directory.
 pub fn of(results: &Path, finding: &str, plan: &Plan) -> anyhow::Result<Option<Frequency>> {
     let path = ledger_below(results, FOLDER);
     if !path.is_file() {

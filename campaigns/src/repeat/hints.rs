@@ -1,4 +1,4 @@
-//! What to try if a finding does not come back.
+//! Suggestions for a finding that does not reproduce.
 
 use keyquake_nemesis::{PlannedFault, Target};
 use keyquake_plan::Plan;
@@ -6,40 +6,41 @@ use keyquake_plan::Plan;
 use super::rate::MOST;
 use super::subject::Subject;
 
-/// The likeliest way comes first; `trials` have not shown the finding, each with so many `side_by_side`.
+/// Returns suggestions, most promising first. `trials` is the number of trials that missed the finding, and
+/// `side_by_side` their concurrency.
 pub fn hints(subject: &Subject, side_by_side: u32, trials: u32) -> Vec<String> {
     let mut hints = Vec::new();
     if subject.side_by_side > 1 && subject.side_by_side != side_by_side {
         hints.push(format!(
-            "the run that shows it had {} others beside it: --side-by-side {} makes the machine as busy",
-            subject.side_by_side - 1,
+            "the original run was one of {} concurrent trials; use --side-by-side {} to recreate that load",
+            subject.side_by_side,
             subject.side_by_side
         ));
     }
     if let Some(target) = moving_target(&subject.plan) {
         hints.push(format!(
-            "the plan hits the {target}, which may be another node each time: the report names the one that was hit, \
-             so name it in the plan"
+            "the plan targets the {target}, which may be a different node in each run; target the node that the \
+             report names instead"
         ));
     }
     let has_time = |fault: &PlannedFault| fault.when.is_none();
     if subject.plan.faults.iter().any(has_time) {
         hints.push(
-            "the moment of a fault may matter: give it `when` in place of `at`, such as `when = { during = \
+            "the timing of a fault may matter; replace its `at` with a trigger, such as `when = { during = \
              \"rotate-storage\" }`"
                 .to_owned(),
         );
     }
     if trials < MOST {
         hints.push(format!(
-            "it may be rare: `keyquake replay {} --until-found` runs the plan until it comes back",
+            "the finding may be rare; `keyquake replay {} --until-found` runs the plan until it reproduces",
             subject.name
         ));
     }
     hints
 }
 
-/// The first target that depends on the leader.
+/// Returns the first target that depends on which node is the leader.
 fn moving_target(plan: &Plan) -> Option<String> {
     let mut targets = plan.faults.iter().map(|fault| &fault.target);
     let moving = targets.find(|target| {

@@ -1,4 +1,4 @@
-//! Plans that are kept in files, each with a comment that says what it shows.
+//! Writes plans to files, each with a comment that describes its finding.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -14,11 +14,11 @@ pub fn as_comment(text: &str) -> String {
         .collect()
 }
 
-/// Writes a plan into a new file.
+/// Writes a plan to a new file. Fails if the file exists.
 pub fn write_new(path: &Path, comment: &str, plan: &Plan) -> anyhow::Result<()> {
     let failed = || {
         format!(
-            "failed to write {}; another file can be named",
+            "failed to write {}; choose a different file name",
             path.display()
         )
     };

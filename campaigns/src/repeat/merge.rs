@@ -29,15 +29,15 @@ pub fn merge(place: &SharedPlace, job: &str, results: &Path) -> anyhow::Result<R
     let mut subject = Subject::of_kept(all.subject.clone(), plan.clone())?;
     subject.side_by_side = all.subject_side_by_side;
     let mut answer = ReplayAnswer::new(&subject, &plan, tally, all.side_by_side)?;
-    answer.lacks = shards.lacks;
+    answer.missing = shards.missing;
     for (release, text) in different_programs(all.builds.iter()) {
-        answer.lacks.push(format!("release {release}: {text}"));
+        answer.missing.push(format!("release {release}: {text}"));
     }
     for object in &found.damaged {
-        answer.lacks.push(format!("can't be read: {object}"));
+        answer.missing.push(format!("failed to read {object}"));
     }
     if all.is_unchanged
-        && answer.lacks.is_empty()
+        && answer.missing.is_empty()
         && let Some(frequency) = tally.frequency()
         && let Err(error) = frequencies::put_job(results, job, &subject.id, &plan, frequency)
     {

@@ -1,7 +1,8 @@
-//! A finding looked at again: how often it comes back, what it takes, and since which build.
+//! Investigates a finding: how often it reproduces, which plan it needs, and which build introduced it.
 //!
-//! [`trials`] runs plans and counts what shows the finding; [`shrink`] and [`bisect`] ask it. The [`answer`] of a replay may
-//! come from many machines, each of which leaves its part of the trials in a share, as a [`shard`].
+//! [`trials`] runs plans and counts the trials that show the finding, and [`shrink`] and [`bisect`] are built on it.
+//! [`answer`] has the result of a replay. A replay can be split across hosts, each of which uploads its trials to a
+//! share as a [`shard`].
 
 pub mod answer;
 pub mod bisect;

@@ -1,4 +1,4 @@
-//! The programs of a stored run, so that its plan can be run on the same store again.
+//! Recovers the binaries of a stored run, so that its plan can run on the same build again.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use keyquake_plan::{ClusterPlan, Programs, RuntimeName};
 use keyquake_results::{RunInfo, digest_file};
 use keyquake_trials::progress::warn;
 
-/// The programs and images of a run; an error if a program has changed.
+/// Returns the binaries and images of a run. Fails if a binary has changed.
 pub fn programs_of(run: &RunInfo, cluster: &ClusterPlan) -> anyhow::Result<Programs> {
     let mut programs = Programs::default();
     let is_built_in = keyquake_systems::system(cluster.system).is_built_in();
@@ -19,15 +19,15 @@ pub fn programs_of(run: &RunInfo, cluster: &ClusterPlan) -> anyhow::Result<Progr
         if is_built_in {
             if !is_same {
                 warn(
-                    "the reference store is part of keyquake, and the run was made by another build of it",
+                    "the run used a different build of keyquake, so the built-in reference store may differ",
                 );
             }
             continue;
         }
         ensure!(
             is_same,
-            "the program of release {releases} is no longer at {} as it was (sha256 {}); give it with \
-             --binary {}=PATH",
+            "the binary of release {releases} at {} is missing or has changed (expected sha256 {}); specify it \
+             with --binary {}=PATH",
             path.display(),
             binary.digest,
             binary.releases.first().map_or("RELEASE", String::as_str)
@@ -38,7 +38,7 @@ pub fn programs_of(run: &RunInfo, cluster: &ClusterPlan) -> anyhow::Result<Progr
     }
     let has_images = cluster.runtime == RuntimeName::Docker && !is_built_in;
     for image in run.images.iter().filter(|_| has_images) {
-        // An image that was made of a program is made of it again.
+        // An image that was built from a binary is rebuilt from that binary.
         programs.add(Some(&image.release), ImageSource::Named(image.id.clone()));
     }
     Ok(programs)

@@ -1,4 +1,4 @@
-//! Statistics of few trials: the rate of a finding, and whether it is high enough.
+//! Statistics for small samples: estimates the rate of a finding, and tests whether it is high enough.
 
 use std::fmt;
 use std::ops::AddAssign;
@@ -6,21 +6,21 @@ use std::ops::AddAssign;
 use keyquake_plan::Frequency;
 use serde::{Deserialize, Serialize};
 
-/// The probability that a test is wrong, either way.
+/// The probability of each of the two kinds of error in a test.
 pub const ERROR: f64 = 0.05;
-/// Parts of the usual rate: one that is still useful, and one that is not.
+/// Fractions of the original rate that the test treats as still useful and as useless.
 const USEFUL: f64 = 0.8;
 const USELESS: f64 = 0.2;
-/// The normal deviate of a 95 % interval.
+/// The z-score of a 95 % confidence interval.
 const DEVIATE: f64 = 1.96;
-/// The lowest and highest rate of a tally. With more extreme ones a single trial would decide a test.
+/// The bounds for an estimated rate. With a more extreme rate, a single trial would decide a test.
 const RATES: (f64, f64) = (0.05, 0.95);
 
-/// The most trials to see a finding with a known rate.
+/// The maximum number of trials for reproducing a finding with a known rate.
 pub const MOST: u32 = 100;
 
-/// Possible rates of a finding, equally likely before the first trial. Low ones are closer together, as a bug is as
-/// likely to be rare as to be frequent.
+/// The candidate rates of a finding, which are equally likely a priori. They are spaced geometrically, because a bug
+/// is as likely to be rare as to be frequent.
 pub const LIKELY_RATES: [f64; 28] = {
     let mut rates = [0.97; 28];
     let mut at = 1;
@@ -31,7 +31,8 @@ pub const LIKELY_RATES: [f64; 28] = {
     rates
 };
 
-/// The probability that a store with the bug does not show it in `trials` trials, if the plan has shown it `before`.
+/// Returns the probability that a store with the bug does not show it in `trials` trials, given the frequency
+/// observed `before`.
 pub fn missed(before: Frequency, trials: u32) -> f64 {
     let once = |rate: f64| {
         let others = before.trials() - before.shown();
@@ -42,18 +43,18 @@ pub fn missed(before: Frequency, trials: u32) -> f64 {
     none.iter().sum::<f64>() / all
 }
 
-/// The fewest trials that miss such a bug in less than 5 % of the cases; [`MOST`] if that takes more.
+/// Returns the smallest number of trials that miss such a bug less than 5 % of the time, up to [`MOST`].
 pub fn enough(before: Frequency) -> u32 {
     let is_enough = |trials: &u32| missed(before, *trials) < ERROR;
     (1..MOST).find(is_enough).unwrap_or(MOST)
 }
 
-/// Trials of one plan.
+/// The trial counts of one plan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tally {
-    /// Trials that showed the finding.
+    /// The number of trials that showed the finding.
     pub shown: u32,
-    /// Trials without any finding.
+    /// The number of trials without any finding.
     pub valid: u32,
     pub trials: u32,
 }
@@ -67,18 +68,19 @@ impl AddAssign for Tally {
 }
 
 impl Tally {
-    /// The part of the trials that showed the finding, within [`RATES`].
+    /// Returns the fraction of trials that showed the finding, clamped to [`RATES`].
     pub fn rate(self) -> f64 {
         let rate = f64::from(self.shown) / f64::from(self.trials.max(1));
         rate.clamp(RATES.0, RATES.1)
     }
 
-    /// `None` without a trial.
+    /// Returns the frequency, or `None` if there were no trials.
     pub fn frequency(self) -> Option<Frequency> {
         Frequency::new(self.shown, self.trials)
     }
 
-    /// The 95 % interval of the true rate (Wilson's). It holds for a number of trials that was fixed before.
+    /// Returns the 95 % Wilson score interval for the true rate. It is valid only if the number of trials was fixed
+    /// in advance.
     pub fn interval(self) -> (f64, f64) {
         let trials = f64::from(self.trials);
         if trials == 0.0 {
@@ -108,7 +110,8 @@ impl fmt::Display for Tally {
     }
 }
 
-/// Wald's sequential test whether a finding still has a useful rate. It ends as soon as the trials suffice.
+/// Wald's sequential test of whether a finding still occurs at a useful rate. It stops as soon as there is enough
+/// evidence.
 #[derive(Clone, Copy, Debug)]
 pub struct UsefulRate {
     useful: f64,
@@ -116,7 +119,7 @@ pub struct UsefulRate {
 }
 
 impl UsefulRate {
-    /// Useful in comparison with the tally of the whole plan.
+    /// Creates a test relative to the rate of the original plan.
     pub fn beside(before: Tally) -> UsefulRate {
         UsefulRate {
             useful: before.rate() * USEFUL,
@@ -124,7 +127,7 @@ impl UsefulRate {
         }
     }
 
-    /// `None` if more trials are needed.
+    /// Returns whether the rate is useful, or `None` if more trials are needed.
     pub fn decide(self, tally: Tally) -> Option<bool> {
         let missed = f64::from(tally.trials - tally.shown);
         let evidence = f64::from(tally.shown) * (self.useful / self.useless).ln()
@@ -134,16 +137,16 @@ impl UsefulRate {
     }
 }
 
-/// Whether a smaller plan is as good as the whole one.
+/// The test of whether a smaller plan reproduces the finding as well as the original.
 #[derive(Clone, Copy, Debug)]
 pub enum StillShown {
     Often(UsefulRate),
-    /// By one of this many exact runs: its seed shows it each time.
+    /// One of this many exact runs must show the finding. Its seed then reproduces the finding every time.
     Once(u32),
 }
 
 impl StillShown {
-    /// `None` if more trials are needed.
+    /// Returns whether the plan passes the test, or `None` if more trials are needed.
     pub fn decide(self, tally: Tally) -> Option<bool> {
         match self {
             StillShown::Often(test) => test.decide(tally),
@@ -160,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_interval_holds_the_rate() {
+    fn computes_the_wilson_interval() {
         let tally = |shown, trials| Tally {
             shown,
             trials,
@@ -172,9 +175,10 @@ mod tests {
         assert!(tally(20, 20).interval().1 > 0.999);
     }
 
-    /// Of a thousand tests at each rate, no more are wrong than was said, with room for chance.
+    /// Runs 1,000 tests at each rate. The number of errors must stay within the nominal error rate, plus a margin for
+    /// chance.
     #[test]
-    fn a_test_is_wrong_as_seldom_as_it_says() {
+    fn sequential_test_meets_its_error_rate() {
         let mut dice = Dice::new(*b"keyquake test of sequential test", 1);
         for percent in [95, 50, 20] {
             let before = Tally {
@@ -201,10 +205,10 @@ mod tests {
         }
     }
 
-    /// A plan is measured, then run as often as that asks for: however rare the bug is, and however lucky the
-    /// measurement was, few such replays miss it.
+    /// Measures a plan, and then replays it the recommended number of times. Few replays may miss the bug, however
+    /// rare it is and however lucky the measurement was.
     #[test]
-    fn a_bug_of_known_rate_is_missed_in_less_than_one_of_twenty_replays() {
+    fn replays_miss_a_known_bug_less_than_5_percent_of_the_time() {
         let mut dice = Dice::new(*b"keyquake test of missed findings", 1);
         let mut shows = |rate: f64, trials: u32| {
             let come = (0..trials).filter(|_| (dice.below(1 << 20) as f64) < rate * 1_048_576.0);

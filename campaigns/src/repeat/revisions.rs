@@ -1,4 +1,4 @@
-//! Builds of revisions of the store's source, made when they are needed.
+//! Builds revisions of the store's source on demand.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,15 +7,16 @@ use std::process::Command;
 use anyhow::{Context, ensure};
 use keyquake_results::shell_word;
 
-/// The revisions after `good` up to `bad`, oldest first, in the repository of the current folder.
+/// Returns the revisions after `good` up to and including `bad`, oldest first, from the repository in the current
+/// directory.
 pub fn revisions(good: &str, bad: &str) -> anyhow::Result<Vec<String>> {
     let range = format!("{good}..{bad}");
     let list = ["rev-list", "--reverse", "--ancestry-path", &range, "--"];
     let git = Command::new("git").args(list).output();
-    let git = git.context("failed to start git, which lists the revisions")?;
+    let git = git.context("failed to run git to list the revisions")?;
     ensure!(
         git.status.success(),
-        "git can't list the revisions {range}: {}",
+        "git failed to list the revisions {range}: {}",
         String::from_utf8_lossy(&git.stderr).trim()
     );
     let text = String::from_utf8_lossy(&git.stdout);
@@ -27,20 +28,20 @@ pub fn revisions(good: &str, bad: &str) -> anyhow::Result<Vec<String>> {
     Ok(all)
 }
 
-/// Builds a revision by the user's command, unless it was built before; `None` if that fails.
+/// Builds a revision with the user's command, unless it is already built. Returns `None` if the build fails.
 pub fn build(command: &str, revision: &str, folder: &Path) -> anyhow::Result<Option<PathBuf>> {
     let program = folder.join(revision);
     if program.is_file() {
         return Ok(Some(program));
     }
-    fs::create_dir_all(folder).with_context(|| format!("failed to make {}", folder.display()))?;
+    fs::create_dir_all(folder).with_context(|| format!("failed to create {}", folder.display()))?;
     let command = command
         .replace("{rev}", revision)
         .replace("{out}", &shell_word(program.as_os_str()));
-    // Its output must not mix with the answer on standard output.
+    // Redirect the build's output, so that it does not mix with the result on stdout.
     let built = Command::new("sh")
         .args(["-c", &format!("exec >&2; {command}")])
         .status()
-        .context("failed to start sh, which builds the revision")?;
+        .context("failed to run sh to build the revision")?;
     Ok((built.success() && program.is_file()).then_some(program))
 }

@@ -1,4 +1,4 @@
-//! A session of replay, shrink or bisect: the finding, its trials, and their programs.
+//! The state of a replay, shrink or bisect: the finding, its trials and their binaries.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use super::rate::Tally;
 use super::subject::Subject;
 use super::trials::Trials;
 
-/// Longer than any session.
+/// A time limit that no session reaches.
 pub const NO_LIMIT: Duration = Duration::from_secs(365 * 24 * 3600);
 
 pub struct Session {
@@ -31,7 +31,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// Prepares at most `trials` trials, which must start within `time`. `exact` runs them in emulated machines.
+    /// Prepares at most `trials` trials, which must start within `time`. If `exact` is set, they run in emulated VMs.
     pub fn open(
         subject: Subject,
         results: PathBuf,
@@ -41,17 +41,17 @@ impl Session {
         time: Duration,
     ) -> anyhow::Result<Session> {
         let folder = (FOLDER, "replay, shrink or bisect");
-        // Emulated machines have networks and disks of their own.
+        // An emulated VM has its own network and disks.
         let network = match exact {
             true => NetworkMode::Loopback,
             false => subject.plan.cluster.network,
         };
         let mut setup = TrialSetup::open(&results, folder, network, Programs::default())?;
         let mounts_disks = subject.plan.mounts_disks() && !exact;
-        setup.begin(mounts_disks, "ending early, with what is known by now")?;
-        // A busy machine is slow as well: such a finding needs the machine for itself.
+        setup.begin(mounts_disks, "stopping early and reporting the results so far")?;
+        // Host load can also cause a timing-related finding, so its trials run one at a time.
         let alone = (subject.is_about_time && !exact).then_some(1);
-        // An emulated machine needs a whole processor.
+        // An emulated VM needs a full CPU.
         let processors = thread::available_parallelism().map_or(1, |all| all.get() as u32);
         let alone = alone.or(exact.then_some(processors));
         if exact {
@@ -90,12 +90,12 @@ impl Session {
         }
     }
 
-    /// A folder for temporary files.
+    /// Returns a directory for temporary files.
     pub fn scratch(&self) -> PathBuf {
         self.work_dir.results().join("programs")
     }
 
-    /// Removes all runs, but for the last one that showed the finding if `keeps_last` is set.
+    /// Deletes all runs. If `keeps_last` is set, keeps the last run that showed the finding and returns its path.
     pub fn close(self, keeps_last: bool) -> anyhow::Result<Option<PathBuf>> {
         let last = self.trials.shown.filter(|_| keeps_last);
         let kept = last.map(|run| keep(&run, &self.results)).transpose()?;

@@ -1,4 +1,4 @@
-//! What a shard of a replay leaves in a share.
+//! The data that a replay's shard stores in its session.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,26 +12,26 @@ use crate::share::session::ShardWork;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ReplayWork {
     pub outline: ReplayOutline,
-    /// The run, finding or plan, as this machine knows it.
+    /// The name of the run, finding or plan on this host.
     pub subject: String,
-    /// The number of trials that ran at the same time as the one that shows the finding, itself included.
+    /// The number of concurrent trials in the original run of the finding, including that run.
     pub subject_side_by_side: u32,
-    /// Trials at the same time on this machine.
+    /// The number of concurrent trials on this host.
     pub side_by_side: u32,
-    /// Whether plan and programs are those of the finding's run.
+    /// Whether the plan and binaries are the same as in the original run.
     pub is_unchanged: bool,
-    /// The programs of the nodes, by release and digest.
+    /// The nodes' binaries, as release and digest.
     pub builds: BTreeSet<String>,
-    /// Each trial by the id of its run.
+    /// The result of each trial, by run ID.
     pub done: BTreeMap<String, Tally>,
 }
 
-/// The whole replay.
+/// The definition of the entire replay, which all shards must agree on.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ReplayOutline {
     /// The plan, which names the finding in `[must]`.
     pub plan: String,
-    /// Trials of all shards.
+    /// The total number of trials over all shards.
     pub times: u32,
 }
 
@@ -48,7 +48,7 @@ impl ShardWork for ReplayWork {
 }
 
 impl ReplayWork {
-    /// Takes over the trials of another session.
+    /// Adds the trials and builds of another session.
     pub fn take_over(&mut self, other: &ReplayWork) {
         self.builds.extend(other.builds.iter().cloned());
         let done = other.done.iter().map(|(run, tally)| (run.clone(), *tally));
@@ -62,7 +62,7 @@ impl ReplayWork {
     }
 }
 
-/// The trials that are left to a shard. The first ones have one more, if they can't all have the same.
+/// Returns the number of trials for a shard. If they do not divide evenly, the first shards run one more.
 pub fn times_of(shard: Shard, times: u32) -> u32 {
     let (each, more) = (times / shard.total(), times % shard.total());
     each + u32::from(shard.number() <= more)
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_shards_together_make_all_trials() {
+    fn splits_trials_evenly_across_shards() {
         let split = |times: u32, total: u32| -> Vec<u32> {
             let shards = (1..=total).map(|number| Shard::new(number, total).unwrap());
             shards.map(|shard| times_of(shard, times)).collect()

@@ -1,8 +1,8 @@
-//! The smallest plan that still shows a finding.
+//! Finds the smallest plan that still reproduces a finding.
 //!
-//! Each cut is first tried by a single trial, all of them side by side. Those that leave the finding there are made
-//! together, if a sequential test agrees; else by halves. A long schedule is first cut by quarters, because each trial
-//! of it takes long.
+//! First, each cut is tried in a single trial, and these trials run concurrently. The cuts that preserve the finding
+//! are then applied together if a sequential test confirms the result. Otherwise, each half of them is tried
+//! recursively. A long schedule is first cut by quarters, because its trials are slow.
 
 use std::time::Duration;
 
@@ -12,11 +12,11 @@ use super::cuts::{Cut, cuts, faster, quarters, until, without, without_end};
 use super::rate::{ERROR, StillShown, Tally, UsefulRate};
 use super::trials::PlanRunner;
 
-/// Trials that measure the rate of the finding in the whole plan.
+/// The number of trials that measure the rate of the finding in the original plan.
 const FIRST: u32 = 6;
-/// Seeds with which a smaller plan is tried.
+/// The number of seeds to try for a smaller plan.
 const SEEDS: u32 = 4;
-/// Seeds with which the whole plan is tried.
+/// The number of seeds to try for the original plan.
 const FIRST_SEEDS: u32 = 20;
 
 /// A search for the smallest plan.
@@ -24,19 +24,20 @@ pub struct Shrinking<'a> {
     pub trials: &'a mut dyn PlanRunner,
     /// The smallest plan so far.
     pub plan: Plan,
-    /// The trials that chose the plan. Their rate is too high, as luck chose too.
+    /// The trials that selected the plan. Their rate is biased upward, because luck played a part in the selection.
     pub tally: Tally,
     pub seen_at: Option<Duration>,
-    /// Whether each trial has a seed that repeats it.
+    /// Whether the trials are exact runs, which a seed reproduces.
     pub is_exact: bool,
     /// Called with each smaller plan.
     pub tell: &'a dyn Fn(&Plan),
 }
 
 impl Shrinking<'_> {
-    /// Cuts until nothing more can be left out, or trials are used up. False if the finding does not come back at all.
+    /// Applies cuts until none is left or the trial budget is exhausted. Returns false if the finding does not
+    /// reproduce at all.
     pub fn shrink(&mut self) -> anyhow::Result<bool> {
-        // The plan's rest after the finding seldom matters, and all further trials are shorter without it.
+        // The part of the plan after the finding rarely matters, and dropping it shortens all further trials.
         let whole = self.plan.clone();
         let short = self.seen_at.and_then(|seen_at| until(&whole, seen_at));
         let short = short.or_else(|| without_end(&whole));
@@ -56,7 +57,7 @@ impl Shrinking<'_> {
             self.try_plan(faster, test)?;
         }
         while self.try_plan(faster, test)? {}
-        // A rare finding may be missed by each single trial: then there is another round.
+        // A single trial can easily miss a rare finding, so allow several rounds without progress.
         let rounds = (ERROR.ln() / (1.0 - first.rate()).ln()).ceil() as u32;
         let mut in_vain = 0;
         while in_vain < rounds && !self.trials.are_over() {
@@ -70,7 +71,7 @@ impl Shrinking<'_> {
         Ok(true)
     }
 
-    /// Takes the short plan if it shows the finding often, or else the whole one.
+    /// Selects the short plan if it shows the finding often, and otherwise the original plan.
     fn find_rate(&mut self, short: Option<Plan>, whole: Plan) -> anyhow::Result<()> {
         if let Some(short) = short {
             self.plan = short;
@@ -84,7 +85,7 @@ impl Shrinking<'_> {
         Ok(())
     }
 
-    /// Takes the short plan if a seed shows the finding there, or else the whole one.
+    /// Selects the short plan if some seed shows the finding in it, and otherwise the original plan.
     fn find_seed(&mut self, short: Option<Plan>, whole: Plan) -> anyhow::Result<()> {
         let short = short.map(|plan| (plan, SEEDS));
         for (plan, most) in short.into_iter().chain([(whole, FIRST_SEEDS)]) {
@@ -107,8 +108,8 @@ impl Shrinking<'_> {
         Ok(())
     }
 
-    /// Tries each group of cuts in one trial, and makes those that still showed the finding. False if the plan stays as
-    /// it is.
+    /// Tries each group of cuts in one trial, and applies the groups that preserve the finding. Returns false if the
+    /// plan is unchanged.
     fn cut(&mut self, groups: Vec<Vec<Cut>>, test: StillShown) -> anyhow::Result<bool> {
         let whole = self.plan.clone();
         let possible = groups
@@ -126,7 +127,7 @@ impl Shrinking<'_> {
         Ok(self.plan != whole)
     }
 
-    /// Makes as many of these groups of cuts as possible without losing the finding.
+    /// Applies as many of these groups of cuts as possible without losing the finding.
     fn cut_most(
         &mut self,
         whole: &Plan,
@@ -163,10 +164,10 @@ impl Shrinking<'_> {
         }
     }
 
-    /// Takes this plan if it shows the finding at a useful rate.
+    /// Adopts `plan` if it shows the finding at a useful rate, and returns whether it did.
     fn take(&mut self, plan: Plan, test: StillShown) -> anyhow::Result<bool> {
         let needs_more = |tally: Tally, under_way: u32| {
-            // Running trials may decide the test.
+            // Do not start another trial if the running trials could already decide the test.
             let ended = Tally {
                 shown: tally.shown + under_way,
                 trials: tally.trials + under_way,
@@ -191,7 +192,7 @@ mod tests {
 
     use super::*;
 
-    /// A store with a bug that needs some of the faults, and shows in a part of the trials.
+    /// A simulated store with a bug that requires certain faults and appears in a percentage of the trials.
     struct Simulated {
         needs: Vec<Duration>,
         percent: u64,
@@ -203,7 +204,7 @@ mod tests {
         fn run(&mut self, plans: &[Plan], needs_more: &NeedsMore) -> anyhow::Result<Vec<Tally>> {
             let mut trial = |plan: &Plan| {
                 self.done += 1;
-                // Faults are told apart by how long they are held.
+                // Faults are identified by their duration.
                 let has = |hold: &Duration| plan.faults.iter().any(|fault| fault.hold == *hold);
                 let comes = self.dice.below(100) < self.percent;
                 self.needs.iter().all(has) && comes
@@ -228,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_that_shows_the_finding_is_measured_no_further() {
+    fn exact_shrink_skips_the_rate_measurement() {
         let text = "format = 1\nseed = 1\ntime = \"4s\"\n[cluster]\nsystem = \"reference\"\nnodes = 3\n\
                     [[workloads]]\nname = \"register\"\n";
         let trials = [true, false].map(|is_exact| {

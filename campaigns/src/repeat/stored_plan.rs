@@ -1,4 +1,4 @@
-//! A plan by its file, or by the run that it was executed in.
+//! Reads a plan from a file or from a stored run.
 
 use std::path::Path;
 
@@ -13,7 +13,7 @@ pub struct StoredPlan {
 }
 
 impl StoredPlan {
-    /// `name` is a file or a run: id, prefix, `latest` or folder.
+    /// Reads a plan. `name` is a file, or a run given as an ID, an ID prefix, `latest` or a directory.
     pub fn read(results: &Path, name: &Path) -> anyhow::Result<StoredPlan> {
         let is_file_name = name.extension().is_some_and(|ending| ending == "toml");
         if is_file_name || name.is_file() {
@@ -23,7 +23,7 @@ impl StoredPlan {
         let run = Runs::at(results).find(&name.to_string_lossy());
         let run = run.with_context(|| format!("{} is neither a plan nor a run", name.display()))?;
         let plan = Plan::parse(&run.read_plan()?)
-            .with_context(|| format!("the plan of run {} can't be used", run.id()))?;
+            .with_context(|| format!("the plan of run {} is invalid", run.id()))?;
         Ok(StoredPlan {
             plan,
             run: Some(run.read_run()?),

@@ -1,4 +1,5 @@
-//! The subject of replay, shrink and bisect: a finding, the plan that shows it, and the programs that it was seen with.
+//! The subject of replay, shrink and bisect: a finding, the plan that shows it, and the binaries that it occurred
+//! with.
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,29 +15,31 @@ use crate::findings::find::find;
 use crate::findings::tracked::TrackedFinding;
 
 pub struct Subject {
-    /// The run, finding or plan as it was named.
+    /// The run, finding or plan, as the user specified it.
     pub name: String,
     pub plan: Plan,
-    /// `F-3k9q`.
+    /// The finding's ID, such as `F-3k9q`.
     pub id: String,
-    /// Invariant, anomaly and explanation.
+    /// The invariant, the anomaly and the explanation.
     pub what: String,
-    /// Time of the finding in the run, if it has one.
+    /// The time of the finding in the run, if it has one.
     pub seen_at: Option<Duration>,
-    /// Whether a busy machine can cause it too.
+    /// Whether host load can also cause the finding.
     pub is_about_time: bool,
-    /// Nodes by release and digest.
+    /// The nodes' builds, as release and digest.
     pub builds: Vec<String>,
-    /// The number of trials that ran at the same time as the one that shows it, itself included.
+    /// The number of concurrent trials in the original run, including that run.
     pub side_by_side: u32,
     /// `None` for a plan without a run.
     run: Option<RunInfo>,
 }
 
 impl Subject {
-    /// `name` is a run (id, prefix, `latest`, folder), a finding (`F-3k9q`), or a plan with `[must]`. `finding` chooses
-    /// one of a run with several; else it is the first. A finding has the shortest run, or an exact one if `exact` is set
-    /// and there is one.
+    /// Resolves `name`, which is a run (ID, ID prefix, `latest` or directory), a finding (`F-3k9q`), or a plan with
+    /// `[must]`.
+    ///
+    /// For a run, `finding` selects one of its findings, and the default is the first. For a finding, the shortest
+    /// run is used, unless `exact` is set and an exact run exists.
     pub fn read(
         results: &Path,
         name: &str,
@@ -54,18 +57,18 @@ impl Subject {
             return Subject::of_run(&run, Some(&tracked.id));
         }
         let run = Runs::at(results).find(name)?;
-        Subject::of_run(&run, finding).with_context(|| format!("{} can't be repeated", run.id()))
+        Subject::of_run(&run, finding).with_context(|| format!("cannot replay run {}", run.id()))
     }
 
     fn of_plan(path: &Path) -> anyhow::Result<Subject> {
         Subject::of_kept(path.display().to_string(), Plan::read(path)?)
     }
 
-    /// The subject of a plan that names its finding in `[must]`.
+    /// Returns the subject of a plan that names its finding in `[must]`.
     pub fn of_kept(name: String, plan: Plan) -> anyhow::Result<Subject> {
         let must = plan.must.clone().with_context(|| {
             format!(
-                "{} says nothing of a finding: write [must] with `show = \"F-…\"` into it, or name a run",
+                "{} does not name a finding; add a [must] table with `show = \"F-…\"`, or specify a run instead",
                 name
             )
         })?;
@@ -85,7 +88,7 @@ impl Subject {
     }
 
     fn of_run(run: &RunFolder, wanted: Option<&str>) -> anyhow::Result<Subject> {
-        let record = read_trial(run)?.context("it has no verdict")?;
+        let record = read_trial(run)?.context("the run has no verdict")?;
         let shown: Vec<String> = (record.sightings.iter())
             .map(|one| one.signature.id())
             .collect();
@@ -94,8 +97,8 @@ impl Subject {
             None => record.sightings.first(),
         };
         let sighting = sighting.ok_or_else(|| match (wanted, shown.is_empty()) {
-            (Some(wanted), false) => anyhow!("it does not show {wanted}, but {}", shown.join(", ")),
-            _ => anyhow!("it found nothing, so there is nothing to look for"),
+            (Some(wanted), false) => anyhow!("the run does not show {wanted}; its findings are {}", shown.join(", ")),
+            _ => anyhow!("the run has no findings to reproduce"),
         })?;
         Ok(Subject {
             name: wanted.unwrap_or(run.id()).to_owned(),
@@ -113,7 +116,7 @@ impl Subject {
         })
     }
 
-    /// What a plan has to say of the finding to be its subject.
+    /// Returns the `[must]` table that makes a plan refer to this finding.
     pub fn must(&self, what: &str) -> Must {
         Must {
             show: self.id.clone(),
@@ -124,7 +127,7 @@ impl Subject {
         }
     }
 
-    /// The plan's file, or the finding's name: what is the same on all machines.
+    /// Returns a name that is the same on all hosts: the plan's path, or else the finding's ID.
     pub fn file_name(&self) -> &Path {
         Path::new(match self.run {
             None => &self.name,
@@ -132,17 +135,17 @@ impl Subject {
         })
     }
 
-    /// The invariant and the anomaly.
+    /// Returns the invariant and the anomaly.
     pub fn title(&self) -> &str {
         self.what.split(':').next().unwrap_or_default()
     }
 
-    /// What repeats the run byte for byte; `None` if it was made on a real machine.
+    /// Returns the parameters that reproduce the run byte for byte, or `None` if it was not an exact run.
     pub fn exact(&self) -> Option<&ExactRun> {
         self.run.as_ref()?.exact.as_ref()
     }
 
-    /// The programs of the run; an error if they have changed. `None` for a plan without a run.
+    /// Returns the binaries of the run, or `None` for a plan without a run. Fails if they have changed.
     pub fn programs(&self) -> anyhow::Result<Option<Programs>> {
         let run = self.run.as_ref();
         let programs = run.map(|run| programs_of(run, &self.plan.cluster));
@@ -150,13 +153,13 @@ impl Subject {
     }
 }
 
-/// Whether this names a finding, and no run.
+/// Returns whether `name` is a finding ID rather than a run.
 pub fn is_finding(name: &str) -> bool {
     let start = name.get(..2);
     start.is_some_and(|start| start.eq_ignore_ascii_case("F-"))
 }
 
-/// The newest exact run that shows the finding.
+/// Returns the newest exact run that shows the finding.
 pub fn exact_run(results: &Path, finding: &TrackedFinding) -> Option<RunFolder> {
     let runs = finding.trials.iter().rev();
     let mut runs = runs.filter_map(|id| Runs::at(results).find(id).ok());

@@ -1,4 +1,4 @@
-//! Runs plans side by side, and counts the trials that show a finding.
+//! Runs plans concurrently, and counts the trials that show a finding.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,15 +21,15 @@ use super::rate::Tally;
 use super::shard::ReplayWork;
 use crate::share::uploads::Uploads;
 
-/// After this many trials in a row without a verdict all are given up.
+/// The command fails after this many consecutive trials without a verdict.
 const FAILURES: usize = 3;
 
-/// Whether a plan with this tally and this number of running trials needs another one.
+/// Decides whether a plan needs another trial, given its tally and its number of running trials.
 pub type NeedsMore<'a> = dyn Fn(Tally, u32) -> bool + 'a;
 
 /// Runs plans, and counts the trials that show the finding.
 pub trait PlanRunner {
-    /// Runs each plan as long as it needs more trials; those with the fewest come first.
+    /// Runs each plan for as long as it needs more trials. Plans with the fewest trials go first.
     fn run(&mut self, plans: &[Plan], needs_more: &NeedsMore) -> anyhow::Result<Vec<Tally>>;
 
     fn run_times(&mut self, plan: &Plan, times: u32) -> anyhow::Result<Tally> {
@@ -37,30 +37,30 @@ pub trait PlanRunner {
         Ok(self.run(std::slice::from_ref(plan), &needs_more)?[0])
     }
 
-    /// Whether time or trials are used up.
+    /// Returns whether the time limit or the trial budget is exhausted.
     fn are_over(&self) -> bool;
 }
 
 /// The trials of one command.
 pub struct Trials {
-    /// The id of the finding.
+    /// The ID of the finding.
     pub wanted: String,
     pub side_by_side: u32,
     pub options: RunOptions,
     pub progress: Arc<TrialProgress>,
-    /// Whether the first trial that shows the finding ends all others.
+    /// Whether the first trial that shows the finding stops all others.
     pub until_found: bool,
-    /// No trial begins after this.
+    /// The deadline for starting trials.
     pub until: Instant,
-    /// Trials that may still be made.
+    /// The remaining trial budget.
     pub left: u32,
-    /// Trials that were made.
+    /// The number of finished trials.
     pub done: u32,
-    /// Those of them that showed the finding.
+    /// The number of finished trials that showed the finding.
     pub found: u32,
     /// The last run that showed the finding.
     pub shown: Option<PathBuf>,
-    /// Where the results of all shards meet.
+    /// Uploads results to the share, if the replay is sharded.
     pub share: Option<Uploads<ReplayWork>>,
 }
 
@@ -84,7 +84,7 @@ impl PlanRunner for Trials {
     }
 }
 
-/// Plans, each with its tally and the number of its running trials.
+/// A set of plans, each with its tally and its number of running trials.
 struct Round<'a> {
     plans: &'a [Plan],
     tallies: Vec<(Tally, u32)>,
@@ -94,7 +94,7 @@ struct Round<'a> {
 }
 
 impl TrialQueue for Round<'_> {
-    /// The plan's place.
+    /// The index of the plan.
     type About = usize;
     /// `None` if the trial was stopped.
     type Result = Result<Option<(TrialRecord, PathBuf)>, String>;
@@ -134,7 +134,7 @@ impl TrialQueue for Round<'_> {
         let Trials {
             done, found, left, ..
         } = &*self.trials;
-        format!("{done} done, {found} of them with the finding, {left} to come at most")
+        format!("{done} done, {found} with the finding, at most {left} remaining")
     }
 
     fn done(&mut self, trial: Trial<usize>, result: Self::Result) -> anyhow::Result<()> {
@@ -147,14 +147,14 @@ impl TrialQueue for Round<'_> {
                 say(format_args!("a trial has no verdict: {reason}"));
                 self.failures += 1;
                 if self.failures == FAILURES {
-                    bail!("{FAILURES} trials had no verdict, the last one because: {reason}");
+                    bail!("{FAILURES} consecutive trials had no verdict; last error: {reason}");
                 }
                 return Ok(());
             }
         };
         self.failures = 0;
         if self.trials.until_found && self.trials.found > 0 {
-            // It ended at the same moment as the one that has shown the finding.
+            // This trial finished at the same time as the one that showed the finding, so discard it.
             return remove(&folder);
         }
         let shows = record.find(&self.trials.wanted).is_some();
@@ -179,7 +179,7 @@ impl TrialQueue for Round<'_> {
             self.trials.done
         ));
         if shows && self.trials.until_found {
-            self.trials.options.stop.stop("the finding came back");
+            self.trials.options.stop.stop("the finding was reproduced");
         }
         let old = match shows {
             true => self.trials.shown.replace(folder),

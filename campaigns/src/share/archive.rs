@@ -1,4 +1,4 @@
-//! Folders of runs as single files, for a share: the results, and the data that takes room.
+//! Packs run directories into archives for a share. Each run has one archive of results and one of bulky data.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -9,21 +9,21 @@ use keyquake_record::facts_path;
 use keyquake_results::{DATA, RunFolder};
 use tar::{Archive, Builder, EntryType};
 
-/// The level at which zstd packs.
+/// The zstd compression level.
 const LEVEL: i32 = 1;
 const HISTORY: &str = "history.kqh";
 
-/// A part of a run's folder.
+/// A part of a run directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunPart {
-    /// Plan, verdict, report: what stays when room is made.
+    /// The plan, verdict and report, which are kept when data is deleted to free space.
     Results,
     /// Histories, disks, logs and evidence.
     Data,
 }
 
 impl RunPart {
-    /// The name of its object in a share.
+    /// Returns the name of this part's object in a share.
     pub fn object(self, run: &str) -> String {
         match self {
             RunPart::Results => format!("runs/{run}.tar.zst"),
@@ -39,7 +39,7 @@ impl RunPart {
     }
 }
 
-/// Packs a part of a run into a file. Links, pipes and sockets are left out.
+/// Archives a part of a run to a file. Symlinks, pipes and sockets are skipped.
 pub fn pack(run: &RunFolder, part: RunPart, to: &Path) -> anyhow::Result<()> {
     let pack = || -> anyhow::Result<()> {
         let packer = zstd::Encoder::new(File::create(to)?, LEVEL)?;
@@ -49,7 +49,7 @@ pub fn pack(run: &RunFolder, part: RunPart, to: &Path) -> anyhow::Result<()> {
             names.push(entry?.file_name().to_string_lossy().into_owned());
         }
         names.retain(|name| part.has(name));
-        // The history last: a run with a history has the rest of its data too.
+        // Add the history last, so that a run with a history is known to have the rest of its data too.
         names.sort_by_key(|name| (name == HISTORY, name.clone()));
         for name in names {
             add(&mut archive, run.path(), Path::new(&name))?;
@@ -74,10 +74,10 @@ fn add(archive: &mut Builder<impl Write>, root: &Path, name: &Path) -> anyhow::R
     Ok(())
 }
 
-/// Unpacks a part of a run into its folder.
+/// Extracts a part of a run into its directory.
 ///
 /// # Errors
-/// When the archive is damaged, or has something else than files and folders of a run.
+/// If the archive is corrupt, or contains anything other than the files and directories of a run.
 pub fn unpack(archive: impl Read, folder: &Path) -> anyhow::Result<()> {
     fs::create_dir_all(folder)?;
     let mut archive = Archive::new(zstd::Decoder::new(archive)?);
@@ -88,9 +88,9 @@ pub fn unpack(archive: impl Read, folder: &Path) -> anyhow::Result<()> {
             entry.header().entry_type(),
             EntryType::Regular | EntryType::Directory | EntryType::GNUSparse
         );
-        // False as well for a path that leads out of the folder.
+        // `unpack_in` returns false for a path that escapes the directory.
         if !is_plain || !entry.unpack_in(folder)? {
-            bail!("{} is no file of a run", entry.path()?.display());
+            bail!("unexpected entry {} in the archive of a run", entry.path()?.display());
         }
     }
     Ok(())
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_is_packed_in_two_parts_and_comes_back_whole() {
+    fn both_parts_of_a_run_round_trip() {
         let folder = tempfile::tempdir().unwrap();
         let run = folder.path().join("runs/1");
         fs::create_dir_all(run.join("nodes/n1")).unwrap();

@@ -1,9 +1,9 @@
-//! What job engines say in the environment of a process: which shard it is, and of which job.
+//! Determines the shard and the job from the environment variables that job schedulers set.
 
 use anyhow::{Context, bail, ensure};
 use keyquake_trials::Shard;
 
-/// The number of shards, where the engine does not say it.
+/// The variable with the number of shards, for schedulers that do not provide it.
 const SHARDS: &str = "KEYQUAKE_SHARDS";
 
 /// The environment of a process.
@@ -23,19 +23,20 @@ impl<V: Fn(&str) -> Option<String>> EngineVariables<V> {
     fn number(&self, name: &str) -> anyhow::Result<Option<u32>> {
         let parse = |text: String| {
             let number = text.trim().parse::<u32>();
-            number.with_context(|| format!("{name} is {text:?}, which is no number of a shard"))
+            number.with_context(|| format!("{name} is {text:?}, which is not a valid shard number"))
         };
         self.value(name).map(parse).transpose()
     }
 
-    /// The shard, with the variable that names it; `None` without an engine, or if it runs this process alone.
+    /// Returns the shard and the variable that specifies it. Returns `None` if there is no scheduler, or if it runs
+    /// only this process.
     pub fn shard(&self) -> anyhow::Result<Option<(Shard, &'static str)>> {
         let slurm = "SLURM_ARRAY_TASK_ID";
         if let Some(index) = self.number(slurm)? {
             let total = self.number("SLURM_ARRAY_TASK_COUNT")?.unwrap_or(1);
             let first = self.number("SLURM_ARRAY_TASK_MIN")?.unwrap_or(1);
             let step = self.number("SLURM_ARRAY_TASK_STEP")?.unwrap_or(1).max(1);
-            // An array from 0 has a shard 0, which is the last one.
+            // An array that starts at 0 has a shard 0, which is treated as the last shard.
             let number = index.saturating_sub(first) / step + first.min(1);
             return named(slurm, number, total);
         }
@@ -49,29 +50,29 @@ impl<V: Fn(&str) -> Option<String>> EngineVariables<V> {
                 (None, _) => {}
                 (Some(index), Some(total)) => return named(source, index, total),
                 (Some(index), None) => bail!(
-                    "{source} says that this is process {index} of a job, and nothing says of how many: set {SHARDS}, \
-                     or give --shard {index}/N"
+                    "{source} indicates that this is process {index} of a job, but the number of shards is \
+                     unknown; set {SHARDS}, or pass --shard {index}/N"
                 ),
             }
         }
         ensure!(
             total.is_none_or(|total| total == 1),
-            "{SHARDS} says that there are several shards, and nothing says which one this is: give --shard K/N"
+            "{SHARDS} indicates several shards, but the shard of this process is unknown; pass --shard K/N"
         );
         Ok(None)
     }
 
-    /// The id of the whole job. All of its processes have it, also those that run again.
+    /// Returns the ID of the job. It is the same for all of the job's processes, including reruns.
     pub fn job(&self) -> Option<String> {
         let ids = ["SLURM_ARRAY_JOB_ID", "CI_PIPELINE_ID", "GITHUB_RUN_ID"];
         let id = ids.into_iter().find_map(|name| self.value(name));
-        // `nightly-28391040-3`: the job's name and the index.
+        // The hostname is the job's name followed by the index, as in `nightly-28391040-3`.
         let of_kubernetes = || {
             let index = self.value("JOB_COMPLETION_INDEX")?;
             let host = self.value("HOSTNAME")?;
             Some(host.strip_suffix(&format!("-{index}"))?.to_owned())
         };
-        // Only jobs that are periodic or dispatched have another id each time: `nightly/periodic-1700000000`.
+        // Only periodic and dispatched jobs get a new ID each time, such as `nightly/periodic-1700000000`.
         let of_nomad = || self.value("NOMAD_JOB_ID").filter(|id| id.contains('/'));
         id.or_else(of_kubernetes).or_else(of_nomad)
     }
@@ -83,7 +84,7 @@ fn named(
     total: u32,
 ) -> anyhow::Result<Option<(Shard, &'static str)>> {
     let shard = Shard::new(number, total);
-    let shard = shard.with_context(|| format!("{source} names no shard; --shard K/N does"))?;
+    let shard = shard.with_context(|| format!("{source} does not specify a valid shard; pass --shard K/N"))?;
     Ok(Some((shard, source)))
 }
 
@@ -98,7 +99,7 @@ mod tests {
         })
     }
 
-    /// Shard and job, as text.
+    /// Returns the shard and the job as strings.
     fn read(variables: &[(&str, &str)]) -> (String, String) {
         let environment = of(variables);
         let shard = environment.shard().unwrap();
@@ -107,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn each_engine_tells_shard_and_job() {
+    fn reads_shard_and_job_from_each_scheduler() {
         let slurm = |id: &str, count: &str, first: &str, step: &str| {
             read(&[
                 ("SLURM_ARRAY_TASK_ID", id),
@@ -147,16 +148,16 @@ mod tests {
     }
 
     #[test]
-    fn half_of_the_numbers_is_an_error() {
+    fn rejects_incomplete_shard_variables() {
         let slurm = [
             ("SLURM_ARRAY_TASK_ID", "9"),
             ("SLURM_ARRAY_TASK_COUNT", "3"),
         ];
         for (variables, why) in [
             (&[("JOB_COMPLETION_INDEX", "3")][..], "set KEYQUAKE_SHARDS"),
-            (&[(SHARDS, "3")], "give --shard K/N"),
-            (&slurm, "--shard K/N does"),
-            (&[("CI_NODE_INDEX", "many")], "no number"),
+            (&[(SHARDS, "3")], "pass --shard K/N"),
+            (&slurm, "does not specify a valid shard"),
+            (&[("CI_NODE_INDEX", "many")], "not a valid shard number"),
         ] {
             let error = of(variables).shard().unwrap_err();
             assert!(format!("{error:#}").contains(why), "{error:#}");

@@ -1,4 +1,4 @@
-//! Fetches runs from the share into the local results.
+//! Downloads runs from the share into the local results directory.
 
 use std::path::Path;
 
@@ -9,7 +9,8 @@ use keyquake_trials::work_dir::{WorkDir, keep};
 use super::archive::{RunPart, unpack};
 use super::place::SharedPlace;
 
-/// The run, if something of it is new here. `object` names the object with a part of it.
+/// Downloads the parts of a run that are missing locally. Returns the run if anything was downloaded. `object`
+/// returns the object name for each part.
 pub fn fetch_run(
     place: &SharedPlace,
     object: impl Fn(RunPart) -> String,
@@ -21,7 +22,7 @@ pub fn fetch_run(
     let mut is_new = false;
     if !folder.join("run.json").is_file() {
         let archive = place.get(&object(RunPart::Results))?;
-        let archive = archive.context("it is not in the share")?;
+        let archive = archive.context("the run is not in the share")?;
         let unpacked = work_dir.results().join(id);
         unpack(&*archive, &unpacked)?;
         keep(&unpacked, results)?;

@@ -12,17 +12,17 @@ use super::engine::EngineVariables;
 use super::kind::JobKind;
 use super::place::SharedPlace;
 
-/// A process of a job with a share.
+/// The identity of this process within a job that uses a share.
 #[derive(Clone)]
 pub struct SharedJob {
-    /// The place of the share, as the user wrote it.
+    /// The location of the share, as the user specified it.
     pub place: String,
-    /// The name of the campaign file, without its ending.
+    /// The name of the campaign file, without its extension.
     pub campaign: String,
     pub part: JobShard,
-    /// What tells the shard: an option, or a variable of the environment.
+    /// The option or environment variable that specified the shard.
     pub told_by: Option<&'static str>,
-    /// Whether another process with the same job and shard is this one, run again.
+    /// Whether another process with the same job and shard is a rerun of this process.
     pub is_one_of_its_kind: bool,
 }
 
@@ -46,7 +46,7 @@ impl SharedJob {
             Some(job) => {
                 ensure!(
                     plain(job) == job && !job.is_empty(),
-                    "--job {job:?} can't be used: a name has letters, digits, `.`, `_` and `-`"
+                    "invalid --job {job:?}: a job name may contain only letters, digits, `.`, `_` and `-`"
                 );
                 job.to_owned()
             }
@@ -65,28 +65,30 @@ impl SharedJob {
         })
     }
 
-    /// Refuses the name of a job of another kind: `keyquake merge` could not tell them apart.
+    /// Rejects a job name that a job of another kind already uses, because `keyquake merge` could not distinguish
+    /// them.
     pub fn check_name(&self, place: &SharedPlace, own: JobKind) -> anyhow::Result<()> {
         let job = &self.part.job;
         let mut others = JobKind::ALL.into_iter().filter(|kind| *kind != own);
         let taken = others.find(|kind| {
-            // A share that can't be reached is told of when something is written there.
+            // Ignore errors here. An unreachable share is reported at the first upload.
             let objects = place.list(&format!("{}/{job}", kind.folder()));
             objects.is_ok_and(|objects| !objects.is_empty())
         });
         match taken {
             Some(kind) => bail!(
-                "the share {} has a {kind} named {job}: give this {own} another name (--job)",
+                "the share {} already has a {kind} named {job}; use --job to give this {own} a different name",
                 place.name()
             ),
             None => Ok(()),
         }
     }
 
-    /// Prints which shard this is. `trials` were read from the share, which took the time since `began`.
-    pub fn tell(&self, trials: usize, began: Instant) {
+    /// Prints the shard and the job, the number of `trials` that were read from the share, and the time since
+    /// `began`.
+    pub fn print_status(&self, trials: usize, began: Instant) {
         let JobShard { job, shard } = &self.part;
-        let told_by = (self.told_by).map_or(String::new(), |source| format!(" (by {source})"));
+        let told_by = (self.told_by).map_or(String::new(), |source| format!(" (from {source})"));
         note(format_args!(
             "shard {shard}{told_by} of job {job}: {} from the share {}, read in {:.1} s",
             counted(trials as u64, "trial"),
@@ -95,17 +97,17 @@ impl SharedJob {
         ));
     }
 
-    /// Judges the end of a shard. `brought` has the reason if not all of its results are in the share.
+    /// Checks that a shard has completed. `uploaded` is an error if some of its results are not in the share.
     ///
     /// # Errors
-    /// When the job lacks something of this shard. The exit code lets engines run it again.
-    pub fn check_end(&self, brought: anyhow::Result<()>, is_done: bool) -> anyhow::Result<()> {
+    /// If the job is missing results of this shard. The resulting exit code lets a scheduler rerun the shard.
+    pub fn check_end(&self, uploaded: anyhow::Result<()>, is_done: bool) -> anyhow::Result<()> {
         let JobShard { job, shard } = &self.part;
-        let ended = brought.and_then(|()| {
-            // Without a name of its own, a process that was ended by hand is not run again.
+        let ended = uploaded.and_then(|()| {
+            // A process without a job identity cannot be resumed, so stopping it by hand is not an error.
             ensure!(
                 is_done || !self.is_one_of_its_kind,
-                "it was stopped before its end"
+                "the shard was stopped before it finished"
             );
             Ok(())
         });
@@ -113,7 +115,7 @@ impl SharedJob {
     }
 }
 
-/// A name that is the same in every store of objects.
+/// Replaces special characters with `-`, so that the name is the same in every object store.
 fn plain(name: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
     let letters = name.chars();

@@ -96,9 +96,9 @@ impl ShardState {
     pub fn as_str(self) -> &'static str {
         match self {
             ShardState::Done => "done",
-            ShardState::AtWork => "at work",
+            ShardState::AtWork => "running",
             ShardState::Died => "died",
-            ShardState::NeverBegan => "never began",
+            ShardState::NeverBegan => "never started",
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The kinds of jobs. Each has a folder of its own in a share.
+//! The kinds of jobs. Each kind has its own directory in a share.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ pub enum JobKind {
 impl JobKind {
     pub const ALL: [JobKind; 3] = [JobKind::Campaign, JobKind::Gate, JobKind::Replay];
 
-    /// Below this folder are all jobs of this kind.
+    /// Returns the directory that contains all jobs of this kind.
     pub fn folder(self) -> &'static str {
         match self {
             JobKind::Campaign => "jobs",

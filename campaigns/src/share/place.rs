@@ -1,4 +1,4 @@
-//! A place where machines leave their results for each other: a folder, or a bucket of S3.
+//! The storage through which hosts exchange results, which is a directory or an S3 bucket.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -27,35 +27,36 @@ use super::https::BucketConnector;
 const OBJECT_TIMEOUT: Duration = Duration::from_secs(120);
 /// An upload gets one more second for this many bytes, because a retry starts from the first byte.
 const BYTES_PER_SECOND: u64 = 250_000;
-/// Objects that are read at the same time.
+/// The number of objects that are read concurrently.
 const SIDE_BY_SIDE: usize = 16;
-/// How often a request to a bucket is repeated.
+/// The maximum number of retries for a request to a bucket.
 const RETRIES: usize = 3;
 
-/// Its objects have names with slashes, from the place itself.
+/// A handle to a share. Object names are slash-separated paths relative to its root.
 pub struct SharedPlace {
-    /// As the user wrote it.
+    /// The location, as the user specified it.
     name: String,
     store: Arc<dyn ObjectStore>,
-    /// What comes before each name in a bucket.
+    /// The prefix of all object names in a bucket.
     prefix: Key,
     runtime: Runtime,
     timeout: Duration,
 }
 
-/// An object in the list of a place.
+/// An entry in the listing of a share.
 pub struct ListedObject {
     pub name: String,
     pub bytes: u64,
 }
 
 impl SharedPlace {
-    /// Opens `s3://BUCKET/PREFIX`, or a folder, which is made if only its last part is missing. Starts threads.
+    /// Opens `s3://BUCKET/PREFIX` or a directory. A missing directory is created if its parent exists. Starts
+    /// threads.
     pub fn open(name: &str) -> anyhow::Result<SharedPlace> {
         let (store, prefix) = match name.split_once("://") {
             None => (folder(Path::new(name))?, ""),
             Some(("s3", path)) => bucket(path)?,
-            Some(_) => bail!("the share {name} is neither a folder nor s3://BUCKET/PREFIX"),
+            Some(_) => bail!("the share {name} is neither a directory nor s3://BUCKET/PREFIX"),
         };
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -65,17 +66,17 @@ impl SharedPlace {
             name: name.to_owned(),
             store,
             prefix: Key::parse(prefix)
-                .with_context(|| format!("the share {name} has a wrong prefix"))?,
+                .with_context(|| format!("the share {name} has an invalid prefix"))?,
             runtime: runtime.context("failed to start the async runtime")?,
             timeout: OBJECT_TIMEOUT,
         })
     }
 
-    /// Opens a place that something must have been left in.
+    /// Opens a share that must already exist.
     pub fn existing(name: &str) -> anyhow::Result<SharedPlace> {
         ensure!(
             name.contains("://") || Path::new(name).is_dir(),
-            "there is no folder {name}, nor is it s3://BUCKET/PREFIX"
+            "{name} is neither an existing directory nor s3://BUCKET/PREFIX"
         );
         SharedPlace::open(name)
     }
@@ -84,14 +85,14 @@ impl SharedPlace {
         &self.name
     }
 
-    /// Writes an object, whole or not at all.
+    /// Writes an object atomically.
     pub fn put(&self, name: &str, content: Vec<u8>) -> anyhow::Result<()> {
         let key = self.key(name);
         let put = self.store.put(&key, content.into());
         self.wait("write", name, async { put.await.map(drop) })
     }
 
-    /// Writes the content of a file, in parts if it is long.
+    /// Uploads a file, using a multipart upload if it is large.
     pub fn put_file(&self, name: &str, file: &Path) -> anyhow::Result<()> {
         let bytes = file.metadata().map_or(0, |file| file.len());
         let limit = self.timeout + Duration::from_secs(bytes / BYTES_PER_SECOND);
@@ -103,12 +104,12 @@ impl SharedPlace {
         })
     }
 
-    /// The content of an object; `None` if the place has no such object.
+    /// Returns the content of an object, or `None` if it does not exist.
     pub fn get(&self, name: &str) -> anyhow::Result<Option<Bytes>> {
         self.wait("read", name, read(&*self.store, self.key(name)))
     }
 
-    /// The contents of many objects, in their order. What can't be read is an error of its own.
+    /// Returns the contents of several objects in order, with a separate error for each unreadable object.
     pub fn get_all(&self, names: &[String]) -> Vec<anyhow::Result<Bytes>> {
         // Otherwise an unresponsive server would cost one timeout for each batch of objects.
         let is_unresponsive = Cell::new(false);
@@ -118,13 +119,13 @@ impl SharedPlace {
             is_unresponsive.set(is_unresponsive.get() || content.is_err());
             content
                 .map_err(|_| timed_out(self.timeout))??
-                .context("it was removed")
+                .context("the object was deleted")
         });
         let contents = stream::iter(contents).buffered(SIDE_BY_SIDE);
         self.runtime.block_on(contents.collect())
     }
 
-    /// All objects below a name.
+    /// Lists all objects under a prefix.
     pub fn list(&self, below: &str) -> anyhow::Result<Vec<ListedObject>> {
         let prefix = self.key(below);
         let listed = self.store.list(Some(&prefix)).map_ok(|object| {
@@ -144,7 +145,7 @@ impl SharedPlace {
         Ok(listed)
     }
 
-    /// Removes an object, if there is one.
+    /// Deletes an object if it exists.
     pub fn remove(&self, name: &str) -> anyhow::Result<()> {
         let key = self.key(name);
         self.wait("remove", name, async {
@@ -196,11 +197,11 @@ async fn read(store: &dyn ObjectStore, key: Key) -> anyhow::Result<Option<Bytes>
 }
 
 fn folder(path: &Path) -> anyhow::Result<Arc<dyn ObjectStore>> {
-    // A whole path that is missing is rather a disk that was not mounted.
+    // Do not create parent directories. A missing parent more likely means that a disk is not mounted.
     match fs::create_dir(path) {
         Err(error) if !path.is_dir() => Err(error).with_context(|| {
             format!(
-                "there is no folder {} for the share, and it can't be made",
+                "failed to create the share directory {}",
                 path.display()
             )
         })?,
@@ -212,8 +213,8 @@ fn folder(path: &Path) -> anyhow::Result<Arc<dyn ObjectStore>> {
     ))
 }
 
-/// The bucket at `BUCKET/PREFIX`, with its prefix. Address and credentials stand in the variables that all clients of S3
-/// read.
+/// Opens the bucket in `BUCKET/PREFIX`, and returns it with the prefix. The endpoint and credentials come from the
+/// standard AWS environment variables.
 fn bucket(path: &str) -> anyhow::Result<(Arc<dyn ObjectStore>, &str)> {
     let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
     ensure!(!bucket.is_empty(), "the share s3://{path} names no bucket");
@@ -246,7 +247,7 @@ fn bucket(path: &str) -> anyhow::Result<(Arc<dyn ObjectStore>, &str)> {
         .with_retry(retries);
     let store = builder.build();
     Ok((
-        Arc::new(store.with_context(|| format!("the share s3://{path} can't be used"))?),
+        Arc::new(store.with_context(|| format!("failed to open the share s3://{path}"))?),
         prefix,
     ))
 }
@@ -256,7 +257,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn objects_in_a_folder_are_whole_files() {
+    fn directory_share_stores_objects_as_files() {
         let folder = tempfile::tempdir().unwrap();
         let place = SharedPlace::open(folder.path().join("new").to_str().unwrap()).unwrap();
         place.put("jobs/a b/1", b"one".to_vec()).unwrap();
@@ -303,13 +304,13 @@ mod tests {
     }
 
     #[test]
-    fn a_place_that_can_t_be_is_refused_in_words() {
+    fn rejects_invalid_share_locations() {
         for (name, why) in [
-            ("gs://bucket/x", "neither a folder nor s3://"),
+            ("gs://bucket/x", "neither a directory nor s3://"),
             ("s3:///x", "names no bucket"),
-            ("/none/such/folder", "there is no folder"),
+            ("/none/such/folder", "failed to create the share directory"),
         ] {
-            let error = SharedPlace::open(name).err().expect("no such place");
+            let error = SharedPlace::open(name).err().expect("the location is invalid");
             assert!(format!("{error:#}").contains(why), "{error:#}");
         }
     }

@@ -37,7 +37,7 @@ pub fn resume<W: ShardWork>(
         job.is_one_of_its_kind && other.part == job.part && other.is_compatible(&session)
     });
     let earlier: Vec<W> = found.sessions.into_iter().map(|other| other.work).collect();
-    job.tell(
+    job.print_status(
         BTreeSet::from_iter(earlier.iter().flat_map(W::runs)).len(),
         began,
     );
@@ -72,7 +72,7 @@ pub fn read_job<W: ShardWork>(place: &SharedPlace, job: &str) -> anyhow::Result<
     let found = SharedResults::read(place, Some(job), |trials| trials)?;
     ensure!(
         !found.sessions.is_empty(),
-        "no result of the {} {job} can be read: {}",
+        "failed to read any result of the {} {job}: {}",
         W::KIND,
         Vec::from_iter(found.damaged.iter().map(ToString::to_string)).join("; ")
     );
@@ -86,7 +86,7 @@ pub struct PlannedShards<'a, W> {
     /// The most advanced session of each shard that started. It includes the results of the shard's earlier sessions.
     pub last: Vec<&'a ShardSession<W>>,
     /// Messages about unfinished shards. The list is empty if the job is complete.
-    pub lacks: Vec<String>,
+    pub missing: Vec<String>,
 }
 
 impl<'a, W: ShardWork> PlannedShards<'a, W> {
@@ -122,27 +122,29 @@ impl<'a, W: ShardWork> PlannedShards<'a, W> {
             last.extend(session);
         }
         let states = [
-            (unstarted, "never began"),
+            (unstarted, "never started"),
             (
                 unfinished,
-                "did not come to their end: they died or are still at work",
+                "did not finish (they died or are still running)",
             ),
             (
                 incompatible,
-                "were started with other options or files than the latest one",
+                "were started with different options or files than the latest shard",
             ),
         ];
-        let lacks = states
+        let missing = states
             .iter()
             .filter_map(|(numbers, state)| job.describe_shards(numbers, state))
-            .map(|shards| format!("{shards}; run them as parts of the job {name}"))
+            .map(|shards| format!("{shards}; run them as part of job {name}"))
             .collect();
-        PlannedShards { job, last, lacks }
+        PlannedShards { job, last, missing }
     }
 }
 
-/// Releases that had several programs in one job, in words: then its results are about no single build. Builds are
-/// releases with `+` between them, a space, and the digest of their program.
+/// Returns each release that had more than one binary within a job, with a message. Such a job has no verdict on any
+/// single build.
+///
+/// A build consists of releases joined by `+`, a space, and the digest of their binary.
 pub fn different_programs<'a>(builds: impl Iterator<Item = &'a String>) -> Vec<(&'a str, String)> {
     let mut digests: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (releases, digest) in builds.filter_map(|build| build.split_once(' ')) {
@@ -154,7 +156,7 @@ pub fn different_programs<'a>(builds: impl Iterator<Item = &'a String>) -> Vec<(
     let several = several.map(|(release, digests)| {
         let digests: Vec<&str> = digests.into_iter().collect();
         let text = format!(
-            "the shards had different programs of it, so this is no verdict on one build: {}",
+            "the shards used different binaries, so the verdict does not apply to a single build: {}",
             digests.join(", ")
         );
         (release, text)

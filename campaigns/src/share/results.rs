@@ -12,32 +12,32 @@ use super::kind::JobKind;
 use super::place::SharedPlace;
 use super::session::{ShardSession, ShardWork, is_segment};
 
-/// Objects that are read at once, so that not all records have to be in memory whole.
-const AT_ONCE: usize = 64;
+/// The number of objects per batch, so that not all complete records have to be in memory together.
+const BATCH: usize = 64;
 
 /// The content of a share. Only campaigns store trial records outside their sessions.
 pub struct SharedResults<W> {
     /// The sessions, oldest first.
     pub sessions: Vec<ShardSession<W>>,
-    /// By id, so that a record that came twice counts once.
+    /// The trial records, keyed by ID so that a record that was uploaded twice counts once.
     pub trials: BTreeMap<String, TrialRecord>,
-    /// The trials with a run folder in the share.
+    /// The IDs of the trials whose run directory is in the share.
     pub stored: BTreeSet<String>,
-    /// The number of records by the prefix of their session.
+    /// The number of records of each session, keyed by the session's prefix.
     pub records: BTreeMap<String, usize>,
-    /// Objects that can't be used, and why.
+    /// The objects that could not be read or parsed.
     pub damaged: Vec<DamagedObject>,
 }
 
 pub struct DamagedObject {
     pub name: String,
     pub why: String,
-    /// Whether it is named as keyquake's: then results are missing.
+    /// Whether the name matches keyquake's objects, which means that results are missing.
     pub is_ours: bool,
 }
 
 impl DamagedObject {
-    /// The job that it belongs to.
+    /// Returns the job that the object belongs to.
     pub fn job(&self) -> Option<&str> {
         self.name.split('/').nth(1)
     }
@@ -80,7 +80,7 @@ impl<W: ShardWork> SharedResults<W> {
         // Gates store their runs next to their sessions.
         names.retain(|name| W::KIND == JobKind::Campaign || is_session::<W>(name));
         let mut results = Self::default();
-        for names in names.chunks(AT_ONCE) {
+        for names in names.chunks(BATCH) {
             let contents = place.get_all(names);
             let read = names.par_iter().zip(contents).map(|(name, content)| {
                 let content = content.and_then(|bytes| read_object(name, &bytes));
@@ -130,6 +130,6 @@ fn read_object<W: ShardWork>(name: &str, bytes: &[u8]) -> anyhow::Result<Content
     Ok(match name {
         name if is_session::<W>(name) => Content::Session(Box::new(ShardSession::read(bytes)?)),
         name if is_segment(name) => Content::Segment(Segment::read(bytes)?),
-        _ => bail!("it is not keyquake's"),
+        _ => bail!("not a keyquake object"),
     })
 }

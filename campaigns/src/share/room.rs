@@ -1,4 +1,5 @@
-//! The room that data of runs takes in a share. Each shard looks after its part of it, and a merge after all.
+//! Enforces the storage limit for run data in a share. Each shard enforces its part of the limit, and a merge
+//! enforces the total.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +8,13 @@ use keyquake_trials::TrialRecord;
 use super::place::SharedPlace;
 use crate::findings::store::removal_order;
 
-/// The trials with data, and those with findings, which decide on the choice.
+/// Tracks the run data in a share, and the findings that determine which data is deleted first.
 pub struct SharedRoom {
-    /// Bytes that the data may take.
+    /// The storage limit in bytes.
     keep: u64,
-    /// Packed bytes by the ids of trials.
+    /// The compressed size of each trial's data, by trial ID.
     data: BTreeMap<String, u64>,
-    /// Trials that have data or findings.
+    /// The trials that have data or findings.
     trials: BTreeMap<String, TrialRecord>,
 }
 
@@ -27,7 +28,7 @@ pub fn data_sizes(place: &SharedPlace) -> anyhow::Result<BTreeMap<String, u64>> 
 }
 
 impl SharedRoom {
-    /// `data` is what lies there, with its packed bytes.
+    /// Creates the quota. `data` has the compressed size of the data that is already in the share.
     pub fn new<'a>(
         keep: u64,
         data: BTreeMap<String, u64>,
@@ -44,8 +45,8 @@ impl SharedRoom {
         }
     }
 
-    /// Whether the data of a trial is worth being brought here: there is room, or no shorter trial shows one of its
-    /// findings. Other data would soon be removed again.
+    /// Returns whether a trial's data is worth uploading: either there is space, or it is the shortest trial of a
+    /// finding. Any other data would soon be deleted again.
     pub fn wants(&self, trial: &TrialRecord) -> bool {
         let largest = self.data.values().max().copied().unwrap_or_default();
         if self.bytes() + largest <= self.keep {
@@ -55,14 +56,14 @@ impl SharedRoom {
         !removal_order(with_it).iter().any(|one| one.id == trial.id)
     }
 
-    /// Adds the data of a trial, and gives the ids of those that lose theirs for it.
+    /// Records a trial's data, and returns the IDs of the trials whose data must be deleted to stay within the limit.
     pub fn add(&mut self, trial: &TrialRecord, bytes: u64) -> Vec<String> {
         self.trials.insert(trial.id.clone(), trial.for_findings());
         self.data.insert(trial.id.clone(), bytes);
         self.excess()
     }
 
-    /// Takes out what is too much, and gives the ids.
+    /// Evicts data until the rest fits the limit, and returns the IDs of the evicted trials.
     pub fn excess(&mut self) -> Vec<String> {
         let mut removed = Vec::new();
         if self.bytes() <= self.keep {
@@ -94,7 +95,7 @@ mod tests {
     use crate::findings::tracked::tests::trial;
 
     #[test]
-    fn valid_trials_make_room_and_the_shortest_one_of_a_finding_stays() {
+    fn evicts_valid_trials_first_and_keeps_the_shortest_of_a_finding() {
         let valid = |id: &str| TrialRecord {
             verdict: Some(Verdict::Valid),
             ..trial(id, &[])

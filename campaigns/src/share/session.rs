@@ -105,16 +105,16 @@ impl<W: ShardWork> ShardSession<W> {
     }
 
     pub fn read(bytes: &[u8]) -> anyhow::Result<Self> {
-        let session: Self = serde_json::from_slice(bytes).context("it is damaged")?;
+        let session: Self = serde_json::from_slice(bytes).context("the session is corrupt")?;
         ensure!(
             session.format <= FORMAT,
-            "it has format {}, this keyquake knows up to {FORMAT}",
+            "unsupported format {} (this version of keyquake supports up to {FORMAT})",
             session.format
         );
         // A run ID becomes the name of a local directory.
         ensure!(
             !session.work.runs().any(|id| id.contains('/')),
-            "it is damaged"
+            "the session is corrupt"
         );
         Ok(session)
     }

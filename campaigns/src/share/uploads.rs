@@ -86,7 +86,7 @@ impl<W: ShardWork> Uploads<W> {
         let _ = self.inbox.send(Message::End { is_done });
         let joined = self.worker.join();
         let uploaded =
-            joined.unwrap_or_else(|_| bail!("the last results may be missing in the share"));
+            joined.unwrap_or_else(|_| bail!("the last results may be missing from the share"));
         self.job.check_end(uploaded, is_done)
     }
 }
@@ -201,7 +201,7 @@ impl<W: ShardWork> Uploader<W> {
 
     fn describe_pending(&self) -> String {
         if self.ledger.is_none() {
-            return "not all of its results are in the share".to_owned();
+            return "some results of this shard were not uploaded to the share".to_owned();
         }
         let what = match self.runs.len() as u64 {
             0 => "the last results are".to_owned(),
@@ -384,7 +384,7 @@ mod tests {
                 objects.push(dir.path().join("share").join(object));
             }
         }
-        // A directory in place of the first run's data rejects every attempt.
+        // A directory at the path of the first run's data rejects every attempt.
         let rejected = objects.remove(1);
         fs::create_dir_all(rejected.join("obstacle")).unwrap();
 
@@ -409,7 +409,7 @@ mod tests {
         let (mut uploader, job, _work_dir) = uploader(dir.path());
         let object = share.join(uploader.session.object());
 
-        // A file in place of the directory makes the first upload fail.
+        // A file at the path of the directory makes the first upload fail.
         let obstacle = share.join(Work::KIND.folder());
         fs::write(&obstacle, "").unwrap();
         assert!(uploader.step().is_err());

@@ -14,7 +14,7 @@ use keyquake_trials::progress::warn;
 
 use super::samples::BuildSample;
 
-/// The directory of all caches, below the results.
+/// The directory of all caches, within the results directory.
 const DIRECTORY: &str = ".gate-cache";
 
 /// The samples of one build, in one file per plan.
@@ -49,7 +49,7 @@ impl SampleCache {
         };
         samples.unwrap_or_else(|error| {
             warn(format_args!(
-                "failed to read {}: {error}; its trials run again",
+                "failed to read {}: {error}; its trials will be rerun",
                 path.display()
             ));
             Vec::new()

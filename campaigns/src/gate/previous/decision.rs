@@ -46,7 +46,8 @@ pub struct Decision<'a> {
     pub result: ComparisonResult,
     /// Whether more trials are needed. `result` applies if there is no time for them.
     pub is_open: bool,
-    /// Whether it looks like a regression so far: frequent on the candidate, and rare or smaller on the previous release.
+    /// Whether it looks like a regression so far: frequent on the candidate, and rare or smaller on the previous
+    /// release.
     pub is_suspect: bool,
     /// Whether a busy host may explain every occurrence.
     pub may_be_load: bool,
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_frequent_violation_that_the_previous_release_lacks_is_a_suspect() {
+    fn only_a_frequent_violation_missing_from_the_previous_release_is_suspect() {
         let is_suspect =
             |candidate, previous| decisions(&[plan(candidate, previous)])[0].is_suspect;
         assert!(is_suspect(&[1, 1], &[0, 0]) && is_suspect(&[40], &[2]));

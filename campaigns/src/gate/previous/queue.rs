@@ -1,4 +1,4 @@
-//! Runs violated plans on both builds until every comparison is decided or the time is over.
+//! Runs violated plans on both builds until every comparison is decided or the deadline is reached.
 
 use std::cmp::Reverse;
 use std::path::Path;
@@ -18,13 +18,13 @@ use super::samples::{BuildSample, PlanSamples};
 use crate::campaign::nightly::AROUND;
 use crate::gate::result::{GateResult, RANDOM, digest};
 
-/// A plan is given up after this many consecutive trials of one build that prove nothing.
+/// A plan is abandoned after this many consecutive inconclusive trials of one build.
 const FAILURES: u32 = 3;
 
 /// The two builds of a comparison.
 pub struct ComparedBuilds {
     previous: Programs,
-    /// By [`Side`].
+    /// The sample caches, indexed by [`Side`].
     caches: [Option<SampleCache>; 2],
 }
 
@@ -32,7 +32,7 @@ impl ComparedBuilds {
     /// Fails if a binary can't be read.
     pub fn new(results: &Path, candidate: &Programs, previous: Programs) -> anyhow::Result<Self> {
         let of_previous =
-            SampleCache::of(results, &previous).context("the previous release can't be used")?;
+            SampleCache::of(results, &previous).context("invalid previous release")?;
         let caches = [SampleCache::of(results, candidate)?, of_previous];
         Ok(ComparedBuilds { previous, caches })
     }
@@ -306,10 +306,10 @@ impl TrialQueue for ComparisonQueue<'_> {
             }
             Err(reason) => {
                 *failures += 1;
-                say(format_args!("{name} proves nothing: {reason}"));
+                say(format_args!("{name} is inconclusive: {reason}"));
                 if *failures == FAILURES {
                     samples.failure = Some(format!(
-                        "{name} proved nothing {FAILURES} times in a row: {reason}"
+                        "{name} was inconclusive {FAILURES} times in a row: {reason}"
                     ));
                 }
             }

@@ -14,7 +14,7 @@ pub struct BuildSample {
 }
 
 impl BuildSample {
-    /// Returns `None` for a trial that proves nothing.
+    /// Returns `None` for a trial that is neither valid nor violated.
     pub fn of(trial: &TrialRecord) -> Option<BuildSample> {
         trial.is_decided().then(|| BuildSample {
             run: trial.id.clone(),
@@ -54,6 +54,6 @@ pub struct PlanSamples {
     pub previous: Vec<BuildSample>,
     /// Whether both builds have the same digest, so that `previous` is not needed.
     pub is_same_build: bool,
-    /// Why the plan was given up, if its trials kept proving nothing.
+    /// The reason why the plan was abandoned, if its trials were repeatedly inconclusive.
     pub failure: Option<String>,
 }

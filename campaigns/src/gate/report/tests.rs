@@ -1,4 +1,4 @@
-//! Tests of the gate's verdict, on results that are written out.
+//! Tests of the gate's verdict, using synthetic results.
 
 use super::*;
 use crate::campaign::file::CampaignFile;
@@ -36,7 +36,7 @@ fn report(done: &[GateResult], rules: &GateRules, baseline: &Baseline) -> GateRe
 }
 
 #[test]
-fn a_build_passes_if_nothing_stands_against_it() {
+fn passes_only_without_problems() {
     let rules = GateRules::default();
     let fine = [
         result("a", Verdict::Valid, &[], 10.0),
@@ -89,7 +89,7 @@ fn a_build_passes_if_nothing_stands_against_it() {
 }
 
 #[test]
-fn a_new_finding_beside_an_accepted_one_keeps_a_build_back() {
+fn new_finding_blocks_despite_an_accepted_one() {
     let known = KnownFindings {
         format: 1,
         findings: vec![KnownFinding {
@@ -119,7 +119,7 @@ fn a_new_finding_beside_an_accepted_one_keeps_a_build_back() {
 }
 
 #[test]
-fn a_gate_that_proves_nothing_does_not_pass() {
+fn inconclusive_gate_does_not_pass() {
     let allowing = GateRules {
         inconclusive: vec!["a".into(), RANDOM.into()],
         ..GateRules::default()
@@ -137,13 +137,13 @@ fn a_gate_that_proves_nothing_does_not_pass() {
     let mut failed = unproven;
     failed.trial.verdict = None;
     assert_eq!(verdict(&[fine.clone(), failed]), Verdict::Inconclusive);
-    // A violation that no finding tells of is no pass either.
+    // A violation that no finding explains does not pass either.
     let silent = result("c", Verdict::Violated, &[], 10.0);
     assert_eq!(verdict(&[fine, silent]), Verdict::Violated);
 }
 
 #[test]
-fn a_trial_that_an_accepted_finding_cut_short_proves_nothing() {
+fn trial_ended_early_by_an_accepted_finding_is_inconclusive() {
     let entry = KnownFinding {
         id: signature("halt").id(),
         ..KnownFinding::default()
@@ -204,7 +204,7 @@ fn a_violation_that_was_never_compared_is_undecided() {
 }
 
 #[test]
-fn what_the_file_names_has_to_be_tried() {
+fn uncovered_value_makes_the_gate_inconclusive() {
     let text = "format = 1\n[combine]\nfaults = [\"slow-cpu\"]\n";
     let untried = Untried::drawn(&CampaignFile::parse(text).unwrap());
     let done = [result(RANDOM, Verdict::Valid, &[], 10.0)];
