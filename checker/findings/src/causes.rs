@@ -91,7 +91,7 @@ mod tests {
         }
     }
 
-    fn told(causes: &[RootCause]) -> Vec<String> {
+    fn describe(causes: &[RootCause]) -> Vec<String> {
         let cause = |one: &RootCause| {
             let consequences = one.consequences.iter();
             let consequences: Vec<_> = consequences
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_node_without_keys_does_comes_of_that() {
+    fn exit_is_a_consequence_of_missing_keys() {
         let halted = Finding {
             said: Some("open n4.keys/sidecar.json: no such file".to_owned()),
             ..finding("exit", Some("n4"), 33, 0)
@@ -128,7 +128,7 @@ mod tests {
             ),
         ]);
         assert_eq!(
-            told(&causes),
+            describe(&causes),
             [
                 "key-missing-here 2976 [n4]: exit 1",
                 // Plaintext is never listed as a consequence.
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_that_halts_the_nodes_comes_before_what_clients_met_with() {
+    fn halting_call_is_the_cause_of_unavailability() {
         let causes = root_causes(&[
             broken("AVAIL", vec![finding("unavailable", None, 12, 0)]),
             broken(
@@ -151,17 +151,17 @@ mod tests {
                 }],
             ),
         ]);
-        assert_eq!(told(&causes), ["unexpected-outcome 1 []: unavailable 1"]);
+        assert_eq!(describe(&causes), ["unexpected-outcome 1 []: unavailable 1"]);
     }
 
     #[test]
-    fn a_duplicate_write_comes_before_the_reads_that_saw_it() {
+    fn duplicate_write_is_the_cause_of_reads_that_saw_it() {
         let findings = ["duplicate-write", "stale-read"].map(|anomaly| Finding {
             about: Some(Anomaly::DuplicateWrite.into()),
             ..finding(anomaly, None, 0, 0)
         });
         let causes = root_causes(&[broken("LIN", findings.to_vec())]);
-        assert_eq!(told(&causes), ["duplicate-write 1 []: stale-read 1"]);
+        assert_eq!(describe(&causes), ["duplicate-write 1 []: stale-read 1"]);
     }
 
     #[test]
@@ -185,7 +185,7 @@ mod tests {
             ),
         ]);
         assert_eq!(
-            told(&causes),
+            describe(&causes),
             [
                 "lost-write 1 []: stale-read 2",
                 "replica-behind 2 [n2 n3]: "

@@ -21,9 +21,9 @@ pub struct FindingContext {
     pub(crate) leaders: Vec<Leadership>,
     /// The positions of the nodes that ran without a sidecar while the cluster had keys.
     pub(crate) without_keys: Vec<u16>,
-    /// Sorted by their start.
+    /// The faults, sorted by start time.
     pub(crate) faults: Vec<ActiveFault>,
-    /// By the name of their object history, and the index of their invocation.
+    /// The operations, keyed by the name of their object history and the index of their invocation.
     operations: BTreeMap<(Option<String>, u64), RecordedOperation>,
 }
 

@@ -1,5 +1,5 @@
-//! The defects that a run's findings show. Each is named by its cause, as near as the evidence leads, so that one bug
-//! has one name in every run; what follows from it is listed below it.
+//! Derives defects from the findings of a run. Each defect is named after its cause, as far as the evidence
+//! identifies it, so that a bug has the same name in every run. Its consequences are listed under it.
 
 mod broken_nodes;
 mod clients;
@@ -24,28 +24,29 @@ use crate::violation::Circumstances;
 use clients::Symptom;
 use follows::Link;
 
-/// Where a defect shows itself. A defect follows at most from one of the same kind or of an earlier one.
+/// The layer in which a defect appears. A defect can only be a consequence of a defect of the same or an earlier
+/// kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
-    /// An operator's step had an outcome that it must not have.
+    /// An operator step had an outcome that is not allowed.
     Step,
-    /// A node lacks its keys.
+    /// A node is missing its keys.
     Keys,
-    /// A process ended by itself, or did not serve after its start.
+    /// A process exited unexpectedly, or did not serve after it was started.
     Process,
-    /// The files of nodes.
+    /// The files of a node violate an invariant.
     Disk,
-    /// Acknowledged writes are gone after a loss of power.
+    /// Acknowledged writes are missing after a power loss.
     PowerLoss,
     /// Replicas differ.
     Replicas,
-    /// Clients got wrong answers.
+    /// Clients received incorrect responses.
     Answers(Symptom),
-    /// Clients of one kind of object got wrong answers.
+    /// Clients of one kind of object received incorrect responses.
     Objects(Symptom),
-    /// Transactions over several Raft groups went wrong between them.
+    /// Transactions that span several Raft groups are inconsistent across the groups.
     Groups,
-    /// Clients got no answers, or late ones.
+    /// Clients received no responses, or late responses.
     Service,
 }
 
@@ -54,7 +55,8 @@ enum Kind {
 pub(crate) struct Defect<'a> {
     kind: Kind,
     name: String,
-    /// Its name in the release before crashes were identified by their whole error, and broken nodes were merged.
+    /// The name in the earlier release, which did not identify crashes by their full error or merge the findings of
+    /// broken nodes.
     released_name: String,
     /// Whether it has the name of another defect, of which it shows only an effect.
     is_symptom: bool,
@@ -110,7 +112,8 @@ impl<'a> Defect<'a> {
         Severity::of(self.invariant, &self.finding.anomaly)
     }
 
-    /// Whether it is a wrong response. The node that a client happened to ask does not explain those.
+    /// Whether the defect is an incorrect response. The state of the node that a client happened to contact does not
+    /// explain those.
     fn is_of_clients(&self) -> bool {
         matches!(
             self.kind,
@@ -144,7 +147,7 @@ impl<'a> Defect<'a> {
     }
 }
 
-/// Findings with one name. The first one stands for them.
+/// The findings that have the same name. The first one represents the group.
 #[derive(Clone)]
 pub(crate) struct Group<'a> {
     pub first: Defect<'a>,
@@ -198,13 +201,13 @@ impl Group<'_> {
     }
 }
 
-/// A defect that no other one explains, with those that follow from it.
+/// A defect that no other defect explains, and its consequences.
 pub(crate) struct Cause<'a> {
     pub root: Group<'a>,
     pub consequences: Vec<Group<'a>>,
 }
 
-/// The defects of a run, first cause first.
+/// Returns the defects of a run, starting with the first cause.
 pub fn defects(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<Sighting> {
     let sighting = |cause: &Cause<'_>| Sighting {
         behind: cause
@@ -250,7 +253,7 @@ pub(crate) fn causes<'a>(
             }),
         }
     }
-    // Of two groups that may each follow from the other, the first one is the cause.
+    // If two groups could each be a consequence of the other, the earlier group is the cause.
     let cause_of = |at: usize| {
         let follows = |one: usize, cause: usize| groups[one].follows_from(&groups[cause]);
         let mut others = (0..groups.len()).filter(|other| *other != at);
@@ -262,7 +265,7 @@ pub(crate) fn causes<'a>(
         let mut path = vec![at];
         while let Some(cause) = cause_of[path[path.len() - 1]] {
             if path.contains(&cause) {
-                // Of several that follow from each other in a circle too.
+                // In a longer cycle, the earliest group is also the cause.
                 path.push(path.iter().copied().min().unwrap_or(at));
                 break;
             }

@@ -1,12 +1,12 @@
-//! The names that findings had before they were named by their cause. Files of accepted findings, kept plans and
-//! ledgers have them.
+//! The signatures that findings had before they were named by their cause. They still occur in files of accepted
+//! findings, pinned plans and ledgers.
 
 use keyquake_invariants::{Anomaly, Invariant};
 
 use crate::lasting_words::lasting_words;
 use crate::signature::Signature;
 
-/// Symptoms that clients see, by a part of the anomaly's name.
+/// Maps a substring of an anomaly's name to the symptom that clients observe.
 const SYMPTOMS: [(&str, &str); 8] = [
     ("lost", "lost"),
     ("duplicate", "twice"),
@@ -17,7 +17,7 @@ const SYMPTOMS: [(&str, &str); 8] = [
     ("corrupt", "corrupt"),
     ("", "out of order"),
 ];
-/// Anomalies with a signature that has the last line of the store's log.
+/// The anomalies whose signature includes the last line of the store's log.
 const WITH_LAST_WORDS: [Anomaly; 5] = [
     Anomaly::Exit,
     Anomaly::FailedRestart,
@@ -26,7 +26,7 @@ const WITH_LAST_WORDS: [Anomaly; 5] = [
     Anomaly::Unavailable,
 ];
 
-/// The name that versions before this one gave to a finding.
+/// Returns the signature that earlier versions gave to a finding.
 pub fn former_name(
     invariant: &str,
     anomaly: &str,

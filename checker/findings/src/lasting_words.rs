@@ -1,14 +1,14 @@
-//! The words of a log line that are the same in every run.
+//! Reduces a log line to its template, which is the same in every run.
 
-/// The number of words that count; the rest is mostly detail.
+/// The number of words to keep. The rest of a line is mostly detail.
 const WORDS: usize = 10;
 
-/// The first words of a text, without numbers, ids, times, addresses and paths.
+/// Returns the first words of a text, without numbers, IDs, times, addresses and paths.
 pub fn lasting_words(text: &str) -> String {
     constant_words(text, WORDS)
 }
 
-/// Like [`lasting_words`], with another limit.
+/// Like [`lasting_words`], but keeps up to `limit` words.
 pub(crate) fn constant_words(text: &str, limit: usize) -> String {
     let is_lasting = |word: &&str| {
         let letters = word.chars().filter(|letter| letter.is_alphabetic()).count();

@@ -1,29 +1,30 @@
-//! The role of the node that gave a wrong answer.
+//! Determines the Raft role of the node that returned an incorrect response.
 
 use keyquake_judge::{Finding, REPLICA_LAG};
 use keyquake_record::{FindingFacts, ReaderRole, RecordedOperation};
 
 use crate::context::FindingContext;
 
-/// The suite may hear of a new leader this much later.
+/// keyquake may observe a new leader this long after its election.
 const HEARD_LATE_NS: u64 = 1_000_000_000;
-/// Nodes may need this long to find each other again after a fault.
+/// Nodes may need this long to reconnect after a fault.
 const REJOINS_WITHIN_NS: u64 = 2_000_000_000;
 
-/// The role of a node when it gave a wrong answer.
+/// The role of a node when it returned an incorrect response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// A fault may have kept it from the others.
+    /// A fault may have isolated the node from the others.
     CutOff,
     Follower,
     Leader,
 }
 
-/// The role of the node that answered last. `None` if the leader is not known.
+/// Returns the role of the node that responded last, or `None` if the leader is unknown.
 pub fn role(finding: &Finding, context: Option<&FindingContext>) -> Option<Role> {
     if let Some(FindingFacts::StaleRead { role, during_fault }) = finding.circumstances() {
         return Some(match role {
-            // A node that is cut off falls further behind all the time.
+            // A replica lag indicates a connected follower, because an isolated node would keep falling further
+            // behind.
             ReaderRole::Follower if finding.mechanism.as_deref() == Some(REPLICA_LAG) => {
                 Role::Follower
             }
@@ -40,14 +41,14 @@ pub fn role(finding: &Finding, context: Option<&FindingContext>) -> Option<Role>
     };
     match last(false) {
         Some(read) => role_at(context, read),
-        // Changes are answered from the log, whichever node was asked.
+        // Writes go through the log, regardless of which node received the request.
         None => last(true)
             .and(context.leaders.first())
             .map(|_| Role::Leader),
     }
 }
 
-/// The role of a node when it answered, by the recorded leaders.
+/// Returns the role of a node at the time of its response, according to the recorded leaders.
 fn role_at(context: &FindingContext, read: &RecordedOperation) -> Option<Role> {
     let leader_at = |time_ns: u64| {
         let known = context.leaders.iter();
@@ -74,7 +75,7 @@ mod tests {
     use crate::context::ActiveFault;
 
     #[test]
-    fn a_node_may_be_cut_off_while_a_fault_is_active() {
+    fn node_counts_as_isolated_during_a_fault() {
         let second = 1_000_000_000;
         let mut context = FindingContext::default();
         context.leaders = [(0, 0), (5 * second, 1)]
@@ -101,7 +102,7 @@ mod tests {
         assert_eq!((role(0, 1), role(1, 1)), (Role::Leader, Role::Follower));
         assert_eq!((role(0, 6), role(1, 6)), (Role::CutOff, Role::CutOff));
         assert_eq!((role(0, 12), role(2, 12)), (Role::Follower, Role::Follower));
-        // It was replaced before the suite heard of the new leader.
+        // The leader was replaced before keyquake observed the new leader.
         assert_eq!(role(0, 4), Role::CutOff);
     }
 }

@@ -66,7 +66,7 @@ impl Severity {
                 | I::GroupOrder
                 | I::Conv,
             ) => Severity::Consistency,
-            // These rules report findings of clients again.
+            // These invariants report client findings a second time.
             Some(I::RolBarrier | I::RolHalt) if anomaly != Anomaly::UnexpectedOutcome => {
                 Severity::Consistency
             }

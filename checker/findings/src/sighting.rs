@@ -1,4 +1,4 @@
-//! A defect that a trial shows.
+//! The occurrence of a defect in one trial.
 
 use keyquake_invariants::{Anomaly, meaning};
 use keyquake_judge::Finding;
@@ -9,10 +9,10 @@ use crate::signature::Signature;
 use crate::text::shortened;
 use crate::violation::{Circumstances, Violation};
 
-/// Characters kept of an explanation.
+/// The maximum length of a stored explanation, in characters.
 const EXPLANATION: usize = 600;
 
-/// Anomalies that a busy machine can cause without a defect of the store.
+/// The anomalies that host load can cause without a bug in the store.
 const ABOUT_TIME: [Anomaly; 6] = [
     Anomaly::Unavailable,
     Anomaly::MajorityUnserved,
@@ -22,19 +22,20 @@ const ABOUT_TIME: [Anomaly; 6] = [
     Anomaly::MemberUnserved,
 ];
 
-/// Whether a busy machine can cause this anomaly.
+/// Returns whether host load can cause this anomaly.
 pub fn is_about_time(anomaly: &str) -> bool {
     Anomaly::is_among(anomaly, &ABOUT_TIME)
 }
 
-/// A defect in a trial, with the finding that is nearest to its cause.
+/// An occurrence of a defect in a trial, described by the finding that is closest to its cause.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Sighting {
     pub signature: Signature,
-    /// The names that earlier versions gave to its findings; `None` in their records.
+    /// The signatures that earlier versions gave to its findings. `None` in records that those versions wrote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former: Option<Vec<Signature>>,
-    /// The names that the last release gave to its findings, if any has changed. The first is that of its cause.
+    /// The signatures that the last release gave to its findings, if any has changed. The first is the signature of
+    /// its cause.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub renamed: Vec<Signature>,
     /// Empty in records of earlier versions; read it with [`Sighting::title`].
@@ -43,7 +44,7 @@ pub struct Sighting {
     /// `None` in records of earlier versions; read it with [`Sighting::severity`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub severity: Option<Severity>,
-    /// The allowed outcomes, if it is about an operator step.
+    /// The allowed outcomes, if the defect concerns an operator step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<String>,
     /// Empty in records of earlier versions.
@@ -52,19 +53,20 @@ pub struct Sighting {
     pub invariant: String,
     pub anomaly: String,
     pub explanation: String,
-    /// Counted from the beginning of the workloads.
+    /// The time since the start of the workloads.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_ns: Option<u64>,
-    /// The line of the store's log that explains it.
+    /// The line in the store's log that explains the defect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub said: Option<String>,
-    /// Defects that follow from it. They count as findings where it is accepted, and they are not.
+    /// The consequences of this defect. If the defect is accepted and a consequence is not, the consequence counts as
+    /// a separate finding.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub behind: Vec<Sighting>,
 }
 
 impl Sighting {
-    /// A sighting without a name.
+    /// Creates an occurrence that has no signature yet.
     pub(crate) fn of(invariant: &str, finding: &Finding) -> Sighting {
         Sighting {
             invariant: invariant.to_owned(),
@@ -115,7 +117,7 @@ impl Sighting {
         is_about_time(&self.anomaly)
     }
 
-    /// Whether it has this id, or had it in an earlier version.
+    /// Returns whether the defect has this ID, or had it in an earlier version.
     pub fn has_id(&self, id: &str) -> bool {
         self.names().any(|name| name.id().eq_ignore_ascii_case(id))
     }
@@ -127,7 +129,7 @@ impl Sighting {
     }
 }
 
-/// Whether one of these sightings has the signature.
+/// Returns whether any of these occurrences has the signature.
 pub fn has(sightings: &[Sighting], signature: &Signature) -> bool {
     sightings.iter().any(|one| one.signature == *signature)
 }

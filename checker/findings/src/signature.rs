@@ -1,4 +1,4 @@
-//! The name of a bug, which is the same for every run, node and machine.
+//! The signature of a bug, which is the same for every run, node and host.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::stable_hash::stable_hash;
 
-/// The letters of an id, without those that look alike.
+/// The alphabet of IDs, which omits characters that are easily confused.
 const LETTERS: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 
 /// The key of a bug, from which its ID is derived: `clients: old answers of followers`.
@@ -19,7 +19,7 @@ impl Signature {
         Signature(words.into())
     }
 
-    /// The short id, which is the same on every machine: `F-3k9q`.
+    /// Returns the short ID, such as `F-3k9q`, which is the same on every host.
     pub fn id(&self) -> String {
         let mut hash = stable_hash(self.0.as_bytes());
         let letters = (0..4).map(|_| {
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_stays_for_ever() {
+    fn id_is_stable() {
         assert_eq!(Signature::new("clients: lost").id(), "F-p5ge");
     }
 }

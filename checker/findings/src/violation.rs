@@ -1,4 +1,4 @@
-//! What happened in a finding, as facts that can be compared between runs and builds.
+//! Describes a finding with facts that can be compared between runs and builds.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Names of what clients saw.
+//! Builds the signatures of defects that clients observed.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Finding;
@@ -7,12 +7,13 @@ use super::{Defect, Kind};
 use crate::context::FindingContext;
 use crate::roles::{Role, role};
 
-/// Invariants that name findings of these again, where a rule of the rollout forbids them.
+/// Rollout invariants that report a client finding a second time if a rollout rule forbids it, each with its
+/// signature suffix.
 const RULES: [(Invariant, &str); 2] = [
     (Invariant::RolBarrier, "at the raft cutover"),
     (Invariant::RolHalt, "by a halted node"),
 ];
-/// Invariants of transactions over several Raft groups, with the name of what breaks each.
+/// The invariants of transactions across Raft groups, each with the signature of a violation.
 const OF_GROUPS: [(Invariant, &str); 2] = [
     (
         Invariant::GroupAtomic,
@@ -23,7 +24,7 @@ const OF_GROUPS: [(Invariant, &str); 2] = [
         "clients: transactions over Raft groups have no common order",
     ),
 ];
-/// Symptoms by a part of the anomaly's name.
+/// Maps a substring of an anomaly's name to its symptom.
 const SYMPTOMS: [(&str, Symptom); 7] = [
     ("lost", Symptom::Lost),
     ("duplicate", Symptom::Twice),
@@ -33,17 +34,17 @@ const SYMPTOMS: [(&str, Symptom); 7] = [
     (Anomaly::ThinAir.as_str(), Symptom::Corrupt),
     ("corrupt", Symptom::Corrupt),
 ];
-/// Faults that lose what was not synced.
+/// The faults that lose unsynced data.
 const POWER: [&str; 2] = ["power-loss", "disk-error"];
 
-/// Kinds of wrong answers. Each may follow from those before it.
+/// The kinds of incorrect responses. Each kind can be a consequence of the kinds before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Symptom {
     Corrupt,
     Refused,
     Twice,
     Lost,
-    /// An answer that no order of the operations explains: an old value, for example.
+    /// A response that no order of the operations explains, such as a stale value.
     Order,
 }
 
@@ -78,7 +79,8 @@ pub fn name(
         let is_service = finding.anomaly == Anomaly::Unavailable;
         let what = match symptom {
             _ if is_service => "no service",
-            // All writes under way meet the barrier: one that an answer lacks was lost there.
+            // All in-flight writes pass through the barrier, so a write that is missing from a response was lost
+            // there.
             Symptom::Order if invariant == Invariant::RolBarrier => Symptom::Lost.words(),
             _ => symptom.words(),
         };
@@ -97,7 +99,7 @@ pub fn name(
     if invariant == Invariant::Obj {
         let workload = finding.about.as_deref().unwrap_or("objects");
         let name = match workload {
-            // A lost increment makes all later answers wrong.
+            // A lost increment makes all later responses incorrect.
             "counter" => "clients: counter: wrong counts".to_owned(),
             _ => format!("clients: {workload}: {}", symptom.words()),
         };
@@ -140,14 +142,14 @@ fn old_answers(role: Option<Role>) -> String {
     format!("clients: old answers{by}")
 }
 
-/// Returns the role that a signature of stale responses stands for.
+/// Returns the role that a signature of stale responses refers to.
 pub fn role_in(name: &str) -> Option<Role> {
     [Role::CutOff, Role::Follower, Role::Leader]
         .into_iter()
         .find(|role| old_answers(Some(*role)) == name)
 }
 
-/// The part of the service that ended.
+/// Returns the signature of an outage, which names the operations that failed and where.
 fn unavailable(finding: &Finding, context: Option<&FindingContext>) -> String {
     let operations = context.map(|context| context.operations(finding));
     let all = operations
@@ -165,8 +167,8 @@ fn unavailable(finding: &Finding, context: Option<&FindingContext>) -> String {
     format!("clients: no {what} succeed {place}")
 }
 
-/// Gives the old answers of a run one name. A follower that answers by itself does so where it is cut off too, and has
-/// a copy of the leader's state.
+/// Gives all stale responses of a run the same name. A follower that responds from its local state also does so while
+/// it is isolated, and its state is a copy of the leader's.
 pub fn unify(defects: &mut [Defect<'_>]) {
     let order = [
         None,

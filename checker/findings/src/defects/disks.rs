@@ -1,4 +1,4 @@
-//! Names of what the audit of the disks found.
+//! Builds the signatures of defects that the disk audit found.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Finding;
@@ -14,7 +14,7 @@ pub const WITHOUT_KEYS: [Anomaly; 4] = [
 ];
 pub const PLAINTEXT_ENTRIES: &str = "disks: clear-above-cutover";
 const REPLICAS_DIFFER: &str = "replicas differ";
-/// Anomalies that show the same defect, with its name.
+/// Anomalies that show the same defect, each with the defect's name.
 const SAME: [(Anomaly, &str); 8] = [
     (Anomaly::CanaryInTheClear, "values in the clear"),
     (Anomaly::ClearValue, "values in the clear"),
@@ -30,7 +30,7 @@ pub fn name(invariant: &str, finding: &Finding) -> (Kind, String) {
     let anomaly = finding.anomaly.as_str();
     let kind = match (Invariant::parse(invariant), Anomaly::parse(anomaly)) {
         _ if finding.is_any(&WITHOUT_KEYS) => Kind::Keys,
-        // Its keys are older ones.
+        // The node has reverted to older keys.
         (_, Some(Anomaly::EpochGoesBack)) => Kind::Keys,
         (Some(Invariant::Avail), _) | (_, Some(Anomaly::ReplicaBehind)) => Kind::Service,
         (Some(Invariant::Conv), _) => Kind::Replicas,
@@ -45,7 +45,7 @@ pub fn name(invariant: &str, finding: &Finding) -> (Kind, String) {
         Invariant::is_among(invariant, &[Invariant::EncPlain, Invariant::EncKeysSecret]);
     let file = finding.location.file.as_deref().filter(|_| is_about_file);
     let name = match file.map(purpose) {
-        // A value in the Raft log belongs to an entry that is in the clear.
+        // A plaintext value in the Raft log belongs to an unencrypted entry.
         Some("log") if anomaly == Anomaly::CanaryInTheClear => PLAINTEXT_ENTRIES.to_owned(),
         Some(file) => format!("disks: {what}: {file}"),
         None => format!("disks: {what}"),
@@ -88,7 +88,8 @@ pub fn kind_of_file(path: &str) -> &'static str {
     kind.map_or("other file", |(_, kind)| kind)
 }
 
-/// The purpose of a file, more exactly than the names of earlier versions have it.
+/// Returns the purpose of a file. This is more specific than [`kind_of_file`], which the signatures of earlier
+/// versions use.
 pub fn purpose(path: &str) -> &'static str {
     let lower = path.to_lowercase();
     match kind_of_file(path) {

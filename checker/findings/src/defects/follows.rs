@@ -26,7 +26,7 @@ pub enum Link {
     Step(u32),
 }
 
-/// Anomalies on disks that follow from another one.
+/// Disk anomalies, each with the anomalies that it can cause.
 const DISKS: [(Anomaly, &[Anomaly]); 12] = [
     (
         Anomaly::Phase1Off,
@@ -87,7 +87,7 @@ const DISKS: [(Anomaly, &[Anomaly]); 12] = [
     (Anomaly::BindingIncomplete, &[Anomaly::Undiagnosed]),
     (Anomaly::SealedUnderAnotherKey, &[Anomaly::Undiagnosed]),
 ];
-/// What a node does to its sidecar after the last start, whatever the sidecar said before.
+/// Anomalies in which a node changes its sidecar after its last start, regardless of the sidecar's earlier content.
 const LATER: [Anomaly; 2] = [Anomaly::Phase1Off, Anomaly::CutoverOff];
 const DIFFERENCES: [Anomaly; 3] = [
     Anomaly::SidecarsDiffer,
@@ -100,7 +100,7 @@ const PLAINTEXT_COPY: (&str, &str) = (
 );
 /// Stale reads of one node that are at most this far apart have the same cause.
 const SAME_STALENESS_NS: u64 = 1_000_000_000;
-/// Service may end this long before the event that ends it is recorded.
+/// An outage may start this long before the event that causes it is recorded.
 const RECORDED_LATE_NS: u64 = 2_000_000_000;
 
 pub fn links(finding: &Finding, context: Option<&FindingContext>) -> BTreeSet<Link> {
@@ -153,7 +153,7 @@ pub fn reader(finding: &Finding, context: &FindingContext) -> Option<(u16, u64)>
     Some((last.node?, last.last_ns()))
 }
 
-/// Returns the index in the line with which a store halts: `entry_index=17`.
+/// Returns the log index in the message with which a store halts, such as `entry_index=17`.
 fn halted_at(line: &str) -> Option<u64> {
     let (_, rest) = line.split_once("entry_index")?;
     let mut numbers = rest.split(|character: char| !character.is_ascii_digit());

@@ -1,4 +1,4 @@
-//! Names of outcomes of an operator's steps, and of processes that end.
+//! Builds the signatures of unexpected step outcomes and process exits.
 
 use keyquake_invariants::Anomaly;
 use keyquake_judge::Finding;
@@ -9,13 +9,13 @@ use super::{Defect, Kind};
 use crate::context::FindingContext;
 use crate::lasting_words::{constant_words, lasting_words};
 
-/// Anomalies of processes that ended or did not come back.
+/// The anomalies of processes that exited or failed to restart.
 const ENDED: [Anomaly; 3] = [Anomaly::Exit, Anomaly::FailedRestart, Anomaly::MemberDown];
 /// The number of words of an error that identify it. The first ten are often a prefix that all halts share.
 const ERROR_WORDS: usize = 40;
 /// The exit of a process and the failure of its restart are recorded at most this far apart.
 const SAME_FAILURE_NS: u64 = 2_000_000_000;
-/// Levels of a log.
+/// The log levels that are stripped from a log line.
 const LEVELS: [&str; 4] = ["ERROR", "WARN", "INFO", "FATAL"];
 
 /// Returns the released name of a finding. [`rename`] derives the current one.
@@ -54,7 +54,7 @@ pub fn name(
         )
     };
     Some(match expected {
-        // A refusal has one reason, and there are many ways to miss it.
+        // Use the expected rejection as the name, because a missed rejection can have many different outcomes.
         Some(Outcome::Refused(error)) => missed("refused", error),
         Some(Outcome::Halts(error)) => missed("halted", error),
         _ if subject.kind == SubjectKind::Start && observed != Outcome::Serves => {
@@ -144,7 +144,7 @@ fn error_key(line: &str) -> String {
     )
 }
 
-/// The subject of a step without the names of nodes and numbers: `start of n3` is `start`.
+/// Returns the subject of a step without node names and numbers. For example, `start of n3` becomes `start`.
 pub fn without_nodes(subject: &str) -> String {
     let mut words: Vec<&str> = Vec::new();
     for word in subject.split_whitespace() {
@@ -159,8 +159,8 @@ pub fn without_nodes(subject: &str) -> String {
     words.join(" ")
 }
 
-/// The reason in a line of a log: the name of an error if it has one, else its first words without numbers, times,
-/// addresses and paths.
+/// Returns the reason in a log line. This is the name of an error if there is one, and otherwise the first words
+/// without numbers, times, addresses and paths.
 fn reason(said: &str) -> String {
     error_name(said).map_or_else(|| lasting_words(&without_logger(said)), str::to_owned)
 }
@@ -180,7 +180,7 @@ fn without_logger(line: &str) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// Whether a logger puts this word before its message: a time, a level, or the module.
+/// Returns whether a word is part of a logger's prefix: a time, a level or a module.
 pub fn is_of_logger(word: &str) -> bool {
     let is_level = LEVELS.iter().any(|level| word.eq_ignore_ascii_case(level));
     let is_field = ["time=", "level="]

@@ -1,4 +1,4 @@
-//! Tests of the names, on findings that are written out.
+//! Tests of signatures, using synthetic findings.
 
 use elle_rs::history::{Event, FaultEvent, FaultStep};
 use keyquake_judge::{Location, Stats, Verdict};
@@ -7,7 +7,7 @@ use keyquake_record::{Facts, Timeline};
 use super::*;
 use crate::violation::Circumstance;
 
-/// A finding on a node; `time` in seconds.
+/// Returns a finding on a node. `time` is in seconds.
 fn finding(anomaly: &str, node: Option<&str>, time: Option<u64>) -> Finding {
     Finding {
         anomaly: anomaly.to_owned(),
@@ -20,7 +20,7 @@ fn finding(anomaly: &str, node: Option<&str>, time: Option<u64>) -> Finding {
     }
 }
 
-/// Each defect of a run with the names of what follows from it.
+/// Returns the signature of each defect of a run, with the signatures of its consequences.
 fn names(found: &[(&str, Finding)]) -> Vec<(String, Vec<String>)> {
     let name = |one: &Sighting| one.signature.to_string();
     let all = sightings(found).into_iter();
@@ -53,7 +53,7 @@ fn alone(name: &str) -> (String, Vec<String>) {
 }
 
 #[test]
-fn a_crash_has_one_name_however_it_is_noticed() {
+fn crash_has_one_signature_however_it_is_detected() {
     let at = |said: &str, anomaly| Finding {
         said: Some(said.to_owned()),
         ..finding(anomaly, Some("n2"), Some(7))
@@ -74,7 +74,7 @@ fn a_crash_has_one_name_however_it_is_noticed() {
 }
 
 #[test]
-fn a_wrong_response_follows_only_from_one_on_the_same_key() {
+fn incorrect_response_is_a_consequence_only_on_the_same_key() {
     let on_key = |anomaly, key| Finding {
         key: Some(key),
         ..finding(anomaly, None, None)
@@ -104,7 +104,7 @@ fn step(about: &str, node: Option<&str>, time: u64) -> Finding {
 }
 
 #[test]
-fn a_call_explains_nothing_that_merely_comes_later() {
+fn later_finding_is_not_a_consequence_of_a_call() {
     let found = names(&[
         (
             "ROL-REFUSE",
@@ -204,7 +204,7 @@ fn diverging_replicas_have_one_name_and_keep_their_released_ids() {
 }
 
 #[test]
-fn all_that_follows_on_a_node_that_joined_without_keys_is_one_finding_except_plaintext() {
+fn merges_findings_of_a_keyless_joining_node_except_plaintext() {
     let mut context = FindingContext::default();
     let member = Event::Fault(FaultEvent {
         index: 0,
@@ -245,7 +245,7 @@ fn all_that_follows_on_a_node_that_joined_without_keys_is_one_finding_except_pla
 }
 
 #[test]
-fn a_consequence_on_the_disks_is_listed_below_its_cause() {
+fn disk_consequence_is_listed_under_its_cause() {
     let found = names(&[
         ("ENC-AGREE", finding("sidecars-differ", Some("n1"), None)),
         ("ENC-PLAIN", finding("clear-value", Some("n2"), None)),
@@ -262,7 +262,7 @@ fn a_consequence_on_the_disks_is_listed_below_its_cause() {
 }
 
 #[test]
-fn lost_writes_are_no_consequence_of_duplicate_writes() {
+fn lost_writes_are_not_a_consequence_of_duplicate_writes() {
     let found = sightings(&[
         ("LIN", finding("duplicate-write", None, None)),
         ("DUR", finding("lost-write", None, None)),

@@ -55,7 +55,7 @@ pub fn title(defect: &Defect<'_>, context: Option<&FindingContext>) -> String {
         return format!("{subject} {}{expected}", verb(&observed).0);
     }
     match defect.kind {
-        Kind::PowerLoss => "Acknowledged writes are lost at a power loss".to_owned(),
+        Kind::PowerLoss => "Acknowledged writes are lost after a power loss".to_owned(),
         Kind::Answers(Symptom::Order) => of_order(defect),
         Kind::Answers(symptom) => of_symptom(symptom).to_owned(),
         Kind::Objects(_) if finding.anomaly == Anomaly::DeletedValue => {
@@ -207,7 +207,7 @@ fn of_order(defect: &Defect<'_>) -> String {
         None => "",
         Some(Role::Leader) => " from the leader",
         Some(Role::Follower) => " from a follower",
-        Some(Role::CutOff) => " from a node that a fault isolates",
+        Some(Role::CutOff) => " from an isolated node",
     };
     if *anomaly == Anomaly::StaleRead {
         format!("Stale read{source}")
@@ -239,7 +239,7 @@ fn of_anomaly(defect: &Defect<'_>) -> String {
         Some(A::KeysReplaced) => "A second bootstrap replaces the keys",
         Some(A::KeyGone | A::DroppedKeyInUse) => "A key is dropped from a sidecar",
         Some(A::SidecarGone | A::SidecarNotWhole) => "A sidecar is missing or incomplete",
-        Some(A::LostWithThePower) => "An acknowledged key change is lost at a power loss",
+        Some(A::LostWithThePower) => "An acknowledged key change is lost after a power loss",
         Some(A::AcknowledgedBeforeWritten) => {
             "A key change is acknowledged before it is in a sidecar"
         }
@@ -248,7 +248,7 @@ fn of_anomaly(defect: &Defect<'_>) -> String {
         Some(A::ProposedTwice) => "A write is in the Raft log twice",
         Some(A::RowDiffers | A::RowMissing) => "Replicas diverge",
         Some(A::ReplicaBehind) => "A replica does not catch up",
-        Some(A::MemberUnserved) => "A running node serves no client",
+        Some(A::MemberUnserved) => "A running node does not serve clients",
         Some(A::MajorityUnserved) => "A healthy majority stops serving during a fault",
         Some(A::LeadersApart) => {
             "Requests are rejected while the Raft groups have different leaders"
