@@ -1,4 +1,4 @@
-// An adapter for etcd: reads operations as JSON lines, and answers. Standard library only.
+// An etcd adapter that reads operations and writes responses as JSON lines. It uses only the standard library.
 package main
 
 import (
@@ -15,20 +15,20 @@ import (
 
 type object = map[string]any
 
-// The names in JSON are these in small letters, which the decoder takes for the same.
+// operation is a request from keyquake. The JSON keys are lowercase, and the decoder matches them case-insensitively.
 type operation struct {
 	ID, Client           int
 	At                   map[string]string
 	Do, Key, From, Value string
 }
 
-// What etcd answers to a transaction and a read. Go writes bytes as base64, as etcd wants them.
+// reply is etcd's response to a transaction or a read. Go encodes []byte as base64, which is what etcd uses.
 type reply struct {
 	Succeeded bool                     `json:"succeeded"`
 	Pairs     []struct{ Value []byte } `json:"kvs"`
 }
 
-// client has one operation at a time, and a connection of its own.
+// client runs one operation at a time on its own connection.
 type client struct {
 	http       http.Client
 	address    string
@@ -43,7 +43,7 @@ func call(c *client, path string, body object) (found reply, err error) {
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode != http.StatusOK {
-		return found, fmt.Errorf("etcd answered %s", answer.Status)
+		return found, fmt.Errorf("etcd responded with %s", answer.Status)
 	}
 	return found, json.NewDecoder(answer.Body).Decode(&found)
 }

@@ -1,4 +1,4 @@
-"""An adapter for etcd: reads operations as JSON lines, and answers. Standard library only."""
+"""An etcd adapter. Reads operations and writes responses as JSON lines. Standard library only."""
 
 import base64
 import http.client
@@ -20,7 +20,7 @@ def decode(text: str) -> str:
 
 
 class Client(threading.Thread):
-    """One client of keyquake: it has one operation at a time, and a connection of its own."""
+    """A keyquake client, which runs one operation at a time on its own connection."""
     def __init__(self, address: str) -> None:
         super().__init__(daemon=True)
         self.address = address
@@ -31,7 +31,7 @@ class Client(threading.Thread):
     def call(self, path: str, body: dict[str, Any]) -> Any:
         if self.link is None:
             self.link = http.client.HTTPConnection(self.address, timeout=5)
-            self.link.connect()  # refused: nothing was sent, so nothing happened
+            self.link.connect()  # if this fails, nothing was sent and the operation had no effect
         self.sent = True
         self.link.request("POST", "/v3/kv/" + path, json.dumps(body))
         answer = self.link.getresponse()
@@ -46,7 +46,7 @@ class Client(threading.Thread):
         return bool(self.call("txn", body).get("succeeded", False))
 
     def lists(self, operations: list[list[Any]]) -> Any:
-        """Reads all lists at one moment, and appends only if none has changed since."""
+        """Reads all lists atomically, and appends only if none of them has changed since."""
         keys = sorted({key for _, key, _ in operations})
         reads = [{"requestRange": {"key": encode(key)}} for key in keys]
         found = self.call("txn", {"success": reads})["responses"]
@@ -67,7 +67,7 @@ class Client(threading.Thread):
         what, key = operation["do"], operation.get("key", "")
         if what == "txn":
             done = self.lists(operation["ops"])
-            return {"ok": done} if done else {"fail": "another transaction came first"}
+            return {"ok": done} if done else {"fail": "conflict with another transaction"}
         if what == "read":  # linearizable by default
             pairs = self.call("range", {"key": encode(key)}).get("kvs", [])
             return {"ok": decode(pairs[0]["value"]) if pairs else None}

@@ -1,7 +1,7 @@
-# Keeps a build back in which keyquake finds a bug. Goes to .github/workflows/keyquake.yml.
+# Blocks a release if keyquake finds a bug. Save this as .github/workflows/keyquake.yml.
 #
-# Write the address of keyquake's Git repository below, and put gate.toml beside your sources:
-# `keyquake gate --example` prints one.
+# Set KEYQUAKE below to the URL of keyquake's Git repository, and add gate.toml to your repository.
+# `keyquake gate --example` prints a template.
 name: keyquake
 on:
   pull_request:
@@ -12,7 +12,7 @@ permissions:
   contents: read
 
 env:
-  # In this file and not among the repository's variables: those are empty for pull requests from forks.
+  # Set this here rather than as a repository variable, because those are empty for pull requests from forks.
   KEYQUAKE: ""
 
 jobs:
@@ -34,15 +34,15 @@ jobs:
           key: keyquake-${{ runner.os }}-1
       - name: Install keyquake
         if: steps.cache.outputs.cache-hit != 'true'
-        run: cargo install --locked --git "${KEYQUAKE:?write the address of its repository into keyquake.yml}"
-      # Before the gate: a job that fails keeps nothing that is saved at its end.
+        run: cargo install --locked --git "${KEYQUAKE:?set it to the URL of the keyquake repository in keyquake.yml}"
+      # Save the cache before the gate runs, because a failed job does not save caches when it finishes.
       - uses: actions/cache/save@v5
         if: steps.cache.outputs.cache-hit != 'true'
         with:
           path: ~/.cargo/bin/keyquake
           key: keyquake-${{ runner.os }}-1
-      # Without this, Ubuntu lets no user make networks, and gate.toml can't ask for partitions.
-      - name: Allow networks of one's own
+      # Partitions need unprivileged user namespaces, which Ubuntu restricts by default.
+      - name: Allow unprivileged user namespaces
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - name: Build the store
         run: go build -o elastickv .
@@ -50,7 +50,7 @@ jobs:
         run: |
           git worktree add --detach previous-source "$(git describe --tags --abbrev=0 HEAD^)"
           go build -C previous-source -o ../previous .
-      - name: May it be released?
+      - name: Run the release gate
         run: keyquake gate gate.toml --previous-binary ./previous
       - uses: actions/upload-artifact@v7
         if: always()

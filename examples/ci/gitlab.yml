@@ -1,13 +1,13 @@
-# Keeps a build back in which keyquake finds a bug. Add it to .gitlab-ci.yml, or include it there.
+# Blocks a release if keyquake finds a bug. Add this to .gitlab-ci.yml, or include it from there.
 #
-# Set the variable KEYQUAKE to the address of keyquake's Git repository, and put gate.toml beside your sources:
-# `keyquake gate --example` prints one. Runners in containers allow no partitions, so don't name them there.
+# Set the variable KEYQUAKE to the URL of keyquake's Git repository, and add gate.toml to your repository.
+# `keyquake gate --example` prints a template. Container runners do not support partitions, so do not list them in it.
 store:
   stage: build
-  # Go takes the version that go.mod asks for; Debian's package is too old to read today's go.mod.
+  # This image fetches the Go version that go.mod requires. Debian's Go package is too old to parse a current go.mod.
   image: golang:1
   variables:
-    # The program runs in another image.
+    # Link statically, because the binary runs in a different image.
     CGO_ENABLED: "0"
     # The previous release is the latest tag.
     GIT_DEPTH: "0"
@@ -28,7 +28,7 @@ keyquake:
     CARGO_INSTALL_ROOT: $CI_PROJECT_DIR/.cargo
   cache:
     key: keyquake-1
-    # Also when the gate keeps a build back: the next one need not build keyquake again.
+    # Save the cache even if the gate fails, so that the next pipeline does not rebuild keyquake.
     when: always
     paths:
       - .cargo/bin

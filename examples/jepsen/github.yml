@@ -1,6 +1,6 @@
-# Runs gate.toml every six hours, in place of jepsen-test-scheduled.yml. Goes to .github/workflows/keyquake.yml.
+# Runs gate.toml every six hours, replacing jepsen-test-scheduled.yml. Save this as .github/workflows/keyquake.yml.
 #
-# Write the address of keyquake's Git repository below.
+# Set KEYQUAKE below to the URL of keyquake's Git repository.
 name: keyquake
 on:
   schedule:
@@ -29,8 +29,8 @@ jobs:
           key: keyquake-${{ runner.os }}-1
       - name: Install keyquake
         if: steps.cache.outputs.cache-hit != 'true'
-        run: cargo install --locked --git "${KEYQUAKE:?write the address of its repository into keyquake.yml}"
-      # Before the gate: a job that fails keeps nothing that is saved at its end.
+        run: cargo install --locked --git "${KEYQUAKE:?set it to the URL of the keyquake repository in keyquake.yml}"
+      # Save the cache before the gate runs, because a failed job does not save caches when it finishes.
       - uses: actions/cache/save@v5
         if: steps.cache.outputs.cache-hit != 'true'
         with:

@@ -1,4 +1,4 @@
-# Runs the shards of github.yml again that died. Goes to .github/workflows/nightly-rerun.yml.
+# Reruns the shards of github.yml that died. Save this as .github/workflows/nightly-rerun.yml.
 name: nightly rerun
 on:
   workflow_run:
@@ -17,7 +17,7 @@ jobs:
       GH_REPO: ${{ github.repository }}
       RUN: ${{ github.event.workflow_run.id }}
     steps:
-      # The job `merge` fails too, if something was found: that alone is no reason.
+      # The `merge` job also fails if there are findings. That alone is no reason to rerun.
       - run: |
           died=$(gh run view "$RUN" --json jobs \
               --jq '[.jobs[] | select(.name | startswith("shard")) | select(.conclusion != "success")] | length')

@@ -1,7 +1,7 @@
-# One campaign on many machines, by GitHub Actions. Goes to .github/workflows/nightly.yml.
+# Runs a sharded campaign on GitHub Actions. Save this as .github/workflows/nightly.yml.
 #
-# Put nightly.toml beside your sources: `keyquake campaign --example` prints one. Write the address of keyquake's Git
-# repository and the place of a bucket below, and store its credentials as secrets of the repository.
+# Add nightly.toml to your repository; `keyquake campaign --example` prints a template. Below, set KEYQUAKE to the URL
+# of keyquake's Git repository and SHARE to a bucket. Store the bucket's credentials as repository secrets.
 name: nightly
 on:
   schedule:
@@ -33,10 +33,10 @@ jobs:
           key: keyquake-${{ runner.os }}-1
       - name: Install keyquake
         if: steps.cache.outputs.cache-hit != 'true'
-        run: cargo install --locked --git "${KEYQUAKE:?write the address of its repository into nightly.yml}"
+        run: cargo install --locked --git "${KEYQUAKE:?set it to the URL of the keyquake repository in nightly.yml}"
       - name: Build the store
         run: go build -o elastickv .
-      # Artifacts keep no permissions, archives do.
+      # Artifacts do not preserve file permissions, so wrap the binaries in a tar archive.
       - run: tar -cf programs.tar elastickv -C ~/.cargo/bin keyquake
       - uses: actions/upload-artifact@v7
         with:
@@ -56,10 +56,10 @@ jobs:
       - uses: actions/download-artifact@v8
         with:
           name: programs
-      # Without this, Ubuntu lets no user make networks, and nightly.toml can't ask for partitions.
-      - name: Allow networks of one's own
+      # Partitions need unprivileged user namespaces, which Ubuntu restricts by default.
+      - name: Allow unprivileged user namespaces
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      # A shard that is done has succeeded, whatever it found: the next job has the verdict.
+      # A shard that finishes succeeds regardless of its findings. The merge job reports the verdict.
       - name: Run a shard
         run: |
           tar -xf programs.tar
@@ -68,8 +68,8 @@ jobs:
 
   merge:
     needs: shard
-    # Also after shards that died: it names them. "Re-run failed jobs" runs them again, and github-rerun.yml does that
-    # by itself.
+    # Run even if some shards died, so that the report lists them. "Re-run failed jobs" reruns them, and
+    # github-rerun.yml does so automatically.
     if: ${{ !cancelled() && needs.shard.result != 'skipped' }}
     runs-on: ubuntu-latest
     steps:
@@ -77,7 +77,7 @@ jobs:
       - uses: actions/download-artifact@v8
         with:
           name: programs
-      - name: Was anything found?
+      - name: Merge the results
         run: |
           tar -xf programs.tar
           ./keyquake merge "$SHARE" --job "nightly-$GITHUB_RUN_ID"

@@ -1,9 +1,10 @@
-# One campaign on many machines, by GitLab CI. Add it to .gitlab-ci.yml, or include it there, and run it by a schedule.
+# Runs a sharded campaign on GitLab CI. Add this to .gitlab-ci.yml or include it from there, and create a schedule.
 #
-# Put nightly.toml beside your sources: `keyquake campaign --example` prints one. Runners in containers allow no
-# partitions, so don't name them there. Set these variables of the project: KEYQUAKE to the address of keyquake's Git
-# repository, SHARE to the place of a bucket (s3://BUCKET/nightly), and AWS_REGION, AWS_ACCESS_KEY_ID and
-# AWS_SECRET_ACCESS_KEY for the bucket.
+# Add nightly.toml to your repository; `keyquake campaign --example` prints a template. Container runners do not
+# support partitions, so do not list them in it. Set these project variables:
+#   KEYQUAKE   the URL of keyquake's Git repository
+#   SHARE      a bucket, such as s3://BUCKET/nightly
+#   AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for that bucket
 .nightly:
   image: rust:1
   rules:
@@ -12,10 +13,10 @@
 nightly store:
   extends: .nightly
   stage: build
-  # Go takes the version that go.mod asks for; Debian's package is too old to read today's go.mod.
+  # This image fetches the Go version that go.mod requires. Debian's Go package is too old to parse a current go.mod.
   image: golang:1
   variables:
-    # The program runs in another image.
+    # Link statically, because the binary runs in a different image.
     CGO_ENABLED: "0"
   script:
     - go build -o elastickv .
@@ -39,19 +40,19 @@ nightly keyquake:
 nightly shard:
   extends: .nightly
   stage: test
-  # GitLab tells each of them which one it is.
+  # keyquake reads the shard number from GitLab's CI_NODE_INDEX.
   parallel: 20
   timeout: 9 hours
-  # A shard that died runs again, and goes on with the time that it had left.
+  # A shard that died is rerun, and resumes with its remaining time.
   retry: 2
   script:
-    # A shard that is done has succeeded, whatever it found: the next job has the verdict.
+    # A shard that finishes succeeds regardless of its findings. The merge job reports the verdict.
     - bin/keyquake campaign nightly.toml --time 8h --share "$SHARE" || case $? in 1 | 3) ;; *) exit 4 ;; esac
 
 nightly merge:
   extends: .nightly
   stage: deploy
-  # Also after shards that died: it names them.
+  # Run even if some shards died, so that the report lists them.
   when: always
   script:
     - bin/keyquake merge "$SHARE" --job "nightly-$CI_PIPELINE_ID"

@@ -1,14 +1,14 @@
-# One campaign on many machines, by Kubernetes 1.33 or later: each pod of an indexed job runs a shard of it.
+# Runs a sharded campaign on Kubernetes 1.33 or later. Each pod of an indexed job runs one shard.
 #
 #   keyquake campaign --example > nightly.toml
 #   kubectl create configmap keyquake --from-file=nightly.toml
 #   kubectl create secret generic keyquake --from-literal=AWS_REGION=us-east-1 \
 #       --from-literal=AWS_ACCESS_KEY_ID=… --from-literal=AWS_SECRET_ACCESS_KEY=…
 #   kubectl apply -f kubernetes.yml
-#   kubectl create job nightly-now --from=cronjob/nightly     # the first one at once
-#   keyquake merge s3://BUCKET/nightly                        # on any machine with the same variables
+#   kubectl create job nightly-now --from=cronjob/nightly     # start the first job immediately
+#   keyquake merge s3://BUCKET/nightly                        # on any host with the same variables
 #
-# It needs an image with keyquake, the store's program, a shell and the package ca-certificates.
+# This requires an image with keyquake, the store's binary, a shell and the ca-certificates package.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -19,14 +19,14 @@ spec:
   jobTemplate:
     spec:
       completionMode: Indexed
-      # The number of shards, here twice and below as KEYQUAKE_SHARDS: Kubernetes tells a pod only which one it is.
+      # The number of shards. Keep both values equal to KEYQUAKE_SHARDS below, because a pod knows only its own index.
       completions: 20
       parallelism: 20
-      # A shard that died runs again, and goes on with the time that it had left.
+      # A shard that died is rerun, and resumes with its remaining time.
       backoffLimitPerIndex: 3
       podFailurePolicy:
         rules:
-          # A node that was drained is no fault of the shard.
+          # Do not count an eviction, such as a node drain, as a failure of the shard.
           - action: Ignore
             onPodConditions:
               - type: DisruptionTarget
@@ -37,7 +37,7 @@ spec:
           containers:
             - name: keyquake
               image: REGISTRY/keyquake-with-store
-              # A shard that is done has succeeded, whatever it found: `keyquake merge` has the verdict.
+              # A shard that finishes succeeds regardless of its findings. `keyquake merge` reports the verdict.
               command:
                 - sh
                 - -c
@@ -56,7 +56,7 @@ spec:
                   memory: 4Gi
                 limits:
                   memory: 4Gi
-              # Partitions need networks of their own. Without this line, don't name them in nightly.toml.
+              # Partitions need network namespaces. If you remove this, do not list partitions in nightly.toml.
               securityContext:
                 privileged: true
               volumeMounts:

@@ -1,12 +1,12 @@
-# One campaign on many machines, by Nomad: each allocation of a batch job runs a shard of it.
+# Runs a sharded campaign on Nomad. Each allocation of a batch job runs one shard.
 #
 #   keyquake campaign --example > nightly.toml
 #   nomad var put nomad/jobs/nightly AWS_REGION=us-east-1 AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…
 #   nomad job run -var share=s3://BUCKET/nightly nomad.hcl
-#   nomad job periodic force nightly                          # the first one at once
-#   keyquake merge s3://BUCKET/nightly                        # on any machine with the same variables
+#   nomad job periodic force nightly                          # start the first job immediately
+#   keyquake merge s3://BUCKET/nightly                        # on any host with the same variables
 #
-# It needs keyquake and the store's program on all machines, and the driver raw_exec: others allow no partitions.
+# This requires keyquake and the store's binary on all hosts. Only the raw_exec driver supports partitions.
 variable "share" {
   type = string
 }
@@ -32,7 +32,7 @@ job "nightly" {
   group "shards" {
     count = var.shards
 
-    # A shard that died runs again, and goes on with the time that it had left.
+    # A shard that died is rerun, and resumes with its remaining time.
     restart {
       attempts = 0
       mode     = "fail"
@@ -49,7 +49,7 @@ job "nightly" {
 
       config {
         command = "/bin/sh"
-        # A shard that is done has succeeded, whatever it found: `keyquake merge` has the verdict.
+        # A shard that finishes succeeds regardless of its findings. `keyquake merge` reports the verdict.
         args = ["-c", <<-END
           keyquake campaign local/nightly.toml --time ${var.time} --share ${var.share} --results local/runs ||
               case $? in 1 | 3) ;; *) exit 4 ;; esac
@@ -58,7 +58,7 @@ job "nightly" {
       }
 
       env {
-        # Nomad tells an allocation only which one it is.
+        # Nomad gives an allocation only its own index, not the number of shards.
         KEYQUAKE_SHARDS = var.shards
       }
 
