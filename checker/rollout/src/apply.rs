@@ -1,4 +1,4 @@
-//! What a process does when it comes to an encryption entry: applies it, or halts.
+//! Models how a process handles an encryption entry: it either applies the entry or halts.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +12,15 @@ use crate::world::{Change, Entry, Epoch, Files, Registered, Role, Sidecar, World
 
 pub(crate) const KEK_NOT_CONFIGURED: &str = "ErrKEKNotConfigured";
 
-/// What becomes of members, by position.
+/// The allowed outcomes of members, by node index.
 pub(crate) type Members = BTreeMap<u16, Vec<Outcome>>;
 
-/// Why a process halts at an entry.
+/// The way in which a process halts at an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Halt {
-    /// `None`: the tables give it no name.
+    /// The name of the error, or `None` if the rollout rules don't specify one.
     pub name: Option<&'static str>,
-    /// Whether the process surely halts, or only may.
+    /// Whether the halt is required rather than just allowed.
     pub certain: bool,
 }
 
@@ -37,7 +37,7 @@ impl Halt {
     }
 }
 
-/// The halt of a process with this setup at an entry, if it halts there.
+/// Returns how a process with this setup halts at an entry, or `None` if it can apply the entry.
 fn at(entry: Entry, setup: &Setup) -> Option<Halt> {
     if entry.change == Change::Unappliable {
         return Halt::certain(None);
@@ -47,7 +47,7 @@ fn at(entry: Entry, setup: &Setup) -> Option<Halt> {
         Release::R5D => Halt::certain(None),
         Release::R6A => Halt::certain(Some(KEK_NOT_CONFIGURED)),
         _ if setup.kek == KekFile::Absent => Halt::certain(Some(KEK_NOT_CONFIGURED)),
-        // The key can't be opened, or there is nowhere to keep it.
+        // The process can't decrypt the key, or has no sidecar to store it in.
         _ if setup.kek != KekFile::Own && !cutover => Halt::certain(None),
         _ if setup.sidecar == SidecarPath::Off => Halt::certain(None),
         _ if setup.sidecar == SidecarPath::Undurable => Some(Halt {
@@ -63,21 +63,21 @@ fn at(entry: Entry, setup: &Setup) -> Option<Halt> {
     })
 }
 
-/// The first release that can apply a change.
+/// Returns the first release that can apply a change.
 fn first_release(change: Change) -> Release {
     match change {
         Change::Bootstrap | Change::RotateStorage | Change::RotateRaft => Release::R6B,
         Change::StorageCutover => Release::R6D,
-        // No release can apply it; a later one would do as well here.
+        // No release can apply `Unappliable`. `at` handles that case first, so its value here doesn't matter.
         Change::RaftCutover | Change::Unappliable => Release::R6E,
     }
 }
 
-/// Updates a node's files for an entry that was applied.
+/// Updates a node's files after it has applied an entry.
 fn take(files: &mut Files, entry: Entry, registered: Registered) {
     files.applied += 1;
     if entry.change == Change::Bootstrap && files.sidecar.is_none() {
-        // A disk that is new under an id that has registered begins above that.
+        // On a fresh disk, a node whose ID is already registered starts above its registered epoch.
         let used = registered.possible;
         files.sidecar = Some(Sidecar {
             covers: 0,
@@ -97,7 +97,7 @@ fn take(files: &mut Files, entry: Entry, registered: Registered) {
     }
 }
 
-/// A process with these files applies what is committed, as far as it can.
+/// Applies committed entries to a node's files until the log ends or the process halts. Returns the halt, if any.
 pub(crate) fn advance(world: &mut World, node: u16, setup: &Setup) -> Option<Halt> {
     let log = world.log.clone();
     let registered = world.registered(node);
@@ -111,8 +111,9 @@ pub(crate) fn advance(world: &mut World, node: u16, setup: &Setup) -> Option<Hal
     None
 }
 
-/// Lets every running process apply what it can, and a leader rotate if its start asked for that. Returns the members
-/// that may end at any moment, as they can't apply some entry of the log.
+/// Lets every running process apply as many entries as it can, and lets a leader rotate the key if it was started
+/// with rotate-on-startup. Returns the members that may halt at any time because they can't apply some entry in the
+/// log.
 pub(crate) fn settle(world: &mut World, nodes: &Nodes) -> Members {
     if nodes.rotator_up() && world.bootstrapped() {
         world.log.push(Entry::possible(Change::RotateStorage));
@@ -126,7 +127,8 @@ pub(crate) fn settle(world: &mut World, nodes: &Nodes) -> Members {
         if let Some(halt) = advance(world, node, &setup) {
             may.push(halt.outcome());
         }
-        // Registrations come by themselves; a rolled-back process may meet what it has applied.
+        // Registrations are proposed without an operator step, and a downgraded process may replay an entry that it
+        // has already applied.
         if world.bootstrapped() && !applies_everything(world, &setup) {
             may.push(halt_past_entry(&setup).outcome());
         }
@@ -139,12 +141,12 @@ pub(crate) fn settle(world: &mut World, nodes: &Nodes) -> Members {
     may_end
 }
 
-/// Whether a process with these flags can apply every entry of the log.
+/// Returns whether a process with this setup can apply every entry in the log.
 pub(crate) fn applies_everything(world: &World, setup: &Setup) -> bool {
     world.log.iter().all(|entry| at(*entry, setup).is_none())
 }
 
-/// The halt of a process that can't apply an entry which its disk has applied already.
+/// Returns the possible halt of a process that can't apply an entry which its on-disk state already includes.
 pub(crate) fn halt_past_entry(setup: &Setup) -> Halt {
     let kekless = setup.release == Release::R6A
         || (setup.release > Release::R6A && setup.kek == KekFile::Absent);
@@ -154,7 +156,7 @@ pub(crate) fn halt_past_entry(setup: &Setup) -> Halt {
     }
 }
 
-/// Commits entries. Returns the members that halt, or may halt, at them.
+/// Commits entries. Returns the members that must or may halt at them.
 pub(crate) fn commit(
     world: &mut World,
     nodes: &Nodes,
@@ -190,12 +192,12 @@ pub(crate) fn commit(
     become_of
 }
 
-/// A process came up and serves: it has applied what there is, and has registered its epoch.
+/// Records that a process has started and is serving, so it has applied the log and registered its epoch.
 pub(crate) fn node_served(world: &mut World, node: u16, setup: &Setup) {
     let counted = full(setup) && setup.release >= Release::R6D;
     let files = world.files(node);
     let had_keys = files.sidecar.is_some();
-    // Keys that it missed begin at an epoch that is not known.
+    // If the node missed a storage key rotation, its first epoch under the new key is unknown.
     let missed = world.log.get(files.applied..).unwrap_or_default();
     let knew_key = !missed
         .iter()
@@ -214,7 +216,7 @@ pub(crate) fn node_served(world: &mut World, node: u16, setup: &Setup) {
     }
 }
 
-/// A start raises the epoch in its sidecar.
+/// Increments the epoch in a node's sidecar, as every start does.
 pub(crate) fn take_epoch(world: &mut World, node: u16) {
     let Some(sidecar) = world
         .disk_mut(node)
@@ -226,7 +228,7 @@ pub(crate) fn take_epoch(world: &mut World, node: u16) {
     let loads = sidecar.loads;
     sidecar.epoch = match sidecar.epoch {
         Epoch::Near | Epoch::Last => Epoch::Last,
-        // A start under `Carried` shows that the epoch was not 0xFFFF.
+        // If a node in the `Carried` state starts, its epoch can't have been 0xFFFF.
         Epoch::Carried | Epoch::Usual => Epoch::Usual,
     };
     if let Some(row) = world.registered.get_mut(usize::from(node)) {
@@ -234,7 +236,7 @@ pub(crate) fn take_epoch(world: &mut World, node: u16) {
     }
 }
 
-/// A member was seen to halt: it has not applied the entry it stands before, so that entry is there.
+/// Records that a member halted, which proves that the next entry it had to apply is in the log.
 pub(crate) fn halted(world: &mut World, node: u16) {
     let applied = world.files(node).applied;
     if let Some(entry) = world.log.get_mut(applied) {
@@ -242,7 +244,7 @@ pub(crate) fn halted(world: &mut World, node: u16) {
     }
 }
 
-/// The outcome of a start is unknown: its epoch need not have been registered.
+/// Records that the outcome of a start is unknown, so its epoch may not have been registered.
 pub(crate) fn unregistered(world: &mut World, before: &World, node: u16) {
     let certain = before.registered(node).certain;
     if let Some(row) = world.registered.get_mut(usize::from(node)) {
@@ -250,14 +252,14 @@ pub(crate) fn unregistered(world: &mut World, before: &World, node: u16) {
     }
 }
 
-/// A call has committed an entry that halts every replica.
+/// Records that a call committed an entry that halts every replica.
 pub(crate) fn commit_unappliable(world: &mut World) {
     if !world.stands_still() {
         world.log.push(Entry::certain(Change::Unappliable));
     }
 }
 
-/// The store accepted a call that it had to refuse; its entry is in the log.
+/// Commits the entry of a call that the store accepted but should have rejected.
 pub(crate) fn force(world: &mut World, nodes: &Nodes, call: Call) {
     let (done, change) = match call {
         Call::Bootstrap => (world.bootstrapped(), Change::Bootstrap),
@@ -267,14 +269,14 @@ pub(crate) fn force(world: &mut World, nodes: &Nodes, call: Call) {
         Call::RotateRaft => (false, Change::RotateRaft),
         Call::RegisterWriter | Call::Resync => return,
     };
-    // Without keys only a bootstrap can have an effect.
+    // Without keys, only a bootstrap can have an effect.
     let possible = world.bootstrapped() || change == Change::Bootstrap;
     if possible && !done {
         let _ = commit(world, nodes, &[Entry::certain(change)], &[]);
     }
 }
 
-/// The store accepted a change of members that it had to refuse.
+/// Applies a membership change that the store accepted but should have rejected.
 pub(crate) fn force_member(world: &mut World, change: MemberChange, node: u16) {
     let role = match change {
         MemberChange::Remove => None,

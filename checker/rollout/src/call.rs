@@ -1,26 +1,26 @@
-//! The calls of the encryption administration.
+//! The calls of the encryption admin API.
 
 use serde::{Deserialize, Serialize};
 
 use crate::release::Release;
 
-/// A call of the encryption administration.
+/// A call of the encryption admin API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "&'static str")]
 pub enum Call {
-    /// `bootstrap`: the first two keys, and every member registered.
+    /// `bootstrap`: creates the first two keys and registers every member.
     Bootstrap,
-    /// `enable-storage-envelope`: phase 1.
+    /// `enable-storage-envelope`: enables phase 1.
     EnableStorageEnvelope,
-    /// `enable-raft-envelope`: phase 2.
+    /// `enable-raft-envelope`: enables phase 2.
     EnableRaftEnvelope,
-    /// `rotate-storage`: a new active storage key.
+    /// `rotate-storage`: activates a new storage key.
     RotateStorage,
-    /// `rotate-raft`: a new active raft key.
+    /// `rotate-raft`: activates a new Raft key.
     RotateRaft,
-    /// `register-writer`: the leader's own epoch under the storage key, again.
+    /// `register-writer`: registers the leader's own epoch under the storage key again.
     RegisterWriter,
-    /// `resync`: asks for the leader's keys; changes nothing.
+    /// `resync`: requests the leader's keys and changes nothing.
     Resync,
 }
 
@@ -35,7 +35,7 @@ impl Call {
         Call::Resync,
     ];
 
-    /// The release that every member needs before it can be accepted.
+    /// Returns the oldest release that every member must run for the call to be accepted.
     pub const fn needs(self) -> Release {
         match self {
             Call::EnableStorageEnvelope => Release::R6D,
@@ -44,7 +44,7 @@ impl Call {
         }
     }
 
-    /// The name, as plans spell it.
+    /// Returns the name used in plans.
     pub const fn as_str(self) -> &'static str {
         match self {
             Call::Bootstrap => "bootstrap",
@@ -58,9 +58,9 @@ impl Call {
     }
 }
 
-/// A word that is no call.
+/// The error returned when a string is not the name of a call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no call `{0}`; there are {names}", names = Call::ALL.map(Call::as_str).join(", "))]
+#[error("unknown call `{0}`; expected one of {names}", names = Call::ALL.map(Call::as_str).join(", "))]
 pub struct UnknownCall(String);
 
 impl std::str::FromStr for Call {

@@ -1,5 +1,4 @@
-//! What a careless client puts into a request: an epoch that is not its node's, or a key that no
-//! replica could take.
+//! The errors that a request can deliberately contain: a wrong epoch, or a key that no replica could accept.
 
 use std::fmt;
 
@@ -7,27 +6,27 @@ use serde::{Deserialize, Serialize};
 
 use crate::call::Call;
 
-/// The epoch that a request names in place of the one that its node is registered with.
+/// The epoch that a request specifies instead of the node's registered epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(
     untagged,
-    expecting = "an epoch is a number, or `lower`, `higher` or `highest`"
+    expecting = "an epoch must be a number, `lower`, `higher` or `highest`"
 )]
 pub enum EpochChoice {
     Number(u32),
-    /// An epoch next to the registered one, or the last.
+    /// An epoch adjacent to the registered epoch, or the maximum epoch.
     Relative(RelativeEpoch),
 }
 
-/// An epoch beside the registered one.
+/// An epoch that is chosen relative to the registered epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RelativeEpoch {
-    /// `lower`: the epoch before the registered one, or 0.
+    /// `lower`: the registered epoch minus one, or 0.
     Lower,
-    /// `higher`: the epoch after the registered one.
+    /// `higher`: the registered epoch plus one.
     Higher,
-    /// `highest`: 0xFFFF, after which there is none.
+    /// `highest`: 0xFFFF, the maximum epoch.
     Highest,
 }
 
@@ -36,7 +35,7 @@ impl EpochChoice {
     pub const HIGHER: EpochChoice = EpochChoice::Relative(RelativeEpoch::Higher);
     pub const HIGHEST: EpochChoice = EpochChoice::Relative(RelativeEpoch::Highest);
 
-    /// The epoch itself, for a node that is registered with `registered`.
+    /// Returns the epoch number for a node whose registered epoch is `registered`.
     pub const fn beside(self, registered: u32) -> u32 {
         match self {
             EpochChoice::Number(epoch) => epoch,
@@ -46,7 +45,7 @@ impl EpochChoice {
         }
     }
 
-    /// Whether the number has more than the 16 bits of an epoch.
+    /// Returns whether the number exceeds the 16 bits of an epoch.
     pub(crate) const fn is_too_wide(self) -> bool {
         matches!(self, EpochChoice::Number(epoch) if epoch > u16::MAX as u32)
     }
@@ -69,22 +68,22 @@ impl fmt::Display for EpochChoice {
     }
 }
 
-/// What is wrong with a request, so that no replica could apply it.
+/// An error in a request that would prevent every replica from applying it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Mistake {
-    /// `used-key-id`: the new key has the id of one that there is.
+    /// `used-key-id`: the new key reuses the ID of an existing key.
     UsedKeyId,
-    /// `foreign-kek`: new keys are wrapped under another cluster's KEK, and don't open.
+    /// `foreign-kek`: the new keys are wrapped with another cluster's KEK and can't be decrypted.
     ForeignKek,
-    /// `later-epoch`: a bootstrap registers the members at epoch 1, which none of them has.
+    /// `later-epoch`: a bootstrap registers the members at epoch 1, which none of them has reached.
     LaterEpoch,
 }
 
 impl Mistake {
     pub const ALL: [Mistake; 3] = [Mistake::UsedKeyId, Mistake::ForeignKek, Mistake::LaterEpoch];
 
-    /// The name, as plans spell it.
+    /// Returns the name used in plans.
     pub const fn as_str(self) -> &'static str {
         match self {
             Mistake::UsedKeyId => "used-key-id",
@@ -93,7 +92,7 @@ impl Mistake {
         }
     }
 
-    /// Whether a request of this call can have it.
+    /// Returns whether a request for `call` can contain this mistake.
     pub const fn fits(self, call: Call) -> bool {
         let rotates = matches!(call, Call::RotateStorage | Call::RotateRaft);
         match self {

@@ -1,4 +1,4 @@
-//! The outcomes that a step may have in one world.
+//! The allowed outcomes of a step in a single world.
 
 use keyquake_invariants::Invariant;
 
@@ -6,26 +6,26 @@ use crate::apply::Members;
 use crate::outcome::Outcome;
 use crate::world::World;
 
-/// An outcome that a step may have, and the world after it.
+/// An allowed outcome of a step, and the world that results from it.
 #[derive(Clone, Debug)]
 pub(crate) struct Case {
     pub outcome: Outcome,
-    /// Members that end with this outcome, or may; the others go on.
+    /// The members that must or may exit with this outcome. All others keep running.
     pub members: Members,
-    /// Whether nothing has changed on any disk then.
+    /// Whether this outcome leaves every disk unchanged.
     pub unchanged: bool,
     pub next: World,
 }
 
-/// All outcomes that a step may have in one world; the first is the one that an operator wants.
+/// All allowed outcomes of a step in a single world. The first is the one that the operator intends.
 #[derive(Clone, Debug)]
-pub(crate) struct Forecast {
+pub(crate) struct Prediction {
     pub invariant: Invariant,
     pub because: String,
     pub cases: Vec<Case>,
 }
 
-impl Forecast {
+impl Prediction {
     pub fn new(invariant: Invariant, because: impl Into<String>) -> Self {
         Self {
             invariant,
@@ -34,7 +34,7 @@ impl Forecast {
         }
     }
 
-    /// Whether the store should refuse the step.
+    /// Returns whether the store is expected to reject the step.
     pub fn refuses(&self) -> bool {
         let first = self.cases.first();
         first.is_some_and(|case| matches!(case.outcome, Outcome::Refused(_)))
@@ -45,7 +45,7 @@ impl Forecast {
         self.case(outcome, world.clone(), Members::new(), true);
     }
 
-    /// Adds an outcome, and the world after it.
+    /// Adds an outcome and the world that results from it.
     pub fn may(&mut self, outcome: Outcome, next: World) {
         self.case(outcome, next, Members::new(), false);
     }
@@ -59,7 +59,7 @@ impl Forecast {
         });
     }
 
-    /// Adds members that may end at any moment to every outcome.
+    /// Extends every case with the members that may exit at any time.
     pub fn may_end(mut self, members: &Members) -> Self {
         for case in &mut self.cases {
             for (node, outcomes) in members {
@@ -67,7 +67,7 @@ impl Forecast {
                     .members
                     .entry(*node)
                     .or_insert_with(|| outcomes.clone());
-                // A member that surely ends has its outcomes already.
+                // A member that must exit keeps its existing outcomes.
                 if named.contains(&Outcome::Serves) {
                     let more: Vec<_> = outcomes
                         .iter()
@@ -82,7 +82,7 @@ impl Forecast {
     }
 }
 
-/// A refusal of this name.
+/// Returns the `refused` outcome with this error name.
 pub(crate) fn refused(name: &str) -> Outcome {
     Outcome::Refused(Some(name.to_owned()))
 }

@@ -1,4 +1,4 @@
-//! Steps that are worth taking next, for random schedules.
+//! Lists the possible next steps for randomly generated schedules.
 
 use crate::call::Call;
 use crate::expectation::Expectation;
@@ -9,7 +9,7 @@ use crate::release::Release;
 use crate::setup::{KekFile, Setup, SidecarPath};
 use crate::step::{MemberChange, Send, Step, Tamper};
 
-/// How a request may be sent.
+/// The ways to send a request.
 const SENDS: [Send; 5] = [
     Send::Once,
     Send::Twice,
@@ -18,7 +18,8 @@ const SENDS: [Send; 5] = [
     Send::Older,
 ];
 
-/// What may be done to the files of a node with guards: each is refused, and can be undone.
+/// The kinds of tampering that are safe on a release with startup guards. A guard rejects each of them, and each can
+/// be undone.
 const TAMPERS: [Tamper; 4] = [
     Tamper::SidecarRemoved,
     Tamper::SidecarOlder,
@@ -27,17 +28,20 @@ const TAMPERS: [Tamper; 4] = [
 ];
 
 impl Model {
-    /// Steps that are worth taking next, always in the same order. None destroys anything by
-    /// design, and none leaves fewer than a majority of the voters up. `at` of a call is a node
-    /// that could lead, to be replaced by the actual leader.
+    /// Returns the safe next steps, in a deterministic order.
+    ///
+    /// No step is destructive by design or leaves less than a majority of the voters running. The `at` field of a
+    /// call is a node that could be the leader, and the caller replaces it with the actual leader.
     pub fn legal(&self) -> Vec<Step> {
         let mut steps = self.candidates();
         steps.retain(|step| self.may_be_drawn(step));
         steps
     }
 
-    /// Steps that may be worth taking next, always in the same order. [`Model::may_be_drawn`] sorts out the illegal
-    /// ones: to ask it only for the few steps that are drawn is cheaper than [`Model::legal`].
+    /// Returns the candidate next steps, in a deterministic order.
+    ///
+    /// [`Model::may_be_drawn`] filters out the unsafe ones. Calling it only for the few steps that were sampled is
+    /// cheaper than calling [`Model::legal`].
     pub fn candidates(&self) -> Vec<Step> {
         let mut steps = Vec::new();
         let known = u16::try_from(self.nodes.nodes.len()).unwrap_or(u16::MAX);
@@ -54,7 +58,7 @@ impl Model {
         steps
     }
 
-    /// Whether the step destroys nothing, and a majority goes on with each outcome that the step may have.
+    /// Returns whether the step is non-destructive and leaves a working majority for each of its allowed outcomes.
     pub fn may_be_drawn(&self, step: &Step) -> bool {
         if self.destroys(step).is_some() {
             return false;
@@ -75,20 +79,20 @@ impl Model {
             | Step::Member { node, .. } => Some(*node),
             Step::Call { .. } | Step::Copy { .. } | Step::Transfer { .. } => None,
         };
-        // The node is away for a while, whatever the outcome is.
+        // The stopped node is unavailable for a while, regardless of the outcome.
         let others = self.worlds.iter().all(|world| {
             world.is_majority(|voter| {
                 self.is_up(voter) && !self.is_harmed(voter) && stopped != Some(voter)
             })
         });
-        // A refused call ends no node.
+        // A rejected call can't make a node exit.
         let calls = matches!(step, Step::Call { .. });
         let nothing = |o: &Outcome| calls && matches!(o, Outcome::Refused(_) | Outcome::Failed);
         let mut outcomes = expected.outcomes.iter().filter(|outcome| !nothing(outcome));
         others && outcomes.all(|outcome| self.majority_remains(step, &expected, outcome))
     }
 
-    /// Whether a majority goes on after this outcome, if members end that may.
+    /// Returns whether a working majority remains after this outcome, assuming that every member that may exit does.
     fn majority_remains(&self, step: &Step, expected: &Expectation, outcome: &Outcome) -> bool {
         let ends = |(node, outcomes): (u16, Vec<Outcome>)| {
             let end = outcomes.into_iter().find(|o| *o != Outcome::Serves)?;
@@ -132,7 +136,7 @@ impl Model {
             .iter()
             .any(|world| world.disk(node).is_some_and(|disk| disk.before.is_some()));
         if tampered && entry.state == State::Refused {
-            // Before anything else the tampered files are put back.
+            // The tampered files must be restored before any other start.
             let full = Setup::full(entry.setup.release.max(Release::R6C));
             steps.push(start(full, &[Tamper::Undone]));
             return;
@@ -218,7 +222,7 @@ fn change(change: MemberChange, node: u16, setup: Setup) -> Step {
     }
 }
 
-/// A setup with all flags that the release has.
+/// Returns a setup with the encryption flags set, if the release supports them.
 fn full_setup(release: Release) -> Setup {
     match release {
         Release::R5D | Release::R6A => Setup::bare(release),
@@ -226,8 +230,8 @@ fn full_setup(release: Release) -> Setup {
     }
 }
 
-/// The setups next to one: a release on or back, flags given and taken, keys that are none. Flags
-/// that a release may not know are not given to it.
+/// Returns the setups that are one change away: the next or previous release, a toggled flag, or an unusable KEK or
+/// sidecar path. A release never gets flags that it may not support.
 fn neighbouring_setups(setup: &Setup) -> Vec<Setup> {
     let at = Release::ALL
         .iter()

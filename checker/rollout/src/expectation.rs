@@ -1,51 +1,51 @@
-//! The outcomes that a step may have, over all worlds that are possible.
+//! The allowed outcomes of a step across all possible worlds.
 
 use keyquake_invariants::Invariant;
 
 use crate::apply::Members;
-use crate::case::{Case, Forecast};
+use crate::case::{Case, Prediction};
 use crate::outcome::{Observation, Outcome};
 
-/// The outcomes that a step may have, and what follows from each.
+/// The allowed outcomes of a step and the consequences of each.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expectation {
-    /// The invariant that any other outcome breaks: `ROL-GATE`, ….
+    /// The invariant that any other outcome violates, such as `ROL-GATE`.
     pub invariant: Invariant,
-    /// The outcomes that the step itself may have. The first is the one that an operator wants.
+    /// The allowed outcomes of the step itself. The first is the one that the operator intends.
     pub outcomes: Vec<Outcome>,
-    /// Members that may end because of the step, by position, over all its outcomes; the others go on as they are. For
-    /// those of one outcome see [`Expectation::consequences`].
+    /// The members that may exit because of the step, by node index, across all outcomes. All other members are
+    /// unaffected. For a single outcome, see [`Expectation::consequences`].
     pub members: Members,
-    /// Whether no outcome may change a disk: neither sidecars nor what is replicated.
+    /// Whether every outcome must leave all disks unchanged, including sidecars and replicated state.
     pub unchanged: bool,
-    /// The rule behind the expectation, in words.
+    /// A human-readable statement of the rule that the expectation is based on.
     pub because: String,
     cases: Vec<Consequences>,
 }
 
-/// What follows from one outcome of a step.
+/// The consequences of one outcome of a step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Consequences {
     outcome: Outcome,
-    /// The outcomes that each member may have, by position. `serves` says that the member may go on.
+    /// The allowed outcomes of each member, by node index. `serves` means that the member may keep running.
     pub members: Members,
-    /// Whether nothing may have changed on any disk.
+    /// Whether all disks must be unchanged.
     pub unchanged: bool,
 }
 
-/// A difference between what was seen and what must be.
+/// A mismatch between the observed and the expected outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Disagreement {
-    /// The invariant that is broken.
+    /// The violated invariant.
     pub invariant: Invariant,
-    /// The member with the wrong outcome; `None` is the step itself.
+    /// The member with the wrong outcome, or `None` for the step itself.
     pub member: Option<u16>,
     pub expected: Vec<Outcome>,
     pub seen: Outcome,
 }
 
 impl Expectation {
-    pub(crate) fn merge(forecasts: impl Iterator<Item = Forecast>) -> Self {
+    pub(crate) fn merge(predictions: impl Iterator<Item = Prediction>) -> Self {
         let mut merged = Self {
             invariant: Invariant::RolRestart,
             outcomes: Vec::new(),
@@ -55,14 +55,14 @@ impl Expectation {
             cases: Vec::new(),
         };
         let mut rules: Vec<String> = Vec::new();
-        for (at, forecast) in forecasts.enumerate() {
+        for (at, prediction) in predictions.enumerate() {
             if at == 0 {
-                merged.invariant = forecast.invariant;
+                merged.invariant = prediction.invariant;
             }
-            if !rules.contains(&forecast.because) {
-                rules.push(forecast.because.clone());
+            if !rules.contains(&prediction.because) {
+                rules.push(prediction.because.clone());
             }
-            for case in forecast.cases {
+            for case in prediction.cases {
                 merged.add(case);
             }
         }
@@ -91,8 +91,8 @@ impl Expectation {
         self.outcomes.iter().any(|allowed| allowed.allows(outcome))
     }
 
-    /// What follows from this outcome. A step that was refused, or failed, has changed nothing, even if that outcome was
-    /// not expected.
+    /// Returns the consequences of an outcome. A rejected or failed step must have changed nothing, even if that
+    /// outcome was unexpected.
     pub fn consequences(&self, outcome: &Outcome) -> Consequences {
         let cases: Vec<_> = self
             .cases
@@ -110,7 +110,7 @@ impl Expectation {
         }
     }
 
-    /// The expectations that this observation breaks.
+    /// Returns the expectations that an observation violates.
     pub fn disagreements(&self, seen: &Observation) -> Vec<Disagreement> {
         let mut found = Vec::new();
         if !self.allows(&seen.outcome) {
@@ -146,7 +146,7 @@ impl Expectation {
     }
 }
 
-/// The outcomes of members over several cases. A member that some case does not name may go on.
+/// Merges the members' outcomes of several cases. A member that is absent from any case may keep running.
 fn union(cases: &[&Consequences]) -> Members {
     let mut all = Members::new();
     for case in cases {

@@ -1,4 +1,4 @@
-//! The startup guards. When several of them trip, the store may name any, as it may check them in any order.
+//! The startup guards. A store may check them in any order, so if several trigger, it may report any of them.
 
 use crate::nodes::full;
 use crate::release::Release;
@@ -16,17 +16,17 @@ pub(crate) const COLLISION: &str = "ErrNodeIDCollision";
 pub(crate) const TOO_OLD: &str = "ErrReleaseTooOld";
 pub(crate) const DIVERGENCE: &str = "ErrEnvelopeCutoverDivergence";
 
-/// A reason to refuse a start.
+/// A reason for a node to refuse to start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StartRefusal {
-    /// `None` if the rules give it no name.
+    /// The name of the error, or `None` if the rules don't specify one.
     pub name: Option<&'static str>,
-    /// Whether the start must be refused, by this name or another one.
+    /// Whether the node must refuse to start, with this error or that of another guard.
     pub certain: bool,
     pub text: &'static str,
 }
 
-/// The reasons that hold, or may hold.
+/// The reasons that apply or may apply to a start.
 #[derive(Debug, Default)]
 pub(crate) struct StartRefusals(pub Vec<StartRefusal>);
 
@@ -47,18 +47,18 @@ impl StartRefusals {
         });
     }
 
-    /// The first reason that surely holds.
+    /// Returns the first reason that definitely applies.
     pub fn certain(&self) -> Option<&StartRefusal> {
         self.0.iter().find(|refusal| refusal.certain)
     }
 }
 
-/// Why a start with these flags, on the files as they are, is refused.
+/// Returns the reasons for which a node with this setup and its current files must or may refuse to start.
 pub(crate) fn start_refusals(world: &World, node: u16, setup: &Setup) -> StartRefusals {
     let mut found = StartRefusals::default();
     if setup.release < Release::R6B {
         if setup.enabled || setup.kek != KekFile::Absent || setup.rotate_on_startup {
-            found.add(None, false, "the release may not know the flags");
+            found.add(None, false, "the release may not support the flags");
         }
         return found;
     }
@@ -68,13 +68,13 @@ pub(crate) fn start_refusals(world: &World, node: u16, setup: &Setup) -> StartRe
         flags(&mut found, world, node, setup);
         files(&mut found, world, node, setup);
         if lacks_phase(world, setup.release) {
-            found.may(TOO_OLD, "the release lacks a phase that is on");
+            found.may(TOO_OLD, "the release does not support an enabled phase");
         }
     }
     found
 }
 
-/// Whether a phase is on that came with a later release.
+/// Returns whether an enabled phase requires a newer release.
 pub(crate) fn lacks_phase(world: &World, release: Release) -> bool {
     (world.storage_phase() && release < Release::R6D)
         || (world.raft_phase() && release < Release::R6E)
@@ -86,11 +86,11 @@ fn kek_file(found: &mut StartRefusals, setup: &Setup, guarded: bool) {
             found.add(
                 None,
                 setup.enabled,
-                "--kekFile names no KEK that may be used",
+                "--kekFile does not point to a usable KEK",
             );
         }
         KekFile::Foreign if !guarded => {
-            found.add(None, false, "the KEK is another cluster's");
+            found.add(None, false, "the KEK belongs to another cluster");
         }
         KekFile::Own | KekFile::Absent | KekFile::Foreign => {}
     }
@@ -99,37 +99,39 @@ fn kek_file(found: &mut StartRefusals, setup: &Setup, guarded: bool) {
 fn flags(found: &mut StartRefusals, world: &World, node: u16, setup: &Setup) {
     let files = world.files(node);
     if setup.enabled && setup.kek == KekFile::Absent {
-        found.must(KEK_REQUIRED, "--encryption-enabled without --kekFile");
+        found.must(KEK_REQUIRED, "--encryption-enabled is set without --kekFile");
     }
     if setup.sidecar == SidecarPath::On && files.sidecar.is_some() && !setup.enabled {
         found.must(
             SIDECAR_WITHOUT_FLAG,
-            "there is a sidecar, and --encryption-enabled is not given",
+            "a sidecar exists, but --encryption-enabled is not set",
         );
     }
     if setup.sidecar == SidecarPath::Undurable {
-        let text = "the sidecar's folder can't be synced";
+        let text = "the sidecar's directory can't be synced";
         found.add(Some(UNSUPPORTED_FILESYSTEM), setup.enabled, text);
     }
     let keys = files.applied > 0;
     if keys && !setup.enabled && world.any_phase() && setup.sidecar != SidecarPath::On {
-        let text = "a phase is on, and --encryption-enabled is not given";
+        let text = "an encryption phase is enabled, but --encryption-enabled is not set";
         found.must(SIDECAR_WITHOUT_FLAG, text);
     }
     if keys && !full(setup) && (setup.sidecar != SidecarPath::On || !setup.enabled) {
         found.may(
             BEHIND_LOG,
-            "its keys are in use, and it is shown no sidecar",
+            "keys are in use, but the node is not configured to load its sidecar",
         );
-        found.may(SIDECAR_WITHOUT_FLAG, "its keys are in use without the flag");
+        found.may(SIDECAR_WITHOUT_FLAG, "keys are in use, but --encryption-enabled is not set");
     }
     if setup.enabled && setup.sidecar == SidecarPath::Off {
-        found.add(None, false, "the flag is given without a sidecar's path");
+        found.add(None, false, "--encryption-enabled is set without a sidecar path");
     }
 }
 
-/// Reasons in the sidecar: it contradicts the disk, the registry or the flags. A process with another sidecar path finds
-/// none there. Without the flag, or with another path, the start is refused anyway, and the store may name either reason.
+/// Adds the refusals for a sidecar that contradicts the disk, the registry or the flags.
+///
+/// A process with a different sidecar path finds no sidecar. Without the encryption flag, or with a different path,
+/// the node refuses to start anyway and may report either reason.
 fn files(found: &mut StartRefusals, world: &World, node: u16, setup: &Setup) {
     let files = world.files(node);
     let shown = files.sidecar.as_ref();
@@ -153,7 +155,7 @@ fn files(found: &mut StartRefusals, world: &World, node: u16, setup: &Setup) {
     }
     let collides = world.colliding.contains(&node) && world.members.contains_key(&node);
     if collides && world.bootstrapped() {
-        found.may(COLLISION, "two members share the 16 bits of their ids");
+        found.may(COLLISION, "two members have the same 16-bit node ID");
     }
 }
 
@@ -162,31 +164,31 @@ fn contents(found: &mut StartRefusals, setup: &Setup, sidecar: &Sidecar) {
         found.add(None, true, "the sidecar can't be read");
     }
     if setup.kek == KekFile::Foreign {
-        found.must(KEK_MISMATCH, "the sidecar's keys don't open under this KEK");
+        found.must(KEK_MISMATCH, "the sidecar's keys can't be decrypted with this KEK");
     }
     if sidecar.epoch == Epoch::Last {
         found.must(EXHAUSTED, "the active key's local epoch is 0xFFFF");
     }
     if sidecar.epoch == Epoch::Carried {
-        found.may(EXHAUSTED, "its epoch was 0xFFFF under the key before");
+        found.may(EXHAUSTED, "the local epoch was 0xFFFF under the previous key");
     }
     if sidecar.cutover_off {
         found.must(
             DIVERGENCE,
-            "the sidecar's cutover index is not the snapshot's",
+            "the sidecar's cutover index differs from the snapshot's",
         );
     }
 }
 
-/// Reasons where the state has encryption entries and the sidecar is missing.
+/// Adds the refusals for a node that has applied encryption entries but has no sidecar.
 fn lost(found: &mut StartRefusals, world: &World, node: u16, applied: usize) {
     let gap = world.log.get(..applied).unwrap_or(&world.log);
-    found.must(BEHIND_LOG, "there are keys in the log, and no sidecar");
+    found.must(BEHIND_LOG, "the log contains keys, but the sidecar is missing");
     if gap.iter().any(|entry| entry.change == Change::RaftCutover) {
-        found.may(DIVERGENCE, "a sidecar that is missing has no cutover");
+        found.may(DIVERGENCE, "the sidecar is missing, so the cutover index is unknown");
     }
     if world.registered(node).possible > 0 {
-        found.may(ROLLBACK, "a sidecar that is missing has no epoch");
+        found.may(ROLLBACK, "the sidecar is missing, so the local epoch is unknown");
     }
 }
 
@@ -198,10 +200,10 @@ fn behind(found: &mut StartRefusals, world: &World, sidecar: &Sidecar, applied: 
         return;
     }
     let certain = sure.iter().any(|entry| entry.certain);
-    let text = "the sidecar is older than entries of encryption in the log";
+    let text = "the sidecar is missing encryption entries that are in the log";
     found.add(Some(BEHIND_LOG), certain, text);
     if gap.iter().any(|entry| entry.change == Change::RaftCutover) {
-        found.may(DIVERGENCE, "the sidecar is older than the raft cutover");
+        found.may(DIVERGENCE, "the sidecar predates the Raft cutover");
     }
 }
 
@@ -209,7 +211,7 @@ fn rollback(found: &mut StartRefusals, world: &World, node: u16, setup: &Setup, 
     let row = world.registered(node);
     if sidecar.loads < row.possible {
         let certain = sidecar.loads < row.certain && setup.release >= Release::R6D;
-        let text = "the sidecar's epoch is behind the registry's";
+        let text = "the sidecar's epoch is lower than the registered epoch";
         found.add(Some(ROLLBACK), certain, text);
     }
 }

@@ -1,15 +1,15 @@
-//! The outcomes that an operator's step on a cluster may have, worked out from the rules of the rollout in
-//! `docs/encryption.md`: stages, mixed versions, startup guards.
+//! Predicts the allowed outcomes of each operator step from the rollout rules in `docs/encryption.md`, which cover
+//! stages, mixed versions and startup guards.
 //!
-//! Pure: no store, no cluster, no clock, and nothing shared with the reference store. The operator's steps
-//! ask [`Model::expect`] before a step and tell [`Model::observe`] its outcome. After a lost answer the model
-//! keeps every world that is possible, and drops those that a later observation rules out.
+//! The model is pure. It uses no store, cluster or clock, and shares no code with the reference store. The operator
+//! calls [`Model::expect`] before a step and passes the outcome to [`Model::observe`]. After a lost response, the
+//! model keeps every possible cluster state, called a *world*, and drops the worlds that later observations rule out.
 //!
-//! What happens to members depends on the step's outcome: [`Expectation::consequences`]. An outcome that no
-//! world allows is a finding ([`Expectation::disagreements`]). The nodes that it came from are not judged any
-//! more, so that one finding does not become many.
+//! The effect on members depends on the step's outcome (see [`Expectation::consequences`]). An outcome that no world
+//! allows is a finding (see [`Expectation::disagreements`]). The nodes involved are no longer checked, so that one
+//! finding does not cascade into many.
 //!
-//! A table in `docs/encryption.md` lists the rules that leave a store free, or that no store keeps.
+//! A table in `docs/encryption.md` lists the rules that leave a store a choice, and those that no store follows.
 
 #![allow(missing_docs)]
 

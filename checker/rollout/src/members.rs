@@ -1,9 +1,9 @@
-//! The outcomes of a change of the membership.
+//! Predicts the outcomes of a membership change.
 
 use keyquake_invariants::Invariant;
 
 use crate::apply::{self, Members};
-use crate::case::{Forecast, refused};
+use crate::case::{Prediction, refused};
 use crate::guards;
 use crate::nodes::{Nodes, capable};
 use crate::outcome::Outcome;
@@ -21,7 +21,7 @@ pub(crate) struct MemberStep {
     pub disturbed: bool,
 }
 
-/// The names by which a store refuses a member that is not capable.
+/// The error names with which a store rejects a member that is not encryption-capable.
 const NOT_CAPABLE: [&str; 3] = [
     "member-not-capable",
     "member-unreachable",
@@ -30,11 +30,11 @@ const NOT_CAPABLE: [&str; 3] = [
 const COLLISION: [&str; 2] = ["node-id-collision", "ErrNodeIDCollision"];
 
 impl MemberStep {
-    pub fn forecast(&self, nodes: &Nodes, world: &World) -> Forecast {
+    pub fn predict(&self, nodes: &Nodes, world: &World) -> Prediction {
         let mut world = world.clone();
         world.fresh = false;
         let quorum = world.is_majority(|voter| nodes.is_up(voter));
-        let mut forecast = match self.change {
+        let mut prediction = match self.change {
             MemberChange::AddLearner => self.add(&world, Role::Learner),
             MemberChange::AddVoter => self.add(&world, Role::Voter),
             MemberChange::Promote => self.promote(nodes, &world),
@@ -42,17 +42,17 @@ impl MemberStep {
             MemberChange::Replace => self.replace(&world),
         };
         for name in ["not-leader", "leader-not-verified"] {
-            forecast.nothing(refused(name), &world);
+            prediction.nothing(refused(name), &world);
         }
         if self.disturbed || !quorum {
-            forecast.nothing(Outcome::Refused(None), &world);
-            forecast.nothing(Outcome::Failed, &world);
-            forecast.nothing(Outcome::Indeterminate, &world);
+            prediction.nothing(Outcome::Refused(None), &world);
+            prediction.nothing(Outcome::Failed, &world);
+            prediction.nothing(Outcome::Indeterminate, &world);
         }
-        forecast
+        prediction
     }
 
-    /// The world with the newcomer as a member on an empty disk, and the newcomer's own outcomes there.
+    /// Returns the world after the node has joined with an empty disk, and the allowed outcomes of that node.
     fn joined(&self, world: &World, role: Role) -> (World, Members) {
         let mut next = world.clone();
         next.members.insert(self.node, role);
@@ -67,7 +67,7 @@ impl MemberStep {
         let mut members = Members::new();
         if let Some(halt) = apply::advance(&mut next, self.node, &self.setup) {
             let mut outcomes = vec![halt.outcome()];
-            // A newcomer gets a snapshot, and 5D does not notice the keys in it.
+            // A joining node receives a snapshot, and release 5D ignores the keys in it.
             if self.setup.release == Release::R5D || !halt.certain {
                 outcomes.push(Outcome::Serves);
             }
@@ -78,121 +78,121 @@ impl MemberStep {
         (next, members)
     }
 
-    fn add(&self, world: &World, role: Role) -> Forecast {
+    fn add(&self, world: &World, role: Role) -> Prediction {
         let mut empty = world.clone();
         if let Some(disk) = empty.disk_mut(self.node) {
             disk.files = Files::default();
         }
         let refusals = guards::start_refusals(&empty, self.node, &self.setup);
         if let Some(refusal) = refusals.certain() {
-            let mut forecast = Forecast::new(Invariant::RolRefuse, refusal.text);
+            let mut prediction = Prediction::new(Invariant::RolRefuse, refusal.text);
             for outcome in [Outcome::Refused(None), Outcome::Failed] {
-                forecast.nothing(outcome, world);
+                prediction.nothing(outcome, world);
             }
-            return forecast;
+            return prediction;
         }
-        let mut forecast = self.gated(world);
-        if forecast.cases.is_empty() {
-            self.taken(&mut forecast, world, role);
+        let mut prediction = self.gated(world);
+        if prediction.cases.is_empty() {
+            self.taken(&mut prediction, world, role);
         }
         for refusal in &refusals.0 {
             let outcome = Outcome::Refused(refusal.name.map(str::to_owned));
-            forecast.nothing(outcome, world);
+            prediction.nothing(outcome, world);
         }
-        forecast
+        prediction
     }
 
-    fn taken(&self, forecast: &mut Forecast, world: &World, role: Role) {
+    fn taken(&self, prediction: &mut Prediction, world: &World, role: Role) {
         let (next, members) = self.joined(world, role);
-        forecast.case(Outcome::Accepted, next.clone(), members.clone(), false);
+        prediction.case(Outcome::Accepted, next.clone(), members.clone(), false);
         if members.contains_key(&self.node) {
-            // The operator waits until the newcomer serves, and sees its end.
-            forecast.may(Outcome::Halts(None), next.clone());
+            // The operator waits for the joining node to serve, so it observes the halt.
+            prediction.may(Outcome::Halts(None), next.clone());
         }
         if self.disturbed {
-            forecast.case(Outcome::Indeterminate, next, members, false);
+            prediction.case(Outcome::Indeterminate, next, members, false);
         }
-        // A newcomer can't be asked which KEK it has: it may be accepted, and must end then.
+        // The store can't query a joining node's KEK, so it may also accept the node, which must then halt.
         if self.setup.kek == KekFile::Foreign {
-            forecast.nothing(Outcome::Refused(None), world);
+            prediction.nothing(Outcome::Refused(None), world);
         }
     }
 
-    /// The forecast of a newcomer that must be refused, or an empty one.
-    fn gated(&self, world: &World) -> Forecast {
+    /// Returns the rejections of a node that must not join. The result has no cases if the node may join.
+    fn gated(&self, world: &World) -> Prediction {
         let refuse = |because: &str, names: &[&str]| {
-            let mut forecast = Forecast::new(Invariant::RolMember, because);
+            let mut prediction = Prediction::new(Invariant::RolMember, because);
             for name in names {
-                forecast.nothing(refused(name), world);
+                prediction.nothing(refused(name), world);
             }
-            forecast
+            prediction
         };
         let is_incapable = world.any_phase() && !capable(&self.setup, stage(world));
         if self.collides && world.bootstrapped() {
-            let because = "its id shares 16 bits with a member's, and keys are in use";
-            // The store may check either first.
+            let because = "the node has the same 16-bit ID as a member, and keys are in use";
+            // The store may check either condition first.
             return match is_incapable {
                 true => refuse(because, &[&COLLISION[..], &NOT_CAPABLE].concat()),
                 false => refuse(because, &COLLISION),
             };
         }
         if is_incapable {
-            return refuse("a cutover is on, and it is not capable", &NOT_CAPABLE);
+            return refuse("a cutover is active, and the node is not encryption-capable", &NOT_CAPABLE);
         }
         let because = match (world.any_phase(), world.bootstrapped()) {
-            (true, _) => "it is capable, and gets its rows before it is a member",
-            (false, true) => "no cutover is on",
-            (false, false) => "there are no keys",
+            (true, _) => "the node is encryption-capable and is registered before it joins",
+            (false, true) => "no cutover is active",
+            (false, false) => "no keys exist yet",
         };
-        Forecast::new(Invariant::RolMember, because)
+        Prediction::new(Invariant::RolMember, because)
     }
 
-    fn promote(&self, nodes: &Nodes, world: &World) -> Forecast {
+    fn promote(&self, nodes: &Nodes, world: &World) -> Prediction {
         if world.members.get(&self.node) != Some(&Role::Learner) {
-            let mut forecast = Forecast::new(Invariant::RolMember, "it is no learner");
-            forecast.nothing(Outcome::Refused(None), world);
-            forecast.nothing(Outcome::Failed, world);
-            return forecast;
+            let mut prediction = Prediction::new(Invariant::RolMember, "the node is not a learner");
+            prediction.nothing(Outcome::Refused(None), world);
+            prediction.nothing(Outcome::Failed, world);
+            return prediction;
         }
         let up = nodes.is_up(self.node);
         let stage = stage(world);
         let fit = up && capable(&nodes.setup(self.node), stage);
         let gated = world.any_phase() && !fit && !nodes.is_harmed(self.node);
-        let mut forecast = Forecast::new(
+        let mut prediction = Prediction::new(
             Invariant::RolMember,
             match gated {
-                true => "a cutover is on, and the learner is not capable or not there",
-                false => "the learner may get its vote",
+                true => "a cutover is active, and the learner is down or not encryption-capable",
+                false => "the learner may be promoted",
             },
         );
         if !gated {
             let mut next = world.clone();
             next.members.insert(self.node, Role::Voter);
-            forecast.may(Outcome::Accepted, next.clone());
+            prediction.may(Outcome::Accepted, next.clone());
             if self.disturbed {
-                forecast.may(Outcome::Indeterminate, next);
+                prediction.may(Outcome::Indeterminate, next);
             }
         }
         // The learner may not have caught up.
         if gated || !up || self.disturbed || nodes.is_harmed(self.node) {
-            forecast.nothing(Outcome::Refused(None), world);
+            prediction.nothing(Outcome::Refused(None), world);
         }
-        forecast
+        prediction
     }
 
-    fn remove(&self, world: &World) -> Forecast {
-        let mut forecast = Forecast::new(Invariant::RolMember, "a member may be taken out");
+    fn remove(&self, world: &World) -> Prediction {
+        let mut prediction = Prediction::new(Invariant::RolMember, "a member may be removed");
         let mut next = world.clone();
         next.members.remove(&self.node);
         next.colliding.retain(|node| *node != self.node);
-        forecast.may(Outcome::Accepted, next.clone());
-        // A leader that removes itself may end before it answers.
-        forecast.may(Outcome::Indeterminate, next);
-        forecast.nothing(Outcome::Indeterminate, world);
-        forecast
+        prediction.may(Outcome::Accepted, next.clone());
+        // A leader that removes itself may exit before it responds.
+        prediction.may(Outcome::Indeterminate, next);
+        prediction.nothing(Outcome::Indeterminate, world);
+        prediction
     }
 
-    fn replace(&self, world: &World) -> Forecast {
+    fn replace(&self, world: &World) -> Prediction {
         let mut without = world.clone();
         without.members.remove(&self.node);
         without.colliding.retain(|node| *node != self.node);
@@ -200,18 +200,18 @@ impl MemberStep {
             disk.files = Files::default();
             disk.before = None;
         }
-        let mut forecast = self.add(&without, Role::Voter);
-        for case in &mut forecast.cases {
+        let mut prediction = self.add(&without, Role::Voter);
+        for case in &mut prediction.cases {
             case.unchanged = false;
         }
         for world in [world, &without] {
-            forecast.may(Outcome::Indeterminate, world.clone());
+            prediction.may(Outcome::Indeterminate, world.clone());
         }
-        forecast
+        prediction
     }
 }
 
-/// The first release that knows every phase that is on.
+/// Returns the first release that supports every enabled phase.
 fn stage(world: &World) -> Release {
     if world.raft_phase() {
         Release::R6E

@@ -1,4 +1,4 @@
-//! The model keeps all worlds that are possible, and asks each for the outcomes of a step.
+//! The model, which tracks all possible worlds and combines their predictions for a step.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use keyquake_invariants::Invariant;
 
 use crate::apply;
 use crate::calls::CallStep;
-use crate::case::Forecast;
+use crate::case::Prediction;
 use crate::expectation::Expectation;
 use crate::members::MemberStep;
 use crate::nodes::{Node, Nodes, State};
@@ -17,22 +17,23 @@ use crate::starts::{self, Start};
 use crate::step::Step;
 use crate::world::World;
 
-/// The possible states of a cluster, and the outcomes that its next step may have.
+/// The possible states of a cluster, from which the allowed outcomes of its next step are derived.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Model {
     pub(crate) nodes: Nodes,
-    /// Never empty.
+    /// The possible worlds. There is always at least one.
     pub(crate) worlds: Vec<World>,
 }
 
 impl Model {
-    /// A cluster that is up, without keys: its voters by position, and `spares` nodes that can be added.
+    /// Creates the model of a running cluster without keys. `setups` has one entry per voter, and `spares` is the
+    /// number of nodes that can be added later.
     pub fn new(setups: &[Setup], spares: u16) -> Self {
         let node = |setup: &Setup, state| Node {
             setup: *setup,
             state,
             refusal_was_due: false,
-            harmed: false,
+            tainted: false,
             resumed_at: None,
         };
         let up = setups.iter().map(|setup| node(setup, State::Up));
@@ -50,13 +51,13 @@ impl Model {
         }
     }
 
-    /// The outcomes that a step may have.
+    /// Returns the allowed outcomes of a step.
     pub fn expect(&self, step: &Step) -> Expectation {
-        Expectation::merge(self.worlds.iter().map(|world| self.forecast(world, step)))
+        Expectation::merge(self.worlds.iter().map(|world| self.predict(world, step)))
     }
 
-    /// Takes in the first of the expected outcomes, on which a plan may count. Where any outcome is allowed, that is a
-    /// refusal by name if there is one.
+    /// Records the first expected outcome of a step, which is the one that a plan may rely on. If any outcome is
+    /// allowed, prefers a named rejection.
     pub fn assume(&mut self, step: &Step) {
         let expected = self.expect(step);
         let has_name = |outcome: &&Outcome| matches!(outcome, Outcome::Refused(Some(_)));
@@ -77,7 +78,7 @@ impl Model {
         self.observe(step, &Observation { outcome, members });
     }
 
-    /// A process was ended so soon after its start that its epoch may not be registered.
+    /// Records that a process was killed so soon after starting that its epoch may not be registered.
     pub fn may_be_unregistered(&mut self, node: u16) {
         for world in &mut self.worlds {
             if let Some(row) = world.registered.get_mut(usize::from(node)) {
@@ -86,11 +87,11 @@ impl Model {
         }
     }
 
-    /// The outcomes of a step in one world.
-    pub(crate) fn forecast(&self, world: &World, step: &Step) -> Forecast {
+    /// Predicts the outcomes of a step in a single world.
+    pub(crate) fn predict(&self, world: &World, step: &Step) -> Prediction {
         let mut world = world.clone();
         let mut may_end = apply::settle(&mut world, &self.nodes);
-        let forecast = match step {
+        let prediction = match step {
             Step::Start {
                 node,
                 setup,
@@ -104,7 +105,7 @@ impl Model {
                 was_serving: *was_serving,
                 saves: false,
             }
-            .forecast(&self.nodes, &world),
+            .predict(&self.nodes, &world),
             Step::Save { node } => Start {
                 node: *node,
                 setup: self.nodes.setup(*node),
@@ -112,7 +113,7 @@ impl Model {
                 was_serving: self.nodes.is_up(*node),
                 saves: true,
             }
-            .forecast(&self.nodes, &world),
+            .predict(&self.nodes, &world),
             Step::Call {
                 call,
                 at,
@@ -132,7 +133,7 @@ impl Model {
                 disturbed: *disturbed,
                 unreachable: unreachable.clone(),
             }
-            .forecast(&self.nodes, &world),
+            .predict(&self.nodes, &world),
             Step::Member {
                 change,
                 node,
@@ -146,39 +147,39 @@ impl Model {
                 collides: *collides,
                 disturbed: *disturbed,
             }
-            .forecast(&self.nodes, &world),
+            .predict(&self.nodes, &world),
             Step::Copy { node } => {
-                // The node may lack the newest entry.
+                // The running node may not have applied the newest entry yet.
                 starts::save(&mut world, *node, true);
                 unjudged(
                     &world,
                     Invariant::RolRestart,
-                    "to copy its files changes nothing",
+                    "copying a node's files changes nothing",
                 )
             }
             Step::Down { .. } => unjudged(
                 &world,
                 Invariant::RolRestart,
-                "a process that is ended is asked nothing",
+                "nothing is expected of a stopped process",
             ),
             Step::Transfer { .. } => unjudged(
                 &world,
                 Invariant::RolStartupRotate,
-                "leadership may move at any moment; a leader rotates at most once, if it was asked to",
+                "leadership may move at any time, and a leader rotates at most once if it is configured to",
             ),
         };
         if let Step::Start { node, .. } | Step::Save { node } | Step::Down { node } = step {
             may_end.remove(node);
         }
-        forecast.may_end(&may_end)
+        prediction.may_end(&may_end)
     }
 }
 
-/// A step without an expected outcome.
-fn unjudged(world: &World, invariant: Invariant, because: &str) -> Forecast {
+/// Returns the prediction for a step that may have any outcome.
+fn unjudged(world: &World, invariant: Invariant, because: &str) -> Prediction {
     let mut next = world.clone();
     next.fresh = false;
-    let mut forecast = Forecast::new(invariant, because);
-    forecast.may(Outcome::Any, next);
-    forecast
+    let mut prediction = Prediction::new(invariant, because);
+    prediction.may(Outcome::Any, next);
+    prediction
 }

@@ -1,4 +1,4 @@
-//! The state of every node's process, which is the same in all worlds.
+//! The state of each node's process, which is the same in all worlds.
 
 use std::collections::BTreeMap;
 
@@ -8,16 +8,16 @@ use crate::release::Release;
 use crate::setup::{KekFile, Setup, SidecarPath};
 use crate::step::Send;
 
-/// What a node's process is doing.
+/// The state of a node's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
-    /// A spare that was never a member, or one that was removed.
+    /// A spare that has never joined, or a member that was removed.
     Idle,
     Up,
     Down,
-    /// Ended at an entry that it can't apply.
+    /// Exited at an entry that it can't apply.
     Halted,
-    /// Ended before it served.
+    /// Exited during startup, before serving.
     Refused,
 }
 
@@ -25,12 +25,12 @@ pub(crate) enum State {
 pub(crate) struct Node {
     pub setup: Setup,
     pub state: State,
-    /// Whether a guard's trigger held at its last start.
+    /// Whether a startup guard applied at the last start.
     pub refusal_was_due: bool,
-    /// Whether the node had an outcome that the rules forbid: from then on it is not judged.
-    pub harmed: bool,
-    /// The log index that its state was at when its process began, if that is known to be lower than what the node had
-    /// applied before.
+    /// Whether the node has had a forbidden outcome. Such a node is no longer checked.
+    pub tainted: bool,
+    /// The applied log index at which the process started, if it is known to be lower than what the node had applied
+    /// earlier.
     pub resumed_at: Option<u64>,
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct Nodes {
     pub nodes: Vec<Node>,
     /// The outcomes of each call's requests, oldest first.
     pub sent: BTreeMap<&'static str, Vec<Outcome>>,
-    /// Whether the last step started a process: its registration may be under way.
+    /// Whether the last step started a process, whose registration may still be in progress.
     pub started: bool,
 }
 
@@ -58,7 +58,7 @@ impl Nodes {
     }
 
     pub fn is_harmed(&self, node: u16) -> bool {
-        self.get(node).is_none_or(|node| node.harmed)
+        self.get(node).is_none_or(|node| node.tainted)
     }
 
     pub fn setup(&self, node: u16) -> Setup {
@@ -66,24 +66,24 @@ impl Nodes {
             .map_or(Setup::bare(Release::R5D), |node| node.setup)
     }
 
-    pub fn harm(&mut self, node: u16) {
+    pub fn taint(&mut self, node: u16) {
         if let Some(node) = self.get_mut(node) {
-            node.harmed = true;
+            node.tainted = true;
         }
     }
 
-    /// Whether a process that is up may rotate when it leads.
+    /// Returns whether a running process may rotate the key when it becomes leader.
     pub fn rotator_up(&self) -> bool {
         let mut nodes = self.nodes.iter();
         nodes.any(|node| node.state == State::Up && rotates(&node.setup))
     }
 
-    /// Whether the request that this `send` repeats was surely accepted, so that it can do no more.
+    /// Returns whether the request that `send` replays was accepted, so that replaying it can have no further effect.
     pub fn settled(&self, call: Call, send: Send) -> bool {
         self.earlier(call, send) == Some(&Outcome::Accepted)
     }
 
-    /// The outcome of the request that this `send` repeats.
+    /// Returns the outcome of the request that `send` replays.
     pub fn earlier(&self, call: Call, send: Send) -> Option<&Outcome> {
         let back = match send {
             Send::Late => 0,
@@ -93,7 +93,7 @@ impl Nodes {
         self.sent.get(call.as_str())?.iter().rev().nth(back)
     }
 
-    /// Whether the effect of an earlier call of this kind is unknown.
+    /// Returns whether an earlier call of this kind was indeterminate.
     pub fn is_unsure_of(&self, call: Call) -> bool {
         let sent = self.sent.get(call.as_str());
         sent.is_some_and(|outcomes| outcomes.contains(&Outcome::Indeterminate))
@@ -105,18 +105,18 @@ impl Nodes {
             // No new request was sent.
             (_, Outcome::Failed) | (Send::Late | Send::Older, _) => {}
             (Send::Once | Send::Twice, _) => sent.push(outcome.clone()),
-            // Which of the two requests was accepted is unknown.
+            // It is unknown which of the two requests was accepted.
             (Send::Concurrent, _) => sent.extend([Outcome::Indeterminate, Outcome::Indeterminate]),
         }
     }
 }
 
-/// Whether flag, KEK and sidecar path are all given, and usable.
+/// Returns whether the encryption flag, the KEK and the sidecar path are all set and usable.
 pub(crate) fn full(setup: &Setup) -> bool {
     setup.enabled && setup.kek == KekFile::Own && setup.sidecar == SidecarPath::On
 }
 
-/// Whether a member with this setup is capable of a phase that came with release `stage`.
+/// Returns whether a member with this setup supports the phase introduced in release `stage`.
 pub(crate) fn capable(setup: &Setup, stage: Release) -> bool {
     setup.release >= stage
         && setup.enabled
@@ -124,7 +124,7 @@ pub(crate) fn capable(setup: &Setup, stage: Release) -> bool {
         && setup.sidecar == SidecarPath::On
 }
 
-/// Whether the process was asked to rotate when it leads, and can.
+/// Returns whether the process is configured and able to rotate the key when it becomes leader.
 pub(crate) fn rotates(setup: &Setup) -> bool {
     setup.rotate_on_startup && setup.release >= Release::R6F && full(setup)
 }

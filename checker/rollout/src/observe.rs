@@ -1,7 +1,7 @@
-//! Observations, which rule worlds out.
+//! Updates the model with observed outcomes, which rule out worlds.
 
 use crate::apply::{self, Members};
-use crate::case::{Case, Forecast};
+use crate::case::{Case, Prediction};
 use crate::model::Model;
 use crate::nodes::{State, full};
 use crate::outcome::{Observation, Outcome};
@@ -9,33 +9,33 @@ use crate::setup::Setup;
 use crate::step::{MemberChange, Step};
 use crate::world::World;
 
-/// How many worlds are kept at most; the first ones stay.
+/// The maximum number of worlds. Later worlds are dropped.
 const WORLDS_MAX: usize = 64;
 
 impl Model {
-    /// Takes in the outcome of a step. The nodes of an outcome that no world allows are not judged any more, so that one
-    /// finding does not become many.
+    /// Records the outcome of a step. If no world allows the outcome, the nodes involved are no longer checked, so
+    /// that one finding does not cascade into many.
     pub fn observe(&mut self, step: &Step, seen: &Observation) {
         if let (Step::Call { .. }, Outcome::Halts(_)) = (step, &seen.outcome) {
             self.observe_halting_entry();
             self.update_processes(step, seen);
             return;
         }
-        let forecasts: Vec<_> = self
+        let predictions: Vec<_> = self
             .worlds
             .iter()
-            .map(|world| self.forecast(world, step))
+            .map(|world| self.predict(world, step))
             .collect();
-        let refusal_was_due = forecasts.iter().any(Forecast::refuses);
-        let cases: Vec<_> = forecasts.iter().flat_map(|all| &all.cases).collect();
+        let refusal_was_due = predictions.iter().any(Prediction::refuses);
+        let cases: Vec<_> = predictions.iter().flat_map(|all| &all.cases).collect();
         let fits =
             |case: &&Case| seen.outcome == Outcome::Unknown || case.outcome.allows(&seen.outcome);
         let mut by_outcome: Vec<_> = cases.iter().copied().filter(fits).collect();
-        // A step that was refused by another name than expected has changed nothing either.
+        // A rejected step has changed nothing, even if the error name was unexpected.
         if by_outcome.is_empty() && refusal_was_due && is_refusal(&seen.outcome) {
             by_outcome.extend(cases.iter().filter(|case| is_refusal(&case.outcome)));
         }
-        // A start that a guard refuses by its name has changed nothing, also where any outcome is allowed.
+        // A start that a named guard rejects has changed nothing, even if any outcome was allowed.
         if let (Step::Start { .. }, Outcome::Refused(Some(_))) = (step, &seen.outcome)
             && by_outcome.iter().any(|case| case.outcome == seen.outcome)
         {
@@ -62,10 +62,10 @@ impl Model {
         };
         if worlds.is_empty() {
             worlds = self.worlds_after_unexpected(step, seen);
-            self.harm(step, seen);
+            self.taint(step, seen);
         }
         for node in unexpected_members {
-            self.nodes.harm(node);
+            self.nodes.taint(node);
         }
         self.update_processes(step, seen);
         if let Step::Start { node, .. } | Step::Save { node } = step
@@ -82,13 +82,14 @@ impl Model {
         self.worlds = kept;
     }
 
-    /// The last observed call was answered with this log index. If the call has made an entry, it is the newest one.
+    /// Records the log index in the response to the last observed call. If that call added an entry, it is the newest
+    /// one.
     pub fn committed_at(&mut self, index: u64) {
         for world in self.worlds.iter_mut().filter(|world| world.fresh) {
             let unplaced = world.log.iter_mut().rev();
             for entry in unplaced.take_while(|entry| entry.index.is_none()) {
                 entry.index = Some(index);
-                // A leader may have rotated by itself after the call.
+                // A leader may have run its startup rotation after the call, so skip past uncertain entries.
                 if entry.certain {
                     break;
                 }
@@ -96,7 +97,7 @@ impl Model {
         }
     }
 
-    /// The log indexes of the first entries, in their order.
+    /// Records the log indexes of the first encryption entries, in log order.
     pub fn began_at(&mut self, indexes: &[u64]) {
         for world in &mut self.worlds {
             for (entry, index) in world.log.iter_mut().zip(indexes) {
@@ -105,21 +106,21 @@ impl Model {
         }
     }
 
-    /// A process that is being started says that the state on its disk is at this log index, so it applies later entries
-    /// again. Counts for the next start that is observed.
+    /// Records that a starting process reports its on-disk state at log index `applied`, so it will replay later
+    /// entries. Applies to the next observed start.
     pub fn resumed_at(&mut self, node: u16, applied: u64) {
         if let Some(node) = self.nodes.get_mut(node) {
             node.resumed_at = Some(applied);
         }
     }
 
-    /// An entry is committed that halts every process that applies it, now and at every start.
+    /// Records a committed entry that halts every process that applies it, now and after every restart.
     pub fn observe_halting_entry(&mut self) {
         self.worlds.iter_mut().for_each(apply::commit_unappliable);
     }
 
-    /// Takes in whether a node shows keys, and which phases it shows as on. Both are committed then. A node that does not
-    /// show them may be behind.
+    /// Records whether a node reports keys and enabled phases. Whatever it reports must be committed. The absence of
+    /// a key or phase proves nothing, because the node may be lagging.
     pub fn observe_keys(&mut self, keys: bool, storage_cutover: bool, raft_cutover: bool) {
         let shows = |world: &World| {
             (!keys || world.bootstrapped())
@@ -131,7 +132,7 @@ impl Model {
         }
     }
 
-    /// The worlds after a step with an outcome that none of them allows.
+    /// Returns the worlds that result from an outcome that no world allows.
     fn worlds_after_unexpected(&self, step: &Step, seen: &Observation) -> Vec<World> {
         let changed = !matches!(seen.outcome, Outcome::Refused(_) | Outcome::Failed);
         let mut worlds: Vec<World> = Vec::new();
@@ -156,35 +157,35 @@ impl Model {
         worlds
     }
 
-    fn harm(&mut self, step: &Step, seen: &Observation) {
+    fn taint(&mut self, step: &Step, seen: &Observation) {
         match step {
             Step::Start { node, .. }
             | Step::Save { node }
             | Step::Copy { node }
             | Step::Down { node }
             | Step::Member { node, .. } => {
-                self.nodes.harm(*node);
+                self.nodes.taint(*node);
             }
             // A request that was never sent can't have changed a node.
             Step::Call { .. } if seen.outcome == Outcome::Failed => {}
             Step::Call { at, .. } => {
-                self.nodes.harm(*at);
+                self.nodes.taint(*at);
                 let all: Vec<_> = self.worlds[0].members.keys().copied().collect();
                 for node in all {
                     let keyless = !full(&self.nodes.setup(node));
                     if keyless || !self.nodes.is_up(node) {
-                        self.nodes.harm(node);
+                        self.nodes.taint(node);
                     }
                 }
             }
             Step::Transfer { .. } => {}
         }
         for node in seen.members.keys() {
-            self.nodes.harm(*node);
+            self.nodes.taint(*node);
         }
     }
 
-    /// Updates the states of the processes, which are the same in all worlds.
+    /// Updates the process states, which are the same in all worlds.
     fn update_processes(&mut self, step: &Step, seen: &Observation) {
         let starts_none = matches!(
             step,
@@ -254,8 +255,8 @@ impl Model {
                     _ if taken => State::Up,
                     _ => State::Idle,
                 };
-                // The node begins anew on an empty disk.
-                entry.harmed &= !(change == MemberChange::Replace && taken);
+                // A replaced node starts over with an empty disk, so it is checked again.
+                entry.tainted &= !(change == MemberChange::Replace && taken);
             }
         }
     }
@@ -265,7 +266,7 @@ fn is_refusal(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Refused(_))
 }
 
-/// Whether the members had the outcomes of this case.
+/// Returns whether the observed outcomes of the members match those of a case.
 fn members_fit(members: &Members, seen: &Observation) -> bool {
     let named = members.iter().all(|(node, outcomes)| {
         let came = seen.members.get(node).unwrap_or(&Outcome::Serves);
@@ -276,7 +277,7 @@ fn members_fit(members: &Members, seen: &Observation) -> bool {
     named && others.all(|(node, outcome)| members.contains_key(node) || serves(outcome))
 }
 
-/// Members with an outcome that no case has for them.
+/// Returns the members whose observed outcome no case allows.
 fn unexpected_members(cases: &[&Case], seen: &Observation) -> Vec<u16> {
     let mut nodes: Vec<u16> = seen.members.keys().copied().collect();
     nodes.extend(cases.iter().flat_map(|case| case.members.keys()));
@@ -293,7 +294,7 @@ fn unexpected_members(cases: &[&Case], seen: &Observation) -> Vec<u16> {
     nodes
 }
 
-/// The world after a case, given the outcomes of members.
+/// Returns the world that results from a case, refined by the observed outcomes.
 fn after(case: &Case, before: &World, step: &Step, seen: &Observation) -> World {
     let mut world = case.next.clone();
     if let (Step::Start { node, .. } | Step::Save { node }, Outcome::Halts(_)) =

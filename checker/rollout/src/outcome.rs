@@ -6,46 +6,47 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The outcome of a step, or that of a member's process because of it.
+/// The outcome of a step, or its effect on a member's process.
 ///
-/// Written as plans and histories spell it: `accepted`, `refused`, `refused NAME`, `halts`,
-/// `halts NAME`, `serves`, `failed`, `indeterminate`, `unchanged`, `changed`, `unknown`, `any`. A name is a refusal's
-/// (`proposer-not-configured`) or an error's (`ErrKEKMismatch`).
+/// Plans and histories write it as `accepted`, `refused`, `refused NAME`, `halts`, `halts NAME`, `serves`, `failed`,
+/// `indeterminate`, `unchanged`, `changed`, `unknown` or `any`. `NAME` identifies a rejection
+/// (`proposer-not-configured`) or an error (`ErrKEKMismatch`).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Outcome {
-    /// A call or a change of members was answered with success.
+    /// A call or a membership change succeeded.
     Accepted,
-    /// A call was definitely refused, or a start ended with an error before it served. `None` stands for every name in an
-    /// expectation, and for an unknown name in an observation.
+    /// A call was definitely rejected, or a starting process exited with an error before serving. `None` matches any
+    /// name in an expectation, and means an unknown name in an observation.
     Refused(Option<String>),
-    /// The process applies no further and ends: at an entry that it can't apply.
+    /// The process exits at an entry that it can't apply.
     Halts(Option<String>),
-    /// A start came up, registered where it must, and serves.
+    /// The process started, registered itself if required, and is serving.
     Serves,
-    /// A call has certainly done nothing, without a refusal (no connection).
+    /// A call definitely had no effect but was not rejected, because there was no connection.
     Failed,
-    /// A call may have been committed.
+    /// A call may or may not have been committed.
     Indeterminate,
-    /// The files or keys are as they were before a refusal.
+    /// The files or keys are the same as before a rejected step.
     Unchanged,
-    /// The files or keys changed although the step was refused.
+    /// The files or keys changed although the step was rejected.
     Changed,
-    /// Only in observations: the outcome could not be found out.
+    /// The outcome could not be determined. Used only in observations.
     Unknown,
-    /// Only in expectations: every outcome is allowed.
+    /// Every outcome is allowed. Used only in expectations.
     Any,
 }
 
-/// A word that is no outcome.
+/// The error returned when a string is not an outcome.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is no outcome; there are accepted, refused, `refused NAME`, halts, `halts NAME`, serves, failed, indeterminate, unchanged, changed, unknown, any"
+    "unknown outcome `{0}`; expected one of accepted, refused, `refused NAME`, halts, `halts NAME`, serves, \
+     failed, indeterminate, unchanged, changed, unknown, any"
 )]
 pub struct UnknownOutcome(String);
 
 impl Outcome {
-    /// Whether this expected outcome allows the one that was seen.
+    /// Returns whether this expected outcome matches an observed one.
     pub fn allows(&self, seen: &Outcome) -> bool {
         match (self, seen) {
             (Outcome::Any, _) => true,
@@ -113,11 +114,11 @@ impl From<Outcome> for String {
     }
 }
 
-/// The outcomes that were seen after a step.
+/// The outcomes observed after a step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Observation {
     /// The outcome of the step itself.
     pub outcome: Outcome,
-    /// Outcomes of members that ended or halted because of the step.
+    /// The outcomes of the members that exited or halted because of the step.
     pub members: BTreeMap<u16, Outcome>,
 }

@@ -1,36 +1,36 @@
-//! The stages that a store's releases belong to.
+//! The rollout stages that a store's releases implement.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// The stage a release implements; later stages are greater.
+/// The rollout stage that a release implements. Later stages compare as greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Release {
-    /// Answers questions about encryption, changes nothing.
+    /// Serves read-only encryption queries.
     R5D,
-    /// Knows the entries, can propose none.
+    /// Recognizes encryption entries but can't propose them.
     R6A,
-    /// Bootstrap and rotation, behind flag, KEK and sidecar path.
+    /// Adds bootstrap and rotation, which require the encryption flag, a KEK and a sidecar path.
     R6B,
-    /// Startup guards.
+    /// Adds the startup guards.
     R6C,
-    /// Phase 1: the storage envelope.
+    /// Adds phase 1, the storage envelope.
     R6D,
-    /// Phase 2: the raft envelope.
+    /// Adds phase 2, the Raft envelope.
     R6E,
-    /// Rotation on startup.
+    /// Adds rotation on startup.
     R6F,
 }
 
-/// A word that names no stage.
+/// The error returned when a string is not a rollout stage.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` names no stage of the rollout; there are 5d, 6a, 6b, 6c, 6d, 6e, 6f (and head, the newest)"
+    "unknown rollout stage `{0}`; expected one of 5d, 6a, 6b, 6c, 6d, 6e, 6f, or head for the newest"
 )]
 pub struct UnknownRelease(String);
 
 impl Release {
-    /// All of them, oldest first.
+    /// All releases, oldest first.
     pub const ALL: [Release; 7] = [
         Release::R5D,
         Release::R6A,
@@ -43,10 +43,10 @@ impl Release {
 
     pub const NEWEST: Release = Release::R6F;
 
-    /// The first with keys, and with the flags for them.
+    /// The first release that supports keys and the encryption flags.
     pub const FIRST_WITH_KEYS: Release = Release::R6B;
 
-    /// The name, as plans spell it.
+    /// Returns the name used in plans.
     pub const fn as_str(self) -> &'static str {
         match self {
             Release::R5D => "5d",
@@ -69,7 +69,7 @@ impl fmt::Display for Release {
 impl FromStr for Release {
     type Err = UnknownRelease;
 
-    /// `head` and `unnamed` stand for a store's newest build.
+    /// Parses a stage name. `head` and `unnamed` mean a store's newest build.
     fn from_str(word: &str) -> Result<Self, Self::Err> {
         if matches!(word, "head" | "unnamed") {
             return Ok(Release::R6F);

@@ -20,35 +20,35 @@ impl std::fmt::Display for Switch {
     }
 }
 
-/// The file that `--kekFile` names.
+/// The file passed to `--kekFile`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum KekFile {
     /// `own`: the cluster's KEK.
     #[default]
     Own,
-    /// `absent`: the flag is not given.
+    /// `absent`: the flag is not set.
     Absent,
-    /// `missing`: the flag is given, and names no file.
+    /// `missing`: the flag points to a file that doesn't exist.
     Missing,
-    /// `wrong`: a file that is no KEK, of 31 bytes.
+    /// `wrong`: a 31-byte file, which is not a valid KEK.
     Wrong,
-    /// `foreign`: a KEK, another cluster's.
+    /// `foreign`: another cluster's KEK.
     Foreign,
-    /// `group-readable`: the cluster's KEK, with a mode that lets its group read it.
+    /// `group-readable`: the cluster's KEK in a file with group read permission.
     GroupReadable,
 }
 
-/// What `--encryptionSidecarPath` names.
+/// The path passed to `--encryptionSidecarPath`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SidecarPath {
     /// `on`: the node's own sidecar.
     On,
-    /// `off`: the flag is not given.
+    /// `off`: the flag is not set.
     #[default]
     Off,
-    /// `undurable`: a path in a folder that can't be synced.
+    /// `undurable`: a path in a directory that can't be synced.
     Undurable,
 }
 
@@ -76,7 +76,7 @@ impl std::fmt::Display for SidecarPath {
 }
 
 impl std::fmt::Display for FlagChange {
-    /// `encryption on, kek foreign`; empty where nothing is changed.
+    /// Writes the changes, such as `encryption on, kek foreign`, or nothing if there are none.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let words = [
             self.encryption.map(|to| format!("encryption {to}")),
@@ -95,18 +95,18 @@ impl std::fmt::Display for FlagChange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Setup {
     pub release: Release,
-    /// Whether `--encryption-enabled` is given.
+    /// Whether `--encryption-enabled` is set.
     pub enabled: bool,
-    /// What `--kekFile` names.
+    /// The file passed to `--kekFile`.
     pub kek: KekFile,
-    /// What `--encryptionSidecarPath` names.
+    /// The path passed to `--encryptionSidecarPath`.
     pub sidecar: SidecarPath,
-    /// Whether `--encryption-rotate-on-startup` is given.
+    /// Whether `--encryption-rotate-on-startup` is set.
     pub rotate_on_startup: bool,
 }
 
 impl Setup {
-    /// A process without any flag of encryption.
+    /// Returns a setup without any encryption flags.
     pub const fn bare(release: Release) -> Self {
         Self {
             release,
@@ -117,7 +117,7 @@ impl Setup {
         }
     }
 
-    /// A process with flag, KEK and sidecar path.
+    /// Returns a setup with the encryption flag, the KEK and the sidecar path.
     pub const fn full(release: Release) -> Self {
         Self {
             enabled: true,
@@ -127,7 +127,7 @@ impl Setup {
         }
     }
 
-    /// The setup after a change of flags.
+    /// Returns the setup with a flag change applied.
     pub fn changed(mut self, change: &FlagChange) -> Self {
         match change.encryption {
             Some(Switch::On) => {
@@ -147,24 +147,24 @@ impl Setup {
     }
 }
 
-/// The encryption flags that a roll changes; `None` keeps a flag. `encryption` is applied first, the single flags after
-/// it.
+/// The encryption flags that a rolling restart changes. `None` leaves a flag unchanged. `encryption` is applied
+/// first, and the individual flags override it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct FlagChange {
-    /// Flag, KEK and sidecar path at once: all of them, or none.
+    /// Sets or clears the encryption flag, the KEK and the sidecar path together.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encryption: Option<Switch>,
-    /// `--encryption-enabled`.
+    /// Sets or clears `--encryption-enabled`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flag: Option<Switch>,
-    /// What `--kekFile` names.
+    /// The file to pass to `--kekFile`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kek: Option<KekFile>,
-    /// What `--encryptionSidecarPath` names.
+    /// The path to pass to `--encryptionSidecarPath`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sidecar: Option<SidecarPath>,
-    /// `--encryption-rotate-on-startup`.
+    /// Sets or clears `--encryption-rotate-on-startup`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rotate_on_startup: Option<Switch>,
 }

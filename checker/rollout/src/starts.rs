@@ -1,9 +1,9 @@
-//! The outcomes of a start: a guard refuses it, it halts at an entry, or it serves.
+//! Predicts whether a starting node is rejected by a guard, halts at an entry, or serves.
 
 use keyquake_invariants::Invariant;
 
 use crate::apply::{self, Members};
-use crate::case::{Case, Forecast};
+use crate::case::{Case, Prediction};
 use crate::guards::{self, StartRefusals};
 use crate::nodes::{Nodes, State, full};
 use crate::outcome::Outcome;
@@ -13,7 +13,7 @@ use crate::step::Tamper;
 use crate::tamper::tamper;
 use crate::world::{Files, World};
 
-/// A start, as the steps `Start` and `Save` have it.
+/// The start of a node in a `Start` or `Save` step.
 pub(crate) struct Start<'a> {
     pub node: u16,
     pub setup: Setup,
@@ -24,7 +24,7 @@ pub(crate) struct Start<'a> {
 }
 
 impl Start<'_> {
-    pub fn forecast(&self, nodes: &Nodes, world: &World) -> Forecast {
+    pub fn predict(&self, nodes: &Nodes, world: &World) -> Prediction {
         let mut world = world.clone();
         let fresh = std::mem::take(&mut world.fresh) || nodes.rotator_up();
         if self.saves {
@@ -38,56 +38,56 @@ impl Start<'_> {
             return self.unconstrained(world, because);
         }
         let refusals = guards::start_refusals(&world, self.node, &self.setup);
-        let mut forecast = match refusals.certain() {
-            Some(refusal) => Forecast::new(refusal_invariant(&world, &self.setup), refusal.text),
+        let mut prediction = match refusals.certain() {
+            Some(refusal) => Prediction::new(refusal_invariant(&world, &self.setup), refusal.text),
             None => self.after_the_guards(nodes, &world),
         };
-        add_refusals(&mut forecast, &refusals, &world);
-        forecast
+        add_refusals(&mut prediction, &refusals, &world);
+        prediction
     }
 
-    /// Why no outcome of this start can be predicted, if so.
+    /// Returns the reason why the outcome of this start can't be predicted, or `None` if it can.
     fn why_unpredictable(&self, nodes: &Nodes, world: &World) -> Option<&'static str> {
         if nodes.is_harmed(self.node) {
-            return Some("what came of the node before was no outcome that may come");
+            return Some("the node had an unexpected outcome earlier, so its state is unknown");
         }
         if !world.members.contains_key(&self.node) {
             return Some("the node is not a member");
         }
         let files = world.files(self.node);
         if files.unknown {
-            return Some("what is on the disk is unknown");
+            return Some("the contents of the disk are unknown");
         }
         if files.applied > 0 && files.sidecar.is_none() && self.setup.release == Release::R6B {
-            return Some("the keys in use are not on its disk, and the release has no guards");
+            return Some("the active keys are not on the node's disk, and the release has no startup guards");
         }
         let tampered = self.tampers.iter().any(|what| *what != Tamper::Undone);
         if tampered && self.setup.release < Release::R6C && world.bootstrapped() {
-            return Some("the files were tampered with, and the release has no guards");
+            return Some("the files were tampered with, and the release has no startup guards");
         }
         if self.tampers.contains(&Tamper::DataOlder) {
             let refused = guards::start_refusals(world, self.node, &self.setup);
             if refused.certain().is_none() {
-                return Some("the disk forgets what the node acknowledged, and nothing shows it");
+                return Some("the disk has lost acknowledged writes, and no startup guard can detect that");
             }
         }
         None
     }
 
-    /// Any outcome is allowed, and what is on the disk is unknown afterwards.
-    fn unconstrained(&self, mut world: World, because: &str) -> Forecast {
+    /// Returns a prediction that allows any outcome and marks the contents of the disk as unknown.
+    fn unconstrained(&self, mut world: World, because: &str) -> Prediction {
         if let Some(disk) = world.disk_mut(self.node) {
             disk.files = Files {
                 unknown: true,
                 ..Files::default()
             };
         }
-        let mut forecast = Forecast::new(Invariant::RolRestart, because);
-        forecast.may(Outcome::Any, world);
-        forecast
+        let mut prediction = Prediction::new(Invariant::RolRestart, because);
+        prediction.may(Outcome::Any, world);
+        prediction
     }
 
-    fn after_the_guards(&self, nodes: &Nodes, world: &World) -> Forecast {
+    fn after_the_guards(&self, nodes: &Nodes, world: &World) -> Prediction {
         if world.bootstrapped() && unsafe_roll(world, &self.setup) {
             return self.downgraded(world);
         }
@@ -96,53 +96,53 @@ impl Start<'_> {
         let quorum = world.is_majority(|voter| {
             voter == self.node || (nodes.is_up(voter) && !nodes.is_harmed(voter))
         });
-        let mut forecast = match halt {
+        let mut prediction = match halt {
             Some(halt) => {
-                let because = "it can't apply what is committed, and halts there, at every start";
-                let mut forecast = Forecast::new(Invariant::RolHalt, because);
+                let because = "the node can't apply a committed entry, so it halts there on every start";
+                let mut prediction = Prediction::new(Invariant::RolHalt, because);
                 let mut halted = next.clone();
                 apply::take_epoch(&mut halted, self.node);
-                forecast.may(halt.outcome(), halted);
-                // A snapshot brings 5D past entries that it does not know.
+                prediction.may(halt.outcome(), halted);
+                // A snapshot lets release 5D skip entries that it doesn't recognize.
                 if self.setup.release == Release::R5D || !halt.certain {
-                    forecast.may(Outcome::Serves, self.passed(&next));
+                    prediction.may(Outcome::Serves, self.passed(&next));
                 } else if world.stands_still()
                     && nodes
                         .get(self.node)
                         .is_some_and(|node| node.state != State::Halted)
                 {
-                    // Every node that knows of the commit has halted, so none may be left to report it.
-                    forecast.may(Outcome::Serves, world.clone());
+                    // Every node that knows about the commit has halted, so this node may never learn of it.
+                    prediction.may(Outcome::Serves, world.clone());
                 }
-                forecast
+                prediction
             }
             None => self.serves(nodes, world),
         };
         if !quorum {
-            "no majority is up: it may come to no entry, and find no leader"
-                .clone_into(&mut forecast.because);
+            "no majority is running, so the node may not receive any entries or find a leader"
+                .clone_into(&mut prediction.because);
             for outcome in [Outcome::Serves, Outcome::Indeterminate, Outcome::Failed] {
-                if !forecast.cases.iter().any(|case| case.outcome == outcome) {
-                    forecast.may(outcome, world.clone());
+                if !prediction.cases.iter().any(|case| case.outcome == outcome) {
+                    prediction.may(outcome, world.clone());
                 }
             }
         }
-        forecast
+        prediction
     }
 
-    fn serves(&self, nodes: &Nodes, world: &World) -> Forecast {
+    fn serves(&self, nodes: &Nodes, world: &World) -> Prediction {
         let mut next = world.clone();
         apply::node_served(&mut next, self.node, &self.setup);
         if let Some(disk) = next.disk_mut(self.node) {
             disk.before = None;
         }
         let (invariant, because) = self.why_it_serves(nodes);
-        let mut forecast = Forecast::new(invariant, because);
-        forecast.may(Outcome::Serves, next.clone());
+        let mut prediction = Prediction::new(invariant, because);
+        prediction.may(Outcome::Serves, next.clone());
         if world.bootstrapped() && !apply::applies_everything(world, &self.setup) {
-            forecast.may(apply::halt_past_entry(&self.setup).outcome(), next);
+            prediction.may(apply::halt_past_entry(&self.setup).outcome(), next);
         }
-        forecast
+        prediction
     }
 
     fn why_it_serves(&self, nodes: &Nodes) -> (Invariant, &'static str) {
@@ -150,33 +150,37 @@ impl Start<'_> {
         match node.map(|node| node.state) {
             Some(State::Halted) => (
                 Invariant::RolRecover,
-                "what it halted at it can apply now: it replays and catches up",
+                "the node can now apply the entry that it halted at, so it replays the log and catches up",
             ),
             Some(State::Refused) if node.is_some_and(|node| node.refusal_was_due) => (
                 Invariant::RolRefuse,
-                "no guard's trigger holds any more, and a refused start leaves no trace",
+                "no startup guard applies anymore, and a refused start has no side effects",
             ),
             Some(State::Refused) => (
                 Invariant::RolRestart,
-                "no guard's trigger held at the start that was refused, nor holds one now: whatever moment it ended at, it starts, catches up and serves",
+                "no startup guard applied to the refused start or applies now, so the node starts, catches up and \
+                 serves, no matter when it exited",
             ),
-            _ if !self.was_serving => (Invariant::RolRecover, "it can apply all that is committed"),
+            _ if !self.was_serving => (Invariant::RolRecover, "the node can apply all committed entries"),
             _ => (
                 Invariant::RolRestart,
-                "no guard's trigger holds: it starts, catches up and serves",
+                "no startup guard applies, so the node starts, catches up and serves",
             ),
         }
     }
 
-    /// A release without the guards, or without the phase, on a disk that is cut over.
-    fn downgraded(&self, world: &World) -> Forecast {
-        let because = "a known-unsafe downgrade: values or entries are encrypted that this process can't read; whatever comes of it has to be reported";
-        let mut forecast = self.unconstrained(world.clone(), because);
-        forecast.invariant = Invariant::RolDowngrade;
-        forecast
+    /// Predicts the start of a release that doesn't have the guards or the enabled phase, on a disk that has been cut
+    /// over.
+    fn downgraded(&self, world: &World) -> Prediction {
+        let because = "this downgrade is known to be unsafe: the process can't read the encrypted values or entries, so any \
+             outcome is allowed but must be reported";
+        let mut prediction = self.unconstrained(world.clone(), because);
+        prediction.invariant = Invariant::RolDowngrade;
+        prediction
     }
 
-    /// The world after a snapshot has brought the process past entries that it can't apply; its sidecar lacks them.
+    /// Returns the world after a snapshot has let the process skip entries that it can't apply. Those entries are
+    /// missing from its sidecar.
     fn passed(&self, world: &World) -> World {
         let mut next = world.clone();
         let all = next.log.len();
@@ -187,12 +191,12 @@ impl Start<'_> {
     }
 }
 
-/// Whether a process with this setup can't read values or entries on its disk.
+/// Returns whether a process with this setup is unable to read the values or entries on its disk.
 pub(crate) fn unsafe_roll(world: &World, setup: &Setup) -> bool {
     guards::lacks_phase(world, setup.release) || (world.any_phase() && !full(setup))
 }
 
-/// The invariant that is broken if the start is not refused.
+/// Returns the invariant that is violated if the node starts instead of refusing to.
 fn refusal_invariant(world: &World, setup: &Setup) -> Invariant {
     if world.any_phase() && !setup.enabled {
         Invariant::RolDowngrade
@@ -201,7 +205,7 @@ fn refusal_invariant(world: &World, setup: &Setup) -> Invariant {
     }
 }
 
-fn add_refusals(forecast: &mut Forecast, refusals: &StartRefusals, world: &World) {
+fn add_refusals(prediction: &mut Prediction, refusals: &StartRefusals, world: &World) {
     let mut cases: Vec<Case> = Vec::new();
     for refusal in &refusals.0 {
         let outcome = Outcome::Refused(refusal.name.map(str::to_owned));
@@ -214,17 +218,17 @@ fn add_refusals(forecast: &mut Forecast, refusals: &StartRefusals, world: &World
             });
         }
     }
-    // The refusal that is certain comes first.
+    // The required refusal comes first, because the first outcome is the primary expectation.
     let first = refusals
         .certain()
         .map(|refusal| refusal.name.map(str::to_owned));
     if let Some(name) = first {
         cases.sort_by_key(|case| case.outcome != Outcome::Refused(name.clone()));
     }
-    forecast.cases.extend(cases);
+    prediction.cases.extend(cases);
 }
 
-/// Keeps a copy of the node's disk; the newest entry may be missing in one that is `fresh`.
+/// Saves a copy of the node's disk. If `fresh` is set, the newest entry may be missing from the copy.
 pub(crate) fn save(world: &mut World, node: u16, fresh: bool) {
     let Some(disk) = world.disk_mut(node) else {
         return;

@@ -1,4 +1,4 @@
-//! Steps of an operator or the nemesis, as the model sees them. Nodes are given by position.
+//! The model's view of operator and nemesis steps. Nodes are identified by index.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,21 +10,21 @@ use crate::setup::Setup;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Send {
-    /// `once`: a new request.
+    /// `once`: sends a new request.
     #[default]
     Once,
-    /// `twice`: a new request, and the same bytes again after its answer.
+    /// `twice`: sends a new request, then the same bytes again after the response.
     Twice,
-    /// `concurrent`: two new requests at the same time.
+    /// `concurrent`: sends two new requests concurrently.
     Concurrent,
-    /// `late`: the last request of this call again, as a network may deliver it long after.
+    /// `late`: replays the last request of this call, like a long-delayed network duplicate.
     Late,
-    /// `older`: the request of this call before the last one again.
+    /// `older`: replays the second-to-last request of this call.
     Older,
 }
 
 impl Send {
-    /// The name, as plans spell it.
+    /// Returns the name used in plans.
     pub const fn as_str(self) -> &'static str {
         match self {
             Send::Once => "once",
@@ -35,7 +35,7 @@ impl Send {
         }
     }
 
-    /// Whether an earlier step has sent the same request.
+    /// Returns whether this replays the request of an earlier step.
     pub const fn is_earlier(self) -> bool {
         matches!(self, Send::Late | Send::Older)
     }
@@ -47,29 +47,29 @@ impl std::fmt::Display for Send {
     }
 }
 
-/// A change of a node's files while it is down.
+/// A modification of a node's files while the node is down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Tamper {
     SidecarRemoved,
-    /// `sidecar-older`: the sidecar as it was when the plan last saved this node's disk.
+    /// `sidecar-older`: restores the sidecar from the last saved copy of this node's disk.
     SidecarOlder,
-    /// `sidecar-corrupt`: bytes in the middle of the sidecar overwritten.
+    /// `sidecar-corrupt`: overwrites bytes in the middle of the sidecar.
     SidecarCorrupt,
-    /// `sidecar-epoch-last`: the active storage key's local epoch set to 0xFFFF.
+    /// `sidecar-epoch-last`: sets the active storage key's local epoch to 0xFFFF.
     SidecarEpochLast,
-    /// `sidecar-epoch-near`: that epoch set to 0xFFFE, which leaves one start.
+    /// `sidecar-epoch-near`: sets the active storage key's local epoch to 0xFFFE, which allows one more start.
     SidecarEpochNear,
-    /// `data-older`: the whole data directory, sidecar included, as the plan last saved it.
+    /// `data-older`: restores the entire data directory, including the sidecar, from the last saved copy.
     DataOlder,
-    /// `sidecar-cutover`: the raft cutover index in the sidecar lowered by one.
+    /// `sidecar-cutover`: decrements the Raft cutover index in the sidecar.
     SidecarCutover,
-    /// `data-cloned`: the data directory of the last saved other node, under this id.
+    /// `data-cloned`: gives this node the data directory of the other node that was saved last.
     DataCloned,
-    /// `data-wiped`: the data directory and the sidecar removed.
+    /// `data-wiped`: deletes the data directory and the sidecar.
     DataWiped,
-    /// `undone`: the files as they were before the last tampering. Only right after a refused start, as a node that has
-    /// run since has newer files.
+    /// `undone`: restores the files from before the last tampering. Valid only directly after a refused start,
+    /// because a node that has run since has newer files.
     Undone,
 }
 
@@ -87,7 +87,7 @@ impl Tamper {
         Tamper::Undone,
     ];
 
-    /// The name, as plans spell it.
+    /// Returns the name used in plans.
     pub const fn as_str(self) -> &'static str {
         match self {
             Tamper::SidecarRemoved => "sidecar-removed",
@@ -110,19 +110,19 @@ impl std::fmt::Display for Tamper {
     }
 }
 
-/// A change of the membership.
+/// A membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MemberChange {
-    /// `add-learner`: a spare node is started and added without a vote.
+    /// `add-learner`: starts a spare node and adds it as a learner.
     AddLearner,
-    /// `add-voter`: a spare node is started and added with a vote.
+    /// `add-voter`: starts a spare node and adds it as a voter.
     AddVoter,
-    /// `promote`: a learner gets its vote.
+    /// `promote`: makes a learner a voter.
     Promote,
-    /// `remove`: a member is taken out and its process ended.
+    /// `remove`: removes a member and terminates its process.
     Remove,
-    /// `replace`: a member is removed, its disk wiped, and added again as a voter.
+    /// `replace`: removes a member, wipes its disk and adds it again as a voter.
     Replace,
 }
 
@@ -135,7 +135,7 @@ impl MemberChange {
         MemberChange::Replace,
     ];
 
-    /// The name, as plans spell it.
+    /// Returns the name used in plans.
     pub const fn as_str(self) -> &'static str {
         match self {
             MemberChange::AddLearner => "add-learner",
@@ -146,7 +146,7 @@ impl MemberChange {
         }
     }
 
-    /// Whether a process joins that was no member before.
+    /// Returns whether the change makes a new process join the cluster.
     pub const fn adds(self) -> bool {
         matches!(
             self,
@@ -163,61 +163,62 @@ impl std::fmt::Display for MemberChange {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// The node is stopped if it is up, its files are changed, and it is started with this setup.
+    /// Stops the node if it is running, modifies its files, and starts it with this setup.
     Start {
         node: u16,
-        /// Flags and release of the new process.
+        /// The flags and release of the new process.
         setup: Setup,
-        /// Changes of its files while it was down.
+        /// The modifications made to the files while the node was down.
         tampers: Vec<Tamper>,
-        /// The node with the saved disk that `DataCloned` copies.
+        /// The node whose saved disk `DataCloned` copies.
         cloned: Option<u16>,
-        /// Whether the process before had neither halted nor been refused, so that ROL-RESTART judges the start.
+        /// Whether the previous process had neither halted nor refused to start. If so, the start is checked under
+        /// `ROL-RESTART`.
         was_serving: bool,
     },
-    /// The node is stopped, its data directory and sidecar are copied, and it is started again as it was.
+    /// Stops the node, copies its data directory and sidecar, and restarts it with the same setup.
     Save { node: u16 },
-    /// Data directory and sidecar of a running node are copied, as they are at one moment.
+    /// Takes a point-in-time copy of a running node's data directory and sidecar.
     Copy { node: u16 },
-    /// The node's process was ended, by a kill or because its fault asks for it.
+    /// The node's process was terminated, by a kill or as part of another fault.
     Down { node: u16 },
-    /// A call of the administration.
+    /// Calls the encryption admin API.
     Call {
         call: Call,
-        /// The node that gets the call.
+        /// The node that receives the call.
         at: u16,
-        /// Whether `at` led a moment ago.
+        /// Whether `at` was the leader just before the call.
         leads: bool,
         send: Send,
-        /// The epoch given in place of the one that is registered.
+        /// The epoch to send instead of the registered one.
         epoch: Option<EpochChoice>,
-        /// The error that the request has.
+        /// The deliberate error in the request.
         mistake: Option<Mistake>,
-        /// Whether the answer may be lost, as a fault may hit nodes meanwhile or the client's deadline is short.
+        /// Whether the response may be lost because of a concurrent fault or a short client deadline.
         disturbed: bool,
-        /// Members that can't be asked at the moment: down, paused or cut off from `at`.
+        /// The members that are currently down, paused or partitioned from `at`.
         unreachable: Vec<u16>,
     },
-    /// The membership is changed.
+    /// Changes the membership.
     Member {
         change: MemberChange,
         node: u16,
-        /// Release and flags of the newcomer.
+        /// The release and flags of the joining node.
         setup: Setup,
-        /// Whether its id shares 16 bits with a member's.
+        /// Whether the node has the same 16-bit ID as a member.
         collides: bool,
-        /// Whether the answer may be lost.
+        /// Whether the response may be lost.
         disturbed: bool,
     },
-    /// Leadership is handed to a node.
+    /// Transfers leadership to a node.
     Transfer {
-        /// The node.
+        /// The new leader.
         to: u16,
     },
 }
 
 impl Step {
-    /// A correct call to the leader while no fault is in force.
+    /// Returns a valid call to the leader while no fault is active.
     pub const fn call(call: Call, at: u16) -> Self {
         Step::Call {
             call,

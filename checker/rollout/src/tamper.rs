@@ -1,9 +1,9 @@
-//! A node's files after tampering.
+//! Models the effect of tampering on a node's files.
 
 use crate::step::Tamper;
 use crate::world::{Epoch, Files, World};
 
-/// Applies the changes of a start's step to a node's files, and keeps the files as they were before.
+/// Applies a start step's modifications to a node's files, and saves the previous files so that they can be restored.
 pub(crate) fn tamper(world: &mut World, node: u16, tampers: &[Tamper]) {
     let raft_phase = world.raft_phase();
     let Some(disk) = world.disk_mut(node) else {
@@ -44,7 +44,8 @@ pub(crate) fn tamper(world: &mut World, node: u16, tampers: &[Tamper]) {
                     *files = saved.clone();
                 }
             }
-            // The outcome of another node's disk, or of an empty one under a used id, is unknown.
+            // The model can't predict what a node does with another node's disk, or with an empty disk under a used
+            // ID.
             Tamper::DataCloned | Tamper::DataWiped => {
                 *files = Files {
                     unknown: true,
@@ -52,7 +53,7 @@ pub(crate) fn tamper(world: &mut World, node: u16, tampers: &[Tamper]) {
                 };
             }
             Tamper::Undone => {
-                // A node that has run since the tampering has newer files.
+                // There is nothing to restore if the node has run since the tampering, because it has newer files.
                 *files = disk.before.clone().unwrap_or(Files {
                     unknown: true,
                     ..Files::default()

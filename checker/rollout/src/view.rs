@@ -1,4 +1,4 @@
-//! Questions that callers may ask of the model.
+//! Read-only queries of the model.
 
 use crate::call::Call;
 use crate::careless::EpochChoice;
@@ -13,16 +13,18 @@ use crate::world::{Role, World};
 use crate::{apply, guards};
 
 impl Model {
-    /// Whether a majority of the voters is up and can apply all committed entries. Without one, failing writes are an outage
-    /// by design.
+    /// Returns whether a majority of the voters is running and can apply all committed entries. Without such a
+    /// majority, failed writes are an expected outage.
     pub fn majority_applies(&self) -> bool {
         self.worlds.iter().all(|world| {
             world.is_majority(|voter| self.nodes.is_up(voter) && !self.nodes.is_harmed(voter))
         })
     }
 
-    /// Whether the rules of the rollout alone keep a majority of the voters down. Processes that a fault has ended, and nodes
-    /// with a forbidden outcome, count as up. An entry that halts every replica is no outage by design.
+    /// Returns whether the rollout rules alone keep a majority of the voters down.
+    ///
+    /// Processes killed by a fault and nodes with a forbidden outcome count as running. An entry that halts every
+    /// replica is not an expected outage.
     pub fn outage_by_design(&self) -> bool {
         if self.stands_still() {
             return false;
@@ -34,13 +36,13 @@ impl Model {
         !self.worlds.iter().all(|world| world.is_majority(able))
     }
 
-    /// Whether an entry is committed that no replica can apply, so that the cluster never goes on.
+    /// Returns whether the cluster is permanently stalled by a committed entry that no replica can apply.
     pub fn stands_still(&self) -> bool {
         self.worlds.iter().all(World::stands_still)
     }
 
-    /// Whether a node's process may halt at any moment by design, as an entry that it can't apply is committed, or may be at
-    /// any time.
+    /// Returns whether a node's process is allowed to halt at any time, because an entry that it can't apply is
+    /// committed or may be committed at any time.
     pub fn may_halt(&self, node: u16) -> bool {
         let may_end = |world: &World| {
             let mut world = world.clone();
@@ -49,22 +51,22 @@ impl Model {
         self.is_harmed(node) || self.worlds.iter().any(may_end)
     }
 
-    /// The setup of a node's last start; `None` if there is no such node.
+    /// Returns the setup of a node's last start, or `None` if there is no such node.
     pub fn setup(&self, node: u16) -> Option<Setup> {
         self.nodes.get(node).map(|node| node.setup)
     }
 
-    /// Whether its process runs, as far as was seen.
+    /// Returns whether a node's process is running, according to the observations so far.
     pub fn is_up(&self, node: u16) -> bool {
         self.nodes.is_up(node)
     }
 
-    /// Whether the node had an outcome that the rules forbid: from then on it is not judged.
+    /// Returns whether the node has had a forbidden outcome. Such a node is no longer checked.
     pub fn is_harmed(&self, node: u16) -> bool {
         self.nodes.is_harmed(node)
     }
 
-    /// The members, by position, in ascending order, in the first of the worlds.
+    /// Returns the indexes of the members in the first world, in ascending order.
     pub fn members(&self) -> Vec<u16> {
         self.worlds[0].members.keys().copied().collect()
     }
@@ -79,28 +81,28 @@ impl Model {
         members.filter_map(learner).collect()
     }
 
-    /// Whether there are keys, in every world.
+    /// Returns whether keys exist in every world.
     pub fn is_bootstrapped(&self) -> bool {
         self.worlds.iter().all(World::bootstrapped)
     }
 
-    /// Whether there are keys, in any world: the answer to a bootstrap may have been lost.
+    /// Returns whether keys exist in any world. Worlds can differ if the response to a bootstrap was lost.
     pub fn may_be_bootstrapped(&self) -> bool {
         self.worlds.iter().any(World::bootstrapped)
     }
 
-    /// Whether phase 1 is on, in every world.
+    /// Returns whether phase 1 is enabled in every world.
     pub fn storage_cutover(&self) -> bool {
         self.worlds.iter().all(World::storage_phase)
     }
 
-    /// Whether phase 2 is on, in every world.
+    /// Returns whether phase 2 is enabled in every world.
     pub fn raft_cutover(&self) -> bool {
         self.worlds.iter().all(World::raft_phase)
     }
 
-    /// Why a step destroys a cluster, its data or a node by design of the store, if it does. Such a step is only taken by a
-    /// plan that names it.
+    /// Returns the reason why a step destroys the cluster, its data or a node even on a correct store, or `None` if
+    /// it is safe. A destructive step runs only if a plan lists it explicitly.
     pub fn destroys(&self, step: &Step) -> Option<String> {
         let why = match step {
             Step::Start {
@@ -114,14 +116,14 @@ impl Model {
                 epoch: Some(epoch),
                 ..
             } if *epoch != EpochChoice::LOWER && !epoch.is_too_wide() && self.is_bootstrapped() => {
-                "a node registered above its real epoch can't start until it has passed it"
+                "a node registered above its actual epoch can't start until its epoch has passed the registered one"
             }
             Step::Member {
                 change: MemberChange::Remove | MemberChange::Replace,
                 node,
                 ..
             } if !self.majority_without(*node) => {
-                "the voters that are left, and up, are no majority: the change never ends"
+                "the remaining running voters are not a majority, so the change never completes"
             }
             _ => return None,
         };
@@ -131,10 +133,10 @@ impl Model {
     fn start_destroys(&self, node: u16, setup: &Setup, tampers: &[Tamper]) -> Option<&'static str> {
         let any = |test: &dyn Fn(&World) -> bool| self.worlds.iter().any(test);
         if tampers.contains(&Tamper::DataWiped) {
-            return Some("a voter that has forgotten its votes and its log breaks Raft itself");
+            return Some("a voter that has lost its votes and its log violates Raft's assumptions");
         }
         if tampers.contains(&Tamper::DataCloned) {
-            return Some("two members with one disk seal under the same keys, ids and epochs");
+            return Some("two members with the same disk encrypt with the same keys, IDs and epochs");
         }
         let unrefused = |world: &World| {
             let mut world = world.clone();
@@ -144,19 +146,19 @@ impl Model {
                 .is_none()
         };
         if tampers.contains(&Tamper::DataOlder) && any(&unrefused) {
-            return Some("a voter that has forgotten what it acknowledged breaks Raft itself");
+            return Some("a voter that has lost acknowledged entries violates Raft's assumptions");
         }
         let tampered = tampers.iter().any(|what| *what != Tamper::Undone);
         if tampered && setup.release < Release::R6C && any(&|world| world.bootstrapped()) {
-            return Some("a release without guards starts on files that were tampered with");
+            return Some("a release without startup guards would start on tampered files");
         }
         if any(&|world| unsafe_roll(world, setup) && unrefused(world)) {
-            return Some("a known-unsafe downgrade: it can't read what is encrypted on its disk");
+            return Some("this downgrade is known to be unsafe: the node can't read the encrypted data on its disk");
         }
         None
     }
 
-    /// Whether a majority of the other voters is up.
+    /// Returns whether a majority of the voters other than `node` is running.
     pub(crate) fn majority_without(&self, node: u16) -> bool {
         self.worlds.iter().all(|world| {
             let mut rest = world.clone();

@@ -1,8 +1,8 @@
-//! A world is one possible course of events: the replicated entries, and the content of each node's disk.
+//! Worlds. A world is one possible state of the cluster: its replicated entries and the contents of each node's disk.
 
 use std::collections::BTreeMap;
 
-/// What an encryption entry of the log does.
+/// The effect of an encryption entry in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     Bootstrap,
@@ -14,13 +14,14 @@ pub(crate) enum Change {
     Unappliable,
 }
 
-/// An encryption entry that is in the log, or may be.
+/// An encryption entry that is or may be in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub change: Change,
-    /// False for a rotation that may not have happened, as its answer was lost, or a leader may rotate by itself.
+    /// Whether the entry is known to be in the log. This is false for a rotation whose response was lost, or that a
+    /// leader may have started on its own.
     pub certain: bool,
-    /// Its log index, if an answer named it.
+    /// The entry's log index, if a response reported it.
     pub index: Option<u64>,
 }
 
@@ -47,75 +48,76 @@ pub(crate) enum Role {
     Learner,
 }
 
-/// How much of the epochs of the active storage key is used up.
+/// How close the local epoch of the active storage key is to exhaustion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Epoch {
     Usual,
-    /// 0xFFFE: one start is left.
+    /// The epoch is 0xFFFE, which allows one more start.
     Near,
-    /// 0xFFFF: no start is left.
+    /// The epoch is 0xFFFF, which allows no more starts.
     Last,
-    /// The epoch was used up under the key before. Under the new key a store may begin at 0, or carry the epoch over.
+    /// The epoch was exhausted under the previous key. For the new key, a store may either reset it to 0 or carry it
+    /// over.
     Carried,
 }
 
 /// A sidecar file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Sidecar {
-    /// How many encryption entries the sidecar holds.
+    /// The number of encryption entries that the sidecar reflects.
     pub covers: usize,
-    /// Whether the newest entry may be missing, as the sidecar was copied right after a commit.
+    /// Whether the newest entry may be missing because the sidecar was copied right after a commit.
     pub lags: bool,
-    /// How many starts have raised the epoch.
+    /// The number of starts that have incremented the epoch.
     pub loads: u32,
     pub epoch: Epoch,
     pub corrupt: bool,
-    /// Whether its cutover index was lowered.
+    /// Whether the cutover index was decremented.
     pub cutover_off: bool,
 }
 
-/// The content of a node's disk.
+/// The contents of a node's disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Files {
-    /// How many encryption entries the state has applied.
+    /// The number of encryption entries that the state machine has applied.
     pub applied: usize,
     pub sidecar: Option<Sidecar>,
-    /// Whether the content is unknown.
+    /// Whether the contents are unknown.
     pub unknown: bool,
 }
 
-/// A node's disk, and the copies of it.
+/// A node's disk and its saved copies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Disk {
     pub files: Files,
-    /// The copy that was last saved.
+    /// The most recently saved copy.
     pub saved: Option<Files>,
-    /// The files before they were last tampered with.
+    /// The files from before the last tampering.
     pub before: Option<Files>,
 }
 
-/// How many starts of a node are registered.
+/// The lower and upper bound on the number of a node's registered starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Registered {
     pub certain: u32,
     pub possible: u32,
-    /// The certain starts under the active storage key.
+    /// The number of starts known to have happened under the active storage key.
     pub under_active: u32,
 }
 
-/// One possible course of events.
+/// One possible state of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct World {
-    /// The encryption entries that are committed, in their order.
+    /// The committed encryption entries, in log order.
     pub log: Vec<Entry>,
-    /// Whether the last step committed the newest entry, so that some nodes may lack it.
+    /// Whether the last step committed the newest entry, which some nodes may not have applied yet.
     pub fresh: bool,
     pub members: BTreeMap<u16, Role>,
-    /// By position.
+    /// The disks, by node index.
     pub disks: Vec<Disk>,
-    /// By position.
+    /// The registered starts, by node index.
     pub registered: Vec<Registered>,
-    /// Members that share the 16 bits of their ids with another one.
+    /// The members that have the same 16-bit ID as another member.
     pub colliding: Vec<u16>,
 }
 
@@ -131,7 +133,7 @@ impl World {
         }
     }
 
-    /// Whether the log has, or may have, such an entry.
+    /// Returns whether the log contains, or may contain, an entry with this change.
     pub fn has(&self, change: Change) -> bool {
         self.log.iter().any(|entry| entry.change == change)
     }
@@ -140,17 +142,17 @@ impl World {
         self.has(Change::Bootstrap)
     }
 
-    /// Whether an entry is committed that halts every replica.
+    /// Returns whether a committed entry halts every replica.
     pub fn stands_still(&self) -> bool {
         self.has(Change::Unappliable)
     }
 
-    /// Whether phase 1 is on.
+    /// Returns whether phase 1 is enabled.
     pub fn storage_phase(&self) -> bool {
         self.has(Change::StorageCutover)
     }
 
-    /// Whether phase 2 is on.
+    /// Returns whether phase 2 is enabled.
     pub fn raft_phase(&self) -> bool {
         self.has(Change::RaftCutover)
     }
@@ -177,8 +179,8 @@ impl World {
         row.copied().unwrap_or_default()
     }
 
-    /// A node's state was at this log index when its process began, so the process applies later entries again. An entry
-    /// with an unknown index counts as applied.
+    /// Rewinds a node's state to log index `applied`, so that its process replays later entries. An entry with an
+    /// unknown index counts as applied.
     pub fn resume(&mut self, node: u16, applied: u64) {
         let is_above = |entry: &Entry| entry.index.is_some_and(|index| index > applied);
         let above = self.log.iter().position(is_above);
@@ -187,7 +189,7 @@ impl World {
         }
     }
 
-    /// The storage key was rotated, or may have been, so no start was under the active one.
+    /// Records a definite or possible storage key rotation, after which no node has started under the active key.
     pub fn begin_epochs_anew(&mut self) {
         self.registered
             .iter_mut()
@@ -199,7 +201,7 @@ impl World {
         members.filter_map(|(node, role)| (*role == Role::Voter).then_some(*node))
     }
 
-    /// Whether these voters are a majority.
+    /// Returns whether the voters that satisfy the predicate are a majority.
     pub fn is_majority(&self, voter: impl Fn(u16) -> bool) -> bool {
         self.voters().filter(|node| voter(*node)).count() * 2 > self.voters().count()
     }

@@ -1,5 +1,5 @@
-//! Why the call of a careless client is refused: no replica could apply it, or it has another epoch than the one that its
-//! node is registered with.
+//! Reasons to reject a deliberately invalid request: no replica could apply it, or its epoch differs from the one
+//! that the node has registered.
 
 use keyquake_invariants::Invariant;
 
@@ -21,17 +21,17 @@ const NOT_ITS_OWN: &[&str] = &[
 
 pub(super) fn mistake(found: &mut Vec<CallRefusal>, mistake: Mistake) {
     let (names, text): (&[&str], _) = match mistake {
-        Mistake::UsedKeyId => (&["key-id-used"], "the new key has the id of another one"),
-        Mistake::ForeignKek => (&["kek-mismatch"], "the new key does not open under the KEK"),
+        Mistake::UsedKeyId => (&["key-id-used"], "the new key reuses the ID of an existing key"),
+        Mistake::ForeignKek => (&["kek-mismatch"], "the new key can't be decrypted with the KEK"),
         Mistake::LaterEpoch => (
             &["writer-batch"],
-            "no member has a later epoch than 0 before there are keys",
+            "before the bootstrap, every member is at epoch 0",
         ),
     };
     add(found, Invariant::RolGate, names, true, text);
 }
 
-/// Reasons in the epoch of the request, if that is not the registered one.
+/// Adds the rejections that apply when a request specifies an epoch instead of using the registered one.
 pub(super) fn epoch(
     found: &mut Vec<CallRefusal>,
     nodes: &Nodes,
@@ -40,7 +40,7 @@ pub(super) fn epoch(
     epoch: EpochChoice,
 ) {
     if epoch.is_too_wide() {
-        let text = "the epoch has more than 16 bits";
+        let text = "the epoch does not fit in 16 bits";
         return add(found, Invariant::RolRefuse, TOO_WIDE, true, text);
     }
     if !world.bootstrapped() {
@@ -48,7 +48,7 @@ pub(super) fn epoch(
     }
     let known = !nodes.is_harmed(step.at) && !nodes.started;
     let row = world.registered(step.at);
-    // How often the node was started is only known for the storage key.
+    // The model counts a node's starts only for the storage key.
     let of_storage = !matches!(step.call, Call::RotateRaft | Call::EnableRaftEnvelope);
     let is_active = match step.call {
         Call::EnableStorageEnvelope => world.storage_phase(),
@@ -57,24 +57,24 @@ pub(super) fn epoch(
     };
     match (step.call, epoch) {
         (Call::RegisterWriter, EpochChoice::Number(epoch)) => {
-            // A rotation may begin epochs anew, so the number is only known before the first.
+            // A rotation may reset the epochs, so the registered epoch is only known until the first rotation.
             let rotated = world.has(Change::RotateStorage);
             let lower = epoch < row.certain && !nodes.is_harmed(step.at) && !rotated;
-            let text = "the epoch may be behind the registry's";
+            let text = "the epoch may be lower than the registered epoch";
             add(found, Invariant::RolIdempotent, BEHIND, lower, text);
         }
         (_, EpochChoice::Relative(RelativeEpoch::Lower)) => {
             let lower = known && of_storage && row.under_active > 0 && !is_active;
-            let text = "the epoch is behind the registry's, unless that is 0";
+            let text = "the epoch is lower than the registered epoch, unless that is 0";
             add(found, Invariant::RolGate, BEHIND, lower, text);
         }
-        // The store accepts a higher epoch. The node can't start again until its own has passed it.
+        // The store accepts a higher epoch. The node then can't restart until its own epoch has passed it.
         (Call::RegisterWriter, _) => {}
         (_, epoch) => {
             let higher = matches!(epoch, EpochChoice::Relative(_));
             let registers = nodes.setup(step.at).release >= Release::R6D;
             let certain = higher && registers && known && !is_active;
-            let text = "the epoch is not the one that the proposer is registered with";
+            let text = "the epoch differs from the proposer's registered epoch";
             add(found, Invariant::RolGate, NOT_ITS_OWN, certain, text);
         }
     }

@@ -1,5 +1,5 @@
-//! Why a call is refused before anything is proposed: the proposer's setup, the keys and phases that exist, and members
-//! that are not capable.
+//! Reasons to reject a call before anything is proposed: the proposer's setup, the existing keys and phases, and
+//! members that are not encryption-capable.
 
 use keyquake_invariants::Invariant;
 
@@ -40,7 +40,7 @@ const ROTATING: &[&str] = &[
     "another-change-pending",
 ];
 
-/// The release that every member needs for a cutover; `None` for other calls.
+/// Returns the release that every member needs for a cutover, or `None` if the call is not a cutover.
 fn stage(call: Call) -> Option<Release> {
     match call {
         Call::EnableStorageEnvelope => Some(Release::R6D),
@@ -49,7 +49,7 @@ fn stage(call: Call) -> Option<Release> {
     }
 }
 
-/// The reasons that hold, or may hold.
+/// Returns every reason for which the call must or may be rejected.
 pub(crate) fn refusals(nodes: &Nodes, world: &World, step: &CallStep) -> Vec<CallRefusal> {
     let mut found = Vec::new();
     proposer(&mut found, nodes, world, step);
@@ -67,17 +67,17 @@ pub(crate) fn refusals(nodes: &Nodes, world: &World, step: &CallStep) -> Vec<Cal
         (
             nodes.started,
             REGISTERING,
-            "a process has just started, and may not be registered yet",
+            "a process has just started and may not be registered yet",
         ),
         (
             nodes.rotator_up(),
             ROTATING,
-            "a leader may be rotating by itself",
+            "a leader may be running its startup rotation",
         ),
         (
             nodes.is_unsure_of(Call::EnableRaftEnvelope),
             UNSURE,
-            "a process that doesn't know what came of a cutover may propose nothing more",
+            "a process that doesn't know the outcome of a cutover may reject further proposals",
         ),
     ] {
         if holds {
@@ -102,14 +102,14 @@ fn proposer(found: &mut Vec<CallRefusal>, nodes: &Nodes, world: &World, step: &C
         } else {
             PROPOSER
         };
-        let text = format!("{} proposes nothing, whatever its flags", setup.release);
+        let text = format!("release {} can't propose encryption changes, regardless of its flags", setup.release);
         add(found, gate, names, true, text);
     } else if !full(&setup) {
-        let text = "the proposer has not all of flag, KEK and sidecar path";
+        let text = "the proposer is missing the encryption flag, the KEK or the sidecar path";
         let certain = matches!(setup.kek, KekFile::Own | KekFile::Absent)
             || !setup.enabled
             || setup.sidecar != SidecarPath::On;
-        // With an undurable path all three are given, and the store may accept the call.
+        // With an undurable sidecar path, all three options are set, so the store may accept the call.
         let certain = certain && setup.sidecar != SidecarPath::Undurable;
         add(found, gate, PROPOSER, certain, text);
         let holds_foreign = setup.kek == KekFile::Foreign;
@@ -119,7 +119,7 @@ fn proposer(found: &mut Vec<CallRefusal>, nodes: &Nodes, world: &World, step: &C
                 Call::Bootstrap | Call::RotateRaft | Call::RotateStorage
             )
         {
-            let text = "the wrapped key does not open under the proposer's KEK";
+            let text = "the wrapped key can't be decrypted with the proposer's KEK";
             add(found, Invariant::RolGate, &["kek-mismatch"], true, text);
         }
     }
@@ -128,13 +128,13 @@ fn proposer(found: &mut Vec<CallRefusal>, nodes: &Nodes, world: &World, step: &C
         && setup.release < stage
     {
         let text = format!(
-            "{} comes with {stage}, and the proposer is {}",
+            "{} requires release {stage}, but the proposer runs {}",
             step.call, setup.release
         );
         add(found, Invariant::RolCapable, TOO_OLD, true, text);
     }
     if !step.leads {
-        let text = "the node does not lead";
+        let text = "the node is not the leader";
         add(found, Invariant::RolGate, NOT_LEADER, true, text);
     }
 }
@@ -143,7 +143,7 @@ fn keys(found: &mut Vec<CallRefusal>, world: &World, step: &CallStep) {
     let bootstrapped = world.bootstrapped();
     match step.call {
         Call::Bootstrap if bootstrapped => {
-            let text = "there are keys, and a bootstrap never replaces them";
+            let text = "keys already exist, and a bootstrap never replaces them";
             add(
                 found,
                 Invariant::RolIdempotent,
@@ -158,7 +158,7 @@ fn keys(found: &mut Vec<CallRefusal>, world: &World, step: &CallStep) {
                 .iter()
                 .any(|node| world.members.contains_key(node));
             if collides {
-                let text = "two members share the 16 bits of their ids";
+                let text = "two members have the same 16-bit node ID";
                 add(
                     found,
                     Invariant::RolRefuse,
@@ -174,17 +174,17 @@ fn keys(found: &mut Vec<CallRefusal>, world: &World, step: &CallStep) {
                 Invariant::RolRefuse,
                 NO_KEYS,
                 true,
-                "there are no keys yet",
+                "no keys exist yet",
             );
         }
-        // By the rules phase 1 bootstraps first, but the call brings no keys for that.
+        // The rules say that phase 1 bootstraps first, but this request contains no keys to bootstrap with.
         Call::EnableStorageEnvelope if !bootstrapped => {
             add(
                 found,
                 Invariant::RolRefuse,
                 NO_KEYS,
                 false,
-                "there are no keys yet",
+                "no keys exist yet",
             );
         }
         Call::RegisterWriter if !bootstrapped => {
@@ -193,11 +193,11 @@ fn keys(found: &mut Vec<CallRefusal>, world: &World, step: &CallStep) {
                 Invariant::RolRefuse,
                 NO_KEY,
                 true,
-                "there are no keys yet",
+                "no keys exist yet",
             );
         }
         Call::RegisterWriter if step.epoch.is_none() => {
-            let text = "the epoch is registered already";
+            let text = "the epoch is already registered";
             add(
                 found,
                 Invariant::RolIdempotent,
@@ -217,14 +217,14 @@ fn members(
     step: &CallStep,
     stage: Release,
 ) {
-    // A cutover that is active already need not ask the members.
+    // If the cutover is already active, the store doesn't have to query the members.
     let active = match stage {
         Release::R6E => world.raft_phase(),
         _ => world.storage_phase(),
     };
     for node in world.members.keys().copied() {
         if step.unreachable.contains(&node) || !nodes.is_up(node) {
-            let text = format!("the member at position {node} can't be asked");
+            let text = format!("the member at index {node} is unreachable");
             add(found, Invariant::RolCapable, UNREACHABLE, !active, text);
         } else if nodes.is_harmed(node) {
             add(
@@ -232,10 +232,10 @@ fn members(
                 Invariant::RolCapable,
                 NOT_CAPABLE,
                 false,
-                "a member is beyond saying",
+                "a member's state is unknown",
             );
         } else if !capable(&nodes.setup(node), stage) {
-            let text = format!("the member at position {node} is not capable");
+            let text = format!("the member at index {node} is not encryption-capable");
             add(found, Invariant::RolCapable, NOT_CAPABLE, !active, text);
         }
     }

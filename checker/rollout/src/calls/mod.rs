@@ -1,4 +1,4 @@
-//! The outcomes of a call of the encryption administration.
+//! Predicts the outcomes of a call of the encryption admin API.
 
 mod careless;
 mod gate;
@@ -10,7 +10,7 @@ use self::refusal::CallRefusal;
 use crate::apply;
 use crate::call::Call;
 use crate::careless::{EpochChoice, Mistake};
-use crate::case::{Forecast, refused};
+use crate::case::{Prediction, refused};
 use crate::nodes::Nodes;
 use crate::outcome::Outcome;
 use crate::setup::SidecarPath;
@@ -29,7 +29,7 @@ pub(crate) struct CallStep {
     pub unreachable: Vec<u16>,
 }
 
-/// Refusals of a call during a fault or another call.
+/// Transient rejections, which are allowed during a fault or a concurrent call.
 const PASSING: [&str; 12] = [
     "another-change-pending",
     "raced-rotation",
@@ -46,40 +46,40 @@ const PASSING: [&str; 12] = [
 ];
 
 impl CallStep {
-    pub fn forecast(&self, nodes: &Nodes, world: &World) -> Forecast {
+    pub fn predict(&self, nodes: &Nodes, world: &World) -> Prediction {
         let mut world = world.clone();
         world.fresh = false;
-        // A node that a fault has ended meanwhile may have carried the call out before.
+        // During a fault, a node that is down now may have executed the call before it was killed.
         if !nodes.is_up(self.at) && !self.disturbed {
-            return unanswered(&world, "the node that is called is not up");
+            return unanswered(&world, "the target node is down");
         }
         if self.call == Call::Resync {
             return self.resync(nodes, &world);
         }
-        let harmed = nodes.is_harmed(self.at);
+        let tainted = nodes.is_harmed(self.at);
         let refusals = gate::refusals(nodes, &world, self);
         let refusal = refusals
             .iter()
             .find(|refusal| refusal.certain)
-            .filter(|_| !harmed);
+            .filter(|_| !tainted);
         let quorum = world.is_majority(|voter| {
             voter == self.at || (nodes.is_up(voter) && !self.unreachable.contains(&voter))
         });
-        let mut forecast = match refusal {
-            Some(refusal) => Forecast::new(refusal.invariant, refusal.text.clone()),
-            None => self.not_barred(nodes, &world, quorum || harmed),
+        let mut prediction = match refusal {
+            Some(refusal) => Prediction::new(refusal.invariant, refusal.text.clone()),
+            None => self.not_barred(nodes, &world, quorum || tainted),
         };
-        self.add_refusals(&mut forecast, &refusals, &world, quorum);
-        if harmed {
-            "the node that is called is beyond saying".clone_into(&mut forecast.because);
-            forecast.nothing(Outcome::Any, &world);
+        self.add_refusals(&mut prediction, &refusals, &world, quorum);
+        if tainted {
+            "the target node's state is unknown".clone_into(&mut prediction.because);
+            prediction.nothing(Outcome::Any, &world);
         }
-        forecast
+        prediction
     }
 
-    fn not_barred(&self, nodes: &Nodes, world: &World, quorum: bool) -> Forecast {
+    fn not_barred(&self, nodes: &Nodes, world: &World, quorum: bool) -> Prediction {
         let (invariant, because) = self.why(nodes, world, quorum);
-        let mut forecast = Forecast::new(invariant, because);
+        let mut prediction = Prediction::new(invariant, because);
         for entries in self.effects(nodes, world) {
             let mut next = world.clone();
             let unchanged = entries.is_empty() && !nodes.rotator_up();
@@ -88,26 +88,26 @@ impl CallStep {
             let commits = quorum || self.disturbed;
             if commits {
                 let (next, members) = (next.clone(), members.clone());
-                forecast.case(Outcome::Accepted, next, members, unchanged);
+                prediction.case(Outcome::Accepted, next, members, unchanged);
             }
             let (same, none) = (next.clone(), members.clone());
-            forecast.case(Outcome::Indeterminate, next, members, unchanged);
-            // Without a majority a node can still answer that the change was made before.
+            prediction.case(Outcome::Indeterminate, next, members, unchanged);
+            // Even without a majority, a node can respond that the change has already been made.
             if !commits && self.is_done(world) {
-                forecast.case(Outcome::Accepted, same, none, unchanged);
+                prediction.case(Outcome::Accepted, same, none, unchanged);
             }
-            // Of two entries only the first may have been committed.
+            // If the call proposes two entries, it may have committed only the first.
             if let [first, _, ..] = entries[..] {
                 let mut next = world.clone();
                 let members = apply::commit(&mut next, nodes, &[first], &self.unreachable);
-                forecast.case(Outcome::Indeterminate, next, members, false);
+                prediction.case(Outcome::Indeterminate, next, members, false);
             }
         }
-        forecast.nothing(Outcome::Indeterminate, world);
-        forecast
+        prediction.nothing(Outcome::Indeterminate, world);
+        prediction
     }
 
-    /// The entries that an accepted call may have committed: one of these lists.
+    /// Returns the alternative lists of entries that an accepted call may have committed.
     fn effects(&self, nodes: &Nodes, world: &World) -> Vec<Vec<Entry>> {
         // Without keys, only a node in an unknown state accepts a call that needs them.
         let needs_keys = !matches!(self.call, Call::Bootstrap | Call::EnableStorageEnvelope);
@@ -130,9 +130,9 @@ impl CallStep {
             entries.insert(0, Entry::certain(Change::Bootstrap));
         }
         let mut effects = vec![entries];
-        // An accepted bootstrap has made the keys, unless they existed.
+        // An accepted bootstrap always creates the keys, unless they already existed.
         if self.send.is_earlier() && self.call != Call::Bootstrap {
-            // A late request is the first of its kind that is accepted, or changes nothing.
+            // A replayed request is either the first of its kind to be accepted, or changes nothing.
             effects.push(Vec::new());
         }
         if self.call != Call::Bootstrap && world.bootstrapped() && nodes.rotator_up() {
@@ -143,7 +143,7 @@ impl CallStep {
         effects
     }
 
-    /// Whether the call can only take effect once, and has.
+    /// Returns whether the call can take effect only once and has already done so.
     fn is_done(&self, world: &World) -> bool {
         match self.call {
             Call::Bootstrap => world.bootstrapped(),
@@ -153,7 +153,7 @@ impl CallStep {
         }
     }
 
-    /// Notes an epoch that was registered by hand: the next start is compared with it.
+    /// Records a manually registered epoch, which the node's next start is compared with.
     fn register(&self, world: &mut World) {
         let (Call::RegisterWriter, Some(epoch)) = (self.call, self.epoch) else {
             return;
@@ -162,7 +162,7 @@ impl CallStep {
         let rotated = world.has(Change::RotateStorage);
         if let Some(row) = world.registered.get_mut(usize::from(self.at)) {
             row.possible = row.possible.max(epoch);
-            // A rotation may begin epochs anew, so they only count starts before the first.
+            // A rotation may reset the epochs, so they match the number of starts only until the first rotation.
             if !rotated {
                 row.certain = row.certain.max(epoch);
             }
@@ -173,7 +173,7 @@ impl CallStep {
         let (certain, possible) = (Entry::certain(change), Entry::possible(change));
         match self.send {
             Send::Once | Send::Twice => vec![vec![certain]],
-            // One of the two concurrent requests may have been refused.
+            // One of the two concurrent requests may have been rejected.
             Send::Concurrent => vec![vec![certain, possible]],
             send if nodes.settled(self.call, send) => vec![Vec::new()],
             Send::Late | Send::Older => vec![vec![possible]],
@@ -184,40 +184,41 @@ impl CallStep {
         if !quorum {
             let because = match self.is_done(world) {
                 true => {
-                    "no majority can be reached: it is refused, its outcome is not known, or the node says that it is done already"
+                    "no majority is reachable, so the call is rejected, is indeterminate, or is reported as \
+                     already done"
                 }
-                false => "no majority can be reached: it is refused, or its outcome is not known",
+                false => "no majority is reachable, so the call is rejected or indeterminate",
             };
             return (Invariant::RolGate, because.to_owned());
         }
         let effects = self.effects(nodes, world);
         if effects.iter().all(Vec::is_empty) || self.send != Send::Once {
-            let because = format!("{} again changes no key and no flag", self.call);
+            let because = format!("repeating {} changes no key or flag", self.call);
             return (Invariant::RolIdempotent, because);
         }
-        let all = "flag, KEK and sidecar path are all given";
+        let all = "the encryption flag, the KEK and the sidecar path are all set";
         match self.call {
             Call::EnableStorageEnvelope => (
                 Invariant::RolCapable,
-                "every member is capable: phase 1 is turned on".to_owned(),
+                "every member is encryption-capable, so phase 1 is enabled".to_owned(),
             ),
             Call::EnableRaftEnvelope => (
                 Invariant::RolBarrier,
-                "every member is capable: phase 2 is turned on, and its barrier ends".to_owned(),
+                "every member is encryption-capable, so phase 2 is enabled and its barrier is lifted".to_owned(),
             ),
-            call => (Invariant::RolGate, format!("{all}: {call} is taken")),
+            call => (Invariant::RolGate, format!("{all}, so {call} is accepted")),
         }
     }
 
     fn add_refusals(
         &self,
-        forecast: &mut Forecast,
+        prediction: &mut Prediction,
         refusals: &[CallRefusal],
         world: &World,
         quorum: bool,
     ) {
         let mut names: Vec<&str> = Vec::new();
-        // The certain refusal comes first.
+        // Required rejections come first, because the first outcome is the primary expectation.
         for certain in [true, false] {
             let refusals = refusals.iter().filter(|refusal| refusal.certain == certain);
             names.extend(refusals.flat_map(|refusal| refusal.names));
@@ -229,48 +230,48 @@ impl CallStep {
         }
         for (at, name) in names.iter().enumerate() {
             if !names[..at].contains(name) {
-                forecast.nothing(refused(name), world);
+                prediction.nothing(refused(name), world);
             }
         }
         if self.send.is_earlier() {
-            forecast.nothing(Outcome::Refused(None), world);
+            prediction.nothing(Outcome::Refused(None), world);
         }
         if stormy {
-            forecast.nothing(Outcome::Failed, world);
-            forecast.nothing(Outcome::Indeterminate, world);
+            prediction.nothing(Outcome::Failed, world);
+            prediction.nothing(Outcome::Indeterminate, world);
         }
     }
 
-    /// `resync` changes nothing, and is answered by a leader that has keys.
-    fn resync(&self, nodes: &Nodes, world: &World) -> Forecast {
+    /// Predicts the outcomes of `resync`, which changes nothing and succeeds on a leader that has keys.
+    fn resync(&self, nodes: &Nodes, world: &World) -> Prediction {
         let has_keys = world.files(self.at).sidecar.is_some()
             && nodes.setup(self.at).sidecar == SidecarPath::On;
-        let mut forecast = Forecast::new(Invariant::RolGate, "it asks, and changes nothing");
+        let mut prediction = Prediction::new(Invariant::RolGate, "resync is read-only");
         if self.leads {
-            forecast.nothing(Outcome::Accepted, world);
+            prediction.nothing(Outcome::Accepted, world);
         }
         for name in ["not-leader", "leader-not-verified"] {
-            forecast.nothing(refused(name), world);
+            prediction.nothing(refused(name), world);
         }
         if !has_keys || nodes.is_harmed(self.at) {
-            forecast.nothing(Outcome::Refused(None), world);
+            prediction.nothing(Outcome::Refused(None), world);
         }
         for outcome in [Outcome::Failed, Outcome::Indeterminate] {
-            forecast.nothing(outcome, world);
+            prediction.nothing(outcome, world);
         }
-        forecast
+        prediction
     }
 }
 
-/// The outcomes when the node can't answer.
-fn unanswered(world: &World, because: &str) -> Forecast {
-    let mut forecast = Forecast::new(Invariant::RolGate, because);
+/// Returns the outcomes of a call to a node that can't respond.
+fn unanswered(world: &World, because: &str) -> Prediction {
+    let mut prediction = Prediction::new(Invariant::RolGate, because);
     for outcome in [
         Outcome::Failed,
         Outcome::Refused(None),
         Outcome::Indeterminate,
     ] {
-        forecast.nothing(outcome, world);
+        prediction.nothing(outcome, world);
     }
-    forecast
+    prediction
 }

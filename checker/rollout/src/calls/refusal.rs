@@ -1,14 +1,14 @@
-//! A reason to refuse a call.
+//! Reasons to reject a call.
 
 use keyquake_invariants::Invariant;
 
-/// A reason to refuse a call.
+/// A reason to reject a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CallRefusal {
     pub invariant: Invariant,
-    /// The names that the store may give.
+    /// The error names that the store may return.
     pub names: &'static [&'static str],
-    /// Whether the call must be refused, by this name or another one.
+    /// Whether the call must be rejected, with one of these names or that of another reason.
     pub certain: bool,
     pub text: String,
 }

@@ -1,4 +1,4 @@
-//! Properties of the model that hold for any steps, in any order, with any outcome.
+//! Properties of the model that hold for any sequence of steps and outcomes.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use proptest::prelude::*;
 
 mod walk;
 
-/// Members at the beginning, and the nodes that may be added.
+/// The numbers of initial members and of spare nodes.
 const MEMBERS: u16 = 3;
 const SPARES: u16 = 2;
 const NODES: u16 = MEMBERS + SPARES;
@@ -133,7 +133,7 @@ fn any_outcome() -> impl Strategy<Value = Outcome> {
     ])
 }
 
-/// The outcome of a step: one of the expected ones, by its number, or any.
+/// The outcome of a step, which is either the index of an expected outcome or an arbitrary outcome.
 #[derive(Clone, Debug)]
 enum StepOutcome {
     Expected(usize),
@@ -148,7 +148,7 @@ fn any_step_outcome() -> impl Strategy<Value = StepOutcome> {
     ]
 }
 
-/// Takes in one of the outcomes that are expected.
+/// Records one of the expected outcomes, selected by `number`.
 fn goes_as_expected(model: &mut Model, step: &Step, number: usize) -> Observation {
     let expected = model.expect(step);
     let outcome = match &expected.outcomes[number % expected.outcomes.len()] {
@@ -176,13 +176,13 @@ fn takes(model: &mut Model, step: &Step, outcome: StepOutcome) {
     }
 }
 
-/// Properties that hold at every moment.
+/// Asserts the properties that must hold after every step.
 fn assert_sound(model: &Model, before: (bool, bool, bool)) {
     let (keys, storage, raft) = phases(model);
     assert!(keys || !(storage || raft), "a cutover without keys");
     assert!(
         keys >= before.0 && storage >= before.1 && raft >= before.2,
-        "it went back"
+        "a phase was undone"
     );
     assert!(model.voters().len() + model.learners().len() == model.members().len());
 }
@@ -199,7 +199,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_outcome_leaves_a_possible_world_and_nothing_goes_back(
+    fn any_outcome_leaves_a_world_and_never_undoes_a_phase(
         setup in any_setup(),
         steps in prop::collection::vec((any_step(), any_step_outcome()), 1..20),
     ) {
@@ -208,7 +208,7 @@ proptest! {
             let expected = model.expect(&step);
             prop_assert!(!expected.outcomes.is_empty());
             prop_assert!(!expected.because.is_empty());
-            prop_assert_eq!(&expected, &model.expect(&step), "it says the same again");
+            prop_assert_eq!(&expected, &model.expect(&step), "expectations must be deterministic");
             let before = phases(&model);
             takes(&mut model, &step, outcome);
             assert_sound(&model, before);
@@ -216,7 +216,7 @@ proptest! {
     }
 
     #[test]
-    fn a_call_that_is_refused_changes_no_expectation(
+    fn rejected_call_changes_no_expectation(
         setup in any_setup(),
         steps in prop::collection::vec(any_step(), 0..8),
         of in prop::sample::select(Call::ALL.to_vec()),
@@ -226,7 +226,7 @@ proptest! {
             goes_as_expected(&mut model, step, 0);
         }
         let call = |call| Step::call(call, 0);
-        // Two questions first, so that what has just been started is settled.
+        // Make two read-only calls first, so that recently started nodes have settled.
         for _ in 0..2 {
             goes_as_expected(&mut model, &call(Call::Resync), 0);
         }
@@ -237,7 +237,7 @@ proptest! {
         for probe in Call::ALL {
             prop_assert_eq!(model.expect(&call(probe)), after.expect(&call(probe)), "{}", probe);
         }
-        // But that the request can now arrive late.
+        // The only difference is that the request can now be replayed.
         let fresh = |model: &Model| {
             let late = |step: &Step| matches!(step, Step::Call { send: Send::Late | Send::Older, .. });
             model.legal().into_iter().filter(|step| !late(step)).collect::<Vec<_>>()
@@ -252,7 +252,7 @@ proptest! {
         let mut model = Model::new(&[Setup::bare(Release::R6A); MEMBERS as usize], SPARES);
         for (pick, number) in picks {
             let legal = model.legal();
-            prop_assert_eq!(&legal, &model.legal(), "always the same, in the same order");
+            prop_assert_eq!(&legal, &model.legal(), "legal steps must be deterministic");
             prop_assert!(!legal.is_empty());
             let step = pick.get(&legal);
             prop_assert_eq!(model.destroys(step), None);

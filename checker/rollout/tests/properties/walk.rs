@@ -1,5 +1,4 @@
-//! Every short sequence of steps, with every possible outcome: what holds of the store's
-//! rules holds of each.
+//! Checks the model's properties on every short sequence of steps, with every possible outcome.
 
 use keyquake_rollout::{Call, Model, Outcome, Release, Setup, Step};
 
@@ -38,7 +37,7 @@ fn steps() -> Vec<Step> {
     steps
 }
 
-/// Counts the sequences, and checks each.
+/// Checks all sequences of `depth` steps, and returns their number.
 fn walk(model: &Model, steps: &[Step], depth: usize) -> usize {
     if depth == 0 {
         return 1;
@@ -48,7 +47,7 @@ fn walk(model: &Model, steps: &[Step], depth: usize) -> usize {
         let expected = model.expect(step);
         let mut kinds = Vec::new();
         for (number, outcome) in expected.outcomes.iter().enumerate() {
-            // Of the many names for a refusal one is enough.
+            // One rejection is enough, because the others differ only in name.
             let kind = std::mem::discriminant(outcome);
             if kinds.contains(&kind) {
                 continue;
@@ -71,7 +70,7 @@ fn walk(model: &Model, steps: &[Step], depth: usize) -> usize {
     courses
 }
 
-/// What is accepted is in force. Without an answer a phase is only on if what comes later shows it.
+/// Asserts that an accepted call has taken effect, and that a rejected or failed Raft cutover has not.
 fn assert_one_cause(before: &Model, after: &Model, step: &Step, outcome: &Outcome) {
     let (keys, storage, raft) = phases(after);
     if let (Step::Call { call, .. }, Outcome::Accepted) = (step, outcome) {

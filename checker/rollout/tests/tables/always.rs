@@ -1,10 +1,10 @@
-//! "What must work at any moment".
+//! Tests of the behavior that must work at every stage of a rollout.
 
 use keyquake_rollout::{Call, MemberChange, Observation, Outcome, Release, Send, Setup, Step};
 
 use crate::kit::{ALL, Run, call, call_at, disturbed, halts, member, refused, seen, sent, start};
 
-/// The life of a cluster, on the newest release.
+/// The calls made over the lifetime of a cluster on the newest release.
 const LIFE: [Call; 6] = [
     Call::Bootstrap,
     Call::RotateStorage,
@@ -73,7 +73,7 @@ fn a_refused_start_consumes_no_epoch() {
 }
 
 #[test]
-fn a_follower_that_was_away_comes_back_with_what_it_missed() {
+fn restarted_follower_catches_up_on_missed_entries() {
     let mut run = Run::new(&[ALL; 3]);
     run.comes_to(&Step::Down { node: 2 }, Outcome::Serves);
     run.comes_to(&call(Call::Bootstrap), Outcome::Accepted);
@@ -85,7 +85,7 @@ fn a_follower_that_was_away_comes_back_with_what_it_missed() {
 }
 
 #[test]
-fn newcomers_and_replaced_voters_hold_what_they_need() {
+fn added_and_replaced_voters_can_restart() {
     let mut run = Run::in_phase(2);
     run.comes_to(&member(MemberChange::AddLearner, 3, ALL), Outcome::Accepted);
     run.comes_to(&member(MemberChange::Promote, 3, ALL), Outcome::Accepted);
@@ -97,7 +97,7 @@ fn newcomers_and_replaced_voters_hold_what_they_need() {
 }
 
 #[test]
-fn what_is_done_already_can_be_said_without_a_majority() {
+fn completed_call_can_be_acknowledged_without_a_majority() {
     let alone = |run: &mut Run, of: Call| {
         run.comes_to(&Step::Down { node: 1 }, Outcome::Any);
         let mut step = call(of);
@@ -115,7 +115,7 @@ fn what_is_done_already_can_be_said_without_a_majority() {
         assert!(expected.allows(&Outcome::Accepted), "{expected:#?}");
         assert!(expected.consequences(&Outcome::Accepted).unchanged);
     }
-    // Without a majority no call that needs a commit is accepted.
+    // Without a majority, no call that needs a commit is accepted.
     for (phase, of) in [
         (1, Call::EnableRaftEnvelope),
         (2, Call::RotateStorage),
@@ -127,7 +127,7 @@ fn what_is_done_already_can_be_said_without_a_majority() {
 }
 
 #[test]
-fn a_request_that_no_replica_could_apply_is_refused_by_name() {
+fn unappliable_request_is_rejected_by_name() {
     let foreign = crate::kit::with_kek(
         Setup::full(Release::R6B),
         keyquake_rollout::KekFile::Foreign,
@@ -138,7 +138,7 @@ fn a_request_that_no_replica_could_apply_is_refused_by_name() {
 }
 
 #[test]
-fn late_duplicates_change_nothing_or_are_refused() {
+fn late_duplicates_change_nothing_or_are_rejected() {
     let mut run = Run::in_phase(2);
     run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
     for of in [
@@ -154,7 +154,7 @@ fn late_duplicates_change_nothing_or_are_refused() {
 }
 
 #[test]
-fn a_call_may_have_come_through_before_its_leader_was_killed() {
+fn call_may_commit_before_its_leader_is_killed() {
     let mut run = Run::new(&[ALL; 3]);
     run.comes_to(&Step::Down { node: 0 }, Outcome::Accepted);
     run.comes_to(&disturbed(call(Call::Bootstrap)), Outcome::Indeterminate);
@@ -162,7 +162,7 @@ fn a_call_may_have_come_through_before_its_leader_was_killed() {
 }
 
 #[test]
-fn a_lost_answer_leaves_both_outcomes_possible_until_one_is_seen() {
+fn lost_response_keeps_both_outcomes_until_one_is_observed() {
     let mut run = Run::new(&[ALL; 3]);
     let step = disturbed(call(Call::Bootstrap));
     run.comes_to(&step, Outcome::Indeterminate);
@@ -174,11 +174,11 @@ fn a_lost_answer_leaves_both_outcomes_possible_until_one_is_seen() {
 }
 
 #[test]
-fn the_keys_that_a_node_shows_decide_it_too() {
+fn reported_keys_resolve_an_indeterminate_call() {
     let step = disturbed(call(Call::EnableStorageEnvelope));
     let mut run = Run::with_keys(ALL);
     run.comes_to(&step, Outcome::Indeterminate);
-    // It may not have come to this node yet.
+    // The cutover may not have reached this node yet.
     run.0.observe_keys(true, false, false);
     assert!(!run.0.storage_cutover());
     run.0.observe_keys(true, true, false);
@@ -189,13 +189,13 @@ fn the_keys_that_a_node_shows_decide_it_too() {
 }
 
 #[test]
-fn a_call_ends_on_a_node_that_halts_meanwhile() {
+fn halted_members_prove_that_a_call_committed() {
     let old = Setup::bare(Release::R6A);
     let mut run = Run::new(&[Setup::full(Release::R6B), old, old]);
     let halted = halts("ErrKEKNotConfigured");
     let members = [(1, halted.clone()), (2, halted)];
     run.comes_to_with(&call(Call::Bootstrap), Outcome::Indeterminate, &members);
-    // That no answer came does not say that it was not committed: members halted at it.
+    // There was no response, but the members halted at the entry, so it was committed.
     assert!(run.0.is_bootstrapped());
 }
 
@@ -212,10 +212,10 @@ fn leadership_may_move_before_any_call() {
 }
 
 #[test]
-fn what_halts_every_replica_halts_every_start() {
+fn unappliable_entry_halts_every_restart() {
     let mut run = Run::with_keys(ALL);
     let second = call(Call::Bootstrap);
-    // A second bootstrap may change nothing or be refused, but must not halt a node.
+    // A second bootstrap may be a no-op or be rejected, but must not halt a node.
     let seen = Observation {
         outcome: Outcome::Halts(None),
         members: [(0, Outcome::Halts(None)), (2, Outcome::Halts(None))].into(),
@@ -225,13 +225,13 @@ fn what_halts_every_replica_halts_every_start() {
     run.0.observe(&second, &seen);
     assert!(run.0.stands_still() && !run.0.outage_by_design());
     for node in 0..3 {
-        // A node that had not come to it by then may halt at any moment.
+        // A node that has not reached the entry yet may halt at any time.
         assert!(run.0.may_halt(node) || node != 1, "n{}", node + 1);
         let expected = run.expect(&start(node, ALL));
         assert_eq!(expected.invariant.as_str(), "ROL-HALT", "{expected:#?}");
         assert!(expected.allows(&halts("ErrEncryptionApply")));
     }
-    // Where nothing halted, a start that halts stays a finding.
+    // Without such an entry, a start that halts is still a finding.
     let run = Run::with_keys(ALL);
     run.assert_forbids(&start(1, ALL), "ROL-RESTART", &[Outcome::Halts(None)]);
 }

@@ -1,4 +1,4 @@
-//! Calls as a careless client makes them.
+//! Tests of deliberately invalid requests.
 
 use keyquake_rollout::{Call, EpochChoice, Mistake, Outcome, Release, Send, Setup, Step, Tamper};
 
@@ -20,7 +20,7 @@ fn with_mistake(of: Call, what: Mistake) -> Step {
     step
 }
 
-/// The calls with a proposer that names its epoch.
+/// The calls whose request includes the proposer's epoch.
 const PROPOSALS: [Call; 4] = [
     Call::RotateStorage,
     Call::RotateRaft,
@@ -29,7 +29,7 @@ const PROPOSALS: [Call; 4] = [
 ];
 
 #[test]
-fn an_epoch_that_the_proposer_does_not_have_is_refused() {
+fn rejects_epoch_that_the_proposer_does_not_have() {
     let run = Run::with_keys(ALL);
     for of in PROPOSALS {
         for epoch in [EpochChoice::HIGHER, EpochChoice::HIGHEST] {
@@ -45,13 +45,13 @@ fn an_epoch_that_the_proposer_does_not_have_is_refused() {
             &[Outcome::Accepted, refused("epoch-behind-registry")],
         );
     }
-    // A call for a phase that is on needs no epoch.
+    // A call for a phase that is already enabled needs no epoch.
     let step = with_epoch(Call::EnableStorageEnvelope, EpochChoice::HIGHER);
     Run::in_phase(1).assert_allows(&step, &[Outcome::Accepted]);
 }
 
 #[test]
-fn an_epoch_is_lower_once_the_node_was_started_under_the_key() {
+fn rejects_lower_epoch_after_a_restart_under_the_key() {
     let mut run = Run::with_keys(ALL);
     let lower = [
         (Call::RotateStorage, "ROL-GATE"),
@@ -70,7 +70,7 @@ fn an_epoch_is_lower_once_the_node_was_started_under_the_key() {
     };
     restart(&mut run);
     assert_lower(&run);
-    // Epochs begin anew under the next key.
+    // Epochs restart under the next key.
     run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
     let step = with_epoch(Call::RotateStorage, EpochChoice::LOWER);
     run.assert_allows(&step, &[Outcome::Accepted]);
@@ -79,7 +79,7 @@ fn an_epoch_is_lower_once_the_node_was_started_under_the_key() {
 }
 
 #[test]
-fn to_register_a_higher_epoch_keeps_a_node_from_starting() {
+fn registering_a_higher_epoch_is_destructive() {
     let run = Run::with_keys(ALL);
     for epoch in [EpochChoice::HIGHER, EpochChoice::HIGHEST, 7.into()] {
         let step = with_epoch(Call::RegisterWriter, epoch);
@@ -90,7 +90,7 @@ fn to_register_a_higher_epoch_keeps_a_node_from_starting() {
 }
 
 #[test]
-fn what_no_replica_could_apply_is_refused_by_name() {
+fn invalid_requests_are_rejected_by_name() {
     let run = Run::with_keys(ALL);
     for of in [Call::RotateStorage, Call::RotateRaft] {
         for (mistake, name) in [
@@ -114,7 +114,7 @@ fn an_older_request_changes_nothing() {
     let mut run = Run::with_keys(ALL);
     let older = sent(Call::RotateStorage, Send::Older);
     run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
-    assert!(!run.0.legal().contains(&older), "there is only one");
+    assert!(!run.0.legal().contains(&older), "only one request has been sent");
     run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
     assert!(run.0.legal().contains(&older));
     let expected = run.expect(&older);
@@ -127,14 +127,14 @@ fn a_sidecar_copied_from_a_running_node_is_refused_once_keys_have_changed() {
     let mut run = Run::in_phase(1);
     let older = tampered(1, ALL, &[Tamper::SidecarOlder]);
     run.comes_to(&Step::Copy { node: 1 }, Outcome::Accepted);
-    // The copy may lack what had been committed right before.
+    // The copy may be missing the entry that was committed just before.
     run.assert_allows(
         &older,
         &[Outcome::Serves, refused("ErrSidecarBehindRaftLog")],
     );
     run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
     run.assert_refused(&older, "ROL-REFUSE", "ErrSidecarBehindRaftLog");
-    // The node has acknowledged more than the copy of its data holds, and no guard can tell.
+    // The node has acknowledged more entries than the copy contains, and no guard can detect that.
     let mut run = Run::in_phase(1);
     run.comes_to(&Step::Copy { node: 1 }, Outcome::Accepted);
     let older = tampered(1, ALL, &[Tamper::DataOlder]);

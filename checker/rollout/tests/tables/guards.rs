@@ -1,4 +1,4 @@
-//! The table of startup guards: each trips exactly on its trigger.
+//! Tests of the startup guards, each of which must trigger exactly on its condition.
 
 use keyquake_rollout::{
     Call, KekFile, MemberChange, Outcome, Release, Setup, SidecarPath, Step, Tamper,
@@ -8,7 +8,7 @@ use crate::kit::{ALL, Run, call, member, refused, start, tampered, unflagged, wi
 
 const GUARDED: [Release; 4] = [Release::R6C, Release::R6D, Release::R6E, Release::R6F];
 
-/// The start is refused by this name. Once the trigger is gone, the node starts.
+/// Asserts that the node refuses to start with this error, and starts once the condition is removed.
 fn trips(run: &mut Run, step: &Step, name: &str) {
     run.assert_refused(step, "ROL-REFUSE", name);
     run.comes_to(step, refused(name));
@@ -19,7 +19,7 @@ fn trips(run: &mut Run, step: &Step, name: &str) {
         ..
     } = step
     else {
-        panic!("a start");
+        panic!("expected a start step");
     };
     let undone = [Tamper::Undone];
     let tampers = if tampers.is_empty() { &[][..] } else { &undone };
@@ -38,7 +38,7 @@ fn a_sidecar_without_the_flag() {
             let step = start(1, with_kek(unflagged(Setup::full(release)), kek));
             trips(&mut run, &step, "ErrSidecarPresentWithoutFlag");
         }
-        // Without a sidecar the flag may be off.
+        // Without a sidecar, the flag may be off.
         let run = Run::new(&[Setup::full(release); 3]);
         let step = start(1, unflagged(Setup::full(release)));
         assert_eq!(run.expect(&step).outcomes, [Outcome::Serves]);
@@ -62,14 +62,14 @@ fn another_clusters_kek() {
         let foreign = with_kek(Setup::full(release), KekFile::Foreign);
         let mut run = Run::with_keys(Setup::full(release));
         trips(&mut run, &start(1, foreign), "ErrKEKMismatch");
-        // Before there are keys nothing tells it from the cluster's own.
+        // Until keys exist, a foreign KEK is indistinguishable from the cluster's own.
         let run = Run::new(&[Setup::full(release); 3]);
         assert_eq!(run.expect(&start(1, foreign)).outcomes, [Outcome::Serves]);
     }
 }
 
 #[test]
-fn a_kek_file_that_is_none() {
+fn an_unusable_kek_file() {
     for kek in [KekFile::Missing, KekFile::Wrong, KekFile::GroupReadable] {
         let run = Run::with_keys(ALL);
         let step = start(1, with_kek(ALL, kek));
@@ -90,7 +90,8 @@ fn a_sidecar_behind_the_log() {
     trips(&mut run, &removed, "ErrSidecarBehindRaftLog");
 }
 
-/// A node with a sidecar from before two rotations, at 11 and 16, says that its state is at an index.
+/// Returns a run with rotations at indexes 11 and 16, in which a node with an older sidecar reports its state at
+/// index `applied`.
 fn resumed_between_rotations(applied: u64, tamper: Tamper) -> Run {
     let mut run = Run::with_keys(ALL);
     run.0.began_at(&[4]);
@@ -99,7 +100,7 @@ fn resumed_between_rotations(applied: u64, tamper: Tamper) -> Run {
         run.comes_to(&call(of), Outcome::Accepted);
         run.0.committed_at(index);
     }
-    // A later answer does not change the indexes of the rotations.
+    // A later response does not change the indexes of the rotations.
     run.comes_to(&call(Call::Bootstrap), Outcome::Accepted);
     run.0.committed_at(30);
     let step = tampered(1, ALL, &[tamper]);
@@ -109,22 +110,22 @@ fn resumed_between_rotations(applied: u64, tamper: Tamper) -> Run {
 }
 
 #[test]
-fn a_state_that_is_behind_the_log_meets_the_entries_above_it_again() {
+fn lagging_state_replays_later_entries() {
     let older = tampered(1, ALL, &[Tamper::SidecarOlder]);
     for applied in [10, 4] {
         let mut run = resumed_between_rotations(applied, Tamper::SidecarOlder);
         run.comes_to(&older, Outcome::Serves);
-        // It has every key by then, and a later start is judged as any other.
+        // The node now has every key, so later starts are checked as usual.
         run.comes_to(&start(1, ALL), Outcome::Serves);
         run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
         run.assert_refused(&older, "ROL-REFUSE", "ErrSidecarBehindRaftLog");
     }
-    // One rotation is in the state, and its key is nowhere.
+    // The state includes a rotation whose key is missing from the sidecar.
     for applied in [11, 15, 16, 99] {
         let run = resumed_between_rotations(applied, Tamper::SidecarOlder);
         run.assert_refused(&older, "ROL-REFUSE", "ErrSidecarBehindRaftLog");
     }
-    // A sidecar that is gone comes back only with the bootstrap.
+    // A deleted sidecar is recreated only if the bootstrap entry is replayed.
     let removed = tampered(1, ALL, &[Tamper::SidecarRemoved]);
     let run = resumed_between_rotations(3, Tamper::SidecarRemoved);
     assert!(run.expect(&removed).allows(&Outcome::Serves));
@@ -144,7 +145,7 @@ fn the_gap_may_hold_the_raft_cutover() {
 }
 
 #[test]
-fn a_folder_that_cannot_be_synced() {
+fn a_directory_that_cannot_be_synced() {
     let undurable = Setup {
         sidecar: SidecarPath::Undurable,
         ..ALL
@@ -154,17 +155,17 @@ fn a_folder_that_cannot_be_synced() {
 }
 
 #[test]
-fn an_epoch_that_is_used_up() {
+fn an_exhausted_epoch() {
     let mut run = Run::with_keys(ALL);
     let last = tampered(1, ALL, &[Tamper::SidecarEpochLast]);
     trips(&mut run, &last, "ErrLocalEpochExhausted");
-    // With the epoch before the last the node serves once more.
+    // With the second-to-last epoch, the node can start once more.
     run.comes_to(
         &tampered(1, ALL, &[Tamper::SidecarEpochNear]),
         Outcome::Serves,
     );
     run.assert_refused(&start(1, ALL), "ROL-REFUSE", "ErrLocalEpochExhausted");
-    // Under a new key epochs begin anew, or go on where they were.
+    // Under a new key, epochs either restart or carry over.
     run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
     let exhausted = crate::kit::refused("ErrLocalEpochExhausted");
     run.assert_allows(&start(1, ALL), &[Outcome::Serves, exhausted.clone()]);
@@ -189,7 +190,7 @@ fn a_sidecar_or_a_disk_from_an_older_copy() {
 }
 
 #[test]
-fn an_older_disk_that_nothing_shows_is_never_drawn() {
+fn undetectable_disk_rollback_is_never_generated() {
     let mut run = Run::new(&[ALL; 3]);
     run.comes_to(&Step::Save { node: 1 }, Outcome::Serves);
     for tamper in [Tamper::DataOlder, Tamper::DataWiped, Tamper::DataCloned] {
@@ -209,11 +210,11 @@ fn members_that_share_sixteen_bits() {
         }
         step
     };
-    // Once there are keys, a node with the same 16-bit id can't become a member.
+    // Once keys exist, a node with the same 16-bit ID can't join.
     let run = Run::with_keys(ALL);
     let step = colliding(MemberChange::AddLearner, true);
     run.assert_refused(&step, "ROL-MEMBER", "node-id-collision");
-    // In phase 1 one that is not capable either may be refused for that.
+    // In phase 1, a node that is also not encryption-capable may be rejected for either reason.
     let run = Run::in_phase(1);
     let mut incapable = colliding(MemberChange::AddLearner, true);
     if let Step::Member { setup, .. } = &mut incapable {
@@ -223,7 +224,7 @@ fn members_that_share_sixteen_bits() {
         let refused = Outcome::Refused(Some(name.to_owned()));
         assert!(run.expect(&incapable).allows(&refused), "{name}");
     }
-    // Without keys both may be members, but the cluster can't get any.
+    // Without keys, both nodes may be members, but the cluster can't bootstrap.
     let mut run = Run::new(&[ALL; 3]);
     run.comes_to(&step, Outcome::Accepted);
     run.assert_refused(&call(Call::Bootstrap), "ROL-REFUSE", "node-id-collision");
@@ -232,11 +233,11 @@ fn members_that_share_sixteen_bits() {
 }
 
 #[test]
-fn a_cutover_that_the_snapshot_does_not_know() {
+fn a_cutover_index_that_differs_from_the_snapshot() {
     let mut run = Run::in_phase(2);
     let step = tampered(1, ALL, &[Tamper::SidecarCutover]);
     trips(&mut run, &step, "ErrEnvelopeCutoverDivergence");
-    // Before phase 2 there is no index to lower.
+    // Before phase 2, there is no cutover index to decrement.
     let run = Run::in_phase(1);
     assert_eq!(run.expect(&step).outcomes, [Outcome::Serves]);
 }
@@ -261,20 +262,20 @@ fn a_sidecar_that_cannot_be_read() {
 }
 
 #[test]
-fn a_release_without_guards_refuses_nothing_for_certain() {
+fn release_without_guards_may_serve() {
     let run = Run::with_keys(Setup::full(Release::R6B));
     let step = start(1, unflagged(Setup::full(Release::R6B)));
     run.assert_allows(&step, &[Outcome::Serves]);
 }
 
 #[test]
-fn of_two_triggers_that_hold_either_may_be_named() {
+fn either_of_two_triggered_guards_may_be_reported() {
     let undurable = Setup {
         sidecar: SidecarPath::Undurable,
         ..ALL
     };
     let mut run = Run::in_phase(2);
-    // In a folder that can't be synced there is no sidecar either, so its cutover is not the snapshot's.
+    // The unsyncable directory has no sidecar either, so the cutover index differs from the snapshot's.
     let step = start(1, undurable);
     let names = [
         "ErrUnsupportedFilesystem",
@@ -290,13 +291,13 @@ fn of_two_triggers_that_hold_either_may_be_named() {
     run.comes_to(&step, crate::kit::refused("ErrEnvelopeCutoverDivergence"));
     let next = run.expect(&start(1, ALL));
     assert_eq!(next.outcomes, [Outcome::Serves], "{next:#?}");
-    // A folder that can be synced has no such trigger.
+    // None of these guards triggers for a directory that can be synced.
     let run = Run::in_phase(2);
     assert_eq!(run.expect(&start(1, ALL)).outcomes, [Outcome::Serves]);
 }
 
 #[test]
-fn a_refusal_by_another_name_is_a_finding_and_changes_nothing() {
+fn refusal_with_wrong_name_is_a_finding_and_changes_nothing() {
     let mut run = Run::with_keys(ALL);
     let foreign = start(1, with_kek(ALL, KekFile::Foreign));
     let seen = crate::kit::seen(crate::kit::refused("ErrLocalEpochRollback"));
@@ -306,20 +307,20 @@ fn a_refusal_by_another_name_is_a_finding_and_changes_nothing() {
     run.0.observe(&foreign, &seen);
     let next = run.expect(&start(1, ALL));
     assert_eq!(next.outcomes, [Outcome::Serves], "{next:#?}");
-    // After a start that had to serve and did not, any outcome is possible.
+    // After an unexpected refusal, any outcome is possible.
     run.0.observe(&start(1, ALL), &seen);
     assert_eq!(run.expect(&start(1, ALL)).outcomes, [Outcome::Any]);
 }
 
 #[test]
-fn only_a_refusal_that_was_due_can_leave_a_trace() {
+fn invariant_after_a_refusal_depends_on_whether_it_was_required() {
     let after = |due: bool| {
         let mut run = Run::with_keys(ALL);
         if due {
             let foreign = start(1, with_kek(ALL, KekFile::Foreign));
             run.comes_to(&foreign, crate::kit::refused("ErrKEKMismatch"));
         } else {
-            // The node may have registered a later epoch, which refuses its own.
+            // The node may have registered a higher epoch, which makes its own look like a rollback.
             run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
             let mut register = crate::kit::call_at(Call::RegisterWriter, 1);
             if let Step::Call { epoch, .. } = &mut register {
@@ -336,7 +337,7 @@ fn only_a_refusal_that_was_due_can_leave_a_trace() {
 }
 
 #[test]
-fn a_release_that_lacks_a_phase_may_name_that_first() {
+fn release_without_an_enabled_phase_may_report_that_first() {
     let foreign = |release| start(1, with_kek(Setup::full(release), KekFile::Foreign));
     let too_old = [refused("ErrReleaseTooOld")];
     let run = Run::in_phase(2);
@@ -345,13 +346,13 @@ fn a_release_that_lacks_a_phase_may_name_that_first() {
 }
 
 #[test]
-fn a_member_that_refused_a_release_below_a_cutover_goes_on_as_it_was() {
+fn refused_downgrade_leaves_the_member_intact() {
     for (phase, below) in [(1, Release::R6C), (2, Release::R6D)] {
         let mut run = Run::in_phase(phase);
         run.comes_to(&start(1, Setup::full(below)), refused("ErrReleaseTooOld"));
         let goes_on = run.expect(&start(1, ALL));
         assert_eq!(goes_on.outcomes, [Outcome::Serves], "phase {phase}");
-        // A process that ran there may have done anything to the disk.
+        // If the old release did run, it may have done anything to the disk.
         let mut run = Run::in_phase(phase);
         run.comes_to(&start(1, Setup::full(below)), Outcome::Serves);
         assert_eq!(run.expect(&start(1, ALL)).outcomes, [Outcome::Any]);

@@ -1,4 +1,4 @@
-//! Short ways to write steps, and a model that takes in their outcomes.
+//! Helpers to build steps and record their outcomes in a model.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub fn with_kek(setup: Setup, kek: KekFile) -> Setup {
     Setup { kek, ..setup }
 }
 
-/// A call of the leader, at the first node, in a calm moment.
+/// Returns a fault-free call to the leader at node 0.
 pub fn call(call: Call) -> Step {
     call_at(call, 0)
 }
@@ -41,7 +41,7 @@ pub fn sent(of: Call, how: Send) -> Step {
 pub fn disturbed(mut step: Step) -> Step {
     match &mut step {
         Step::Call { disturbed, .. } | Step::Member { disturbed, .. } => *disturbed = true,
-        _ => panic!("{step:?} has no answer to lose"),
+        _ => panic!("{step:?} has no response to lose"),
     }
     step
 }
@@ -85,7 +85,7 @@ pub fn seen(outcome: Outcome) -> Observation {
     }
 }
 
-/// A model with what a test does to it.
+/// A model with test helpers.
 pub struct Run(pub Model);
 
 impl Run {
@@ -93,14 +93,14 @@ impl Run {
         Self(Model::new(setups, 2))
     }
 
-    /// Three nodes with this setup, and keys.
+    /// Creates a bootstrapped cluster of three nodes with this setup.
     pub fn with_keys(setup: Setup) -> Self {
         let mut run = Self::new(&[setup; 3]);
         run.comes_to(&call(Call::Bootstrap), Outcome::Accepted);
         run
     }
 
-    /// Three of them, in phase 1 or 2.
+    /// Creates a cluster of three nodes in phase 1 or 2.
     pub fn in_phase(phase: u8) -> Self {
         let mut run = Self::with_keys(ALL);
         run.comes_to(&call(Call::EnableStorageEnvelope), Outcome::Accepted);
@@ -110,12 +110,12 @@ impl Run {
         run
     }
 
-    /// Takes in this outcome of the step, which must be an expected one.
+    /// Asserts that the outcome of the step is allowed, and records it.
     pub fn comes_to(&mut self, step: &Step, outcome: Outcome) {
         self.comes_to_with(step, outcome, &[]);
     }
 
-    /// Takes in this outcome of the step and of members, which must be expected ones.
+    /// Asserts that the outcomes of the step and of the members are allowed, and records them.
     pub fn comes_to_with(&mut self, step: &Step, outcome: Outcome, members: &[(u16, Outcome)]) {
         let expected = self.0.expect(step);
         let seen = Observation {
@@ -131,7 +131,7 @@ impl Run {
         self.0.expect(step)
     }
 
-    /// The step may have each of these outcomes.
+    /// Asserts that each of these outcomes is allowed.
     pub fn assert_allows(&self, step: &Step, outcomes: &[Outcome]) {
         let expected = self.expect(step);
         for outcome in outcomes {
@@ -139,7 +139,7 @@ impl Run {
         }
     }
 
-    /// Each of these outcomes breaks this invariant.
+    /// Asserts that each of these outcomes violates `invariant`.
     pub fn assert_forbids(&self, step: &Step, invariant: &str, outcomes: &[Outcome]) {
         let expected = self.expect(step);
         assert_eq!(expected.invariant.as_str(), invariant, "{expected:#?}");
@@ -148,7 +148,7 @@ impl Run {
         }
     }
 
-    /// The call is refused by this name, by this invariant, and changes nothing.
+    /// Asserts that `invariant` requires the step to be rejected with this name and to change nothing.
     pub fn assert_refused(&self, step: &Step, invariant: &str, name: &str) {
         let expected = self.expect(step);
         assert_eq!(expected.invariant.as_str(), invariant, "{expected:#?}");

@@ -1,4 +1,4 @@
-//! One test for each row of the tables that the model is written from.
+//! One test for each row of the tables that the model implements.
 
 mod always;
 mod careless;

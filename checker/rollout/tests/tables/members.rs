@@ -1,4 +1,4 @@
-//! Members that are added, promoted and removed.
+//! Tests of adding, promoting and removing members.
 
 use keyquake_rollout::{Call, KekFile, MemberChange, Outcome, Release, Setup};
 
@@ -14,7 +14,7 @@ fn before_keys_any_node_may_become_a_member() {
 }
 
 #[test]
-fn a_newcomer_that_cannot_apply_the_bootstrap_halts() {
+fn joining_node_that_cannot_apply_the_bootstrap_halts() {
     let mut run = Run::with_keys(Setup::full(Release::R6B));
     let step = member(MemberChange::AddLearner, 3, Setup::bare(Release::R6B));
     let consequences = run.expect(&step).consequences(&Outcome::Accepted);
@@ -24,7 +24,7 @@ fn a_newcomer_that_cannot_apply_the_bootstrap_halts() {
 }
 
 #[test]
-fn a_newcomer_with_another_clusters_kek_never_serves() {
+fn joining_node_with_a_foreign_kek_never_serves() {
     let step = member(MemberChange::AddLearner, 3, with_kek(ALL, KekFile::Foreign));
     let run = Run::in_phase(1);
     run.assert_allows(&step, &[Outcome::Refused(None)]);
@@ -46,7 +46,7 @@ fn a_learner_is_promoted_only_while_it_is_capable() {
 }
 
 #[test]
-fn a_removed_member_counts_no_more() {
+fn removed_member_no_longer_blocks_the_cutover() {
     let mut run = Run::new(&[ALL, ALL, ALL, unflagged(ALL)]);
     run.comes_to(&call(Call::Bootstrap), Outcome::Accepted);
     let cutover = call(Call::EnableStorageEnvelope);
@@ -56,7 +56,7 @@ fn a_removed_member_counts_no_more() {
 }
 
 #[test]
-fn a_removal_that_leaves_no_majority_is_never_drawn() {
+fn removal_that_leaves_no_majority_is_destructive() {
     let mut run = Run::new(&[ALL; 3]);
     run.comes_to(&keyquake_rollout::Step::Down { node: 1 }, Outcome::Serves);
     let step = member(MemberChange::Remove, 0, ALL);

@@ -1,4 +1,4 @@
-//! The table of mixed versions.
+//! Tests of the mixed-version table.
 
 use keyquake_rollout::{Call, KekFile, MemberChange, Outcome, Release, Setup};
 
@@ -27,7 +27,7 @@ fn bootstrap_halts_every_6a_member_until_it_can_apply_it() {
     run.comes_to_with(&step, Outcome::Accepted, &[(1, halts(KEK_NOT_CONFIGURED))]);
     assert!(run.0.majority_applies());
     for _ in 0..2 {
-        // Again at the same index, at every start of the same release.
+        // Every restart of the same release halts at the same index.
         run.assert_forbids(&start(1, OLD), "ROL-HALT", &[Outcome::Serves]);
         run.comes_to(&start(1, OLD), halts(KEK_NOT_CONFIGURED));
     }
@@ -40,7 +40,7 @@ fn bootstrap_halts_every_6a_member_until_it_can_apply_it() {
 }
 
 #[test]
-fn a_6a_member_that_goes_on_past_a_bootstrap_is_a_finding() {
+fn a_6a_member_that_continues_past_a_bootstrap_is_a_finding() {
     let run = Run::new(&[NEW, OLD, NEW]);
     let expected = run.expect(&call(Call::Bootstrap));
     let wrong = expected.disagreements(&crate::kit::seen(Outcome::Accepted));
@@ -67,7 +67,7 @@ fn availability_lasts_as_long_as_a_majority_applies() {
 }
 
 #[test]
-fn a_member_back_on_6a_halts_at_the_next_rotation() {
+fn member_downgraded_to_6a_halts_at_the_next_rotation() {
     let mut run = Run::with_keys(NEW);
     run.comes_to(&start(2, OLD), Outcome::Serves);
     for rotation in [Call::RotateStorage, Call::RotateRaft] {
@@ -96,7 +96,7 @@ fn members_without_kek_or_of_5d_halt_too() {
 }
 
 #[test]
-fn a_member_without_flag_or_kek_bars_both_cutovers() {
+fn member_without_flag_or_kek_blocks_both_cutovers() {
     let keyless = with_kek(unflagged(ALL), KekFile::Absent);
     for lame in [unflagged(ALL), keyless] {
         let mut run = Run::new(&[ALL, ALL, lame]);
@@ -119,7 +119,7 @@ fn a_member_without_flag_or_kek_bars_both_cutovers() {
 }
 
 #[test]
-fn a_member_that_cannot_be_asked_bars_the_cutover() {
+fn unreachable_member_blocks_the_cutover() {
     let run = Run::with_keys(ALL);
     let mut step = call(Call::EnableStorageEnvelope);
     if let keyquake_rollout::Step::Call { unreachable, .. } = &mut step {
@@ -130,7 +130,7 @@ fn a_member_that_cannot_be_asked_bars_the_cutover() {
 }
 
 #[test]
-fn a_learner_on_an_old_binary_bars_the_cutover() {
+fn learner_on_an_old_binary_blocks_the_cutover() {
     let mut run = Run::new(&[ALL; 3]);
     let old = Setup::full(Release::R6C);
     run.comes_to(&member(MemberChange::AddLearner, 3, old), Outcome::Accepted);
@@ -153,7 +153,7 @@ fn phase_1_or_2_is_not_undone_by_a_start_without_the_flag() {
 }
 
 #[test]
-fn the_known_unsafe_roll_is_named_and_never_drawn() {
+fn unsafe_downgrade_is_flagged_and_never_generated() {
     for phase in 1..=2 {
         let run = Run::in_phase(phase);
         for release in [Release::R5D, Release::R6A, Release::R6B] {
@@ -169,7 +169,7 @@ fn the_known_unsafe_roll_is_named_and_never_drawn() {
 }
 
 #[test]
-fn a_newcomer_must_be_capable_once_a_phase_is_on() {
+fn joining_node_must_be_capable_once_a_phase_is_enabled() {
     let lame = [
         Setup::bare(Release::R6F),
         unflagged(ALL),
@@ -192,7 +192,7 @@ fn a_newcomer_must_be_capable_once_a_phase_is_on() {
 }
 
 #[test]
-fn the_barrier_may_end_in_a_refusal_when_it_is_disturbed_and_only_then() {
+fn barrier_may_be_rejected_only_during_a_fault() {
     let run = Run::in_phase(1);
     let calm = call(Call::EnableRaftEnvelope);
     assert!(!run.expect(&calm).allows(&refused("writes-not-drained")));

@@ -1,10 +1,10 @@
-//! The table of stages.
+//! Tests of the stage table.
 
 use keyquake_rollout::{Call, KekFile, Outcome, Release, Setup, SidecarPath};
 
 use crate::kit::{ALL, Run, call, refused, start, with_kek};
 
-/// Every call that changes something.
+/// All calls that change state.
 const MUTATORS: [Call; 6] = [
     Call::Bootstrap,
     Call::EnableStorageEnvelope,
@@ -15,7 +15,7 @@ const MUTATORS: [Call; 6] = [
 ];
 
 #[test]
-fn stages_5d_and_6a_refuse_every_mutator_whatever_the_flags() {
+fn stages_5d_and_6a_reject_every_mutator_regardless_of_flags() {
     for release in [Release::R5D, Release::R6A] {
         let rotating = Setup {
             rotate_on_startup: true,
@@ -58,7 +58,7 @@ fn stage_6b_mutates_only_with_flag_kek_and_sidecar_path() {
 }
 
 #[test]
-fn stage_6b_takes_bootstrap_rotations_and_registrations() {
+fn stage_6b_accepts_bootstrap_rotations_and_registrations() {
     let mut run = Run::with_keys(Setup::full(Release::R6B));
     for mutator in [Call::RotateStorage, Call::RotateRaft, Call::RegisterWriter] {
         run.comes_to(&call(mutator), Outcome::Accepted);
@@ -66,7 +66,7 @@ fn stage_6b_takes_bootstrap_rotations_and_registrations() {
 }
 
 #[test]
-fn stage_6d_brings_phase_1_and_stage_6e_phase_2() {
+fn stage_6d_adds_phase_1_and_stage_6e_adds_phase_2() {
     for (release, storage, raft) in [
         (Release::R6B, false, false),
         (Release::R6C, false, false),
@@ -91,7 +91,7 @@ fn stage_6d_brings_phase_1_and_stage_6e_phase_2() {
 }
 
 #[test]
-fn stage_6d_bootstraps_first_or_says_that_there_are_no_keys() {
+fn stage_6d_bootstraps_first_or_reports_missing_keys() {
     let run = Run::new(&[ALL; 3]);
     let step = call(Call::EnableStorageEnvelope);
     run.assert_allows(&step, &[Outcome::Accepted, refused("not-bootstrapped")]);
@@ -101,14 +101,14 @@ fn stage_6d_bootstraps_first_or_says_that_there_are_no_keys() {
 }
 
 #[test]
-fn stage_6e_refuses_phase_2_before_the_bootstrap() {
+fn stage_6e_rejects_phase_2_before_the_bootstrap() {
     let run = Run::new(&[ALL; 3]);
     let step = call(Call::EnableRaftEnvelope);
     run.assert_refused(&step, "ROL-REFUSE", "not-bootstrapped");
 }
 
 #[test]
-fn stage_6f_may_rotate_by_itself_and_earlier_ones_do_not() {
+fn only_stage_6f_rotates_on_startup() {
     let rotating = |release| Setup {
         rotate_on_startup: true,
         ..Setup::full(release)
@@ -116,7 +116,7 @@ fn stage_6f_may_rotate_by_itself_and_earlier_ones_do_not() {
     for (release, may) in [(Release::R6E, false), (Release::R6F, true)] {
         let mut run = Run::with_keys(Setup::full(Release::R6B));
         run.comes_to(&start(0, rotating(release)), Outcome::Serves);
-        // A rotation is seen in that it halts the nodes that can't apply it.
+        // A rotation is observable because it halts the nodes that can't apply it.
         run.comes_to(&start(2, Setup::bare(Release::R6A)), Outcome::Serves);
         let expected = run.expect(&start(1, Setup::full(Release::R6B)));
         let halted = expected.members.get(&2).is_some_and(|outcomes| {
@@ -129,7 +129,7 @@ fn stage_6f_may_rotate_by_itself_and_earlier_ones_do_not() {
 }
 
 #[test]
-fn what_is_repeated_changes_nothing() {
+fn repeated_calls_change_nothing() {
     let mut run = Run::in_phase(2);
     let bootstrap = call(Call::Bootstrap);
     let allowed = [Outcome::Accepted, refused("already-bootstrapped")];
@@ -146,7 +146,7 @@ fn what_is_repeated_changes_nothing() {
 }
 
 #[test]
-fn a_cutover_without_an_answer_may_stop_later_proposals() {
+fn indeterminate_cutover_may_block_later_proposals() {
     for (outcome, may) in [(Outcome::Accepted, false), (Outcome::Indeterminate, true)] {
         let mut run = Run::in_phase(1);
         run.comes_to(&call(Call::EnableRaftEnvelope), outcome);
