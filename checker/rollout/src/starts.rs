@@ -172,8 +172,8 @@ impl Start<'_> {
     /// Predicts the start of a release that doesn't have the guards or the enabled phase, on a disk that has been cut
     /// over.
     fn downgraded(&self, world: &World) -> Prediction {
-        let because = "this downgrade is known to be unsafe: the process can't read the encrypted values or entries, so any \
-             outcome is allowed but must be reported";
+        let because = "this downgrade is known to be unsafe: the process can't read the encrypted values or \
+                       entries, so any outcome is allowed but must be reported";
         let mut prediction = self.unconstrained(world.clone(), because);
         prediction.invariant = Invariant::RolDowngrade;
         prediction
