@@ -1,4 +1,4 @@
-//! A change of clocks, as its user describes it, and what a process has read since.
+//! Types that describe a clock change and the readings that a process has taken since.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -6,26 +6,27 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// How clocks differ from the machine's. The default is no difference.
+/// How the clocks of a process differ from the host's clocks. The default is no difference.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ClockChange {
-    /// The wall clock is ahead by this many nanoseconds, or behind if negative.
+    /// The offset of the wall clock in nanoseconds. A negative offset sets the clock back.
     pub offset: i64,
-    /// The wall clock leaps by this again and again, for the first time at once.
+    /// The nanoseconds by which the wall clock jumps, first immediately and then once per `every`.
     pub jump: i64,
-    /// The wall clock is ahead by this in one turn, and behind by it in the next.
+    /// The nanoseconds by which the wall clock is alternately ahead and behind, switching once per `every`.
     pub swing: i64,
-    /// The time between two leaps, and of one turn. Zero stands for ever.
+    /// The period of `jump` and `swing`. Zero means that the first period never ends.
     pub every: Duration,
-    /// The wall clock gains this part of the time that goes by, or loses it if negative.
+    /// The fraction of elapsed time that the wall clock gains, or loses if negative.
     pub drift: f64,
-    /// The same for the monotonic clock, which is changed by nothing else. More than -1, as that clock
-    /// never goes backwards.
+    /// Like `drift`, but for the monotonic clock, which no other field affects. Must be greater than -1 because that
+    /// clock never goes backwards.
     pub monotonic_drift: f64,
 }
 
 impl ClockChange {
-    /// Bounds of how far either clock is ahead, in nanoseconds, while this change lasts for `time`. They include zero.
+    /// Returns bounds on how far either clock can be ahead, in nanoseconds, if this change lasts for `time`. The
+    /// range always includes zero.
     pub fn errors_within(&self, time: Duration) -> RangeInclusive<i64> {
         let turns = time.as_nanos().checked_div(self.every.as_nanos());
         let leaps = i64::try_from(1 + turns.unwrap_or(0)).unwrap_or(i64::MAX);
@@ -46,7 +47,7 @@ impl ClockChange {
     }
 }
 
-/// What a process has read since its clocks were last changed.
+/// The clock reads of a process since its clocks were last changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReadings {
     pub wall: ClockReading,
@@ -55,9 +56,9 @@ pub struct ClockReadings {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReading {
-    /// How often the process has read the clock.
+    /// The number of times that the process has read the clock.
     pub times: u64,
-    /// By how many nanoseconds its last reading was ahead of the machine's clock.
+    /// How far the last reading was ahead of the host's clock, in nanoseconds.
     pub ahead: i64,
 }
 
@@ -65,7 +66,7 @@ impl fmt::Display for ClockReading {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let apart = Duration::from_nanos(self.ahead.unsigned_abs());
         match self.ahead {
-            0 => f.write_str("right"),
+            0 => f.write_str("accurate"),
             1.. => write!(f, "{:.3} s ahead", apart.as_secs_f64()),
             _ => write!(f, "{:.3} s behind", apart.as_secs_f64()),
         }
@@ -77,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_are_bounded_by_all_parts_of_a_change() {
+    fn error_bounds_include_all_components() {
         const SECOND: i64 = 1_000_000_000;
         let time = Duration::from_secs(4);
         assert_eq!(ClockChange::default().errors_within(time), 0..=0);

@@ -1,32 +1,34 @@
-//! The changed functions, and the values that they compute with.
+//! The replacement clock functions and their parameters.
 //!
-//! Code and values are copied into a process as two pages, one behind the other.
+//! The code and the parameters are copied into the target process as two adjacent pages.
 
 use std::arch::global_asm;
 use std::mem::{offset_of, size_of};
 use std::{ptr, slice};
 
-/// Size of a page, and so the distance from the code to its values.
+/// The page size, which is also the distance from the code to its parameters.
 pub const PAGE: usize = 4096;
-/// Marks a page of values.
+/// The magic number that identifies a parameter page.
 pub const MARK: i64 = i64::from_le_bytes(*b"kq clock");
-/// The ids of clocks that are changed are below this.
+/// An exclusive upper bound on the IDs of the clocks that are changed.
 pub const CLOCKS: usize = 12;
 /// `CLOCK_REALTIME`, `CLOCK_REALTIME_COARSE`, `CLOCK_REALTIME_ALARM` and `CLOCK_TAI`.
 pub const WALL: [usize; 4] = [0, 5, 8, 11];
 /// `CLOCK_MONOTONIC`, `CLOCK_MONOTONIC_RAW`, `CLOCK_MONOTONIC_COARSE`, `CLOCK_BOOTTIME` and
 /// `CLOCK_BOOTTIME_ALARM`.
 pub const MONOTONIC: [usize; 5] = [1, 4, 6, 7, 9];
-/// The functions of the vDSO that are changed, in the order of their code.
+/// The vDSO functions that are patched, in the order of their replacements in the code page.
 pub const NAMES: [&str; 3] = ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time"];
-/// How many functions are changed: these, and behind them the one by which Go programs make system calls.
+/// The number of patched functions: those in [`NAMES`], followed by Go's system call wrapper.
 pub const FUNCTIONS: usize = NAMES.len() + 1;
-/// The place of that one's instruction `syscall`, from its beginning.
+/// The offset of the `syscall` instruction in Go's system call wrapper.
 pub const GO_SYSCALL: usize = 12;
 
-/// The difference of a clock from the machine's, in nanoseconds, `elapsed` after the change began:
-/// `offset + elapsed * rate / 2^32 + turn * jump ± swing`, and at least `least`. `turn` is
-/// `elapsed / every`; in odd turns `swing` is taken away.
+/// The difference between a changed clock and the host's clock, in nanoseconds.
+///
+/// At `elapsed` after the start of the change, the difference is
+/// `offset + elapsed * rate / 2^32 + turn * jump ± swing`, but at least `least`. `turn` is `elapsed / every`, and
+/// `swing` is subtracted when `turn` is odd.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct Difference {
@@ -36,7 +38,7 @@ pub struct Difference {
     pub jump: i64,
     pub swing: i64,
     pub least: i64,
-    /// The difference of the last reading, and how many there were.
+    /// The difference that was applied to the last reading. `times` counts the readings.
     pub last: i64,
     pub times: i64,
 }
@@ -53,7 +55,7 @@ impl Difference {
         times: 0,
     };
 
-    /// As the changed functions compute it.
+    /// Returns the difference after `elapsed` nanoseconds, computed exactly as the replacement functions do.
     pub fn after(&self, elapsed: i64) -> i64 {
         let elapsed = elapsed.max(0);
         let gained = (i128::from(elapsed) * i128::from(self.rate)) >> 32;
@@ -68,22 +70,22 @@ impl Difference {
     }
 }
 
-/// The page behind the code. All fields have eight bytes, so there is no padding.
+/// The parameter page, which follows the code page. All fields are 8-byte aligned, so there is no padding.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct Values {
     pub mark: i64,
-    /// When the change began, by each clock.
+    /// The start time of the change on each clock.
     pub begun: [i64; CLOCKS],
     pub wall: Difference,
     pub monotonic: Difference,
-    /// The changed functions; 0 for one that the program lacks.
+    /// The addresses of the patched functions, or 0 for a function that the binary does not have.
     pub functions: [u64; FUNCTIONS],
-    /// Their original first bytes.
+    /// The original first bytes of each patched function.
     pub heads: [[u8; HEAD_ROOM]; FUNCTIONS],
 }
 
-/// A jump fits in, and keeps the alignment.
+/// The space for the saved first bytes of a function. It fits a jump and preserves alignment.
 pub const HEAD_ROOM: usize = 16;
 
 impl Values {
@@ -93,7 +95,7 @@ impl Values {
     }
 
     pub fn as_bytes_mut(&mut self) -> &mut [u8] {
-        // SAFETY: as above, and any bytes are a valid value.
+        // SAFETY: the type has no padding and outlives the slice, and every bit pattern is a valid value.
         unsafe { slice::from_raw_parts_mut((&raw mut *self).cast(), size_of::<Self>()) }
     }
 }
@@ -111,8 +113,9 @@ global_asm!(
     ".pushsection .rodata.process_clock, \"a\"",
     ".balign 16",
     ".Lprocess_clock:",
-    // Reads clock edi into the 16 bytes at rsi. Then rax has its seconds, and rdx its nanoseconds. No
-    // code here calls other code: so an address in this page is on a stack only while a signal is handled.
+    // Reads clock edi into the 16 bytes at rsi, and leaves the seconds in rax and the nanoseconds in rdx. This is a
+    // macro because the code must make no calls: that way, an address in this page is on a stack only while a signal
+    // handler runs.
     ".macro process_clock_read",
     "mov eax, 228", // clock_gettime
     "syscall",
@@ -132,7 +135,7 @@ global_asm!(
     "lea r10, [r9 + {monotonic}]",
     "test eax, {monotonic_clocks}",
     "jz 5f",
-    // The time since the change began.
+    // Compute the time since the start of the change.
     "2: mov r11, r8",
     "sub r11, [r9 + 8 * rcx + {begun}]",
     "jns 3f",
@@ -156,7 +159,7 @@ global_asm!(
     "cmovl rcx, [r10 + {least}]",
     "mov [r10 + {last}], rcx",
     "lock inc qword ptr [r10 + {times}]",
-    // A clock starts at zero.
+    // Clamp the result at zero.
     "xor eax, eax",
     "add r8, rcx",
     "cmovs r8, rax",
@@ -210,8 +213,8 @@ global_asm!(
     "jz 1f",
     "mov [rdi], rax",
     "1: ret",
-    // Go's function for system calls: the number is in rax, the arguments in rbx, rcx, rdi, rsi, r8 and r9. All
-    // calls but those for clocks go on at the original instruction, where they may wait for long.
+    // Go's system call wrapper. The call number is in rax, and the arguments are in rbx, rcx, rdi, rsi, r8 and r9.
+    // Every call except `clock_gettime` resumes at the original instruction, because it may block for a long time.
     ".Lprocess_clock_go:",
     "mov r10, rsi",
     "mov rdx, rdi",
@@ -232,7 +235,8 @@ global_asm!(
     "jmp r11",
     ".Lprocess_clock_end:",
     ".balign 8",
-    // For this program: where the code is, and the distances to its functions and its end.
+    // A table for `code()`: the distance back to the start of the code, then the offsets of each function and of the
+    // end.
     ".globl process_clock_places",
     ".hidden process_clock_places",
     "process_clock_places:",
@@ -266,9 +270,9 @@ unsafe extern "C" {
     static process_clock_places: [usize; FUNCTIONS + 2];
 }
 
-/// The code, and where each function begins in it.
+/// Returns the machine code and the offset of each function in it.
 pub fn code() -> (&'static [u8], [usize; FUNCTIONS]) {
-    // SAFETY: the assembler has written these numbers, and the code that far before them.
+    // SAFETY: the assembler emitted this table, and the code starts `back` bytes before it.
     unsafe {
         let [back, functions @ .., end] = process_clock_places;
         let start = (&raw const process_clock_places).expose_provenance() - back;
@@ -277,7 +281,7 @@ pub fn code() -> (&'static [u8], [usize; FUNCTIONS]) {
     }
 }
 
-/// A jump to an address below 4 GiB. It leaves the arguments of a function as they are.
+/// Encodes a jump to an address below 4 GiB. The jump preserves the argument registers.
 pub fn jump_to(address: u32) -> [u8; JUMP] {
     // mov r11d, address; jmp r11
     let mut jump = [0x41, 0xBB, 0, 0, 0, 0, 0x41, 0xFF, 0xE3];
@@ -285,11 +289,12 @@ pub fn jump_to(address: u32) -> [u8; JUMP] {
     jump
 }
 
-/// The address that the first bytes of a function jump to, if they are such a jump.
+/// Returns the target address if `head` is a jump encoded by [`jump_to`].
 pub fn target_of(head: &[u8; JUMP]) -> Option<u32> {
     let address = u32::from_le_bytes(head[2..6].try_into().ok()?);
     (*head == jump_to(address)).then_some(address)
 }
 
-/// The length of a jump. It ends before [`GO_SYSCALL`], since the kernel may repeat a call there.
+/// The length of an encoded jump. It must end before [`GO_SYSCALL`] because the kernel may restart a system call
+/// there.
 pub const JUMP: usize = 9;

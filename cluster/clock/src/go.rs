@@ -1,12 +1,12 @@
-//! The function by which a Go program makes system calls. Programs that ask for a clock by `unix.ClockGettime` do so
-//! here, and not by the kernel's functions.
+//! Locates the system call wrapper of the Go runtime. Go code that calls `unix.ClockGettime` reads the clock through
+//! this wrapper and bypasses the vDSO.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 
 use memchr::memmem;
 
-/// `internal/runtime/syscall.Syscall6`, as Go has compiled it since 1.19, up to its first branch.
+/// The machine code of `internal/runtime/syscall.Syscall6` up to its first branch, as compiled since Go 1.19.
 const CODE: [u8; 21] = [
     0x49, 0x89, 0xF2, // mov r10, rsi
     0x48, 0x89, 0xFA, // mov rdx, rdi
@@ -17,10 +17,10 @@ const CODE: [u8; 21] = [
     0x76, // jbe
 ];
 
-/// How much of a program's code is searched: Go puts its runtime first.
+/// The number of code bytes to search. Go links its runtime first.
 const SEARCHED: u64 = 1 << 20;
 
-/// Finds the function in the code of a process; `None` if that is no Go program.
+/// Returns the address of the wrapper in a process, or `None` if the process does not run a Go binary.
 pub fn system_call(process: i32, memory: &File) -> Option<u64> {
     let maps = fs::read_to_string(format!("/proc/{process}/maps")).ok()?;
     let is_code = |line: &&str| line.contains(" r-xp ") && line.contains('/');
@@ -33,7 +33,7 @@ pub fn system_call(process: i32, memory: &File) -> Option<u64> {
     Some(start + memmem::find(&code, &CODE)? as u64)
 }
 
-/// Whether the function is still there.
+/// Returns whether the wrapper is still at `address`.
 pub fn is_system_call(memory: &File, address: u64) -> bool {
     let mut code = [0; CODE.len()];
     memory.read_exact_at(&mut code, address).is_ok() && code == CODE

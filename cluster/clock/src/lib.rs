@@ -1,10 +1,10 @@
-//! Changes the clocks that one process reads, and leaves those of the machine alone.
+//! Changes the clocks of a single process without affecting the host's clocks.
 //!
-//! Programs read clocks through functions that the kernel maps into each process, the vDSO. Here the
-//! functions of one process get a jump at their start, to code that asks the kernel and adds a
-//! difference. So static and dynamic programs are reached alike, without a restart. Go programs may also
-//! ask the kernel by one function of their own, which is changed too. Other programs that ask the kernel
-//! themselves are not reached: [`readings`] shows how often the changed functions were called.
+//! Processes read clocks through the vDSO, a set of functions that the kernel maps into each of them. This crate
+//! patches those functions to jump to code that makes the system call and adds an offset. That works for static and
+//! dynamic binaries and needs no restart. Go binaries can also read clocks through their own system call wrapper, so
+//! it is patched too. Other code that makes the system call directly is not affected. Use [`readings`] to see how
+//! often the patched functions were called.
 
 mod change;
 #[cfg(target_arch = "x86_64")]
@@ -30,26 +30,26 @@ pub use process::{change, check_possible, readings, restore};
 
 #[derive(Debug, thiserror::Error)]
 pub enum ClockError {
-    #[error("clocks of a process can be changed on x86-64 only, and this processor is {0}")]
+    #[error("changing the clocks of a process requires x86-64, but this CPU is {0}")]
     Processor(&'static str),
     #[error(
-        "no process can be traced here, as a debugger does: {0}; a container needs --cap-add SYS_PTRACE for that"
+        "ptrace is not permitted: {0}; in a container, pass --cap-add SYS_PTRACE"
     )]
     NoTracing(Errno),
-    #[error("process {0} can't be held still for its clocks: {1}")]
+    #[error("failed to stop process {0} to change its clocks: {1}")]
     NotHeld(i32, Errno),
-    #[error("process {0} has another debugger or may not be traced: {1}")]
+    #[error("cannot trace process {0} (another debugger is attached, or tracing is not permitted): {1}")]
     NotTraced(i32, Errno),
     #[error("{}", no_functions(.0))]
     NoFunctions(i32),
-    #[error("process {0} could not be changed: its threads read clocks all the time")]
+    #[error("failed to patch process {0}: a thread was reading a clock at every attempt")]
     Busy(i32),
-    #[error("process {0} has no memory for changed clocks: {1}")]
+    #[error("failed to map memory for the clock patch in process {0}: {1}")]
     NoMemory(i32, Errno),
     #[error("failed to change the clocks of process {0}: {1}")]
     Io(i32, io::Error),
 }
 
 fn no_functions(process: &i32) -> String {
-    format!("process {process} has no functions for clocks from the kernel (vDSO), or strange ones")
+    format!("process {process} has no vDSO, or its vDSO clock functions cannot be patched")
 }

@@ -1,4 +1,4 @@
-//! Other processors than x86-64, for which there are no changed functions.
+//! Stubs for architectures other than x86-64, which have no replacement clock functions.
 
 use std::env::consts::ARCH;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Changes the clocks of a process, and makes them right again.
+//! Changes and restores the clocks of a process.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -22,31 +22,31 @@ use crate::stopped::StoppedProcess;
 use crate::vdso::{self, Vdso};
 use crate::{ClockChange, ClockError, ClockReading, ClockReadings, go};
 
-/// How long a process may go on reading clocks whenever it is stopped.
+/// How long to retry stopping a process that is inside a clock function at every attempt.
 const HELD_WITHIN: Duration = Duration::from_secs(3);
-/// No signal handler runs this long: an address that stays on a stack for this time is left over, or is other data.
+/// No signal handler runs this long, so an address that stays on a stack for this time is stale or unrelated data.
 const STALE_AFTER: Duration = Duration::from_millis(500);
 const STOP_AGAIN: Duration = Duration::from_millis(1);
-/// How much of a thread's stack is searched for functions that a signal has interrupted.
+/// The number of stack bytes per thread to search for functions that a signal has interrupted.
 const STACK: usize = 64 << 10;
 const SYSCALL: [u8; 2] = [0x0F, 0x05];
-/// A monotonic clock that is ahead loses this part of the time until it is right.
+/// The fraction of elapsed time that a fast monotonic clock loses until it matches the host's clock again.
 const RETURN_RATE: f64 = 0.5;
 
-/// Checks that clocks can be changed here, by changing those of a process made for that.
+/// Checks that clocks can be changed on this host by trying it on a forked child.
 pub fn check_possible() -> Result<(), ClockError> {
     let failed = |errno: nix::Error| ClockError::Io(0, errno.into());
     let own = getpid();
-    // SAFETY: the child makes system calls only.
+    // SAFETY: the child only makes system calls.
     let child = match unsafe { fork() }.map_err(failed)? {
         ForkResult::Parent { child } => child,
         ForkResult::Child => {
             let _ = set_pdeathsig(Signal::SIGKILL);
-            // This process may have died before the line above.
+            // The parent may have died before `set_pdeathsig` took effect.
             while getppid() == own {
                 pause();
             }
-            // SAFETY: ends the child without running anything of its parent's.
+            // SAFETY: `_exit` terminates the child without running the parent's exit handlers.
             unsafe { libc::_exit(0) }
         }
     };
@@ -61,8 +61,8 @@ pub fn check_possible() -> Result<(), ClockError> {
     }
 }
 
-/// Changes the clocks of a process, as if the change of the wall clock had begun `age` ago. The
-/// monotonic clock goes on from what the process has read.
+/// Changes the clocks of a process. The wall clock behaves as if the change had started `age` ago. The monotonic
+/// clock continues from its current value in the process.
 pub fn change(process: u32, change: &ClockChange, age: Duration) -> Result<(), ClockError> {
     let change = *change;
     as_tracer(move || {
@@ -93,12 +93,12 @@ pub fn change(process: u32, change: &ClockChange, age: Duration) -> Result<(), C
     })
 }
 
-/// What a process has read since its clocks were last changed; `None` if they are the machine's.
+/// Returns the clock reads of a process since its clocks were last changed, or `None` if they are unchanged.
 pub fn readings(process: u32) -> Result<Option<ClockReadings>, ClockError> {
     let process = process as i32;
     let memory = vdso::memory(process).map_err(|error| ClockError::Io(process, error))?;
     let vdso = match Vdso::of(process, &memory) {
-        // Also while the kernel is loading the program.
+        // This also happens while the kernel is still loading the binary.
         Err(ClockError::NoFunctions(_)) => return Ok(None),
         vdso => vdso?,
     };
@@ -112,8 +112,10 @@ pub fn readings(process: u32) -> Result<Option<ClockReadings>, ClockError> {
     }))
 }
 
-/// Gives a process the machine's clocks again. A monotonic clock that is ahead first has to go slower:
-/// until it is right, this returns the time that is left, and has to be called again.
+/// Restores the clocks of a process.
+///
+/// A monotonic clock that is ahead cannot jump back, so it is slowed down until the host's clock catches up. In that
+/// case, this returns the remaining time and must be called again afterwards.
 pub fn restore(process: u32) -> Result<Duration, ClockError> {
     as_tracer(move || {
         let held = HeldProcess::hold(process as i32)?;
@@ -138,7 +140,8 @@ pub fn restore(process: u32) -> Result<Duration, ClockError> {
     })
 }
 
-/// The kernel ties a traced process to one thread, and lets it go on when that thread ends.
+/// Runs `work` on a new thread. The kernel ties a traced process to the tracing thread and resumes the process when
+/// that thread exits.
 fn as_tracer<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     let worked = thread::spawn(work).join();
     worked.unwrap_or_else(|panic| resume_unwind(panic))
@@ -152,27 +155,27 @@ fn rate(drift: f64) -> i64 {
     (drift * 2_f64.powi(32)) as i64
 }
 
-/// The changed functions in a process, if it has them: the address of their page, and its values.
+/// Returns the address of the code page and the current parameters if the process is patched.
 fn changed(memory: &File, vdso: &Vdso) -> Option<(u64, Values)> {
     let mut head = [0; JUMP];
     memory.read_exact_at(&mut head, vdso.functions[0]).ok()?;
     let (_, places) = functions::code();
     let page = u64::from(functions::target_of(&head)?).checked_sub(places[0] as u64)?;
-    // SAFETY: all zeros are a valid value.
+    // SAFETY: all zeros is a valid value.
     let mut values: Values = unsafe { zeroed() };
     let read = memory.read_exact_at(values.as_bytes_mut(), page + PAGE as u64);
     (read.is_ok() && values.mark == MARK).then_some((page, values))
 }
 
-/// Words on stacks, each behind its place there.
+/// Pairs of a stack address and the value stored there.
 type ReturnAddresses = BTreeSet<(u64, u64)>;
 
-/// A process that is stopped outside of its functions for clocks.
+/// A stopped process in which no thread is inside a clock function.
 struct HeldProcess {
     id: i32,
     memory: File,
     vdso: Vdso,
-    /// The functions that are changed, or are to be; 0 for one that the program lacks.
+    /// The addresses of the functions that are or will be patched, or 0 for a function that the binary does not have.
     functions: [u64; FUNCTIONS],
     changed: Option<(u64, Values)>,
     stopped: StoppedProcess,
@@ -182,7 +185,7 @@ impl HeldProcess {
     fn hold(id: i32) -> Result<HeldProcess, ClockError> {
         let begun = Instant::now();
         let mut go = None;
-        // The return addresses that were on the stacks at every stop.
+        // The return addresses that have been on the stacks at every attempt so far.
         let mut always: Option<ReturnAddresses> = None;
         loop {
             let stopped = StoppedProcess::stop(id)?;
@@ -225,8 +228,8 @@ impl HeldProcess {
         }
     }
 
-    /// The addresses in functions that are about to change to which a thread may go back after a signal; `None` if a thread
-    /// is in such a function.
+    /// Returns the stack slots that point into code that is about to be patched. A thread may return there from a
+    /// signal handler. Returns `None` if a thread is currently executing such code.
     fn interrupted_readings(&self) -> Result<Option<ReturnAddresses>, ClockError> {
         let page = self.changed.as_ref().map_or(0, |(page, _)| *page);
         let is_torn = |address: u64| {
@@ -251,7 +254,7 @@ impl HeldProcess {
         Ok(Some(addresses))
     }
 
-    /// Puts the changed functions into the process. They tell the right time at first.
+    /// Installs the replacement functions in the process. They initially return the correct time.
     fn install(&mut self) -> Result<Values, ClockError> {
         let mut values = Values {
             mark: MARK,
@@ -283,8 +286,8 @@ impl HeldProcess {
         page.map(|_| values)
     }
 
-    /// Lets the process map a page for the code, and one behind it that the code can write to. They stay until the
-    /// process ends, as a thread may still be on its way out of them when its clocks are right again.
+    /// Makes the process map a code page, followed by a writable parameter page. The pages are never unmapped because
+    /// a thread may still be executing in them when the clocks are restored.
     fn map_pages(&mut self) -> Result<u32, ClockError> {
         let instruction = self.vdso.functions[0];
         self.io(self.memory.write_all_at(&SYSCALL, instruction))?;
@@ -307,7 +310,7 @@ impl HeldProcess {
             .write_all_at(values.as_bytes(), page + PAGE as u64))
     }
 
-    /// Writes the first bytes of all functions.
+    /// Overwrites the first bytes of every patched function.
     fn write_heads(&self, heads: &[[u8; HEAD_ROOM]; FUNCTIONS]) -> Result<(), ClockError> {
         let heads = heads.iter().zip(self.functions);
         let mut heads = heads.filter(|(_, start)| *start != 0);
@@ -320,7 +323,7 @@ impl HeldProcess {
 }
 
 impl Values {
-    /// Lets a change of the wall clock begin `age` ago, and one of the monotonic clock at this moment.
+    /// Sets the start of the change to `age` ago for the wall clocks, and to now for the monotonic clocks.
     fn begin(&mut self, age: Duration) {
         for clock in WALL {
             self.begun[clock] = read(clock) - nanoseconds(age);
@@ -330,16 +333,16 @@ impl Values {
         }
     }
 
-    /// By how much the monotonic clocks are ahead; the process must be stopped.
+    /// Returns how far the monotonic clocks are ahead. The process must be stopped.
     fn monotonic_ahead(&self) -> i64 {
         let ahead = |clock: usize| self.monotonic.after(read(clock) - self.begun[clock]);
         MONOTONIC.map(ahead).into_iter().max().unwrap_or_default()
     }
 }
 
-/// A clock of the machine in nanoseconds.
+/// Reads a host clock in nanoseconds.
 fn read(clock: usize) -> i64 {
-    // Those that wake a machine may be missing, and show the same time as others.
+    // The alarm clocks may be unavailable, but they show the same time as their base clocks.
     let clock = match clock as i32 {
         libc::CLOCK_REALTIME_ALARM => libc::CLOCK_REALTIME,
         libc::CLOCK_BOOTTIME_ALARM => libc::CLOCK_BOOTTIME,

@@ -1,6 +1,7 @@
-//! A process with all its threads held still by ptrace.
+//! Stops all threads of a process with ptrace.
 //!
-//! All is done by one thread, as the kernel demands. When it ends, by whatever cause, the process goes on.
+//! The kernel requires that a single thread makes all ptrace calls. If that thread exits for any reason, the process
+//! resumes.
 
 use std::mem::zeroed;
 use std::ptr::null_mut;
@@ -17,9 +18,9 @@ use crate::ClockError;
 /// How long the threads of a process may take to stop.
 const STOPS_WITHIN: Duration = Duration::from_secs(1);
 const LOOK_AGAIN: Duration = Duration::from_micros(50);
-/// The status of a thread that was stopped by its tracer rather than by a signal.
+/// The wait status of a thread that was stopped by its tracer rather than by a signal.
 const EVENT_STOP: i32 = libc::PTRACE_EVENT_STOP;
-/// The status of a thread that enters or leaves the kernel.
+/// The wait status of a thread that is entering or leaving a system call.
 const SYSCALL_STOP: i32 = libc::SIGTRAP | 0x80;
 
 pub struct StoppedProcess {
@@ -29,7 +30,7 @@ pub struct StoppedProcess {
 
 struct Thread {
     id: i32,
-    /// The signal that it was about to get, and gets when it goes on.
+    /// The signal that the thread was about to receive. It is delivered when the thread resumes.
     signal: i32,
 }
 
@@ -40,7 +41,7 @@ impl StoppedProcess {
             threads: Vec::new(),
         };
         let deadline = Instant::now() + STOPS_WITHIN;
-        // A thread may start another one before it stops.
+        // Repeat, because a thread may spawn another thread before it stops.
         while process.stop_more(deadline)? {}
         match process.threads.is_empty() {
             true => Err(ClockError::NotHeld(id, Errno::ESRCH)),
@@ -48,7 +49,7 @@ impl StoppedProcess {
         }
     }
 
-    /// Stops the threads that run; `false` if there are none.
+    /// Stops the threads that are still running. Returns `false` if there were none.
     fn stop_more(&mut self, deadline: Instant) -> Result<bool, ClockError> {
         let ended = |_| ClockError::NotHeld(self.id, Errno::ESRCH);
         let entries = fs::read_dir(format!("/proc/{}/task", self.id)).map_err(ended)?;
@@ -65,7 +66,7 @@ impl StoppedProcess {
                 Err(Errno::ESRCH) => continue,
                 Err(errno) => return Err(ClockError::NotTraced(self.id, errno)),
             }
-            // From here on the thread is let go with the others.
+            // Record the thread right away so that `drop` detaches from it even after an error.
             self.threads.push(Thread { id, signal: 0 });
             let _ = ptrace::interrupt(thread);
         }
@@ -80,14 +81,14 @@ impl StoppedProcess {
         Ok(are_more)
     }
 
-    /// The registers of each thread.
+    /// Returns the registers of each thread.
     pub fn registers(&self) -> Result<Vec<Registers>, ClockError> {
         let registers = |thread: &Thread| ptrace::getregs(Pid::from_raw(thread.id));
         let all = self.threads.iter().map(registers).collect::<Result<_, _>>();
         all.map_err(|errno| ClockError::NotHeld(self.id, errno))
     }
 
-    /// Lets a thread make a system call, by the instruction `syscall` at this address.
+    /// Makes one of the threads execute a system call, using the `syscall` instruction at address `instruction`.
     pub fn call(
         &mut self,
         instruction: u64,
@@ -98,7 +99,7 @@ impl StoppedProcess {
         let process = self.id;
         let failed = |errno| ClockError::NotHeld(process, errno);
         let registers = self.registers()?;
-        // A thread that waits in the kernel is in no code that must not be interrupted.
+        // Prefer a thread that is blocked in a system call, since it cannot be in code that must not be interrupted.
         let may_call = |place: &usize| self.threads[*place].signal == 0;
         let waits = |place: &usize| may_call(place) && registers[*place].orig_rax as i64 >= 0;
         let places = 0..self.threads.len();
@@ -109,7 +110,7 @@ impl StoppedProcess {
         let call = Registers {
             rip: instruction,
             rax: number as u64,
-            // The kernel repeats no interrupted call then.
+            // Keeps the kernel from restarting the interrupted system call.
             orig_rax: u64::MAX,
             rdi,
             rsi,
@@ -123,7 +124,7 @@ impl StoppedProcess {
         signal_mask(thread, libc::PTRACE_SETSIGMASK, u64::MAX).map_err(failed)?;
         let called = (|| {
             ptrace::setregs(thread, call)?;
-            // To its beginning, then to its end.
+            // The thread stops twice, on entry to the system call and on exit.
             for _ in 0..2 {
                 ptrace::syscall(thread, None)?;
                 match wait_for_stop(process, thread.as_raw(), deadline)? {
@@ -136,7 +137,8 @@ impl StoppedProcess {
         let restored = ptrace::setregs(thread, registers[place]);
         signal_mask(thread, libc::PTRACE_SETSIGMASK, mask).map_err(failed)?;
         restored.map_err(failed)?;
-        // The thread was stopped where the kernel repeats interrupted calls, and must go on from there.
+        // The thread was originally stopped at the point where the kernel restarts interrupted system calls. Return
+        // it to that state before it resumes.
         ptrace::interrupt(thread).map_err(failed)?;
         ptrace::cont(thread, None).map_err(failed)?;
         let status = wait_for_stop(process, thread.as_raw(), deadline).map_err(failed)?;
@@ -156,7 +158,7 @@ impl Drop for StoppedProcess {
     fn drop(&mut self) {
         for thread in &self.threads {
             let signal = thread.signal as usize as *mut libc::c_void;
-            // SAFETY: the request has no pointers. A thread that has ended needs none.
+            // SAFETY: the request dereferences no pointers. A thread that has exited needs no detach.
             unsafe {
                 libc::ptrace(
                     libc::PTRACE_DETACH,
@@ -169,7 +171,7 @@ impl Drop for StoppedProcess {
     }
 }
 
-/// The signal that stopped a thread on its way to the program.
+/// Returns the signal whose delivery stopped the thread, or 0 if the tracer stopped it.
 fn pending_signal(status: i32) -> i32 {
     if status >> 8 == EVENT_STOP {
         0
@@ -178,7 +180,7 @@ fn pending_signal(status: i32) -> i32 {
     }
 }
 
-/// Reads or writes the signals that a thread does not get.
+/// Gets or sets the signal mask of a thread, depending on `request`.
 fn signal_mask(thread: Pid, request: libc::c_uint, mut mask: u64) -> Result<u64, Errno> {
     let size = size_of::<u64>() as *mut libc::c_void;
     // SAFETY: the kernel reads or writes a mask of that size.
@@ -186,19 +188,19 @@ fn signal_mask(thread: Pid, request: libc::c_uint, mut mask: u64) -> Result<u64,
     Errno::result(done).map(|_| mask)
 }
 
-/// Waits until a traced thread stops; `None` if it has ended.
+/// Waits until a traced thread stops and returns its status, or `None` if it has exited.
 fn wait_for_stop(process: i32, thread: i32, deadline: Instant) -> Result<Option<i32>, Errno> {
-    // Without the flag for ended processes, as these are for others to wait for.
+    // Omit `WEXITED` so that the real parent can still reap the process.
     let flags = libc::WSTOPPED | libc::__WALL | libc::WNOHANG;
     loop {
-        // SAFETY: all zeros are a valid value, and the kernel writes one value of this type.
+        // SAFETY: all zeros is a valid value, and the kernel writes one value of this type.
         let (waited, seen) = unsafe {
             let mut seen: libc::siginfo_t = zeroed();
             let waited = libc::waitid(libc::P_PID, thread as libc::id_t, &raw mut seen, flags);
             (waited, seen)
         };
         match Errno::result(waited) {
-            // SAFETY: the kernel has written about a child, or nothing.
+            // SAFETY: the kernel either filled in the fields for a child or left them zeroed.
             Ok(_) if unsafe { seen.si_pid() } == thread => {
                 // SAFETY: as above.
                 return Ok(Some(unsafe { seen.si_status() }));

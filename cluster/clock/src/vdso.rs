@@ -1,4 +1,4 @@
-//! The functions that the kernel has mapped into a process, the vDSO.
+//! Locates the clock functions in the vDSO of a process.
 
 use std::fs::{self, File};
 use std::io;
@@ -10,12 +10,12 @@ use object::{Object, ObjectSymbol};
 use crate::ClockError;
 use crate::functions::{JUMP, NAMES};
 
-/// The kernel aligns its functions so, and fills the room between them.
+/// The alignment of vDSO functions. The kernel pads the gaps between them.
 const ALIGNMENT: u64 = 16;
 
 pub struct Vdso {
     pub range: Range<u64>,
-    /// The functions for clocks, in the order of [`NAMES`].
+    /// The addresses of the clock functions, in the order of [`NAMES`].
     pub functions: [u64; NAMES.len()],
 }
 
@@ -45,7 +45,7 @@ fn range_of_vdso(line: &str) -> Option<Range<u64>> {
     Some(start.ok()?..end.ok()?)
 }
 
-/// Where the functions for clocks are, if all are there and have room for a jump.
+/// Returns the offsets of the clock functions, or `None` if one is missing or too short to hold a jump.
 fn functions(image: &[u8]) -> Option<[u64; NAMES.len()]> {
     let image = object::File::parse(image).ok()?;
     let mut functions = [0; NAMES.len()];
@@ -64,7 +64,7 @@ fn functions(image: &[u8]) -> Option<[u64; NAMES.len()]> {
     image.is_64().then_some(functions)
 }
 
-/// The memory of a process. Only a tracer may write where the process itself may not.
+/// Opens the memory of a process. Only a tracer may write to its read-only pages.
 pub fn memory(process: i32) -> io::Result<File> {
     let path = format!("/proc/{process}/mem");
     File::options().read(true).write(true).open(path)
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_kernel_s_functions_are_found() {
+    fn finds_clock_functions_in_own_vdso() {
         let process = std::process::id() as i32;
         let vdso = Vdso::of(process, &memory(process).unwrap()).unwrap();
         for function in vdso.functions {

@@ -1,4 +1,4 @@
-//! Changes the clocks of real programs.
+//! Tests that change the clocks of real processes.
 #![cfg(target_arch = "x86_64")]
 
 mod programs;
@@ -14,7 +14,7 @@ const SECOND: i64 = 1_000_000_000;
 const MOMENT: Duration = Duration::from_millis(40);
 
 #[test]
-fn the_wall_clock_is_off_until_it_is_restored() {
+fn wall_clock_offset_applies_until_restored() {
     check_possible().unwrap();
     let apart = read(0) - read(1);
     for name in usual() {
@@ -43,7 +43,7 @@ fn the_wall_clock_is_off_until_it_is_restored() {
         assert_eq!(restore(reader.process()).unwrap(), Duration::ZERO);
         assert!(
             reader.functions() == original,
-            "{name} has changed functions"
+            "the vDSO of {name} is still patched"
         );
         let answer = reader.ask();
         answer.assert_ahead(0, 0);
@@ -52,19 +52,19 @@ fn the_wall_clock_is_off_until_it_is_restored() {
     let moved = (read(0) - read(1) - apart).abs();
     assert!(
         moved < SECOND / 10,
-        "this machine's clock has moved by {moved} ns"
+        "the host's clock moved by {moved} ns"
     );
 }
 
 #[test]
-fn the_wall_clock_drifts_leaps_and_swings() {
+fn wall_clock_drifts_jumps_and_swings() {
     let mut reader = Reader::start("dynamic");
     let process = reader.process();
     let drift = ClockChange {
         drift: -0.5,
         ..ClockChange::default()
     };
-    // As if it had begun ten seconds ago.
+    // Backdate the change by ten seconds.
     let begun = read(1) - 10 * SECOND;
     change(process, &drift, Duration::from_secs(10)).unwrap();
     let changed = read(1) - 10 * SECOND;
@@ -72,7 +72,7 @@ fn the_wall_clock_drifts_leaps_and_swings() {
     let [before, after] = answer.monotonic_between;
     answer.assert_ahead(-(after - begun) / 2 - 1, -(before - changed) / 2);
 
-    // The third leap, and the turn in which it is behind.
+    // Check the first three periods. The swing is negative in the second.
     let leaps = ClockChange {
         jump: 5 * SECOND,
         swing: SECOND,
@@ -87,7 +87,7 @@ fn the_wall_clock_drifts_leaps_and_swings() {
 }
 
 #[test]
-fn the_monotonic_clock_changes_its_speed_and_never_goes_backwards() {
+fn monotonic_clock_drifts_but_never_goes_backwards() {
     let programs = usual();
     let last = programs[programs.len() - 1];
     for (name, drift) in [("static", -0.5), ("static", 0.5), (last, 0.5)] {
@@ -109,12 +109,12 @@ fn the_monotonic_clock_changes_its_speed_and_never_goes_backwards() {
             let passed = now.monotonic - last.monotonic;
             assert!(
                 (least - 1..=most + 1).contains(&passed),
-                "{passed} of {least}..{most}"
+                "{passed} is not in {least}..{most}"
             );
             now.assert_ahead(0, 0);
             last = now;
         }
-        // A fast clock first has to go slower.
+        // A clock that is ahead has to be slowed down before it is restored.
         let left = restore(process).unwrap();
         assert_eq!(left.is_zero(), drift < 0.0);
         while !restore(process).unwrap().is_zero() {
@@ -129,7 +129,7 @@ fn the_monotonic_clock_changes_its_speed_and_never_goes_backwards() {
 }
 
 #[test]
-fn threads_and_signals_don_t_mind_many_changes() {
+fn repeated_changes_are_safe_with_threads_and_signals() {
     let mut reader = Reader::start("dynamic");
     assert_eq!(reader.ask().errors, 0);
     let (process, original) = (reader.process(), reader.functions());
@@ -148,7 +148,7 @@ fn threads_and_signals_don_t_mind_many_changes() {
 }
 
 #[test]
-fn old_addresses_on_a_stack_do_not_keep_clocks_from_changing() {
+fn stale_stack_addresses_do_not_block_changes() {
     let mut reader = Reader::start("stale");
     reader.ask().assert_ahead(0, 0);
     let wanted = ClockChange {
@@ -162,7 +162,7 @@ fn old_addresses_on_a_stack_do_not_keep_clocks_from_changing() {
 }
 
 #[test]
-fn a_program_that_asks_the_kernel_itself_is_noticed() {
+fn detects_raw_system_calls() {
     let mut reader = Reader::start("raw");
     let wanted = ClockChange {
         offset: SECOND,
@@ -177,7 +177,7 @@ fn a_program_that_asks_the_kernel_itself_is_noticed() {
 }
 
 #[test]
-fn a_process_that_has_ended_has_no_clocks() {
+fn changing_exited_process_fails() {
     let reader = Reader::start("dynamic");
     let process = reader.process();
     drop(reader);

@@ -1,4 +1,4 @@
-//! Small programs that say what their clocks show.
+//! Small test binaries that print their clock readings.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -9,7 +9,7 @@ use std::time::Duration;
 use nix::time::{ClockId, clock_gettime};
 use tempfile::TempDir;
 
-/// A running program.
+/// A running test binary.
 pub struct Reader {
     child: Child,
     questions: ChildStdin,
@@ -17,7 +17,7 @@ pub struct Reader {
     _dir: TempDir,
 }
 
-/// The answer of a program, and the machine's clocks before and after it. All in nanoseconds.
+/// The readings of a test binary, and the host's clocks before and after them. All times are in nanoseconds.
 #[derive(Debug)]
 pub struct Answer {
     pub wall: [i64; 3],
@@ -27,7 +27,7 @@ pub struct Answer {
     pub monotonic_between: [i64; 2],
 }
 
-/// Compiles the program `name` into `dir`.
+/// Compiles the test binary `name` into `dir`.
 fn compile(name: &str, dir: &Path) -> PathBuf {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clocks");
     let program = dir.join(name);
@@ -37,7 +37,7 @@ fn compile(name: &str, dir: &Path) -> PathBuf {
         "raw" => ("cc", &["-pthread", "-DRAW"], "reader.c"),
         "stale" => ("cc", &["-pthread", "-DSTALE"], "reader.c"),
         "go" => ("go", &["build"], "reader.go"),
-        _ => panic!("there is no program {name}"),
+        _ => panic!("unknown test binary {name}"),
     };
     let mut command = Command::new(compiler);
     command
@@ -50,7 +50,8 @@ fn compile(name: &str, dir: &Path) -> PathBuf {
     program
 }
 
-/// The programs that read clocks as most do. The one in Go takes long to build, so only `./test --slow` includes it.
+/// Returns the binaries that read clocks in the usual way. The Go binary is slow to build, so only `./test --slow`
+/// includes it.
 pub fn usual() -> Vec<&'static str> {
     let mut names = vec!["dynamic", "static"];
     if std::env::var_os("KEYQUAKE_SLOW").is_some() {
@@ -97,7 +98,7 @@ impl Reader {
         }
     }
 
-    /// The functions for clocks, as the process has them.
+    /// Returns the contents of the process's vDSO.
     pub fn functions(&self) -> Vec<u8> {
         let folder = format!("/proc/{}", self.process());
         let maps = fs::read_to_string(format!("{folder}/maps")).unwrap();
@@ -120,11 +121,11 @@ impl Drop for Reader {
 }
 
 impl Answer {
-    /// Whether the wall clock was ahead by a difference between these.
+    /// Asserts that the wall clock was ahead by between `least` and `most` nanoseconds.
     #[track_caller]
     pub fn assert_ahead(&self, least: i64, most: i64) {
         let [before, after] = self.wall_between;
-        // They leave out microseconds, and the last clock tick and seconds.
+        // `gettimeofday` truncates to microseconds. `time` truncates to seconds and can lag by one clock tick.
         for (time, coarse) in self.wall.into_iter().zip([0, 1_000, 1_010_000_000]) {
             let is_between = (before + least - coarse..=after + most).contains(&time);
             assert!(is_between, "{least}..{most}: {self:?}");
@@ -132,7 +133,7 @@ impl Answer {
     }
 }
 
-/// A clock of this machine.
+/// Reads a host clock in nanoseconds.
 pub fn read(clock: i32) -> i64 {
     let time = clock_gettime(ClockId::from_raw(clock)).unwrap();
     Duration::from(time).as_nanos() as i64

@@ -1,7 +1,10 @@
-// Reads clocks in three threads, while signals interrupt them. Each line on the standard input is answered
-// with the wall clock by clock_gettime, gettimeofday and time, the monotonic clock, and the number of errors:
-// a monotonic clock that went backwards, or a sleep that was cut short. All times are in nanoseconds.
-// With -DRAW the program asks the kernel itself. With -DSTALE it has addresses of the functions for clocks on its stack.
+// Reads clocks in three threads while signals interrupt them.
+//
+// For each line on stdin, prints the wall clock from clock_gettime, gettimeofday and time, then the monotonic clock,
+// then the number of errors. An error is a monotonic clock that went backwards or a sleep that returned early. All
+// times are in nanoseconds.
+//
+// With -DRAW, it makes the system calls directly. With -DSTALE, it keeps addresses of the clock functions on its stack.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <pthread.h>
@@ -43,7 +46,7 @@ static void *read_all_the_time(void *none) {
     sigset_t alarms;
     sigemptyset(&alarms);
     sigaddset(&alarms, SIGALRM);
-    // The main thread gets the signals: they would end these sleeps.
+    // Leave the signals to the main thread, because they would interrupt these sleeps.
     pthread_sigmask(SIG_BLOCK, &alarms, 0);
     for (;;) {
         for (int i = 0; i < 20; i++) check_order();

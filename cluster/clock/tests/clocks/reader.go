@@ -1,5 +1,5 @@
-// Answers each line on the standard input as reader.c does: a static program. The second number is the wall clock as
-// the kernel tells it, without the runtime, and the fourth one the monotonic clock, both by system calls.
+// A static binary that responds to each line on stdin like reader.c. The second number (wall clock) and the fourth
+// number (monotonic clock) come from direct system calls instead of the Go runtime's clock functions.
 package main
 
 import (
