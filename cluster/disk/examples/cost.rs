@@ -1,5 +1,6 @@
-//! Measures the cost of the disk for a program: the same work on the folder below and through the
-//! disk, in turns. `cargo run --release --example cost`
+//! Measures the overhead of the disk by alternating the same workload between the mount and the backing directory.
+//!
+//! Run it with `cargo run --release --example cost`.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -54,13 +55,13 @@ fn main() {
         ("append 200 B, sync", |f| appends(f, 200, true)),
         ("append 64 KB, sync", |f| appends(f, 65_536, true)),
         ("append 4 KB", |f| appends(f, 4096, false)),
-        ("overwrite 4 KB, sync each 8", overwrites),
+        ("overwrite 4 KB, sync every 8 writes", overwrites),
     ];
     for (name, work) in kinds {
         let mut ratios: Vec<f64> = (0..7).map(|_| work(&at) / work(&files)).collect();
         ratios.sort_by(f64::total_cmp);
         println!(
-            "{name}: {:.0} % of the bare disk ({:.0} to {:.0})",
+            "{name}: {:.0}% of native throughput (min {:.0}, max {:.0})",
             100. * ratios[3],
             100. * ratios[0],
             100. * ratios[6]

@@ -1,5 +1,5 @@
-//! Changes of folders that a loss of power takes back: every entry made, renamed or removed since
-//! the folder was synced.
+//! Directory changes that a power loss reverts: every entry created, renamed or removed since the directory was last
+//! synced.
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -36,22 +36,22 @@ impl Slot {
     }
 }
 
-/// A removed entry. Its file is held in a separate folder until the removal is durable.
+/// A removed entry. Its file is kept in a holding directory until the removal is durable.
 #[derive(Debug)]
 pub struct Removed {
     holder: PathBuf,
-    /// The number of a removed folder. Earlier changes inside it go with it.
+    /// The inode number, if the entry was a directory. Earlier changes inside it become durable with the removal.
     folder: Option<u64>,
-    /// `None` if the kernel doesn't know the file.
+    /// `None` if the kernel holds no reference to the file.
     node: Option<Arc<Node>>,
 }
 
-/// One change that may not be durable.
+/// A directory change that may not be durable yet.
 #[derive(Debug)]
 pub enum Change {
     Made(Slot),
     Removed(Slot, Removed),
-    /// Two entries have changed places.
+    /// Two entries were swapped.
     Exchanged(Slot, Slot),
     Renamed {
         from: Slot,
@@ -86,12 +86,12 @@ impl Change {
         }
     }
 
-    /// Whether the change only removes an entry.
+    /// Returns whether the change only removes an entry.
     fn is_removal(&self) -> bool {
         matches!(self, Change::Removed(..))
     }
 
-    /// Whether the change keeps a file that has no name any more.
+    /// Returns whether the change keeps an unlinked file alive.
     fn holds_file(&self) -> bool {
         let is_replacement = matches!(
             self,
@@ -113,14 +113,15 @@ impl Change {
 }
 
 impl Removed {
-    /// Moves the file at this path to the held ones.
+    /// Moves the file at `path` to the holding directory.
     pub fn take(path: &Path, holder: PathBuf, node: Option<Arc<Node>>) -> io::Result<Self> {
         let metadata = fs::symlink_metadata(path)?;
         fs::rename(path, &holder)?;
         Ok(Self::held(&metadata, holder, node))
     }
 
-    /// Holds the file at this path, which is about to be replaced: it is never missing there.
+    /// Preserves the file at `path`, which is about to be replaced. Files are hard-linked so that `path` always
+    /// exists.
     pub fn hold(path: &Path, holder: PathBuf, node: Option<Arc<Node>>) -> io::Result<Self> {
         let metadata = fs::symlink_metadata(path)?;
         match metadata.is_dir() {
@@ -147,7 +148,7 @@ impl Removed {
         Ok(())
     }
 
-    /// Removes the held file for good.
+    /// Deletes the held file permanently.
     fn settle(mut self, nodes: &Nodes) -> io::Result<()> {
         match self.folder {
             Some(_) => fs::remove_dir_all(&self.holder)?,
@@ -175,20 +176,20 @@ pub fn exchange(one: &Path, other: &Path) -> io::Result<()> {
 #[derive(Debug)]
 struct Entry {
     change: Change,
-    /// The change's number in the journal.
+    /// The journal sequence number of the change.
     number: u64,
-    /// The number of the file or folder that the entry leads to.
+    /// The inode number of the file or directory that the entry refers to.
     file: u64,
-    /// Whether that file or folder was synced since. Its folder may not have been.
+    /// Whether that inode has been synced since the change. Its parent directory may not have been.
     is_synced: bool,
 }
 
-/// The changes that are not durable, oldest first.
+/// The directory changes that are not durable yet, oldest first.
 #[derive(Debug)]
 pub struct Changes {
     nodes: Arc<Nodes>,
     list: Vec<Entry>,
-    /// The journal's number up to which removed files have given back their space.
+    /// The journal sequence number up to which the space of removed files has been freed.
     freed: u64,
 }
 
@@ -202,7 +203,7 @@ impl Changes {
         self.list.len()
     }
 
-    /// Adds a change of an entry that leads to `file`; `number` is the change's in the journal.
+    /// Records a change to an entry that refers to inode `file`. `number` is its journal sequence number.
     pub fn add(&mut self, change: Change, file: u64, number: u64) {
         self.list.push(Entry {
             change,
@@ -212,8 +213,7 @@ impl Changes {
         });
     }
 
-    /// Gives back the space of files that were removed until this change, which is on the disk on
-    /// each file system.
+    /// Frees the space of files that were removed up to change `written`, which every file system has committed.
     pub fn free_until(&mut self, written: u64) -> io::Result<()> {
         if written <= self.freed {
             return Ok(());
@@ -224,7 +224,7 @@ impl Changes {
         })
     }
 
-    /// Gives back the space of all files that were removed or replaced; `false` if there was none.
+    /// Frees the space of all removed or replaced files. Returns `false` if there were none.
     pub fn free_all(&mut self) -> io::Result<bool> {
         let is_freed = |entry: &Entry| entry.change.holds_file();
         let is_any = self.list.iter().any(is_freed);
@@ -232,7 +232,7 @@ impl Changes {
         Ok(is_any)
     }
 
-    /// Settles the changes of a folder that was synced, and the earlier changes that they rest on.
+    /// Makes the changes in a synced directory durable, along with the earlier changes that they depend on.
     pub fn sync_folder(&mut self, folder: u64) -> io::Result<()> {
         self.settle(false, |entry| {
             let slots = entry.change.slots();
@@ -240,15 +240,15 @@ impl Changes {
         })
     }
 
-    /// Notes that a file or folder was synced. Some file systems keep its names then.
+    /// Records that a file or directory was synced. On some file systems this also makes its names durable.
     pub fn synced(&mut self, file: u64) {
         for entry in self.list.iter_mut().filter(|entry| entry.file == file) {
             entry.is_synced = true;
         }
     }
 
-    /// Makes these changes durable, and the earlier ones that they rest on; if asked for also the
-    /// folders that they are in.
+    /// Makes the changes that match `is_durable` durable, along with the earlier changes that they depend on. With
+    /// `with_folders`, the entries of their parent directories become durable too.
     fn settle(
         &mut self,
         with_folders: bool,
@@ -257,6 +257,7 @@ impl Changes {
         let (mut rest, mut result) = (Vec::new(), Ok(()));
         let (mut durable, mut gone_folders) = (BTreeSet::new(), BTreeSet::new());
         let mut folders = BTreeSet::new();
+        // Walk from newest to oldest, so that a durable change can pull in the earlier ones that it depends on.
         for entry in std::mem::take(&mut self.list).into_iter().rev() {
             let slots: Vec<_> = entry.change.slots().into_iter().map(Slot::key).collect();
             let is_needed =
@@ -280,22 +281,22 @@ impl Changes {
         result
     }
 
-    /// Takes all changes back, the newest first.
+    /// Reverts all changes, newest first.
     pub fn lose(&mut self) -> io::Result<()> {
         self.lose_after(0)
     }
 
-    /// The numbers of all changes in the journal.
+    /// Returns the journal sequence numbers of all changes.
     pub fn numbers(&self) -> impl Iterator<Item = u64> + '_ {
         self.list.iter().map(|entry| entry.number)
     }
 
-    /// Makes the names of synced files durable, for a file system that keeps them.
+    /// Makes the names of synced files durable, for file systems that guarantee this.
     pub fn keep_synced(&mut self) -> io::Result<()> {
         self.settle(true, |entry| entry.is_synced)
     }
 
-    /// Takes back the changes after this one in the journal.
+    /// Reverts the changes with a journal sequence number greater than `number`.
     pub fn lose_after(&mut self, number: u64) -> io::Result<()> {
         while let Some(entry) = self.list.pop_if(|entry| entry.number > number) {
             entry.change.undo()?;

@@ -1,4 +1,4 @@
-//! Draws one of the states that a file may have after a loss of power.
+//! Randomly picks one of the states that a file can have after a power loss.
 
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -7,7 +7,7 @@ use crate::file_system::{FileSystem, SECTOR};
 use crate::page::PAGE;
 use crate::sizes::Sizes;
 
-/// How much of a file's data was written when the power went.
+/// How much of a file's unsynced data had reached the disk when the power failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Share {
     Nothing,
@@ -21,7 +21,7 @@ impl Share {
     }
 }
 
-/// Chooses the remains of one file.
+/// Picks what survives of one file.
 pub struct Chooser {
     file_system: FileSystem,
     random: ChaCha8Rng,
@@ -39,8 +39,8 @@ impl Chooser {
         }
     }
 
-    /// Draws one of a page's contents, oldest first, and whether it was written since the last
-    /// sync.
+    /// Picks one of the versions of a page, which are ordered oldest first. Also returns whether that version was
+    /// written after the last sync.
     pub fn content(&mut self, mut contents: Vec<Vec<u8>>, has_old: bool) -> (Vec<u8>, bool) {
         let latest = contents.len() - 1;
         let number = match self.data {
@@ -55,16 +55,16 @@ impl Chooser {
             && self.file_system.writes_in_place()
             && self.random.random_bool(0.25);
         if is_torn {
-            // The oldest content is still the first.
+            // `swap_remove` left the oldest version at index 0, since `number > 0`.
             let sectors = self.random.random_range(1..content.len() / SECTOR);
             content[sectors * SECTOR..].copy_from_slice(&contents[0][sectors * SECTOR..]);
         }
         (content, number > 0)
     }
 
-    /// Draws one of the sizes, if new data is there until `written`.
+    /// Picks one of the possible file sizes, given that new data has survived up to offset `written`.
     pub fn size(&mut self, sizes: &Sizes, written: u64) -> u64 {
-        // ext4 notes at once the new size of a file that grows in its last page.
+        // ext4 journals the new size immediately when a file grows within its last page.
         let last_page = match self.file_system {
             FileSystem::Ext4 => sizes.least.next_multiple_of(PAGE),
             _ => 0,

@@ -1,4 +1,4 @@
-//! Compares a tree with the possible remains of the disk's own files after a loss of power.
+//! Checks whether a directory tree is a possible state of the disk after a power loss.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -20,8 +20,8 @@ fn entries(folder: &Path) -> io::Result<BTreeMap<OsString, Metadata>> {
     fs::read_dir(folder)?.map(entry).collect()
 }
 
-/// Whether `found` is possible if the journal is on the disk until this change, and the folders are
-/// as they were then.
+/// Checks whether the tree at `found` is possible if the journal was committed up to change `journal`. The disk's
+/// directories must already be rolled back to that change.
 pub fn trees(
     nodes: &Nodes,
     file_system: FileSystem,
@@ -35,7 +35,7 @@ pub fn trees(
         if !own_entries.keys().eq(found_entries.keys()) {
             let names = |entries: &BTreeMap<OsString, _>| format!("{:?}", entries.keys());
             return Ok(Err(format!(
-                "{} has the entries {}, not {}",
+                "{} has the entries {}, expected {}",
                 found.display(),
                 names(&found_entries),
                 names(&own_entries)
@@ -47,11 +47,11 @@ pub fn trees(
             let wrong = |what: &str| Ok(Err(format!("{} {what}", found.display())));
             let kind = own_metadata.file_type();
             if kind != found_metadata.file_type() {
-                return wrong("is of another kind");
+                return wrong("has a different file type");
             } else if kind.is_dir() {
                 folders.push((own, found));
             } else if kind.is_symlink() && fs::read_link(&own)? != fs::read_link(&found)? {
-                return wrong("leads elsewhere");
+                return wrong("has a different link target");
             } else if kind.is_file() {
                 let node = nodes.get(own_metadata.ino()).ok();
                 let unsynced = node.as_ref().map(|node| lock(&node.unsynced));

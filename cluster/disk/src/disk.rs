@@ -1,4 +1,4 @@
-//! A disk, its mounts, and the loss of its power.
+//! Mounting a disk and cutting its power.
 
 use std::ffi::CString;
 use std::os::unix::ffi::OsStrExt as _;
@@ -15,15 +15,15 @@ use crate::loss::{Loss, Lost};
 use crate::server::Server;
 use crate::watch::Watcher;
 
-/// How long the kernel may still send requests while the disk is unmounted.
+/// How long to wait for the kernel to stop sending requests during an unmount.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// A folder of real files, with a record of what is durable.
+/// A backing directory of real files, plus a record of what is durable.
 pub struct Disk {
     files: Arc<Files>,
 }
 
-/// A disk at its mount point. Dropping it unmounts the disk.
+/// A mounted disk. Dropping it unmounts the disk.
 pub struct Mounted {
     session: Option<BackgroundSession>,
     at: CString,
@@ -31,9 +31,10 @@ pub struct Mounted {
 }
 
 impl Disk {
-    /// A disk that keeps its files in `files`, all of them durable. Files with a removal that is
-    /// not durable go to `held`, which must be on the same file system. The watcher may inject
-    /// faults.
+    /// Opens a disk that is backed by the directory `files`, whose contents are treated as durable.
+    ///
+    /// Removed files stay in `held` until their removal is durable, so `held` must be on the same file system.
+    /// `watcher` can inject faults.
     pub fn open(files: &Path, held: PathBuf, watcher: Arc<dyn Watcher>) -> io::Result<Self> {
         fs::create_dir_all(files)?;
         fs::create_dir_all(&held)?;
@@ -42,8 +43,8 @@ impl Disk {
         })
     }
 
-    /// Mounts the disk. The list of mounts has it by this name. It takes the right to mount: of
-    /// root, or in a user's own namespaces.
+    /// Mounts the disk at `at`, with `name` as its source in the mount table. The caller must be root or be in its
+    /// own user and mount namespaces.
     pub fn mount(&self, name: &str, at: &Path) -> io::Result<Mounted> {
         keep_buffers_apart();
         let mut config = Config::default();
@@ -63,21 +64,21 @@ impl Disk {
         })
     }
 
-    /// Takes back what is not durable. The disk must not be mounted: the kernel may hold pages of
-    /// it.
+    /// Reverts what is not durable. The disk must be unmounted, because the kernel may otherwise cache its pages.
     pub fn lose_power(&self, loss: Loss) -> io::Result<Lost> {
         self.files.lose(loss)
     }
 
-    /// Makes all files and folders durable, as `sync` and `syncfs` do. The kernel doesn't pass
-    /// these on.
+    /// Makes all files and directories durable, like `sync` and `syncfs`. The kernel does not forward those calls to
+    /// FUSE.
     pub fn sync(&self) -> io::Result<()> {
         self.files.sync_all()
     }
 
-    /// Whether a loss of power on this file system may leave exactly the tree in `found`; else why
-    /// not, for each state of the journal. Changes are taken back on the way, so this disk is of no
-    /// more use.
+    /// Checks whether a power loss on `file_system` can leave exactly the tree at `found`. If not, the inner error
+    /// gives the reason for each journal state.
+    ///
+    /// The check reverts changes, so the disk cannot be used afterwards.
     pub fn may_leave(
         &self,
         file_system: FileSystem,
@@ -88,8 +89,8 @@ impl Disk {
 }
 
 impl Mounted {
-    /// Unmounts the disk, also from under processes that still use it: they get errors. While a
-    /// process uses it, the kernel may permit that to root only.
+    /// Unmounts the disk. Processes that still use it get errors. The kernel may allow only root to unmount a disk
+    /// that is in use.
     pub fn unmount(mut self) -> io::Result<()> {
         self.take_away()?;
         if let Some(session) = self.session.take() {
@@ -101,8 +102,7 @@ impl Mounted {
                 std::thread::sleep(Duration::from_millis(1));
             }
             match session.join() {
-                // The kernel was handing over a request, such as the release of a file, while it
-                // ended the connection.
+                // The kernel closed the connection while it was delivering a request, such as the release of a file.
                 Err(error) if error.raw_os_error() == Some(libc::ECONNABORTED) => {}
                 ended => ended?,
             }
@@ -111,20 +111,20 @@ impl Mounted {
         Ok(())
     }
 
-    /// Lets the kernel forget its cached pages, so that it reads the files again.
+    /// Invalidates the kernel's page cache for this disk, so that the next reads reach the files.
     pub fn forget_pages(&self) {
         let Some(session) = &self.session else { return };
         let notifier = session.notifier();
         for node in self.files.nodes.all() {
-            // The kernel may have forgotten the whole file by itself.
+            // This fails if the kernel has already evicted the inode.
             let _ = notifier.inval_inode(INodeNo(node.id), 0, 0);
         }
     }
 
-    /// Unmounts the disk and ends requests under way with an error: a thread of this process may
-    /// wait for one, and would for ever.
+    /// Unmounts the disk and aborts in-flight requests. Otherwise a thread of this process that waits for such a
+    /// request would block forever.
     fn take_away(&self) -> io::Result<()> {
-        // SAFETY: the path ends with a zero.
+        // SAFETY: the path is NUL-terminated.
         let unmount = |flags| match unsafe { libc::umount2(self.at.as_ptr(), flags) } {
             0 => Ok(()),
             _ => Err(io::Error::last_os_error()),
@@ -136,14 +136,16 @@ impl Mounted {
     }
 }
 
-/// Each thread that answers the kernel has a buffer of 16 MB, and uses a few pages of it. Once such
-/// buffers have come and gone, glibc takes them from its heap, and has to clear them: gigabytes
-/// that each new process costs time for.
+/// Makes glibc allocate FUSE buffers with `mmap`.
+///
+/// Each FUSE thread has a 16 MB buffer and touches only a few pages of it. After such buffers have been freed once,
+/// glibc serves them from the heap and has to zero them. The resulting gigabytes of resident memory slow down every
+/// new process.
 fn keep_buffers_apart() {
     #[cfg(target_env = "gnu")]
     {
         const BYTES: libc::c_int = 8 << 20;
-        // SAFETY: it only sets from which size on memory is mapped by itself.
+        // SAFETY: the call only sets the size from which allocations use `mmap`.
         unsafe { libc::mallopt(libc::M_MMAP_THRESHOLD, BYTES) };
     }
 }
@@ -151,7 +153,7 @@ fn keep_buffers_apart() {
 impl Drop for Mounted {
     fn drop(&mut self) {
         if self.session.is_some() {
-            // Also from under a process that still uses it: no mount may be left.
+            // Unmount even if a process still uses the disk, so that no mount is leaked.
             let _ = self.take_away();
         }
     }

@@ -1,22 +1,24 @@
-//! What real file systems leave after a loss of power.
+//! Models of what real file systems preserve after a power loss.
 
 use std::fmt;
 
-/// Disks write whole sectors.
+/// The sector size. Disks write each sector atomically.
 pub const SECTOR: usize = 512;
 
-/// Rules of a real file system with its default options. Each has a journal, which is on the disk
-/// up to some change; no later change of a folder, a size or the blocks of a file survives.
+/// The crash behavior of a real file system with default options.
+///
+/// Each has a journal that is committed up to some change. No later change to a directory, a file size or a block
+/// allocation survives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileSystem {
-    /// A sync writes the journal until the latest change of that file or folder. New data may get
-    /// its blocks and size before it is written, and reads as zeros then. An overwritten page is
-    /// old, new, or a mix of both.
+    /// A sync commits the journal up to the latest change of the synced file or directory. New data can get its
+    /// blocks and size before it is written, in which case it reads as zeros. An overwritten page is old, new or
+    /// torn.
     Ext4,
-    /// As ext4, but a file grows only when data is written at its end.
+    /// Like ext4, but a file grows only once the data at its end has been written.
     Xfs,
-    /// A sync writes that file or folder with its names, and not the journal. Data is never written
-    /// over in place, so a page is old or new.
+    /// A sync persists only the synced file or directory and its names, without committing the journal. Data is never
+    /// overwritten in place, so a page is either old or new.
     Btrfs,
 }
 
@@ -24,7 +26,7 @@ impl FileSystem {
     /// Every file system that `like` can name.
     pub const ALL: [Self; 3] = [Self::Ext4, Self::Xfs, Self::Btrfs];
 
-    /// Whether the blocks of a file are allocated before it replaces another one.
+    /// Returns whether the blocks of a file are allocated before it is renamed over another file.
     pub(crate) fn flushes(self) -> bool {
         self == Self::Ext4
     }
@@ -33,8 +35,8 @@ impl FileSystem {
         self != Self::Btrfs
     }
 
-    /// Whether a page may begin like this after a loss of power. `contents` are the page's former
-    /// contents, the oldest first; `has_old` says whether it was on the disk before.
+    /// Returns whether a page can start with `found` after a power loss. `contents` holds the versions of the page,
+    /// oldest first, and `has_old` is whether the page was already on disk.
     pub(crate) fn may_have(self, contents: &[Vec<u8>], has_old: bool, found: &[u8]) -> bool {
         let old = &contents[0][..found.len()];
         let is_torn = |new: &[u8]| {
@@ -46,7 +48,7 @@ impl FileSystem {
         contents.any(|new| found == &new[..found.len()] || (can_tear && is_torn(new)))
     }
 
-    /// Whether a sync writes the journal, and not only the synced file.
+    /// Returns whether a sync commits the journal, rather than just the synced file.
     pub(crate) fn syncs_journal(self) -> bool {
         self != Self::Btrfs
     }
@@ -69,7 +71,7 @@ impl std::str::FromStr for FileSystem {
         let found = Self::ALL.into_iter().find(|one| one.to_string() == name);
         found.ok_or_else(|| {
             let all = Self::ALL.map(|one| format!("`{one}`")).join(", ");
-            format!("`{name}` is none of the file systems {all}")
+            format!("unknown file system `{name}`; expected one of {all}")
         })
     }
 }

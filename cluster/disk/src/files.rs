@@ -1,4 +1,4 @@
-//! The files of a disk: each operation on them, and what it leaves durable.
+//! Implements each file operation and tracks what it makes durable.
 
 use std::borrow::Cow;
 use std::ffi::OsStr;
@@ -47,7 +47,8 @@ impl Files {
         })
     }
 
-    /// Asks the watcher, and does the work unless the answer is another.
+    /// Consults the watcher and runs `work`, unless the watcher fails the operation. A failed sync still reaches
+    /// `work`, which has to record the failure.
     fn watched<T>(
         &self,
         action: Action,
@@ -69,14 +70,13 @@ impl Files {
         self.held.join(number.to_string())
     }
 
-    /// Notes the end of a mount: the kernel has forgotten all nodes.
+    /// Resets the state after an unmount, when the kernel has dropped all nodes.
     pub fn unmounted(&self) {
         self.open.clear();
         self.nodes.forget_all();
     }
 
-    /// Does work that needs space. If there is none, the space of removed files is given back
-    /// first.
+    /// Runs `work`. If the disk is full, frees the space of removed files and retries.
     fn with_space<T>(&self, work: impl Fn() -> io::Result<T>) -> io::Result<T> {
         let is_full = |done: &io::Result<T>| {
             let error = done.as_ref().err().map(io::Error::kind);
@@ -86,7 +86,7 @@ impl Files {
         if is_full(&done) && lock(&self.changes).free_all()? {
             self.journal.write(self.journal.latest());
             let begun = Instant::now();
-            // The kernel reports a little later that no program has the files open.
+            // The kernel reports the last close of a file with a short delay.
             while is_full(&done) && begun.elapsed() < FREED_WITHIN {
                 std::thread::sleep(Duration::from_millis(1));
                 done = work();
@@ -95,13 +95,13 @@ impl Files {
         done
     }
 
-    /// Gives back the space of files that were removed a while ago.
+    /// Frees the space of files whose removal is old enough to have been committed.
     pub fn free_old(&self) -> io::Result<()> {
         let written = self.journal.written_by_time();
         lock(&self.changes).free_until(written)
     }
 
-    /// Allocates the blocks of all data, as ext4 does when a file replaces another one.
+    /// Allocates blocks for all data, as ext4 does when a file is renamed over another file.
     fn flush(&self, node: &Node) {
         let mut unsynced = lock(&node.unsynced);
         if unsynced.allocates() {
@@ -110,7 +110,7 @@ impl Files {
         }
     }
 
-    /// Notes that a program has closed a file.
+    /// Records that a process has closed a file.
     pub fn closed(&self, id: u64) -> io::Result<()> {
         let node = self.nodes.get(id)?;
         if lock(&node.unsynced).closed(|| self.journal.add()) {
@@ -146,18 +146,18 @@ impl Files {
         })
     }
 
-    /// Opens a file for a program; returns the number of the open file.
+    /// Opens a file and returns its handle.
     pub fn opened(&self, id: u64) -> io::Result<u64> {
         let failures = &self.nodes.get(id)?.failed_syncs;
         Ok(self.open.file(failures.load(Ordering::Relaxed)))
     }
 
-    /// Notes that rights, an owner or times of a file have changed.
+    /// Records a change to the mode, owner or timestamps of a file.
     pub fn attributes_changed(&self, node: &Node) {
         lock(&node.latest).attributes(&self.journal);
     }
 
-    /// The entries of a folder, as programs read them.
+    /// Lists the entries of a directory, including `.` and `..`.
     pub fn entries(&self, id: u64) -> io::Result<Vec<Listed>> {
         let folder = self.nodes.get(id)?;
         let own = |name: &str| (id, FileType::Directory, name.into());
@@ -170,7 +170,7 @@ impl Files {
         Ok(entries)
     }
 
-    /// Makes an entry, and tells the kernel about it.
+    /// Creates a directory entry and returns its attributes for the kernel.
     pub fn make(
         &self,
         folder: u64,
@@ -200,7 +200,7 @@ impl Files {
         )
     }
 
-    /// Notes a change of an entry of this folder, which leads to this node.
+    /// Records a change to an entry of `folder` that refers to `node`.
     fn changed(
         &self,
         changes: &mut Changes,
@@ -383,13 +383,13 @@ impl Files {
         })
     }
 
-    /// Gives a part of a file its space, or makes a hole or zeros of it.
+    /// Implements `fallocate`: reserves space for a range, punches a hole or zeroes the range.
     pub fn allocate(&self, id: u64, at: u64, length: u64, mode: i32) -> io::Result<()> {
         let node = self.nodes.get(id)?;
         let known = FallocateFlags::FALLOC_FL_KEEP_SIZE
             | FallocateFlags::FALLOC_FL_PUNCH_HOLE
             | FallocateFlags::FALLOC_FL_ZERO_RANGE;
-        // Some file systems can't cut a part out of a file either.
+        // Some real file systems do not support collapsing a range either.
         let mode = FallocateFlags::from_bits(mode).filter(|mode| known.contains(*mode));
         let mode = mode.ok_or_else(|| io::Error::from_raw_os_error(libc::EOPNOTSUPP))?;
         let action = match mode.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE) {
@@ -417,7 +417,7 @@ impl Files {
             FallocateFlags::FALLOC_FL_PUNCH_HOLE,
         );
         let (end, part) = (at + length, (signed(at)?, signed(length)?));
-        // A hole behind the end changes nothing, so a sync after it need not write the journal.
+        // A hole past the end of the file changes nothing, so a later sync need not commit the journal.
         if mode.contains(hole) && at >= file.metadata()?.len() {
             return fallocate(file, mode, part.0, part.1).map_err(Into::into);
         }
@@ -425,8 +425,8 @@ impl Files {
             unsynced.before_hole(file, self.journal.add(), at..end)?;
             fallocate(file, hole | keep_size, part.0, part.1)?;
         }
-        // Zeros are a hole that gets its space again: not each file system below can make them at
-        // once.
+        // Zeroing is emulated by punching a hole and reallocating it, because not every backing file system can zero
+        // a range directly.
         if !mode.contains(hole) {
             fallocate(file, mode & keep_size, part.0, part.1)?;
         }
@@ -435,8 +435,8 @@ impl Files {
         Ok(())
     }
 
-    /// Records a sync. The disk below is not synced: only the power of this disk is cut. Each open
-    /// file reports a failed sync once.
+    /// Records a sync. The backing file system is not synced, since only this simulated disk loses power. Each open
+    /// handle reports a failed sync once.
     pub fn sync(&self, id: u64, open: u64, data_only: bool) -> io::Result<()> {
         self.sync_node(&self.nodes.get(id)?, open, data_only)
     }
@@ -466,7 +466,7 @@ impl Files {
         })
     }
 
-    /// Notes a sync of a file or folder.
+    /// Updates the journal after a file or directory was synced.
     fn synced(&self, node: &Node, allocates: bool, data_only: bool) {
         let mut latest = lock(&node.latest);
         self.journal.write(match allocates {
@@ -480,11 +480,12 @@ impl Files {
         }
     }
 
-    /// Makes all files and folders durable.
+    /// Makes all files and directories durable.
     pub fn sync_all(&self) -> io::Result<()> {
         for node in self.nodes.all() {
             if !lock(&node.unsynced).is_empty() {
-                // Not by ID: the kernel may have forgotten a deleted file since the list was made.
+                // Do not look the node up by ID, because the kernel may have dropped a deleted file since the list
+                // was made.
                 self.sync_node(&node, 0, false)?;
             }
         }

@@ -1,4 +1,4 @@
-//! The journal of a file system: it holds changes in their order, and is written in parts.
+//! A model of a file system journal, which orders changes and commits a prefix of them at a time.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,26 +7,25 @@ use std::time::{Duration, Instant};
 use crate::file_system::FileSystem;
 use crate::lock::lock;
 
-/// ext4 writes its journal 5 s after the first change that is missing there (`commit=5`), and
+/// The longest time until a change is committed. ext4 commits 5 s after the first uncommitted change (`commit=5`) and
 /// rounds that up.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(6);
-/// The interval at which a file system updates the time of the last write: with 100 ticks a second,
-/// the fewest that Linux has.
+/// The granularity of modification times at 100 Hz, the lowest tick rate that Linux supports.
 const TICK: Duration = Duration::from_millis(10);
 
-/// The numbers of the changes in the journal, from 1, and how far it is written.
+/// Numbers the changes, starting at 1, and tracks how many of them are committed.
 #[derive(Debug, Default)]
 pub struct Journal {
     latest: AtomicU64,
     written: Mutex<Written>,
 }
 
-/// The last changes that are certainly on the disk.
+/// The latest changes that are guaranteed to be committed.
 #[derive(Debug, Default)]
 struct Written {
     by_syncs: u64,
     by_time: u64,
-    /// A change that was the latest one at that time.
+    /// An earlier change, and a time at which it was the latest one.
     earlier: Option<(u64, Instant)>,
     /// The time of the latest change.
     changed: Option<Instant>,
@@ -37,7 +36,7 @@ fn is_old(at: Instant) -> bool {
 }
 
 impl Journal {
-    /// Adds a change; returns its number.
+    /// Adds a change and returns its sequence number.
     pub fn add(&self) -> u64 {
         let mut written = lock(&self.written);
         self.write_old(&mut written);
@@ -49,13 +48,13 @@ impl Journal {
         self.latest.load(Ordering::SeqCst)
     }
 
-    /// Notes a sync that writes all changes until this one.
+    /// Records a sync that commits all changes up to `until`.
     pub fn write(&self, until: u64) {
         let mut written = lock(&self.written);
         written.by_syncs = written.by_syncs.max(until);
     }
 
-    /// The last change that is certainly on the disk.
+    /// Returns the latest change that is guaranteed to be committed.
     pub fn written(&self, file_system: FileSystem) -> u64 {
         let by_time = self.written_by_time();
         match file_system.syncs_journal() {
@@ -64,7 +63,7 @@ impl Journal {
         }
     }
 
-    /// The last change that is on the disk without any sync.
+    /// Returns the latest change that is old enough to be committed without a sync.
     pub fn written_by_time(&self) -> u64 {
         let mut written = lock(&self.written);
         self.write_old(&mut written);
@@ -85,38 +84,38 @@ impl Journal {
     }
 }
 
-/// The numbers of the latest changes of one file or folder in the journal. A sync writes the
-/// journal until there.
+/// The sequence numbers of the latest changes to one file or directory. Syncing it commits the journal up to these
+/// changes.
 #[derive(Debug, Default)]
 pub struct LatestChanges {
     /// The latest change of any kind.
     any: u64,
-    /// The latest change that the file's data needs.
+    /// The latest change that the file's data depends on.
     data: u64,
-    /// When the time of a write was last updated.
+    /// When the modification time was last updated.
     noted: Option<Instant>,
     has_new_names: bool,
 }
 
 impl LatestChanges {
-    /// Call after a change of attributes.
+    /// Records a change of attributes.
     pub fn attributes(&mut self, journal: &Journal) {
         self.any = journal.latest();
     }
 
-    /// Call after a change of names.
+    /// Records a change of names.
     pub fn names(&mut self, journal: &Journal) {
         self.attributes(journal);
         self.has_new_names = true;
     }
 
-    /// Call after a change of size or blocks.
+    /// Records a change of size or block allocation.
     pub fn data(&mut self, journal: &Journal) {
         self.attributes(journal);
         self.data = self.any;
     }
 
-    /// Call after each write.
+    /// Records a write, which updates the modification time at most once per tick.
     pub fn written(&mut self, journal: &Journal) {
         let now = Instant::now();
         if self.noted.is_none_or(|noted| now - noted > TICK) {
@@ -125,12 +124,12 @@ impl LatestChanges {
         }
     }
 
-    /// The change until which a sync writes the journal. A sync of the data alone leaves more out.
+    /// Returns the change up to which a sync commits the journal. `fdatasync` needs fewer changes than `fsync`.
     pub fn needed(&self, data_only: bool) -> u64 {
         if data_only { self.data } else { self.any }
     }
 
-    /// Call after a sync. Returns whether names have changed since the sync before.
+    /// Records a sync. Returns whether any names have changed since the previous sync.
     pub fn synced(&mut self) -> bool {
         std::mem::take(&mut self.has_new_names)
     }

@@ -1,8 +1,8 @@
-//! A disk that forgets: a file system that passes every operation on to a folder, and records what
-//! is durable. A loss of power takes the rest back.
+//! A FUSE file system that simulates power loss. It passes every operation through to a backing directory and tracks
+//! what is durable. A power loss reverts everything else.
 //!
-//! File data is durable once the file was synced, and an entry of a folder once the folder was.
-//! Real file systems keep more; a program that relies on that loses data on another one.
+//! File data is durable once the file is synced, and a directory entry is durable once the directory is synced. Real
+//! file systems preserve more, but an application that relies on that loses data on a different file system.
 
 mod changes;
 mod chooser;

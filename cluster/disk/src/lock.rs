@@ -1,9 +1,8 @@
-//! Locks that survive a panic.
+//! Locking that ignores poisoning.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Locks the mutex even if a thread has panicked with it: all data behind these locks is valid at
-/// any moment.
+/// Locks the mutex even if it is poisoned. The data behind these locks is always in a valid state.
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

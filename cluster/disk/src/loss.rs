@@ -1,24 +1,23 @@
-//! The kinds of power loss: only durable data is left by the standard, or some of the rest, as on
-//! real file systems.
+//! The kinds of power loss. Either only the data that the standard guarantees survives, or some unsynced data
+//! survives too, as on real file systems.
 
 use crate::file_system::FileSystem;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Loss {
-    /// All unsynced data is lost: file data until a sync of the file, entries until a sync of their
-    /// folder.
+    /// Everything unsynced is lost. File data needs a sync of the file, and entries need a sync of their directory.
     Unsynced,
-    /// Some unsynced data is lost, drawn by this seed, as this file system may lose it.
+    /// Some unsynced data is lost, as it could be on this file system. The seed determines which.
     Like(FileSystem, u64),
 }
 
-/// Counts of what the loss took back.
+/// A summary of what a power loss reverted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lost {
-    /// Files with unsynced data.
+    /// The number of files with unsynced data.
     pub files: usize,
     /// The names of these files, sorted.
     pub names: Vec<String>,
-    /// Entries that were made, renamed or removed in a folder that was not synced.
+    /// The number of entries that were created, renamed or removed without a sync of their directory.
     pub entries: usize,
 }

@@ -1,4 +1,4 @@
-//! The files and folders that the kernel knows, each held open on the real disk below.
+//! The inodes that the kernel references. Each is held open on the backing file system.
 
 use std::collections::HashMap;
 use std::ffi::{OsStr, OsString};
@@ -23,24 +23,24 @@ use crate::unsynced::Unsynced;
 
 pub const ROOT: u64 = 1;
 
-/// One file, folder or link. While it is known, the disk below can't reuse its number.
+/// A file, directory or link. The open handle keeps the backing file system from reusing its inode number.
 #[derive(Debug)]
 pub struct Node {
-    /// The number on the disk below.
+    /// The inode number on the backing file system.
     pub id: u64,
     handle: File,
-    /// For reading and writing. Opened when it is first needed.
+    /// A handle for reading and writing, opened on first use.
     file: OnceLock<File>,
-    /// The known names, the latest one last. A file may have several.
+    /// The known names, newest last. A file with hard links has several.
     names: Mutex<Vec<(Arc<Node>, OsString)>>,
-    /// What a loss of power would take from the file.
+    /// The changes to the file that a power loss would revert.
     pub unsynced: Mutex<Unsynced>,
-    /// The change until which a sync of the file writes the journal.
+    /// The changes up to which a sync of this file commits the journal.
     pub latest: Mutex<LatestChanges>,
     pub failed_syncs: AtomicU64,
-    /// Links that hold the file for the case of a loss of power.
+    /// The number of hidden links that preserve the file in case of a power loss.
     pub holders: AtomicU32,
-    /// How often the kernel was told about the node, less what it has forgotten.
+    /// The FUSE lookup count: lookups minus forgets.
     known: AtomicU64,
 }
 
@@ -67,7 +67,7 @@ impl Node {
         Self::open(folder).map(Arc::new)
     }
 
-    /// A path that leads to the file, whatever its name.
+    /// Returns a path to the file that is independent of its current name.
     pub fn own_path(&self) -> PathBuf {
         PathBuf::from(format!("/proc/self/fd/{}", self.handle.as_raw_fd()))
     }
@@ -76,20 +76,20 @@ impl Node {
         self.own_path().join(name)
     }
 
-    /// The last known path below the root; for messages and patterns.
+    /// Returns the last known path relative to the root, for messages and pattern matching.
     pub fn path(&self) -> PathBuf {
         let name = lock(&self.names).last().cloned();
         name.map_or_else(PathBuf::new, |(folder, name)| folder.path().join(name))
     }
 
-    /// Notes a new name.
+    /// Records a new name.
     pub fn named(&self, folder: &Arc<Node>, name: &OsStr) {
         let mut names = lock(&self.names);
         names.retain(|(other, known)| other.id != folder.id || known != name);
         names.push((folder.clone(), name.to_owned()));
     }
 
-    /// Notes a lost name. The last one is kept, for messages.
+    /// Records that a name was removed. The last name is kept for messages.
     pub fn lost_name(&self, folder: &Node, name: &OsStr) {
         let mut names = lock(&self.names);
         if names.len() > 1 {
@@ -97,9 +97,9 @@ impl Node {
         }
     }
 
-    /// Gives the file another name on the disk below.
+    /// Creates a hard link to the file on the backing file system.
     pub fn link(&self, to: &Path) -> io::Result<()> {
-        // Following the entry of /proc leads to the file itself, also if that is a symbolic link.
+        // Following the `/proc` link yields the file itself, even if that file is a symbolic link.
         linkat(
             AT_FDCWD,
             &self.own_path(),
@@ -110,12 +110,12 @@ impl Node {
         Ok(())
     }
 
-    /// The target of a symbolic link.
+    /// Returns the target of a symbolic link.
     pub fn target(&self) -> io::Result<OsString> {
         Ok(readlinkat(&self.handle, "")?)
     }
 
-    /// Sets the times of access and change; `None` leaves one as it is.
+    /// Sets the access and modification times. `None` leaves a time unchanged.
     pub fn set_times(&self, times: [Option<SystemTime>; 2]) -> io::Result<()> {
         let [accessed, modified] = times.map(|time| match time {
             None => TimeSpec::UTIME_OMIT,
@@ -141,7 +141,7 @@ impl Node {
         self.metadata().is_ok_and(|metadata| metadata.nlink() > 0)
     }
 
-    /// Whether a write there takes space that the file does not have yet.
+    /// Returns whether a write to this range needs space that is not allocated yet.
     pub fn needs_space(&self, at: u64, length: u64) -> io::Result<bool> {
         const BLOCK: u64 = 512;
         let metadata = self.metadata()?;
@@ -153,7 +153,7 @@ impl Node {
         Ok(!is_all_data(self.file()?, at, end)?)
     }
 
-    /// The file, for reading and, if its mode allows that, writing.
+    /// Returns the file, opened for reading and, if its mode allows, for writing.
     pub fn file(&self) -> io::Result<&File> {
         if let Some(file) = self.file.get() {
             return Ok(file);
@@ -167,7 +167,7 @@ impl Node {
     }
 }
 
-/// All nodes that the kernel knows, by their numbers.
+/// All nodes that the kernel references, by inode number.
 #[derive(Debug)]
 pub struct Nodes {
     pub root: Arc<Node>,
@@ -182,7 +182,7 @@ impl Nodes {
         }
     }
 
-    /// The node of this number. The kernel names only nodes that it was told about.
+    /// Returns the node with this ID. The kernel only uses IDs that it has looked up before.
     pub fn get(&self, id: u64) -> io::Result<Arc<Node>> {
         if id == ROOT {
             return Ok(self.root.clone());
@@ -191,7 +191,7 @@ impl Nodes {
         found.ok_or_else(|| io::Error::from_raw_os_error(libc::ESTALE))
     }
 
-    /// Looks up an entry of a folder for the kernel, which knows its node from then on.
+    /// Looks up a directory entry for the kernel and increments the lookup count of its node.
     pub fn look_up(&self, folder: &Arc<Node>, name: &OsStr) -> io::Result<Arc<Node>> {
         let found = Node::open(&folder.entry(name))?;
         let mut known = lock(&self.known);
@@ -205,13 +205,13 @@ impl Nodes {
         Ok(node)
     }
 
-    /// The node of a folder's entry, if the kernel knows it.
+    /// Returns the node of a directory entry if the kernel references it.
     pub fn known(&self, folder: &Node, name: &OsStr) -> Option<Arc<Node>> {
         let metadata = std::fs::symlink_metadata(folder.entry(name)).ok()?;
         lock(&self.known).get(&metadata.ino()).cloned()
     }
 
-    /// Notes that the kernel has forgotten a node this many times.
+    /// Decrements the lookup count of a node by `times`.
     pub fn forget(&self, id: u64, times: u64) {
         let node = lock(&self.known).get(&id).cloned();
         if let Some(node) = node {
@@ -220,8 +220,8 @@ impl Nodes {
         }
     }
 
-    /// Closes a node, unless the kernel knows it or a loss of power would need it. That gives back
-    /// the space of a file without a name.
+    /// Closes a node unless the kernel references it or a power loss would need it. Closing frees the space of an
+    /// unlinked file.
     pub fn let_go(&self, node: &Node) {
         let mut known = lock(&self.known);
         let is_needed = node.known.load(Ordering::Relaxed) > 0

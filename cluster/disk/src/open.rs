@@ -1,4 +1,5 @@
-//! Open files with the errors that they have reported, and open folders with their entries.
+//! Open handles. File handles track the sync errors that they have reported, and directory handles cache their
+//! entries.
 
 use std::collections::HashMap;
 use std::ffi::OsString;
@@ -11,11 +12,11 @@ use crate::lock::lock;
 
 pub type Listed = (u64, FileType, OsString);
 
-/// Open files and folders, by the numbers that the kernel has for them.
+/// The open files and directories, by FUSE handle.
 #[derive(Debug, Default)]
 pub struct Open {
     latest: AtomicU64,
-    /// For each open file, how many failed syncs it has reported.
+    /// The number of failed syncs that each file handle has already seen.
     files: Mutex<HashMap<u64, u64>>,
     folders: Mutex<HashMap<u64, Arc<Vec<Listed>>>>,
 }
@@ -25,14 +26,14 @@ impl Open {
         self.latest.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// Opens a file after so many failed syncs; returns the number of the open file.
+    /// Returns a new handle for a file that has had `failures` failed syncs so far.
     pub fn file(&self, failures: u64) -> u64 {
         let number = self.number();
         lock(&self.files).insert(number, failures);
         number
     }
 
-    /// Whether there were failed syncs that the open file has not reported. It has then.
+    /// Returns whether there are failed syncs that the handle has not reported yet, and marks them as reported.
     pub fn hears(&self, number: u64, failures: u64) -> bool {
         let mut files = lock(&self.files);
         let heard = files.get_mut(&number);
@@ -47,7 +48,7 @@ impl Open {
         self.number()
     }
 
-    /// The entries of a folder since it was read from the beginning.
+    /// Returns the entries that were cached when the directory was last read from the start.
     pub fn entries(&self, number: u64) -> Option<Arc<Vec<Listed>>> {
         lock(&self.folders).get(&number).cloned()
     }

@@ -1,4 +1,4 @@
-//! A page of a file, and its contents since the file's last sync.
+//! Tracks the versions of a file page since the last sync.
 
 use std::fs::File;
 use std::io;
@@ -8,16 +8,15 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use nix::errno::Errno;
 use nix::unistd::{Whence, lseek};
 
-/// File systems allocate whole pages, and page caches write them.
+/// The page size, which is the unit of both block allocation and writeback.
 pub const PAGE: u64 = 4096;
-/// The most contents of one page that are remembered since the last sync: the kernel may have
-/// written any of them.
+/// The maximum number of versions to keep per page since the last sync. The kernel may have written back any of them.
 const VERSIONS_MAX: usize = 16;
 pub const ALL: Range<usize> = 0..PAGE as usize;
 
 #[derive(Debug)]
 pub struct Page {
-    /// `None` is a hole, or a page behind the end.
+    /// The durable content, or `None` for a hole or a page past the end of the file.
     pub durable: Option<Vec<u8>>,
     versions: Vec<Version>,
 }
@@ -26,20 +25,20 @@ pub struct Page {
 struct Version {
     change: u64,
     by: PageChange,
-    /// `None` for the latest change: its content is in the file itself.
+    /// `None` for the latest version, whose content is in the file itself.
     content: Option<Vec<u8>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PageChange {
     Written,
-    /// A sync failed to write the page. The kernel takes it for clean, so no later sync writes it.
+    /// A sync failed to write the page. The kernel marks it clean, so later syncs do not write it either.
     Dropped,
-    /// These bytes became zeros. If they fill the page, its block was freed.
+    /// This range was zeroed. If it covers the page, the block was freed.
     Zeroed(Range<usize>),
 }
 
-/// The position of the first data, rather than a hole, from this byte on.
+/// Returns the offset of the first data at or after `from`, skipping holes.
 pub fn first_data(file: &File, from: u64) -> io::Result<Option<u64>> {
     match lseek(file, from as i64, Whence::SeekData) {
         Ok(at) => Ok(Some(at as u64)),
@@ -48,7 +47,7 @@ pub fn first_data(file: &File, from: u64) -> io::Result<Option<u64>> {
     }
 }
 
-/// Whether a part of a file, which does not end there, has no hole.
+/// Returns whether the range lies within the file and contains no hole.
 pub fn is_all_data(file: &File, start: u64, end: u64) -> io::Result<bool> {
     match lseek(file, start as i64, Whence::SeekHole) {
         Ok(hole) => Ok(hole as u64 >= end),
@@ -57,7 +56,7 @@ pub fn is_all_data(file: &File, start: u64, end: u64) -> io::Result<bool> {
     }
 }
 
-/// Whether a file has blocks without data, as `fallocate` leaves them. Writing to these allocates nothing.
+/// Returns whether a file has unwritten blocks, as `fallocate` creates them. Writing to them allocates nothing.
 pub fn has_unwritten_blocks(file: &File) -> io::Result<bool> {
     let (mut data, mut end) = (0, 0);
     while let Some(start) = first_data(file, end)? {
@@ -67,7 +66,7 @@ pub fn has_unwritten_blocks(file: &File) -> io::Result<bool> {
     Ok(file.metadata()?.blocks() * 512 > data)
 }
 
-/// Reads a page of a file, with zeros behind the end.
+/// Reads a page, padded with zeros past the end of the file.
 pub fn read_page(file: &File, page: u64) -> io::Result<Vec<u8>> {
     let (mut bytes, mut length) = (vec![0; PAGE as usize], 0);
     while length < bytes.len() {
@@ -80,7 +79,7 @@ pub fn read_page(file: &File, page: u64) -> io::Result<Vec<u8>> {
 }
 
 impl Page {
-    /// Call before the first change of a page.
+    /// Saves the durable content of a page. Call this before the first change to it.
     pub fn read(file: &File, number: u64, durable_size: u64) -> io::Result<Self> {
         let at = number * PAGE;
         let is_hole =
@@ -93,7 +92,7 @@ impl Page {
         Ok(Self { durable, versions })
     }
 
-    /// Call before each change.
+    /// Adds a version. Call this before each change.
     pub fn change(
         &mut self,
         file: &File,
@@ -121,13 +120,13 @@ impl Page {
         Ok(())
     }
 
-    /// Whether the page was a hole or behind the end, and was only written since.
+    /// Returns whether the page was a hole or past the end of the file, and has only seen writes since.
     pub fn is_new(&self) -> bool {
         let is_write = |version: &Version| version.by == PageChange::Written;
         self.durable.is_none() && self.versions.iter().all(is_write)
     }
 
-    /// Call after a failed sync of the file.
+    /// Records a failed sync of the file.
     pub fn sync_failed(&mut self) {
         if let Some(Version { by, .. }) = self.versions.last_mut()
             && *by == PageChange::Written
@@ -136,13 +135,13 @@ impl Page {
         }
     }
 
-    /// The page's state after a successful sync; `None` if all of it is durable.
+    /// Returns the state of the page after a successful sync, or `None` if it is fully durable.
     pub fn synced(mut self) -> Option<Self> {
         let last = self.versions.pop()?;
         if last.by != PageChange::Dropped {
             return None;
         }
-        // The block keeps its content; a new one reads as zeros.
+        // The block keeps its old content. A newly allocated block reads as zeros.
         let mut earlier = self.versions.drain(..);
         if earlier.any(|version| version.by == PageChange::Zeroed(ALL)) {
             self.durable = None;
@@ -152,7 +151,7 @@ impl Page {
         Some(self)
     }
 
-    /// The changes in the journal that the page's content depends on.
+    /// Returns the journal changes that the content of the page depends on.
     pub fn journaled_changes(&self) -> impl Iterator<Item = u64> + '_ {
         let zeroed = self.versions.iter();
         zeroed
@@ -160,7 +159,7 @@ impl Page {
             .map(|version| version.change)
     }
 
-    /// Whether the page has a block on the disk, once all is written.
+    /// Returns whether the page will have a block on disk once everything is written back.
     pub fn has_block(&self) -> bool {
         for version in self.versions.iter().rev() {
             match &version.by {
@@ -172,7 +171,7 @@ impl Page {
         self.durable.is_some()
     }
 
-    /// Forgets about half of the versions. The others may still be on the disk.
+    /// Discards about half of the versions. The remaining ones are still possible on-disk states.
     fn thin_out(&mut self) {
         let is_gone = |version: &Version| version.by == PageChange::Zeroed(ALL);
         let mut number = 0;
@@ -184,8 +183,8 @@ impl Page {
             .dedup_by(|later, earlier| is_gone(later) && is_gone(earlier));
     }
 
-    /// The possible contents on the disk once the journal is there until this change, the oldest
-    /// first. `latest` is the file's content.
+    /// Returns the possible on-disk contents, oldest first, if the journal is committed up to change `journal`.
+    /// `latest` is the current content of the page.
     pub fn contents(&self, latest: &[u8], journal: u64, in_place: bool) -> Vec<Vec<u8>> {
         let hole = || vec![0; PAGE as usize];
         let mut contents = vec![self.durable.clone().unwrap_or_else(hole)];
@@ -210,7 +209,7 @@ impl Page {
                         has_block = false;
                     }
                 }
-                // Later writes go to another block.
+                // The block was freed, so later writes go to a different block.
                 PageChange::Zeroed(range) if *range == ALL => break,
                 PageChange::Zeroed(_) => {
                     if has_block && in_place {
@@ -223,7 +222,7 @@ impl Page {
     }
 }
 
-/// Writes a page, up to the file's end; `None` are zeros.
+/// Writes a page without extending the file past `size`. `None` writes zeros.
 pub fn write_page(file: &File, size: u64, page: u64, content: Option<&[u8]>) -> io::Result<()> {
     let length = PAGE.min(size.saturating_sub(page * PAGE)) as usize;
     let content = content.unwrap_or(&[0; PAGE as usize]);

@@ -1,4 +1,4 @@
-//! The loss of a disk's power, and its possible remains.
+//! Simulates a power loss and checks which states it can leave.
 
 use std::collections::BTreeSet;
 use std::os::fd::AsRawFd;
@@ -17,7 +17,7 @@ use crate::lock::lock;
 use crate::loss::{Loss, Lost};
 
 impl Files {
-    /// Takes back all changes that are not durable, or some of them.
+    /// Reverts some or all of the changes that are not durable, depending on `loss`.
     pub fn lose(&self, loss: Loss) -> io::Result<Lost> {
         let mut changes = lock(&self.changes);
         let mut lost = Lost {
@@ -45,7 +45,7 @@ impl Files {
             }
             lost.files += 1;
             let file = node.file()?;
-            // The name is only for display, so a host without /proc does without it.
+            // The name is only for display, so it is omitted on a host without `/proc`.
             let path =
                 fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).unwrap_or_default();
             lost.names.extend(
@@ -66,8 +66,8 @@ impl Files {
         Ok(lost)
     }
 
-    /// The changes up to which the journal of this file system may be on the disk, the fewest
-    /// first. Changes that it keeps in any case are durable then.
+    /// Returns the changes up to which the journal may be committed, in ascending order. As a side effect, changes
+    /// that this file system always preserves become durable.
     fn journal_states(
         &self,
         changes: &mut Changes,
@@ -85,8 +85,8 @@ impl Files {
         Ok(later.chain([u64::MAX]).collect())
     }
 
-    /// Takes change by change back, until a loss of power may leave the tree in `found`; else says
-    /// why not.
+    /// Reverts one change at a time until the tree at `found` is a possible result of a power loss. If it never is,
+    /// the inner error lists the reasons.
     pub fn may_leave(
         &self,
         file_system: FileSystem,
@@ -102,7 +102,7 @@ impl Files {
             changes.lose_after(journal)?;
             match compare::trees(&self.nodes, file_system, journal, found)? {
                 Ok(()) => return Ok(Ok(())),
-                Err(reason) => reasons += &format!("with the journal until {journal}: {reason}\n"),
+                Err(reason) => reasons += &format!("with the journal committed up to change {journal}: {reason}\n"),
             }
         }
         Ok(Err(reasons))

@@ -1,4 +1,4 @@
-//! Answers the kernel's requests by operations on the files below.
+//! Serves FUSE requests from the backing files.
 
 use std::ffi::{CString, OsStr};
 use std::fs::{self, OpenOptions};
@@ -20,16 +20,16 @@ use nix::sys::stat::{Mode, SFlag, mknod};
 
 use crate::files::Files;
 
-/// How long the kernel may cache answers: only this process changes the files.
+/// How long the kernel may cache replies. This can be long because only this process changes the files.
 const TTL: Duration = Duration::from_secs(3600);
 
-/// The kernel sends no request when a file is closed: it would wait for the answer, for ever if
-/// this process is killed while it has a file open on its own disk.
+/// The flags for opened files. `FOPEN_NOFLUSH` suppresses the flush request on close. The kernel would wait forever
+/// for the reply if this process were killed with a file open on its own disk.
 const OPENED: FopenFlags = FopenFlags::FOPEN_KEEP_CACHE.union(FopenFlags::FOPEN_NOFLUSH);
 
 pub struct Server(pub Arc<Files>);
 
-/// Replies with a value, or with the error's number.
+/// Replies with the value or with the errno of the error.
 macro_rules! answer {
     ($reply:ident, $result:expr, $value:pat => $done:expr) => {
         match $result {
@@ -127,7 +127,7 @@ impl Filesystem for Server {
             SFlag::from_bits_truncate(mode & libc::S_IFMT),
             mode & !umask,
         );
-        // Pipes, sockets and files, but no devices.
+        // Allow pipes, sockets and regular files, but not devices.
         if kind == SFlag::S_IFCHR || kind == SFlag::S_IFBLK {
             return reply.error(Errno::EPERM);
         }
@@ -299,7 +299,7 @@ impl Filesystem for Server {
         offset: u64,
         mut reply: ReplyDirectory,
     ) {
-        // Entries that are removed or made while a program reads on must not move the others.
+        // Serve later offsets from a cached listing, so that concurrent changes do not shift the other entries.
         let read_on = (offset > 0).then(|| self.0.open.entries(opened.0));
         let entries = read_on.flatten().map_or_else(
             || Ok(self.0.open.set_entries(opened.0, self.0.entries(ino.0)?)),
@@ -331,7 +331,7 @@ impl Filesystem for Server {
         let space = || -> io::Result<libc::statvfs> {
             self.0.free_old()?;
             let path = CString::new(self.0.held.as_os_str().as_bytes())?;
-            // SAFETY: all zeros are a valid value, which the call fills; the path ends with a zero.
+            // SAFETY: all zeros is a valid value for the call to fill in, and the path is NUL-terminated.
             let mut space = unsafe { std::mem::zeroed() };
             match unsafe { libc::statvfs(path.as_ptr(), &raw mut space) } {
                 0 => Ok(space),
@@ -366,7 +366,7 @@ impl Filesystem for Server {
         reply: ReplyLseek,
     ) {
         let found = self.0.nodes.get(ino.0).and_then(|node| {
-            // SAFETY: the file is open. Its position is used by nothing else.
+            // SAFETY: the file is open, and nothing else uses its position.
             match unsafe { libc::lseek(node.file()?.as_raw_fd(), offset, whence) } {
                 -1 => Err(io::Error::last_os_error()),
                 found => Ok(found),

@@ -1,12 +1,12 @@
-//! The sizes that a file may have after a loss of power.
+//! The sizes that a file can have after a power loss.
 
 use crate::page::PAGE;
 
 #[derive(Debug)]
 pub struct Sizes {
-    /// The size in the journal.
+    /// The size that is committed in the journal.
     pub least: u64,
-    /// Greater sizes, if data behind that has got its blocks.
+    /// Larger sizes, which are possible if blocks were allocated for appended data.
     pub grown: Vec<u64>,
 }
 

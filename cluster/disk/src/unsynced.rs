@@ -1,4 +1,4 @@
-//! The changes of one file since its last sync: a loss of power may take them back.
+//! Tracks the changes to a file since its last sync, which a power loss may revert.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,22 +13,22 @@ use crate::page::{
 };
 use crate::sizes::Sizes;
 
-/// The way back to a file's durable content, and to each state between.
+/// An undo log that can restore the durable content of a file, or any state since.
 #[derive(Debug, Default)]
 pub struct Unsynced {
-    /// The durable size, and the later ones; none while all of the file is durable.
+    /// The durable size, followed by all later sizes. Empty while the whole file is durable.
     sizes: Vec<Size>,
     pages: BTreeMap<u64, Page>,
-    /// The written pages that have no block on the disk yet (delayed allocation).
+    /// The written pages that have no block on disk yet (delayed allocation).
     delayed: BTreeSet<u64>,
-    /// The smallest size that the file was cut to since it was last closed.
+    /// The smallest size that the file was truncated to since it was last closed.
     cut_to: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Size {
     bytes: u64,
-    /// The latest change in the journal when the file got this size.
+    /// The latest journal change at the time the file got this size.
     change: u64,
     by: SizeChange,
 }
@@ -36,9 +36,9 @@ struct Size {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SizeChange {
     Resize,
-    /// A write behind the end: the journal gets the new size when the data gets its blocks.
+    /// A write past the end. The new size is journaled when blocks are allocated for the data.
     Growth,
-    /// ext4 allocated the blocks of all data by itself.
+    /// ext4 allocated blocks for all data without a sync.
     Flush,
 }
 
@@ -52,24 +52,24 @@ fn pages(start: u64, end: u64) -> Range<u64> {
 }
 
 impl Unsynced {
-    /// A new file: none of it is durable.
+    /// Returns the state of a new file, of which nothing is durable.
     pub fn new_file() -> Self {
         let mut file = Self::default();
         file.begin(0);
         file
     }
 
-    /// Whether a loss of power would leave the file as it is.
+    /// Returns whether a power loss would leave the file unchanged.
     pub fn is_empty(&self) -> bool {
         self.sizes.is_empty()
     }
 
-    /// Whether writing the data out allocates blocks.
+    /// Returns whether writing back the data would allocate blocks.
     pub fn allocates(&self) -> bool {
         !self.delayed.is_empty()
     }
 
-    /// Call before a change that is noted afterwards.
+    /// Saves the durable size. Call this before a change that is only recorded afterwards.
     pub fn begin_change(&mut self, file: &File) -> io::Result<()> {
         self.size(file).map(drop)
     }
@@ -79,7 +79,7 @@ impl Unsynced {
         self.sizes = vec![Size { bytes, change, by }];
     }
 
-    /// The durable size and the present one.
+    /// Returns the durable size and the current size.
     fn size(&mut self, file: &File) -> io::Result<(u64, u64)> {
         if self.sizes.is_empty() {
             self.begin(file.metadata()?.len());
@@ -88,8 +88,10 @@ impl Unsynced {
         Ok(ends.map_or((0, 0), |(first, last)| (first.bytes, last.bytes)))
     }
 
-    /// Call before each write of these bytes. `change` is the latest one in the journal. Returns whether the journal gets
-    /// a new size at once: where the file grows within a block that it has. New blocks come with the sync.
+    /// Records a write. Call this before the write, with the latest journal change as `change`.
+    ///
+    /// Returns whether the new size is journaled immediately, which happens when the file grows within an allocated
+    /// block. New blocks are only allocated by a sync.
     pub fn before_write(
         &mut self,
         file: &File,
@@ -109,7 +111,7 @@ impl Unsynced {
         Ok(end > size && has_block)
     }
 
-    /// Call after a write that failed, or wrote less than was asked for.
+    /// Corrects the recorded size after a failed or short write.
     pub fn write_failed(&mut self, file: &File) -> io::Result<()> {
         let size = file.metadata()?.len();
         if let Some(last) = self.sizes.last_mut()
@@ -120,8 +122,10 @@ impl Unsynced {
         Ok(())
     }
 
-    /// Call before each change of the file's size, with the change's number in the journal. Returns whether the size in
-    /// the journal differs: it does not if the file only grew by writes, and is cut to what it was.
+    /// Records a resize. Call this before the resize, with its journal sequence number as `change`.
+    ///
+    /// Returns whether the journaled size changes. It does not if the file has only grown through writes and is
+    /// truncated back to its earlier size.
     pub fn before_resize(&mut self, file: &File, change: u64, size: u64) -> io::Result<bool> {
         let (_, now) = self.size(file)?;
         let mut journaled = self.sizes.iter().rev();
@@ -141,7 +145,7 @@ impl Unsynced {
         Ok(changes_journal)
     }
 
-    /// Call after `fallocate` has allocated or freed this range, as this change in the journal. The file may have
+    /// Records that `fallocate` has allocated or freed this range as journal change `change`. The file may have
     /// grown.
     pub fn reserved(&mut self, change: u64, Range { start, end }: Range<u64>, may_grow: bool) {
         // These pages no longer wait for a block, so closing or renaming the file does not flush them.
@@ -152,7 +156,7 @@ impl Unsynced {
         if end > size {
             return self.resized(change, end, SizeChange::Resize);
         }
-        // The journal may not have the file's size yet.
+        // The current size may not be journaled yet.
         for bytes in [end, size] {
             self.resized(change, bytes, SizeChange::Growth);
         }
@@ -166,13 +170,13 @@ impl Unsynced {
         }
     }
 
-    /// Call before these bytes become a hole, by this change in the journal.
+    /// Records that a hole is about to be punched in this range as journal change `change`.
     pub fn before_hole(&mut self, file: &File, change: u64, part: Range<u64>) -> io::Result<()> {
         self.zeroes(file, change, part, false)
     }
 
-    /// Notes that bytes become zeros. When a file is cut, the journal has all of them, else only
-    /// whole pages: in the others the kernel writes zeros over the data.
+    /// Records that a range becomes zeros. A truncation (`is_cut`) journals the entire range. A hole journals only
+    /// full pages, and the kernel overwrites partial pages with zeros.
     fn zeroes(
         &mut self,
         file: &File,
@@ -186,7 +190,7 @@ impl Unsynced {
             end: last,
         } = pages(start, end.min(size));
         while page < last {
-            // Databases make their logs long at once, and cut them when they open them.
+            // Skip holes, because databases preallocate large logs and truncate them when they open them.
             match first_data(file, page * PAGE)? {
                 None => break,
                 Some(at) if at / PAGE > page => page = at / PAGE,
@@ -216,7 +220,7 @@ impl Unsynced {
         Ok(())
     }
 
-    /// Notes a change of a page. Whether that had a block before.
+    /// Records a change to a page. Returns whether the page already had a block.
     fn change(
         &mut self,
         file: &File,
@@ -240,9 +244,11 @@ impl Unsynced {
         Ok(has_block)
     }
 
-    /// Call when a program has closed the file; `change` gives a number in the journal. If the file
-    /// was cut short and written again, XFS begins to write it out, and ext4 does so if the cut
-    /// left nothing. Returns whether the file has new blocks.
+    /// Records that a process has closed the file, and returns whether that allocated blocks. `change` allocates a
+    /// journal sequence number.
+    ///
+    /// If the file was truncated and rewritten, XFS starts writeback on close. ext4 does so only after a truncation
+    /// to zero.
     pub fn closed(&mut self, change: impl FnOnce() -> u64) -> bool {
         match self.cut_to.take() {
             Some(0) if self.allocates() => self.flush(change()),
@@ -252,8 +258,7 @@ impl Unsynced {
         true
     }
 
-    /// Notes that the kernel allocates the blocks of all pages by itself, by this change in the
-    /// journal.
+    /// Records that the kernel allocates blocks for all pages without a sync, as journal change `change`.
     pub fn flush(&mut self, change: u64) {
         self.delayed.clear();
         if let Some(&Size { bytes, .. }) = self.sizes.last() {
@@ -261,7 +266,7 @@ impl Unsynced {
         }
     }
 
-    /// Call after a successful sync.
+    /// Records a successful sync.
     pub fn synced(&mut self, file: &File) -> io::Result<()> {
         let pages = std::mem::take(&mut self.pages);
         *self = Self::default();
@@ -275,7 +280,7 @@ impl Unsynced {
         Ok(())
     }
 
-    /// Call after a failed sync.
+    /// Records a failed sync.
     pub fn sync_failed(&mut self) {
         self.pages.values_mut().for_each(Page::sync_failed);
     }
@@ -293,7 +298,7 @@ impl Unsynced {
         Ok(())
     }
 
-    /// The changes in the journal that this file's content depends on.
+    /// Returns the journal changes that the content of this file depends on.
     pub fn journaled_changes(&self) -> impl Iterator<Item = u64> + '_ {
         let sizes = self
             .sizes
@@ -323,8 +328,8 @@ impl Unsynced {
         sizes
     }
 
-    /// Restores a possible content on this file system, if the journal is on the disk until this
-    /// change.
+    /// Restores one of the contents that are possible on `file_system` if the journal is committed up to change
+    /// `journal`.
     pub fn lose_some(
         &mut self,
         file: &File,
@@ -352,8 +357,8 @@ impl Unsynced {
         Ok(())
     }
 
-    /// Whether this file system may leave `found` of the file, if the journal is on the disk until
-    /// this change.
+    /// Checks whether `found` is a possible state of the file on `file_system` if the journal is committed up to
+    /// change `journal`.
     pub fn may_leave(
         &self,
         file: &File,
@@ -370,7 +375,7 @@ impl Unsynced {
             false => self.sizes(file_system, journal),
         };
         if !sizes.contain(size) {
-            return Ok(Err(format!("has {size} bytes, not one of {sizes:?}")));
+            return Ok(Err(format!("has size {size}, expected one of {sizes:?}")));
         }
         for number in pages(0, size) {
             let (latest, found) = (read_page(file, number)?, read_page(found, number)?);
@@ -386,7 +391,7 @@ impl Unsynced {
             if !file_system.may_have(&contents, has_old, &found[..length]) {
                 let count = contents.len();
                 return Ok(Err(format!(
-                    "has none of {count} contents in page {number}"
+                    "matches no possible version of page {number} ({count} checked)"
                 )));
             }
         }
@@ -425,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_synced_is_gone() {
+    fn unsynced_writes_are_lost() {
         let (file, mut unsynced) = (file(b"durable"), Unsynced::default());
         write(&file, &mut unsynced, 2, b"XX");
         write(&file, &mut unsynced, 7, b" and more");
@@ -435,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_cut_short_and_written_again_comes_back() {
+    fn truncate_and_rewrite_is_reverted() {
         let durable: Vec<u8> = (0..3 * PAGE).map(|at| (at / 7) as u8).collect();
         let (file, mut unsynced) = (file(&durable), Unsynced::default());
         resize(&file, &mut unsynced, 5000);
@@ -446,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hole_is_a_hole_again() {
+    fn holes_are_restored() {
         let (file, mut unsynced) = (file(&[b'a'; 4096]), Unsynced::default());
         file.set_len(9 * PAGE).unwrap();
         write(&file, &mut unsynced, 3 * PAGE, b"x");
@@ -463,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_sync_loses_its_pages_for_good_unless_they_are_written_again() {
+    fn failed_sync_loses_pages_unless_rewritten() {
         let (file, mut unsynced) = (file(&[b'a'; 2 * 4096]), Unsynced::default());
         write(&file, &mut unsynced, 0, b"x");
         write(&file, &mut unsynced, PAGE, b"y");

@@ -1,43 +1,42 @@
-//! Tells a watcher about each operation on the disk, before and after it, and lets it inject
-//! faults.
+//! Notifies a watcher before and after each disk operation, and lets it inject faults.
 
 use std::path::{Path, PathBuf};
 
 use crate::node::Node;
 
-/// An operation of a program.
+/// A file system operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Makes a file, folder or link.
+    /// Creates a file, directory or link.
     Make,
-    /// Renames an entry. The path is the old one before, and the new one after.
+    /// Renames an entry. `before` receives the old path and `after` the new one.
     Rename,
     /// Removes an entry.
     Remove,
-    /// Reads so many bytes.
+    /// Reads this number of bytes.
     Read(u32),
-    /// Writes so many bytes.
+    /// Writes this number of bytes.
     Write(u32),
-    /// Changes a file's size, or makes a hole.
+    /// Changes the size of a file or punches a hole.
     Resize,
-    /// Reserves space for a part of a file.
+    /// Reserves space for a range of a file.
     Reserve,
     Sync,
     SyncFolder,
 }
 
 impl Action {
-    /// Whether the operation changes what a loss of power leaves.
+    /// Returns whether the operation can change the state after a power loss.
     pub fn is_durable_step(self) -> bool {
         !matches!(self, Action::Read(_))
     }
 }
 
-/// The file of an operation.
+/// The file that an operation applies to.
 pub struct Place<'a> {
     pub(crate) node: &'a Node,
     pub(crate) name: Option<&'a std::ffi::OsStr>,
-    /// Begin and length of the affected part.
+    /// The offset and length of the affected range.
     pub(crate) part: Option<(u64, u64)>,
 }
 
@@ -47,13 +46,13 @@ impl<'a> Place<'a> {
         Self { node, name, part }
     }
 
-    /// The path below the disk's root. It takes a while, so ask for it only if it matters.
+    /// Returns the path relative to the root of the disk. This is relatively slow, so call it only when needed.
     pub fn path(&self) -> PathBuf {
         let path = self.node.path();
         self.name.map_or(path.clone(), |name| path.join(name))
     }
 
-    /// Whether a write there takes space that the file does not have.
+    /// Returns whether a write to the affected range needs space that is not allocated yet.
     pub fn needs_space(&self) -> bool {
         let needs = |(at, length)| self.node.needs_space(at, length).unwrap_or(true);
         self.part.is_some_and(needs)
@@ -64,30 +63,29 @@ impl<'a> Place<'a> {
     }
 }
 
-/// What the disk does with an operation.
+/// How the disk handles an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskAnswer {
-    /// Carries it out.
+    /// Performs the operation normally.
     Do,
-    /// Fails with this error number. A failed sync's data is lost for good, unless it is written
-    /// again.
+    /// Fails with this errno. The data of a failed sync is lost permanently unless it is rewritten.
     Fail(i32),
-    /// Writes only so many bytes, and tells the program so.
+    /// Writes only this number of bytes and reports a short write.
     Shorten(u32),
-    /// Reports a successful sync that did not happen.
+    /// Reports a successful sync without syncing.
     Lie,
     /// Flips one bit of the bytes that are read or written.
     FlipBit(u64),
 }
 
-/// Hears of all operations. Both calls may take their time: the program waits.
+/// Observes all operations. Both methods may block, which blocks the calling process too.
 pub trait Watcher: Send + Sync {
     /// Called before the operation.
     fn before(&self, _action: Action, _place: &Place<'_>) -> DiskAnswer {
         DiskAnswer::Do
     }
 
-    /// Called after the operation, before the program gets its result.
+    /// Called after the operation, before the calling process gets the result.
     fn after(&self, _action: Action, _place: &Place<'_>) {}
 }
 

@@ -1,5 +1,5 @@
-//! Databases that are known to keep what they commit do so here too: a process commits until it is
-//! killed, the power goes, and all acknowledged commits must be there.
+//! Checks that databases that are known to be durable are durable on this disk too. A process commits until it is
+//! killed, the power is cut, and every acknowledged commit must survive.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
@@ -13,13 +13,13 @@ use super::Bench;
 const TABLE: TableDefinition<u64, u64> = TableDefinition::new("numbers");
 const WRITER: &str = "KEYQUAKE_TEST_DATABASE";
 
-/// Kills a program after it has printed so many committed numbers; returns the last one.
+/// Kills a writer once it has reported `lines` commits, and returns the last commit that it reported.
 fn kill_after(mut program: Command, lines: usize) -> u64 {
     let mut child = program.stdout(Stdio::piped()).spawn().unwrap();
     let output = BufReader::new(child.stdout.take().unwrap());
     let mut last = 0;
     for line in output.lines().map_while(Result::ok) {
-        // The last line may be cut off within its number, or before it.
+        // The last line may be truncated within or before its number.
         if let Some(Ok(number)) = line.strip_prefix("committed ").map(str::parse) {
             last = last.max(number);
             if last as usize >= lines {
@@ -28,7 +28,7 @@ fn kill_after(mut program: Command, lines: usize) -> u64 {
         }
     }
     child.wait().unwrap();
-    assert!(last as usize >= lines, "it ended by itself after {last}");
+    assert!(last as usize >= lines, "the writer exited early after {last} commits");
     last
 }
 
@@ -40,7 +40,7 @@ fn losses() -> impl Iterator<Item = Loss> {
     (0..6).map(like).chain([Loss::Unsynced, Loss::Unsynced])
 }
 
-/// The process that the next test kills; does nothing as a test.
+/// The writer process for the next test. It does nothing when run as a normal test.
 #[test]
 fn redb_writer() {
     let Some(path) = std::env::var_os(WRITER) else {
@@ -61,7 +61,7 @@ fn redb_writer() {
 }
 
 #[test]
-fn redb_keeps_what_it_committed() {
+fn redb_commits_are_durable() {
     for (round, loss) in losses().enumerate() {
         let mut bench = Bench::new();
         let path = bench.at.join("database");
@@ -80,7 +80,7 @@ fn redb_keeps_what_it_committed() {
 }
 
 #[test]
-fn sqlite_keeps_what_it_committed() {
+fn sqlite_commits_are_durable() {
     const WRITE: &str = "
 import sqlite3, sys
 db = sqlite3.connect(sys.argv[1], isolation_level=None)

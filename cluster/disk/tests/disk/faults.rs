@@ -1,4 +1,4 @@
-//! Each fault, as a program sees it, and its effect on durable data.
+//! Tests of how each fault appears to an application and how it affects durable data.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::Write as _;
@@ -12,10 +12,10 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 
 use crate::{Bench, own_mounts};
 
-/// The expected action, and the disk's answer to it.
+/// A predicate for the expected action, and the fault to inject into it.
 type Planned = (fn(Action) -> bool, DiskAnswer);
 
-/// Gives one answer to the next of these actions at this file, and records all.
+/// Injects a fault into the next matching action on `file`, and records all actions.
 #[derive(Default)]
 struct Once {
     next: Mutex<Option<Planned>>,
@@ -53,7 +53,7 @@ fn is_write(action: Action) -> bool {
 }
 
 #[test]
-fn a_write_fails_or_is_short() {
+fn injects_failed_and_short_writes() {
     let (bench, once) = bench();
     let file = File::create(bench.at.join("file")).unwrap();
     once.set(is_write, DiskAnswer::Fail(libc::ENOSPC));
@@ -65,7 +65,7 @@ fn a_write_fails_or_is_short() {
 }
 
 #[test]
-fn a_bit_flips() {
+fn injects_bit_flip() {
     let (bench, once) = bench();
     let file = File::create(bench.at.join("file")).unwrap();
     once.set(is_write, DiskAnswer::FlipBit(8));
@@ -74,7 +74,7 @@ fn a_bit_flips() {
 }
 
 #[test]
-fn a_sync_lies() {
+fn fake_sync_is_not_durable() {
     let (mut bench, once) = bench();
     let path = bench.at.join("file");
     File::create(&path).unwrap();
@@ -87,7 +87,7 @@ fn a_sync_lies() {
 }
 
 #[test]
-fn what_a_failed_sync_did_not_write_is_lost_though_the_next_one_works() {
+fn retrying_failed_sync_does_not_recover_data() {
     let (mut bench, once) = bench();
     let path = bench.at.join("file");
     let mut file = File::create(&path).unwrap();
@@ -102,7 +102,7 @@ fn what_a_failed_sync_did_not_write_is_lost_though_the_next_one_works() {
 }
 
 #[test]
-fn each_open_file_hears_once_of_a_failed_sync() {
+fn each_handle_reports_failed_sync_once() {
     let (bench, once) = bench();
     let path = bench.at.join("file");
     let mut one = File::create(&path).unwrap();
@@ -136,7 +136,7 @@ impl Watcher for Full {
 #[test]
 fn reserved_space_can_be_written_on_a_full_disk() {
     let bench = Bench::watched(Arc::new(Full));
-    // Reserved before the disk was full.
+    // Reserve the space directly in the backing file, as if the disk had not been full yet.
     let below = File::create(bench.files.join("log")).unwrap();
     let reserve = |file: &File, at| fallocate(file, FallocateFlags::empty(), at, 8192);
     reserve(&below, 0).unwrap();
@@ -154,7 +154,7 @@ fn reserved_space_can_be_written_on_a_full_disk() {
 }
 
 #[test]
-fn removed_files_give_their_space_back() {
+fn removing_files_frees_space() {
     own_mounts().unwrap();
     let small = tempfile::tempdir().unwrap();
     mount(
@@ -170,7 +170,7 @@ fn removed_files_give_their_space_back() {
         fs::write(bench.at.join(name), vec![1; 5 << 20]).unwrap();
         fs::remove_file(bench.at.join(name)).unwrap();
     }
-    // Without need it takes as long as ext4 takes to write its journal.
+    // Unless the space is needed, it is only freed after ext4's commit interval.
     if std::env::var_os("KEYQUAKE_SLOW").is_some() {
         std::thread::sleep(std::time::Duration::from_secs(7));
         let space = nix::sys::statvfs::statvfs(&bench.at).unwrap();
@@ -181,7 +181,7 @@ fn removed_files_give_their_space_back() {
 }
 
 #[test]
-fn each_step_is_told() {
+fn watcher_sees_every_operation() {
     let (bench, once) = bench();
     fs::create_dir(bench.at.join("d")).unwrap();
     let mut file = File::create(bench.at.join("d/new")).unwrap();
@@ -220,7 +220,7 @@ impl Watcher for CloseOnSync {
 }
 
 #[test]
-fn syncing_the_disk_tolerates_deleted_files_that_are_closed_concurrently() {
+fn disk_sync_tolerates_concurrent_close_of_deleted_files() {
     let watcher = Arc::new(CloseOnSync::default());
     let bench = Bench::watched(watcher.clone());
     for name in ["a", "b"] {

@@ -1,4 +1,5 @@
-//! Ways to use files that a disk must support: mapped, direct, sparse, renamed over open ones.
+//! Tests of the file usage that a disk must support, such as mmap, direct I/O, sparse files and renames over open
+//! files.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
@@ -22,10 +23,10 @@ fn open(path: &std::path::Path) -> File {
         .unwrap()
 }
 
-/// Writes through a shared mapping, and syncs the pages if asked for.
+/// Writes through a shared mapping, and calls `msync` if `sync` is set.
 fn write_mapped(file: &File, at: usize, bytes: &[u8], sync: bool) {
     let length = 8192;
-    // SAFETY: the mapping is as long as the file, and gone before it.
+    // SAFETY: the mapping has the same length as the file and is unmapped before the file is closed.
     unsafe {
         let protection = libc::PROT_READ | libc::PROT_WRITE;
         let map = libc::mmap(
@@ -46,7 +47,7 @@ fn write_mapped(file: &File, at: usize, bytes: &[u8], sync: bool) {
 }
 
 #[test]
-fn mapped_pages_are_durable_once_they_are_synced() {
+fn mapped_pages_are_durable_after_msync() {
     let mut bench = Bench::new();
     let path = bench.at.join("map");
     let file = open(&path);
@@ -92,7 +93,7 @@ fn sparse_files_stay_sparse() {
     file.sync_all().unwrap();
     File::open(&bench.at).unwrap().sync_all().unwrap();
     assert!(file.metadata().unwrap().blocks() < 1000);
-    // SAFETY: the file is open; the call takes numbers only.
+    // SAFETY: the file is open, and the call takes no pointers.
     let hole = unsafe { libc::lseek(file.as_raw_fd(), 0, libc::SEEK_DATA) };
     assert_eq!(hole, 100 << 20);
     file.write_all_at(b"lost", 50 << 20).unwrap();
@@ -109,7 +110,7 @@ fn sparse_files_stay_sparse() {
 }
 
 #[test]
-fn an_open_file_outlives_the_one_that_replaces_it() {
+fn replaced_file_stays_usable_while_open() {
     let mut bench = Bench::new();
     let (path, new) = (bench.at.join("state"), bench.at.join("state.new"));
     fs::write(&path, "old").unwrap();
@@ -130,13 +131,13 @@ fn an_open_file_outlives_the_one_that_replaces_it() {
 }
 
 #[test]
-fn a_rename_to_another_folder_is_durable_as_a_whole() {
+fn cross_directory_rename_is_atomic() {
     for synced in ["from", "to"] {
         let mut bench = Bench::new();
         let (from, to) = (bench.at.join("from"), bench.at.join("to"));
         fs::create_dir(&from).unwrap();
         fs::create_dir(&to).unwrap();
-        // The entry is replaced before it is moved: that change is durable with the move.
+        // The entry is replaced before it is moved, so the replacement becomes durable with the move.
         fs::write(from.join("old"), "old").unwrap();
         open(&from.join("old")).sync_all().unwrap();
         for folder in [&from, &bench.at] {
@@ -157,7 +158,7 @@ fn a_rename_to_another_folder_is_durable_as_a_whole() {
 }
 
 #[test]
-fn a_removed_folder_comes_back_with_its_files_or_not_at_all() {
+fn directory_removal_is_reverted_with_its_files() {
     for is_synced in [false, true] {
         let mut bench = Bench::new();
         let folder = bench.at.join("folder");
@@ -182,7 +183,7 @@ fn a_removed_folder_comes_back_with_its_files_or_not_at_all() {
 }
 
 #[test]
-fn links_lead_to_the_file_whatever_its_names_are() {
+fn hard_links_survive_name_changes() {
     let mut bench = Bench::new();
     let path = |name: &str| bench.at.join(name);
     fs::write(path("a"), "a").unwrap();
@@ -206,7 +207,7 @@ fn links_lead_to_the_file_whatever_its_names_are() {
 }
 
 #[test]
-fn a_folder_can_be_emptied_while_it_is_read() {
+fn directory_can_be_emptied_while_listed() {
     let bench = Bench::new();
     for count in [1000, 3000] {
         let folder = bench.at.join("folder");
@@ -220,7 +221,7 @@ fn a_folder_can_be_emptied_while_it_is_read() {
 }
 
 #[test]
-fn sockets_and_pipes_can_be_made() {
+fn supports_sockets_and_pipes() {
     let bench = Bench::new();
     let socket = bench.at.join("socket");
     let listener = UnixListener::bind(&socket).unwrap();

@@ -1,4 +1,4 @@
-//! The disk that forgets, mounted for real.
+//! Tests against a real FUSE mount of the disk.
 
 mod databases;
 mod faults;
@@ -20,7 +20,7 @@ thread_local! {
     static HAS_OWN_MOUNTS: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Gives this thread mounts of its own. They end with it, and their loop devices too.
+/// Moves this thread into its own mount namespace. Its mounts and their loop devices disappear when it exits.
 fn own_mounts() -> nix::Result<()> {
     if !HAS_OWN_MOUNTS.get() {
         unshare(CloneFlags::CLONE_NEWNS)?;
@@ -44,13 +44,13 @@ impl Bench {
         Self::watched(Arc::new(Faultless))
     }
 
-    /// A disk with this watcher.
+    /// Mounts a disk with this watcher.
     fn watched(watcher: Arc<dyn Watcher>) -> Self {
         Self::on(&std::env::temp_dir(), watcher)
     }
 
     fn on(folder: &Path, watcher: Arc<dyn Watcher>) -> Self {
-        // Without the right to that, a killed test leaves a dead mount.
+        // This needs privileges. Without them, a killed test leaves a stale mount.
         let _ = own_mounts();
         let work = tempfile::tempdir_in(folder).unwrap();
         let (files, at) = (work.path().join("files"), work.path().join("at"));
@@ -66,7 +66,7 @@ impl Bench {
         }
     }
 
-    /// Cuts the power and brings it back.
+    /// Cuts and restores the power.
     fn lose_power(&mut self, loss: Loss) {
         self.unmount();
         self.disk.lose_power(loss).unwrap();
@@ -82,7 +82,7 @@ impl Bench {
 
 impl Drop for Bench {
     fn drop(&mut self) {
-        // A failed test leaves no mount either.
+        // Unmount even if the test has failed.
         self.mounted = None;
     }
 }

@@ -1,5 +1,5 @@
-//! Random sequences of file operations, and the required remains after a loss of power: a model
-//! keeps whole copies of all durable files, where the disk keeps the way back.
+//! Compares the state after random file operations and a power loss with a simple model. The model keeps full copies
+//! of all durable files, whereas the disk keeps an undo log.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -116,7 +116,7 @@ impl Case {
             }
             8 => {
                 let folder = self.below(2);
-                self.log.push(format!("sync folder {folder}"));
+                self.log.push(format!("sync directory {folder}"));
                 File::open(self.at.join(FOLDERS[folder]))
                     .unwrap()
                     .sync_all()
@@ -144,7 +144,7 @@ impl Case {
         }
     }
 
-    /// The disk's files must equal the model's.
+    /// Asserts that the files on the disk equal those in the model.
     fn compare(&self, what: &str) {
         for (folder, entries) in self.model.live.iter().enumerate() {
             let found: BTreeMap<_, _> = fs::read_dir(self.at.join(FOLDERS[folder]))
@@ -167,7 +167,7 @@ impl Case {
             };
             assert!(
                 found == wanted,
-                "{what}, folder {folder}: {:?} in place of {:?}, after\n{}",
+                "{what}, directory {folder}: found {:?}, expected {:?}, after\n{}",
                 sizes(&found),
                 sizes(&wanted),
                 self.log.join("\n")
@@ -185,7 +185,7 @@ impl Case {
 }
 
 #[test]
-fn after_a_loss_of_power_exactly_the_durable_is_left() {
+fn power_loss_leaves_exactly_the_durable_state() {
     for seed in 0..20 {
         let mut bench = Bench::new();
         for folder in FOLDERS {

@@ -1,4 +1,4 @@
-//! What a loss of power may leave on each file system, and what not.
+//! Tests of which states a power loss can and cannot leave on each file system.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
@@ -10,9 +10,9 @@ use forgetful_disk::{FileSystem, Loss};
 use super::Bench;
 
 const PAGE: usize = 4096;
-/// How many losses of power show that no other state is possible.
+/// The minimum number of power losses needed to conclude that no other state occurs.
 const ROUNDS: u64 = 15;
-/// The most losses of power until each state has occurred, also a rare one.
+/// The maximum number of power losses to wait for every state, including rare ones.
 const ROUNDS_MAX: u64 = 500;
 
 fn sync(path: &Path) {
@@ -25,7 +25,7 @@ fn write_at(path: &Path, at: usize, bytes: &[u8]) {
     file.write_all_at(bytes, at as u64).unwrap();
 }
 
-/// A letter for each page: the byte that fills it, or `?` for a mix.
+/// Returns one character per page: the byte that fills it, or `?` for mixed content.
 fn pages(path: &Path) -> String {
     let Ok(content) = fs::read(path) else {
         return "none".to_owned();
@@ -38,8 +38,8 @@ fn pages(path: &Path) -> String {
     content.chunks(PAGE).map(letter).collect()
 }
 
-/// The remains after many losses of power, each after `work` in a new folder where `a` has four
-/// durable pages of `A`.
+/// Yields the states after repeated power losses. Before each, `work` runs in a new directory in which the file `a`
+/// has four durable pages of `A`.
 fn losses(
     file_system: FileSystem,
     work: impl Fn(&Path),
@@ -59,7 +59,7 @@ fn losses(
     })
 }
 
-/// Checks that each of these states occurs at some time, and no other one.
+/// Asserts that each of these states occurs eventually, and that no other state does.
 fn leaves(
     file_system: FileSystem,
     work: impl Fn(&Path),
@@ -68,17 +68,17 @@ fn leaves(
 ) {
     let mut seen = BTreeSet::new();
     for (round, state) in (1..).zip(losses(file_system, work, look)) {
-        assert!(states.contains(&&*state), "{file_system} leaves {state:?}");
+        assert!(states.contains(&&*state), "{file_system} left the unexpected state {state:?}");
         seen.insert(state);
         if seen.len() == states.len() && round >= ROUNDS {
             return;
         }
     }
-    assert!(seen.is_empty(), "{file_system} leaves {seen:?} only");
+    assert!(seen.is_empty(), "{file_system} only left {seen:?}");
 }
 
 #[test]
-fn old_pages_are_not_behind_new_ones() {
+fn rewrite_never_mixes_old_and_new_pages() {
     for file_system in FileSystem::ALL {
         let rewrite = |folder: &Path| fs::write(folder.join("a"), [b'B'; 3 * PAGE]).unwrap();
         let look = |folder: &Path| pages(&folder.join("a"));
@@ -90,7 +90,7 @@ fn old_pages_are_not_behind_new_ones() {
 }
 
 #[test]
-fn a_sync_of_another_file_keeps_a_truncation() {
+fn syncing_another_file_commits_truncation() {
     for file_system in [FileSystem::Ext4, FileSystem::Xfs] {
         let cut = |folder: &Path| {
             let file = OpenOptions::new().write(true).open(folder.join("a"));
@@ -104,7 +104,7 @@ fn a_sync_of_another_file_keeps_a_truncation() {
 }
 
 #[test]
-fn a_file_renamed_into_place_may_be_zeros_but_is_not_short() {
+fn unsynced_replacement_can_be_zeroed_or_empty() {
     let replace = |folder: &Path| {
         fs::write(folder.join("new"), [b'B'; PAGE]).unwrap();
         fs::rename(folder.join("new"), folder.join("a")).unwrap();
@@ -112,12 +112,12 @@ fn a_file_renamed_into_place_may_be_zeros_but_is_not_short() {
     };
     let look = |folder: &Path| pages(&folder.join("a"));
     leaves(FileSystem::Ext4, replace, look, &["0", "B"]);
-    // XFS gives a file no size before its data is written.
+    // XFS does not update the size of a file until its data is written.
     leaves(FileSystem::Xfs, replace, look, &["", "B"]);
 }
 
 #[test]
-fn a_sync_of_data_in_place_does_not_keep_renames() {
+fn fdatasync_of_overwrite_does_not_commit_renames() {
     for file_system in [FileSystem::Ext4, FileSystem::Xfs] {
         let rename = |folder: &Path| {
             fs::write(folder.join("x"), "x").unwrap();
@@ -135,7 +135,7 @@ fn a_sync_of_data_in_place_does_not_keep_renames() {
 }
 
 #[test]
-fn btrfs_keeps_a_synced_file_without_earlier_ones() {
+fn btrfs_sync_does_not_commit_earlier_files() {
     let make = |folder: &Path| {
         fs::create_dir(folder.join("d")).unwrap();
         for name in ["first", "d/second"] {
@@ -154,7 +154,7 @@ fn btrfs_keeps_a_synced_file_without_earlier_ones() {
 }
 
 #[test]
-fn a_page_that_is_written_over_may_be_torn() {
+fn overwritten_page_can_be_torn() {
     let write = |folder: &Path| write_at(&folder.join("a"), PAGE, &[b'B'; PAGE]);
     let look = |folder: &Path| pages(&folder.join("a"));
     for file_system in [FileSystem::Ext4, FileSystem::Xfs] {

@@ -1,4 +1,4 @@
-//! Random calls of a program to a file system, and their results.
+//! Generates and executes random file system calls.
 
 use std::collections::BTreeMap;
 use std::ffi::CString;
@@ -69,7 +69,7 @@ fn one_of<T: Copy>(random: &mut impl Rng, all: &[T]) -> T {
 }
 
 impl Call {
-    /// The usual first calls of a program: it opens files.
+    /// Returns the initial calls of a sequence, which open some files.
     pub fn first() -> Vec<Self> {
         let files = ["a", "b", "d/a"].into_iter().enumerate();
         let flags = libc::O_CREAT;
@@ -147,7 +147,7 @@ impl Call {
     }
 }
 
-/// A program that uses the files below a folder.
+/// Executes calls on the files under a directory.
 pub struct Program {
     pub root: PathBuf,
     open: [Option<File>; OPEN],
@@ -171,7 +171,7 @@ impl Program {
             .ok_or_else(|| io::Error::from_raw_os_error(libc::EBADF))
     }
 
-    /// Makes a call; returns its result, or the error's number.
+    /// Executes a call and returns its result or errno.
     pub fn call(&mut self, call: &Call) -> Result<String, i32> {
         self.answer(call)
             .map_err(|error| error.raw_os_error().unwrap_or(-1))
@@ -182,11 +182,10 @@ impl Program {
         let done = |()| String::new();
         match *call {
             Call::Open { slot, name, flags } => {
-                // A pipe would wait for a program at its other end.
+                // Opening a FIFO would otherwise block until its other end is opened.
                 let flags = flags | libc::O_NONBLOCK;
                 let mut options = OpenOptions::new();
-                // The standard library spells some flags differently, and refuses some mixes of
-                // them.
+                // Pass raw flags, because the standard library names some differently and rejects some combinations.
                 options.read(true).write(true).custom_flags(flags);
                 let file = options.open(path(name))?;
                 let is_file = file.metadata()?.is_file();
@@ -238,7 +237,7 @@ impl Program {
             Call::MakeFolder(name) => fs::create_dir(path(name)).map(done),
             Call::MakePipe(name) => {
                 let path = CString::new(path(name).as_os_str().as_bytes())?;
-                // SAFETY: the path ends with a zero.
+                // SAFETY: the path is NUL-terminated.
                 match unsafe { libc::mkfifo(path.as_ptr(), 0o600) } {
                     0 => Ok(String::new()),
                     _ => Err(io::Error::last_os_error()),
@@ -265,7 +264,7 @@ impl Program {
     }
 }
 
-/// Runs of equal bytes.
+/// Run-length encodes the bytes.
 fn summary(bytes: &[u8]) -> Vec<(u8, usize)> {
     bytes
         .chunk_by(|one, other| one == other)
@@ -273,7 +272,7 @@ fn summary(bytes: &[u8]) -> Vec<(u8, usize)> {
         .collect()
 }
 
-/// Everything that a program can see of a file or folder, besides times.
+/// Everything that an application can observe about a file or directory, except timestamps.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileState {
     mode: u32,
@@ -296,7 +295,7 @@ fn look(path: &Path) -> io::Result<FileState> {
     } else {
         format!("{kind:?}")
     };
-    // File systems count the folders in a folder in different ways.
+    // File systems differ in how they count the links of a directory.
     let links = if kind.is_dir() { 0 } else { metadata.nlink() };
     Ok(FileState {
         mode,
@@ -305,7 +304,7 @@ fn look(path: &Path) -> io::Result<FileState> {
     })
 }
 
-/// Everything below a folder.
+/// Returns the state of everything under a directory.
 pub fn tree(root: &Path) -> BTreeMap<PathBuf, FileState> {
     let (mut found, mut folders) = (BTreeMap::new(), vec![root.to_owned()]);
     while let Some(folder) = folders.pop() {

@@ -1,4 +1,4 @@
-//! A real file system in a file, with power that can be cut.
+//! A real file system on a loop device, with simulated power loss.
 
 use std::fs::{self, File};
 use std::os::fd::AsRawFd as _;
@@ -16,13 +16,13 @@ use crate::own_mounts;
 const BYTES: u64 = 512 << 20;
 
 nix::ioctl_read!(
-    /// Ends a file system at once: `EXT4_IOC_SHUTDOWN`, and the same number for XFS.
+    /// Shuts down a file system immediately. This is `EXT4_IOC_SHUTDOWN`, and XFS uses the same number.
     shut_down,
     b'X',
     125,
     u32
 );
-/// The log is not written first.
+/// The shutdown flag that skips flushing the log.
 const NO_LOG_FLUSH: u32 = 2;
 
 pub struct RealDisk {
@@ -33,13 +33,13 @@ pub struct RealDisk {
 }
 
 impl RealDisk {
-    /// Mounts a new file system. Needs root, loop devices and its `mkfs`.
+    /// Creates and mounts a file system. Requires root, loop devices and the matching `mkfs`.
     pub fn new(kind: FileSystem) -> Self {
         Self::make(kind).unwrap_or_else(|reason| panic!("failed to mount {kind}: {reason}"))
     }
 
     fn make(kind: FileSystem) -> Result<Self, String> {
-        own_mounts().map_err(|error| format!("no mounts of its own: {error}"))?;
+        own_mounts().map_err(|error| format!("failed to enter a mount namespace: {error}"))?;
         let work = match tempfile::tempdir_in("/dev/shm") {
             Ok(in_memory) => in_memory,
             Err(_) => tempfile::tempdir().map_err(|error| error.to_string())?,
@@ -67,14 +67,14 @@ impl RealDisk {
         Ok(disk)
     }
 
-    /// The loop device goes with the mount.
+    /// Mounts the image. The loop device is released on unmount.
     fn mount(&self) -> Result<(), String> {
         let mut mount = Command::new("mount");
         mount.args(["-t", &self.kind.to_string(), "-o", "loop"]);
         run(mount.arg(&self.image).arg(&self.at))
     }
 
-    /// A new durable folder.
+    /// Creates a directory and makes it durable.
     pub fn folder(&self, number: u64) -> PathBuf {
         let folder = self.at.join(number.to_string());
         fs::create_dir(&folder).unwrap();
@@ -86,14 +86,14 @@ impl RealDisk {
         nix::unistd::syncfs(File::open(&self.at).unwrap()).unwrap();
     }
 
-    /// Cuts the power and brings it back. All files must be closed.
+    /// Cuts and restores the power. All files must be closed.
     pub fn lose_power(&self) {
         let mut how = NO_LOG_FLUSH;
         let root = File::open(&self.at).unwrap();
-        // SAFETY: the file system is open, and the call reads one number.
+        // SAFETY: the descriptor is open, and the call reads one integer.
         unsafe { shut_down(root.as_raw_fd(), &raw mut how) }.unwrap();
         drop(root);
-        // A child of another test has all open files until it runs its program.
+        // Retry, because a child forked by another test holds copies of all open descriptors until it calls `exec`.
         let mut tries = 0..500;
         while let Err(error) = umount2(&self.at, MntFlags::empty()) {
             let is_busy = error == Errno::EBUSY && tries.next().is_some();

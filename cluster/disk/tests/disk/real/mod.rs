@@ -1,5 +1,5 @@
-//! The disk beside real file systems: the same random calls must have the same results, and the
-//! remains after a loss of power must be among those that the disk can leave.
+//! Differential tests against real file systems. The same random calls must have the same results, and the real state
+//! after a power loss must be one that the model allows.
 
 mod calls;
 mod file_system;
@@ -22,7 +22,7 @@ fn is_slow() -> bool {
     std::env::var_os("KEYQUAKE_SLOW").is_some()
 }
 
-/// How long each test goes on with new sequences.
+/// Returns how long each test keeps generating sequences.
 fn duration() -> Duration {
     Duration::from_secs(if is_slow() { 120 } else { 4 })
 }
@@ -39,12 +39,12 @@ const REGRESSIONS: [u64; 8] = [
     1972,  // and on ext4.
 ];
 
-/// Numbers for sequences, until the time is over. `KEYQUAKE_SEED` is the first one.
+/// Yields seeds until the time is up. `KEYQUAKE_SEED` sets the first generated seed.
 fn seeds() -> impl Iterator<Item = u64> {
     let first = std::env::var("KEYQUAKE_SEED").ok();
-    let first = first.map_or(0, |seed| seed.parse().expect("KEYQUAKE_SEED is a number"));
+    let first = first.map_or(0, |seed| seed.parse().expect("KEYQUAKE_SEED must be a number"));
     let begun = Instant::now();
-    // The same seeds on each machine, however fast it is.
+    // Cap the range so that a faster host does not test different seeds.
     let last = first + if is_slow() { 3000 } else { 60 };
     let known = REGRESSIONS.into_iter();
     known
@@ -61,7 +61,7 @@ struct Pair {
     unsynced: Unsynced,
 }
 
-/// Files that have changed since their last sync, by their numbers on the disk, and such folders.
+/// The files (by inode number) and directories that have changed since their last sync.
 #[derive(Default)]
 struct Unsynced {
     files: BTreeSet<u64>,
@@ -86,7 +86,7 @@ impl Pair {
         self.call(&call);
     }
 
-    /// Makes a call on both, which must answer the same.
+    /// Executes a call on both file systems and asserts that the results match.
     fn call(&mut self, call: &Call) {
         let is_new = match call {
             Call::Open { name, .. } => !self.bench.at.join(name).exists(),
@@ -102,7 +102,7 @@ impl Pair {
         }
         assert!(
             is_same,
-            "the disk answers {ours:?}, the real one {theirs:?}\n{}",
+            "the disk returned {ours:?}, but the real file system returned {theirs:?}\n{}",
             self.log.join("\n")
         );
         if ours.is_ok() {
@@ -139,7 +139,7 @@ impl Pair {
                 self.unsynced.folders.extend([folder(name), name.into()]);
             }
             Call::Rename { from, to, .. } => {
-                // A moved folder may have taken others with it.
+                // Moving a directory may have moved its subdirectories too.
                 let both = [folder(from), folder(to), from.into(), to.into()];
                 let below = ["d", "d/e"].map(PathBuf::from);
                 self.unsynced.folders.extend(both.into_iter().chain(below));
@@ -155,8 +155,8 @@ impl Pair {
         }
     }
 
-    /// The paths that must be there after a loss of power, with their contents: all synced files in
-    /// synced folders.
+    /// Returns the paths and contents that must survive a power loss, which are all synced files in synced
+    /// directories.
     fn promised(&self) -> Vec<(PathBuf, String)> {
         let is_synced = |path: &Path| {
             let mut folders = path.ancestors().skip(1);
@@ -171,13 +171,13 @@ impl Pair {
             .collect()
     }
 
-    /// Opens files, and makes so many more calls.
+    /// Opens some files and then executes `more` random calls.
     fn begin(&mut self, more: usize) {
         Call::first().iter().for_each(|call| self.call(call));
         (0..more).for_each(|_| self.draw());
     }
 
-    /// Makes calls before a loss of power; returns the files that must survive it.
+    /// Executes the calls that precede a power loss, and returns the files that must survive it.
     fn calls(&mut self, sync_all: impl FnOnce()) -> Vec<(PathBuf, String)> {
         let (before, after) = (
             self.random.random_range(0..30),
@@ -185,12 +185,12 @@ impl Pair {
         );
         self.begin(before);
         self.close_all();
-        // All files are durable before the next calls.
+        // Usually make everything durable before the remaining calls.
         if self.random.random_bool(0.7) {
             sync_all();
             self.bench.disk.sync().unwrap();
             self.unsynced = Unsynced::default();
-            self.log.push("all is durable".to_owned());
+            self.log.push("sync everything".to_owned());
         }
         self.begin(after);
         self.close_all();
@@ -205,11 +205,11 @@ impl Pair {
             assert_eq!(
                 found,
                 Some(content),
-                "{path:?} was synced; {file_system} leaves {seen:#?}\n{log}"
+                "{path:?} was synced, but {file_system} left {seen:#?}\n{log}"
             );
         }
         if let Err(reasons) = self.bench.disk.may_leave(file_system, left).unwrap() {
-            panic!("{file_system} leaves what the disk does not: {seen:#?}\n{reasons}{log}");
+            panic!("{file_system} left a state that the model does not allow: {seen:#?}\n{reasons}{log}");
         }
     }
 
@@ -220,7 +220,7 @@ impl Pair {
 }
 
 #[test]
-fn calls_have_the_same_results_as_on_ext4() {
+fn call_results_match_ext4() {
     let real = RealDisk::new(FileSystem::Ext4);
     let mut count = 0;
     for seed in seeds() {
@@ -235,8 +235,8 @@ fn calls_have_the_same_results_as_on_ext4() {
     println!("{count} sequences of 200 calls");
 }
 
-/// A real file system's remains are among those that the disk can leave, and synced files are
-/// there.
+/// Checks that a power loss on a real file system leaves a state that the model allows, and that synced files
+/// survive.
 fn cut(file_system: FileSystem) {
     let real = RealDisk::new(file_system);
     let (mut count, mut promises) = (0, 0);
@@ -249,22 +249,22 @@ fn cut(file_system: FileSystem) {
         count += 1;
         promises += promised.len();
     }
-    println!("{count} losses of power, {promises} files that were synced");
+    println!("{count} power losses, {promises} synced files");
 }
 
 #[test]
-fn ext4_leaves_what_the_disk_can_leave() {
+fn model_allows_ext4_crash_states() {
     cut(FileSystem::Ext4);
 }
 
 #[test]
-fn xfs_leaves_what_the_disk_can_leave() {
+fn model_allows_xfs_crash_states() {
     cut(FileSystem::Xfs);
 }
 
-/// The disk's remains are among those that it claims to be possible, and synced files are there.
+/// The simulated power loss must leave a state that the model allows, and synced files must survive.
 #[test]
-fn what_was_synced_is_left_as_on_a_real_file_system() {
+fn model_allows_own_crash_states() {
     for seed in seeds() {
         let file_system = FileSystem::ALL[seed as usize % FileSystem::ALL.len()];
         let mut other = Bench::new();
