@@ -1,25 +1,25 @@
-//! When connections have begun.
+//! Tracks when each connection was opened.
 
 use std::collections::HashMap;
 use std::time::Instant;
 
 use crate::packet::{Connection, Segment};
 
-/// More connections than a cluster has at a time.
+/// The capacity of the table, which is more than a cluster has open at any time.
 const CONNECTIONS_MAX: usize = 100_000;
 
 #[derive(Default)]
 pub(crate) struct Connections(HashMap<Connection, Instant>);
 
 impl Connections {
-    /// Notes a connection that begins with this segment. UDP has no first one: there it is the
-    /// first that was seen.
+    /// Records the start time if this segment opens a connection. For UDP, the first datagram seen counts as the
+    /// start.
     pub(crate) fn see(&mut self, now: Instant, segment: &Segment) {
         if segment.connection.is_tcp() && !segment.opens {
             return;
         }
         if self.0.len() >= CONNECTIONS_MAX {
-            // What is forgotten counts as established.
+            // Connections that are not in the table count as established.
             self.0.clear();
         }
         let began = self.0.entry(segment.connection).or_insert(now);
@@ -28,7 +28,7 @@ impl Connections {
         }
     }
 
-    /// Lets all connections of UDP begin anew.
+    /// Forgets all UDP flows, so that their next datagram counts as a new connection.
     pub(crate) fn forget_datagrams(&mut self) {
         self.0.retain(|connection, _| connection.is_tcp());
     }

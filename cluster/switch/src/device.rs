@@ -1,4 +1,4 @@
-//! TUN devices: the kernel's end of each link.
+//! TUN devices, which connect the kernel's network stack to the switch.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -7,13 +7,13 @@ use std::os::unix::fs::OpenOptionsExt;
 
 const TUN: &str = "/dev/net/tun";
 
-/// Makes a device with this name in the network of the calling thread. It goes with its descriptor.
-/// Packets can be read from there that the kernel sends over it, and written for the kernel.
+/// Creates a TUN device in the network of the calling thread. Reading from the descriptor yields the packets that the
+/// kernel sends, and writing to it injects packets. The device is removed when the descriptor is closed.
 pub fn open_device(name: &str) -> io::Result<OwnedFd> {
     let file = open()?;
-    // SAFETY: all zeros are a valid request.
+    // SAFETY: all zeros is a valid request.
     let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
-    // The last byte stays 0, and ends the name.
+    // Leave the last byte as the NUL terminator.
     let place = request.ifr_name.iter_mut().take(libc::IFNAMSIZ - 1);
     for (to, from) in place.zip(name.bytes()) {
         *to = from as libc::c_char;
@@ -27,7 +27,7 @@ pub fn open_device(name: &str) -> io::Result<OwnedFd> {
     }
 }
 
-/// Whether this user can make devices, in a network of its own.
+/// Checks whether this user can create TUN devices in its own network namespace.
 pub fn check_devices() -> io::Result<()> {
     open().map(drop)
 }
@@ -39,5 +39,5 @@ fn open() -> io::Result<File> {
         .write(true)
         .custom_flags(libc::O_NONBLOCK);
     let opened = options.open(TUN);
-    opened.map_err(|error| io::Error::new(error.kind(), format!("{TUN} can't be opened: {error}")))
+    opened.map_err(|error| io::Error::new(error.kind(), format!("failed to open {TUN}: {error}")))
 }

@@ -1,13 +1,12 @@
-//! Connections that end at another port of their receiver, where a proxy takes them. Both sides see
-//! the port that was asked for.
+//! Redirects TCP connections to a proxy on another port of the receiver. Both sides still see the original port.
 
-/// The offsets of ports and checksum in a segment of TCP.
+/// The offset of the source port in a TCP header. The destination port and checksum offsets follow.
 const FROM: usize = 0;
 const TO: usize = 2;
 const CHECKSUM: usize = 16;
 const TCP: u8 = 6;
 
-/// The port of an end that others ask for, and the one that they get.
+/// A port redirection: peers connect to `asked` and reach `real`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Diversion {
     pub asked: u16,
@@ -15,18 +14,18 @@ pub struct Diversion {
 }
 
 impl Diversion {
-    /// Changes a packet from the end, so that it comes from the port that was asked for.
+    /// Rewrites an outgoing packet so that it appears to come from the original port.
     pub(crate) fn sent(&self, packet: &mut [u8]) {
         change(packet, FROM, self.real, self.asked);
     }
 
-    /// Changes a packet to the end, so that it goes to the real port.
+    /// Rewrites an incoming packet so that it goes to the real port.
     pub(crate) fn received(&self, packet: &mut [u8]) {
         change(packet, TO, self.asked, self.real);
     }
 }
 
-/// Writes another port into a packet of TCP that has this one, and adapts the checksum by RFC 1624.
+/// Replaces the port at offset `at` of a TCP packet if it equals `old`, and updates the checksum as in RFC 1624.
 fn change(packet: &mut [u8], at: usize, old: u16, new: u16) {
     let header = usize::from(packet.first().map_or(0, |first| first & 0x0f)) * 4;
     let is_tcp = packet.get(9) == Some(&TCP);
@@ -51,9 +50,9 @@ mod tests {
     use crate::reset::reset;
 
     #[test]
-    fn a_changed_port_leaves_the_checksum_right() {
+    fn port_rewrite_keeps_checksum_valid() {
         let asked = packet((0, 1), (9, 7), Some(0x02), b"");
-        // A packet with a right checksum, and another one that was made for the other port.
+        // Two packets with valid checksums that differ only in their port.
         let (mut one, other) = (reset(&asked).unwrap(), {
             let asked = packet((0, 1), (9, 8), Some(0x02), b"");
             reset(&asked).unwrap()
@@ -62,7 +61,7 @@ mod tests {
         diversion.sent(&mut one);
         assert_eq!(one, other);
         diversion.sent(&mut one);
-        assert_eq!(one, other, "the port is another one by now");
+        assert_eq!(one, other, "the port was already rewritten");
         let mut datagram = packet((0, 1), (7, 8), None, b"0123456789");
         let before = datagram.clone();
         diversion.sent(&mut datagram);

@@ -1,4 +1,5 @@
-//! Where each packet goes, and when: the switch without its devices and its clock.
+//! The forwarding logic of the switch, which decides where and when each packet is delivered. It does no I/O and
+//! reads no clock.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -15,25 +16,25 @@ use crate::link::{Arrives, Fate, ImpairedLink, LinkCounts};
 use crate::packet::{Packet, Segment};
 use crate::reset::reset;
 
-/// Packets of that many bytes can wait; the rest is lost. TCP sends less than that by itself.
+/// The maximum number of queued bytes. Further packets are dropped. TCP flow control keeps traffic below this.
 const WAITING_MAX: usize = 256 << 20;
 
-/// Ends are named by their position.
+/// The state of the switch. Endpoints are identified by their position.
 pub(crate) struct Forwarding {
     ends: Vec<Ipv4Addr>,
-    /// By sender and receiver; `None` for a link that carries everything.
+    /// The impairment of each link, indexed by sender and receiver. `None` for a healthy link.
     links: Vec<Option<ImpairedLink>>,
     connections: Connections,
-    /// By receiver: the ends that are diverted, and where.
+    /// The port redirection of each receiver, with the number of leading endpoints that it applies to.
     diverted: Vec<Option<(usize, Diversion)>>,
     waiting: BinaryHeap<Reverse<WaitingPacket>>,
     waiting_bytes: usize,
-    /// The number of packets that had to wait so far.
+    /// The number of packets queued so far, used as a tie-breaker.
     number: u64,
     dice: ChaCha8Rng,
 }
 
-/// In the order in which they arrive.
+/// A queued packet. Packets are ordered by delivery time.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct WaitingPacket {
     when: Arrives,
@@ -61,8 +62,8 @@ impl Forwarding {
         from * self.ends.len() + to
     }
 
-    /// Impairs a link, or lets it carry everything. Packets that wait on it arrive at once, in the
-    /// order in which they were sent.
+    /// Sets or clears the impairment of a link. Packets that are queued on it are delivered immediately, in the order
+    /// in which they were sent.
     pub(crate) fn impair(
         &mut self,
         now: Instant,
@@ -87,19 +88,19 @@ impl Forwarding {
         self.links[link] = impairment.map(|impairment| ImpairedLink::new(impairment, now));
     }
 
-    /// What the link has done to packets; `None` if it carries everything.
+    /// Returns the packet counts of a link, or `None` if it is not impaired.
     pub(crate) fn counts(&self, (from, to): (usize, usize)) -> Option<LinkCounts> {
         let link = self.links[self.link(from, to)].as_ref();
         link.map(|link| link.counts)
     }
 
-    /// Lets connections from the first so many ends to a port of this one end at another port there.
+    /// Redirects connections from the first `askers` endpoints to another port of endpoint `end`.
     pub(crate) fn divert(&mut self, end: usize, askers: usize, diversion: Diversion) {
         self.diverted[end] = Some((askers, diversion));
     }
 
-    /// Takes a packet from an end. Returns the end that gets it at once; `None` if it is lost, or
-    /// has to wait.
+    /// Accepts a packet from an endpoint. Returns the receiver if the packet is to be delivered immediately, or
+    /// `None` if it was dropped or queued.
     pub(crate) fn take(&mut self, now: Instant, from: usize, bytes: &mut [u8]) -> Option<usize> {
         if let Some((_, diversion)) = &self.diverted[from] {
             diversion.sent(bytes);
@@ -132,13 +133,14 @@ impl Forwarding {
             flip_bit(bytes, &segment, &mut self.dice);
         }
         let passes = when <= Arrives::At(now);
+        // Queue every copy that the caller does not deliver immediately.
         for _ in usize::from(passes)..1 + usize::from(twice) {
             self.wait(when, (self.link(from, to), to), bytes);
         }
         passes.then_some(to)
     }
 
-    /// Decides on a packet, and counts it if its link is impaired.
+    /// Decides what happens to a packet, and counts it if its link is impaired.
     fn decide(
         &mut self,
         now: Instant,
@@ -180,7 +182,7 @@ impl Forwarding {
         }));
     }
 
-    /// The next packet that has arrived by now, and the end that gets it.
+    /// Removes the next packet that is due by `now` and returns it with its receiver.
     pub(crate) fn next(&mut self, now: Instant) -> Option<(usize, Vec<u8>)> {
         let Reverse(first) = self.waiting.peek()?;
         if first.when > Arrives::At(now) {
@@ -191,7 +193,7 @@ impl Forwarding {
         Some((packet.to, packet.bytes))
     }
 
-    /// When the next packet arrives; `None` if none does by itself.
+    /// Returns when the next packet is due, or `None` if no packet has a delivery time.
     pub(crate) fn next_arrival(&self) -> Option<Instant> {
         match self.waiting.peek()?.0.when {
             Arrives::At(time) => Some(time),
@@ -200,7 +202,7 @@ impl Forwarding {
     }
 }
 
-/// Changes a bit behind the headers; a packet without payload stays as it is.
+/// Flips a random payload bit. A packet without a payload is left unchanged.
 fn flip_bit(bytes: &mut [u8], segment: &Segment, dice: &mut ChaCha8Rng) {
     let payload = bytes.get_mut(segment.payload..).unwrap_or_default();
     if !payload.is_empty() {

@@ -1,49 +1,51 @@
-//! The rules for the packets of a link.
+//! The rules for impairing a link.
 
 use std::time::Duration;
 
-/// What happens to the packets of a link. By default, nothing.
+/// What happens to the packets on a link. The default delivers them unchanged.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Impairment {
-    /// The time by which packets arrive later.
+    /// The added latency.
     pub delay: Duration,
-    /// How far the delay varies, up and down. Packets keep their order.
+    /// How much the delay varies in either direction. Packets stay in order.
     pub jitter: Duration,
-    /// The share of packets that are lost, up to 1.
+    /// The fraction of packets to drop, from 0 to 1.
     pub loss: f64,
-    /// The share of packets that arrive twice.
+    /// The fraction of packets to duplicate.
     pub duplicate: f64,
-    /// The share of packets that later ones overtake.
+    /// The fraction of packets to deliver out of order.
     pub reorder: f64,
-    /// The share of packets of which one bit is changed. Their checksums stay.
+    /// The fraction of packets in which one bit is flipped. Their checksums are not updated.
     pub corrupt: f64,
-    /// The share of packets that are lost, and answered by a reset of their connection.
+    /// The fraction of packets to drop and reply to with a TCP reset.
     pub reset: f64,
-    /// The bits that the link carries in a second.
+    /// The bandwidth limit in bits per second.
     pub bandwidth: Option<u64>,
-    /// Whether packets wait until the link is impaired no more.
+    /// Whether to hold packets until the impairment is cleared.
     pub hold: bool,
-    /// The time after which the impairment rests for as long, over and over.
+    /// If set, the impairment alternates between on and off, each for this duration.
     pub flap: Option<Duration>,
-    /// The port of the packets that are hit, at either end.
+    /// If set, only packets with this source or destination port are affected.
     pub port: Option<u16>,
     pub affected: Affected,
 }
 
-/// The connections that are hit, by when they began. Datagrams of UDP between the same two ports are
-/// one, which begins with the first of them, and anew where new ones are to be hit.
+/// Selects the affected connections by when they were opened.
+///
+/// UDP datagrams between the same two ports count as one connection, which starts with the first datagram. Setting an
+/// impairment for new connections restarts all UDP connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Affected {
     #[default]
     All,
-    /// Connections that begin while the link is impaired.
+    /// Connections that are opened while the link is impaired.
     New,
-    /// Connections from before the link was impaired.
+    /// Connections that were opened before the link was impaired.
     Established,
 }
 
 impl Impairment {
-    /// Loses every packet.
+    /// Returns an impairment that drops every packet.
     pub fn cut() -> Self {
         Self {
             loss: 1.0,

@@ -1,11 +1,11 @@
-//! A switch that impairs its links: it carries IPv4 packets between network namespaces, each way
-//! between two of them by rules of its own.
+//! A user-space switch that forwards IPv4 packets between network namespaces and can impair each direction of each
+//! link separately.
 //!
-//! Each network has a TUN device, which hands the kernel's packets to this process. A thread reads
-//! them all, and writes each to the device of its receiver: at once, later, twice or never. No
-//! module of the kernel is needed beside `tun`, and no firewall.
+//! Each namespace has a TUN device that hands its packets to this process. One thread reads all devices and delivers
+//! each packet to its receiver immediately, late, twice or never. This needs no firewall and no kernel module other
+//! than `tun`.
 //!
-//! Devices live as long as their descriptors, so that nothing outlives the process.
+//! The devices disappear when their descriptors are closed, so nothing outlives the process.
 
 mod connections;
 mod device;

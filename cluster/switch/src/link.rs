@@ -1,4 +1,4 @@
-//! One direction between two ends while it is impaired: decides on each packet.
+//! Decides what happens to each packet on one direction of an impaired link.
 
 use std::time::{Duration, Instant};
 
@@ -9,32 +9,32 @@ use crate::connections::Connections;
 use crate::impairment::{Affected, Impairment};
 use crate::packet::Segment;
 
-/// A packet that others overtake arrives later by this.
+/// The extra delay of a reordered packet.
 const OVERTAKEN_BY: Duration = Duration::from_millis(10);
-/// The time for which packets queue up at a full link before further ones are lost.
+/// The maximum queueing delay on a bandwidth-limited link. Further packets are dropped.
 const QUEUE: Duration = Duration::from_secs(1);
 
-/// What an impaired link has done to packets of TCP since it was impaired.
+/// Counts of the TCP packets that an impairment has affected since it was set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LinkCounts {
     pub hit: u64,
     pub lost: u64,
-    /// Those that were lost and answered by a reset.
+    /// The number of dropped packets that triggered a reset.
     pub reset: u64,
 }
 
-/// When a packet arrives.
+/// When a packet is delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Arrives {
     At(Instant),
-    /// Once the link is impaired no more.
+    /// When the impairment is cleared.
     OnceReleased,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {
     Lost,
-    /// Lost, and its sender is told that the connection is over.
+    /// The packet is dropped and its sender gets a TCP reset.
     Reset,
     Arrives {
         when: Arrives,
@@ -46,9 +46,9 @@ pub(crate) enum Fate {
 pub(crate) struct ImpairedLink {
     impairment: Impairment,
     since: Instant,
-    /// When the link has carried all packets so far, by its bandwidth.
+    /// When the link will have transmitted all packets so far, given its bandwidth.
     free: Instant,
-    /// When the last packet arrives that keeps its place.
+    /// The delivery time of the last packet that was not reordered.
     last: Instant,
     pub(crate) counts: LinkCounts,
 }
@@ -64,7 +64,7 @@ impl ImpairedLink {
         }
     }
 
-    /// The end of the present phase of a link that flaps, and whether it is impaired in it.
+    /// Returns when the current phase of a flapping link ends, and whether the link is impaired during it.
     fn phase(&self, now: Instant) -> (Option<Instant>, bool) {
         let Some(flap) = self.impairment.flap else {
             return (None, true);
@@ -78,7 +78,7 @@ impl ImpairedLink {
         )
     }
 
-    /// Whether the impairment is meant for the packet.
+    /// Returns whether the impairment applies to the packet.
     pub(crate) fn hits(
         &self,
         now: Instant,
@@ -97,7 +97,7 @@ impl ImpairedLink {
         is_of_port && is_affected && self.phase(now).1
     }
 
-    /// Decides on a packet of so many bytes that the impairment hits.
+    /// Decides what happens to an affected packet of `bytes` bytes.
     pub(crate) fn decide(&mut self, now: Instant, bytes: usize, dice: &mut ChaCha8Rng) -> Fate {
         let Impairment {
             delay,
@@ -149,7 +149,7 @@ impl ImpairedLink {
     }
 }
 
-/// A random number from 0 to 1, without 1.
+/// Returns a random number in `0.0..1.0`.
 fn share(dice: &mut ChaCha8Rng) -> f64 {
     (dice.next_u64() >> 11) as f64 / (1_u64 << 53) as f64
 }

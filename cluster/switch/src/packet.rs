@@ -1,4 +1,4 @@
-//! The parts of an IPv4 packet that decide on its way.
+//! Parses the parts of an IPv4 packet that the switch needs for forwarding.
 
 use std::net::Ipv4Addr;
 
@@ -6,28 +6,28 @@ const TCP: u8 = 6;
 const UDP: u8 = 17;
 /// The length of a UDP header.
 const UDP_HEADER: usize = 8;
-/// The flags of a segment that asks for a connection, and of its answer.
+/// The TCP flags of the handshake. SYN requests a connection, and SYN with ACK accepts it.
 const SYN: u8 = 0x02;
 const ACK: u8 = 0x10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Packet {
     pub(crate) to: Ipv4Addr,
-    /// `None` for a packet without ports: of another protocol, or a later fragment.
+    /// `None` for a packet without ports, which is either a later fragment or neither TCP nor UDP.
     pub(crate) segment: Option<Segment>,
 }
 
-/// A segment of TCP, or a datagram of UDP.
+/// A TCP segment or UDP datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Segment {
     pub(crate) connection: Connection,
-    /// Whether it asks for a new connection.
+    /// Whether the segment requests a new connection.
     pub(crate) opens: bool,
-    /// The position in the packet of the first byte behind all headers.
+    /// The offset of the payload in the packet.
     pub(crate) payload: usize,
 }
 
-/// Both ends of a connection. It is the same for either direction.
+/// Identifies a connection by its two endpoints. The value is the same for both directions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Connection {
     protocol: u8,
@@ -45,7 +45,7 @@ impl Connection {
 }
 
 impl Packet {
-    /// Reads the headers; `None` for anything but IPv4.
+    /// Parses the headers. Returns `None` for anything other than IPv4.
     pub(crate) fn read(bytes: &[u8]) -> Option<Packet> {
         let first = *bytes.first()?;
         let header = usize::from(first & 0x0f) * 4;
@@ -102,12 +102,12 @@ fn address(bytes: &[u8], at: usize) -> Option<Ipv4Addr> {
 pub(crate) mod tests {
     use super::*;
 
-    /// The address of an end, by its position in the switch.
+    /// Returns the address of the endpoint at this position.
     pub(crate) fn end(position: u8) -> Ipv4Addr {
         Ipv4Addr::new(10, 77, 0, position + 1)
     }
 
-    /// A packet between two ends, with ports, flags of TCP (none: UDP) and a payload.
+    /// Builds a packet between two endpoints. It is TCP if `flags` is set, and UDP otherwise.
     pub(crate) fn packet(
         (from, to): (u8, u8),
         ports: (u16, u16),
@@ -146,7 +146,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn strange_bytes_are_no_packet() {
+    fn rejects_malformed_packets() {
         let whole = packet((0, 1), (1, 2), Some(ACK), b"x");
         for length in 0..20 {
             assert_eq!(Packet::read(&whole[..length]), None);

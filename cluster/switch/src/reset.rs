@@ -1,4 +1,4 @@
-//! The answer of a firewall that refuses connections: a segment of TCP that resets them.
+//! Builds the TCP reset that a firewall sends when it rejects a connection.
 
 const HEADERS: usize = 40;
 const TCP: u8 = 6;
@@ -7,8 +7,8 @@ const SYN: u8 = 0x02;
 const RST: u8 = 0x04;
 const ACK: u8 = 0x10;
 
-/// The packet that resets the connection of a segment, for its sender. `None` for a reset, and for
-/// other protocols than TCP. As RFC 9293 has it in 3.5.2.
+/// Builds the reset to return to the sender of `packet`, following RFC 9293, section 3.5.2. Returns `None` if the
+/// packet is not TCP or is itself a reset.
 pub(crate) fn reset(packet: &[u8]) -> Option<Vec<u8>> {
     let header = usize::from(packet.first()? & 0x0f) * 4;
     let segment = packet.get(header..).filter(|_| packet[9] == TCP)?;
@@ -35,7 +35,7 @@ pub(crate) fn reset(packet: &[u8]) -> Option<Vec<u8>> {
     answer.extend(acknowledged.to_be_bytes());
     answer.extend([0x50, flags, 0, 0, 0, 0, 0, 0]);
     let of_header = checksum(answer[..20].iter());
-    // TCP adds the addresses, its protocol and its length.
+    // The TCP checksum also covers a pseudo-header with the addresses, protocol and length.
     let length = [0, TCP, 0, (HEADERS - 20) as u8];
     let of_segment = checksum(answer[12..].iter().chain(&length));
     answer[10..12].copy_from_slice(&of_header.to_be_bytes());
@@ -43,7 +43,7 @@ pub(crate) fn reset(packet: &[u8]) -> Option<Vec<u8>> {
     Some(answer)
 }
 
-/// The Internet's checksum of an even number of bytes.
+/// Computes the Internet checksum of an even number of bytes.
 fn checksum<'a>(bytes: impl Iterator<Item = &'a u8>) -> u16 {
     let places = [8, 0].into_iter().cycle();
     let sum: u32 = bytes
@@ -61,7 +61,7 @@ mod tests {
     use crate::packet::tests::{end, packet};
 
     #[test]
-    fn a_reset_answers_what_was_sent() {
+    fn reset_matches_original_segment() {
         let mut ask = packet((0, 1), (9, 7), Some(SYN), b"");
         ask[24..28].copy_from_slice(&41_u32.to_be_bytes());
         let answer = reset(&ask).unwrap();
@@ -69,8 +69,8 @@ mod tests {
         assert_eq!(answer[20..24], [0, 7, 0, 9]);
         assert_eq!(answer[24..32], [0, 0, 0, 0, 0, 0, 0, 42]);
         assert_eq!(answer[33], RST | ACK);
-        assert_eq!(reset(&answer), None, "a reset is not answered");
-        // With its checksum, each part has the sum 0.
+        assert_eq!(reset(&answer), None, "a reset must not trigger another reset");
+        // Data that includes a valid checksum sums to 0.
         assert_eq!(checksum(answer[..20].iter()), 0);
         assert_eq!(checksum(answer[12..].iter().chain(&[0, TCP, 0, 20])), 0);
 

@@ -1,4 +1,4 @@
-//! The thread that carries packets between devices.
+//! The thread that forwards packets between devices.
 
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
 use std::net::Ipv4Addr;
@@ -17,15 +17,15 @@ use crate::forwarding::Forwarding;
 use crate::impairment::Impairment;
 use crate::link::LinkCounts;
 
-/// The longest IPv4 packet.
+/// The maximum size of an IPv4 packet.
 const PACKET_MAX: usize = 65_535;
-/// The packets that are read from one device before the others get their turn.
+/// The maximum number of packets to read from one device before serving the others.
 const TURN: usize = 32;
 
-/// A running switch. Its ends are named by their position; it ends when it is dropped.
+/// A running switch, whose endpoints are identified by their position. Dropping it stops the switch.
 pub struct PacketSwitch {
     shared: Arc<Shared>,
-    /// Wakes the thread.
+    /// A pipe that wakes the forwarding thread.
     bell: PipeWriter,
     thread: Option<JoinHandle<()>>,
 }
@@ -37,7 +37,7 @@ struct Shared {
 }
 
 impl PacketSwitch {
-    /// Starts to carry packets between these devices, each with the address that is reached over it.
+    /// Starts forwarding packets between these devices. Each is paired with the address that it leads to.
     pub fn start(ends: Vec<(Ipv4Addr, OwnedFd)>) -> io::Result<Self> {
         let (addresses, devices) = ends.into_iter().unzip();
         let shared = Arc::new(Shared {
@@ -56,8 +56,8 @@ impl PacketSwitch {
         })
     }
 
-    /// Impairs the way from one end to another, or lets it carry everything (`None`). Packets that
-    /// wait there arrive at once, in order.
+    /// Sets or clears the impairment of one direction of a link. Packets that are queued on it are delivered
+    /// immediately, in order.
     pub fn impair(&self, link: (usize, usize), impairment: Option<Impairment>) {
         let mut forwarding = self.shared.forwarding();
         forwarding.impair(Instant::now(), link, impairment);
@@ -65,24 +65,24 @@ impl PacketSwitch {
         self.ring();
     }
 
-    /// Lets connections from the first so many ends to a port of this one end at another port there.
+    /// Redirects connections from the first `askers` endpoints to another port of endpoint `end`.
     pub fn divert(&self, end: usize, askers: usize, diversion: Diversion) {
         let mut forwarding = self.shared.forwarding();
         forwarding.divert(end, askers, diversion);
     }
 
-    /// The number of ends.
+    /// Returns the number of endpoints.
     pub fn ends(&self) -> usize {
         self.shared.devices.len()
     }
 
-    /// What was done to packets on an impaired link since it was impaired.
+    /// Returns the packet counts of a link since it was impaired, or `None` if it is not impaired.
     pub fn counts(&self, link: (usize, usize)) -> Option<LinkCounts> {
         self.shared.forwarding().counts(link)
     }
 
     fn ring(&self) {
-        // An error means that the thread has ended.
+        // An error means that the thread has exited.
         let _ = (&self.bell).write(&[0]);
     }
 }
@@ -103,7 +103,7 @@ impl Shared {
         forwarding.unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Carries packets until the switch is over, or a device is gone.
+    /// Forwards packets until the switch is dropped or a device disappears.
     fn run(&self, mut rings: PipeReader) {
         let mut buffer = vec![0; PACKET_MAX];
         while !self.is_over.load(Ordering::Acquire) {
@@ -125,15 +125,15 @@ impl Shared {
         }
     }
 
-    /// Delivers the packets that have arrived until now.
+    /// Delivers the queued packets that are due by `now`.
     fn deliver(&self, forwarding: &mut Forwarding, now: Instant) {
         while let Some((to, packet)) = forwarding.next(now) {
             self.send(to, &packet);
         }
     }
 
-    /// Waits for packets or the bell, or until a time. Says which of the devices have something to
-    /// read, and last whether the bell has rung.
+    /// Waits for a packet, a wake-up or the deadline `until`. Returns whether each device is readable, followed by
+    /// whether the wake-up pipe is.
     fn wait(&self, rings: &PipeReader, until: Option<Instant>) -> nix::Result<Vec<bool>> {
         let all = self.devices.iter().map(AsFd::as_fd).chain([rings.as_fd()]);
         let mut all: Vec<_> = all.map(|one| PollFd::new(one, PollFlags::POLLIN)).collect();
@@ -145,7 +145,7 @@ impl Shared {
         Ok(all.iter().map(|one| one.any().unwrap_or(true)).collect())
     }
 
-    /// Reads packets of a device and sends them on. An error means that the device is gone.
+    /// Reads and forwards packets from one device. An error means that the device is gone.
     fn carry(&self, from: usize, buffer: &mut [u8]) -> nix::Result<()> {
         let mut forwarding = self.forwarding();
         for _ in 0..TURN {
@@ -155,9 +155,9 @@ impl Shared {
                 Err(Errno::EINTR) => continue,
                 Err(error) => return Err(error),
             };
-            // On a busy machine, the thread may have waited since the last packet.
+            // Read the clock for each packet, because the thread may have been descheduled on a busy host.
             let now = Instant::now();
-            // Packets that have waited come before those that pass.
+            // Deliver due packets first, so that this packet does not overtake them.
             self.deliver(&mut forwarding, now);
             let packet = &mut buffer[..length];
             if let Some(to) = forwarding.take(now, from, packet) {
@@ -168,7 +168,7 @@ impl Shared {
     }
 
     fn send(&self, to: usize, packet: &[u8]) {
-        // A receiver without room loses packets, as with any switch.
+        // Like any switch, drop the packet if the receiver's queue is full.
         let _ = write(&self.devices[to], packet);
     }
 }

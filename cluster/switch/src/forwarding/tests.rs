@@ -1,4 +1,4 @@
-//! Packets on impaired links, with a clock that the tests set.
+//! Tests of impaired links with a simulated clock.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
-/// Three ends, of which the way from the first to the second is impaired.
+/// Three endpoints, with an impaired link from the first to the second.
 struct Bench {
     begun: Instant,
     forwarding: Forwarding,
@@ -33,7 +33,7 @@ impl Bench {
         self.forwarding.impair(now, (0, 1), impairment);
     }
 
-    /// Sends a packet with this payload; returns what arrives at once.
+    /// Sends a packet with this payload, and returns the payload if it is delivered immediately.
     fn send(&mut self, at: u64, link: (u8, u8), payload: &[u8]) -> Option<Vec<u8>> {
         self.take(at, link.0, packet(link, (9, 7), Some(ACK), payload))
     }
@@ -44,7 +44,7 @@ impl Bench {
         to.map(|_| packet.split_off(40))
     }
 
-    /// The payloads that have arrived until then, as text.
+    /// Returns the concatenated payloads that have been delivered by time `at`.
     fn arrived(&mut self, at: u64) -> String {
         let now = self.begun + ms(at);
         let next = || Some(self.forwarding.next(now)?.1.split_off(40));
@@ -52,7 +52,7 @@ impl Bench {
         String::from_utf8(all).unwrap()
     }
 
-    /// The number of `sent` packets that don't arrive at once.
+    /// Sends `sent` packets and returns how many are not delivered immediately.
     fn missing(&mut self, sent: u64) -> u64 {
         let arrives = |at| u64::from(self.send(at, (0, 1), b"x").is_none());
         (0..sent).map(arrives).sum()
@@ -60,7 +60,7 @@ impl Bench {
 }
 
 #[test]
-fn other_links_carry_everything_at_once() {
+fn other_links_are_unaffected() {
     let mut bench = Bench::new(Impairment::cut());
     assert_eq!(bench.send(1, (0, 1), b"a"), None);
     for link in [(1, 0), (0, 2), (2, 1)] {
@@ -78,7 +78,7 @@ fn other_links_carry_everything_at_once() {
 }
 
 #[test]
-fn delayed_packets_arrive_in_order_and_in_time() {
+fn delay_preserves_order() {
     let mut bench = Bench::new(Impairment {
         delay: ms(50),
         jitter: ms(20),
@@ -113,7 +113,7 @@ fn held_packets_arrive_in_order_once_released() {
 }
 
 #[test]
-fn shares_of_packets_are_hit() {
+fn impairs_configured_fraction_of_packets() {
     let none = Impairment::default();
     let loss = Impairment {
         loss: 0.2,
@@ -153,7 +153,7 @@ fn shares_of_packets_are_hit() {
 }
 
 #[test]
-fn a_reset_goes_back_to_the_sender() {
+fn reset_is_sent_to_sender() {
     let mut bench = Bench::new(Impairment {
         reset: 1.0,
         ..Impairment::default()
@@ -167,7 +167,7 @@ fn a_reset_goes_back_to_the_sender() {
 }
 
 #[test]
-fn a_diverted_connection_seems_to_go_to_the_port_that_was_asked_for() {
+fn diversion_is_transparent() {
     let mut bench = Bench::new(Impairment::default());
     let diversion = Diversion { asked: 7, real: 70 };
     bench.forwarding.divert(1, 2, diversion);
@@ -184,12 +184,12 @@ fn a_diverted_connection_seems_to_go_to_the_port_that_was_asked_for() {
     assert_eq!(
         ports((2, 1), (9, 7)),
         [9, 7],
-        "the third end is not diverted"
+        "the third endpoint must not be diverted"
     );
 }
 
 #[test]
-fn a_narrow_link_takes_its_time_and_loses_what_is_too_much() {
+fn bandwidth_limit_delays_and_drops() {
     // A packet of 1,000 bytes takes 10 ms.
     let mut bench = Bench::new(Impairment {
         bandwidth: Some(800_000),
@@ -200,13 +200,13 @@ fn a_narrow_link_takes_its_time_and_loses_what_is_too_much() {
     }
     assert_eq!(bench.arrived(99).len(), 9 * 960);
     assert_eq!(bench.arrived(10_000).len(), 92 * 960);
-    // Nothing is saved up while the link is idle.
+    // An idle link does not accumulate credit.
     assert_eq!(bench.send(20_000, (0, 1), &[b'x'; 960]), None);
     assert_eq!(bench.arrived(20_009).len(), 0);
 }
 
 #[test]
-fn a_flapping_link_is_impaired_half_of_the_time() {
+fn flapping_link_is_impaired_half_the_time() {
     let flap = |hold, loss| Impairment {
         hold,
         loss,
@@ -223,12 +223,12 @@ fn a_flapping_link_is_impaired_half_of_the_time() {
 }
 
 #[test]
-fn only_some_packets_can_be_hit() {
+fn filters_by_port_and_connection_age() {
     let mut bench = Bench::new(Impairment {
         port: Some(8),
         ..Impairment::cut()
     });
-    assert!(bench.send(1, (0, 1), b"").is_some(), "its port is 7");
+    assert!(bench.send(1, (0, 1), b"").is_some(), "port 7 must not be affected");
     let to_8 = packet((0, 1), (9, 8), Some(ACK), b"");
     assert_eq!(bench.take(1, 0, to_8), None);
 
@@ -245,7 +245,7 @@ fn only_some_packets_can_be_hit() {
         assert_eq!(bench.take(3, 0, goes_on(1)).is_none(), !new_is_hit);
         assert_eq!(bench.take(3, 0, asks(2)).is_none(), new_is_hit);
         assert_eq!(bench.take(4, 0, goes_on(2)).is_none(), new_is_hit);
-        // A connection from before the switch saw any is established.
+        // A connection whose handshake the switch never saw counts as established.
         assert_eq!(bench.take(5, 0, goes_on(3)).is_none(), !new_is_hit);
     }
 }
