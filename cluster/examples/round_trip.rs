@@ -1,4 +1,4 @@
-//! Measures a connection between two nodes: the round trip of a byte, and the speed of many bytes.
+//! Measures the round-trip time and throughput of a connection between two nodes.
 //!
 //!     cargo run --release --workspace --example round_trip -- cable|switch
 //!
@@ -18,7 +18,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let wiring = match std::env::args().nth(1).as_deref() {
         Some("cable") => Wiring::Plain,
         Some("switch") => Wiring::Switch,
-        _ => return Err("say `cable` or `switch`".into()),
+        _ => return Err("expected `cable` or `switch` as the first argument".into()),
     };
     let kind = enter_own_network(NetworkMode::Namespace)?;
     let runtime = tokio::runtime::Runtime::new()?;
@@ -31,14 +31,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     far.set_nodelay(true)?;
     let answers = thread::spawn(move || answer(far));
     let (round_trip, seconds) = measure(near)?;
-    answers.join().map_err(|_| "the other end panicked")??;
+    answers.join().map_err(|_| "the echo thread panicked")??;
     let us = round_trip.as_secs_f64() * 1e6;
     let speed = BYTES as f64 / 1e6 / seconds.as_secs_f64();
     println!("{us:.1} us, {speed:.0} MB/s");
     Ok(())
 }
 
-/// The middle one of many round trips, and the time for all bytes.
+/// Returns the median round-trip time and the time to transfer `BYTES` bytes.
 fn measure(mut near: TcpStream) -> std::io::Result<(Duration, Duration)> {
     let mut times = Vec::new();
     for _ in 0..ROUND_TRIPS {
@@ -54,7 +54,7 @@ fn measure(mut near: TcpStream) -> std::io::Result<(Duration, Duration)> {
     Ok((times[times.len() / 2], begun.elapsed()))
 }
 
-/// Sends each byte back, and then one for all of the rest.
+/// Echoes each single byte, then acknowledges the bulk transfer with one byte.
 fn answer(mut far: TcpStream) -> std::io::Result<()> {
     for _ in 0..ROUND_TRIPS {
         let mut byte = [0];

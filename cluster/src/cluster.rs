@@ -1,4 +1,4 @@
-//! A cluster: nodes, the network between them, and the journal of both.
+//! A cluster of nodes, together with their network and heal journal.
 
 mod clocks;
 mod freeze;
@@ -36,15 +36,15 @@ pub enum ClusterError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     #[error(
-        "the nodes of a cluster must stand at positions 0, 1, 2, … of a network of the same size: {0}"
+        "node specs must be at positions 0, 1, 2, … of a network of the same size: {0}"
     )]
     Specs(String),
-    #[error("failed to write the heal journal: the suite is ending")]
+    #[error("failed to write the heal journal: keyquake is shutting down")]
     Ending,
 }
 
-/// Nodes that can be started, broken and healed. Nodes are named by position, from 0. All methods
-/// take `&self`: share it in an [`Arc`].
+/// A set of nodes that can be started, disrupted and healed. Nodes are identified by their zero-based position. All
+/// methods take `&self`, so a cluster can be shared in an [`Arc`].
 pub struct Cluster {
     runtime: Arc<dyn Runtime>,
     network: Arc<Network>,
@@ -52,23 +52,22 @@ pub struct Cluster {
     disks: Option<Arc<Disks>>,
     nodes: Vec<Mutex<Node>>,
     ids: Vec<String>,
-    /// The links as the faults set them.
+    /// The intended state of the links, as set by faults.
     wanted: StdMutex<Matrix>,
 }
 
-/// Locked during each action on the node, so that two never mix.
+/// The state of a node. It is locked during each action on the node, so that actions never interleave.
 struct Node {
     spec: NodeSpec,
     undo: Option<UndoId>,
-    /// When its last process had ended.
+    /// When the node's last process exited.
     ended: Option<Instant>,
-    /// Clocks that differ from the machine's.
+    /// The active clock change, if any.
     clocks: Option<LastingChange>,
 }
 
 impl Cluster {
-    /// A cluster of nodes that are yet to be started. The specs must be at positions 0, 1, 2, … of
-    /// `network`.
+    /// Creates a cluster without starting its nodes. The specs must be at positions 0, 1, 2, … of `network`.
     pub fn new(
         runtime: Arc<dyn Runtime>,
         network: Arc<Network>,
@@ -78,7 +77,7 @@ impl Cluster {
         let positions = specs.iter().map(|spec| spec.index).collect::<Vec<_>>();
         if positions != (0..network.node_count()).collect::<Vec<_>>() {
             let text = format!(
-                "positions {positions:?}, network of {}",
+                "got positions {positions:?} for a network of size {}",
                 network.node_count()
             );
             return Err(ClusterError::Specs(text));
@@ -114,9 +113,9 @@ impl Cluster {
         self.disks.as_ref()?.of(node)
     }
 
-    /// Cuts the power of a node's disk and brings it back. The node must have ended.
+    /// Cuts and restores the power of a node's disk. The node must have exited.
     pub async fn cut_power(&self, node: u16, loss: Loss) -> Result<Lost, ClusterError> {
-        // The lock keeps the node from being started meanwhile.
+        // Hold the lock so that the node cannot be started concurrently.
         let _locked = self.node(node)?.lock().await;
         let status = self.status(node);
         let (Some(disks), false) = (self.disks.clone(), status.is_up()) else {
@@ -126,21 +125,21 @@ impl Cluster {
         Ok(cut.map_err(|_| ClusterError::Ending)??)
     }
 
-    /// Holds the process of a node at a step on its disk that fits the pattern.
+    /// Blocks a node's process when it reaches a disk step that matches `pattern`.
     pub fn hold_at(&self, node: u16, pattern: StepPattern) -> Result<HeldStep, ClusterError> {
         let disks = self.own_disks(node)?;
         let (runtime, id) = (self.runtime.clone(), self.id(node).to_owned());
         Ok(disks.hold_at(node, pattern, move || runtime.status(&id).pid())?)
     }
 
-    /// Lets the disk of a node fail in this way, or work again.
+    /// Injects a failure into a node's disk, or clears it with `None`.
     pub fn fail_disk(&self, node: u16, failure: Option<DiskFailure>) -> Result<(), ClusterError> {
         let disks = self.own_disks(node)?;
         let (runtime, id) = (self.runtime.clone(), self.id(node).to_owned());
         Ok(disks.fail(node, failure, move || runtime.status(&id).pid())?)
     }
 
-    /// How often the failure of a node's disk has shown; `None` if the disk works.
+    /// Returns how many operations the injected disk failure has hit, or `None` if no failure is active.
     pub fn disk_failures_shown(&self, node: u16) -> Result<Option<u32>, ClusterError> {
         Ok(self.own_disks(node)?.failures_shown(node)?)
     }
@@ -150,7 +149,7 @@ impl Cluster {
         disks.ok_or_else(|| DiskError::NoPower(self.id(node).to_owned()))
     }
 
-    /// The steps of a node on its files since the first [`Cluster::hold_at`].
+    /// Returns the disk steps of a node since the first call to [`Cluster::hold_at`].
     pub fn disk_steps(&self, node: u16) -> Vec<(Instant, DiskStep)> {
         let disks = self.disks.as_ref();
         disks.map_or_else(Vec::new, |disks| disks.steps(node))
@@ -160,7 +159,7 @@ impl Cluster {
         self.network.node_count()
     }
 
-    /// The id of a node (`n1`), or `n?` for an unknown position.
+    /// Returns the ID of a node, such as `n1`, or `n?` for an unknown position.
     pub fn id(&self, node: u16) -> &str {
         self.ids.get(usize::from(node)).map_or("n?", String::as_str)
     }
@@ -180,17 +179,17 @@ impl Cluster {
         &self.network
     }
 
-    /// The spec that the node's next start will use.
+    /// Returns the spec that the node's next start will use.
     pub async fn spec(&self, node: u16) -> Result<NodeSpec, ClusterError> {
         Ok(self.node(node)?.lock().await.spec.clone())
     }
 
-    /// Starts every node, all at once; after an error the others are up.
+    /// Starts all nodes concurrently. If one fails to start, the others may be running.
     pub async fn start_all(self: &Arc<Self>) -> Result<(), ClusterError> {
         self.start_first(self.node_count()).await
     }
 
-    /// Starts the nodes at the first so many positions, all at once.
+    /// Starts the first `count` nodes concurrently.
     pub async fn start_first(self: &Arc<Self>, count: u16) -> Result<(), ClusterError> {
         let mut starts = tokio::task::JoinSet::new();
         for node in 0..count {
@@ -203,13 +202,13 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts a node that is down; returns its process id. Its undo is on disk before that.
+    /// Starts a node that is down and returns its PID. The undo entry is written to disk first.
     pub async fn start(&self, node: u16) -> Result<u32, ClusterError> {
         let mut node = self.node(node)?.lock().await;
         self.start_locked(&mut node).await
     }
 
-    /// Stops a node if it is up, and starts it with this spec: other flags, or another release.
+    /// Stops a node if it is up, then starts it with `spec`, which may have different flags or a different release.
     pub async fn restart(&self, node: u16, spec: NodeSpec) -> Result<u32, ClusterError> {
         let mut locked = self.node(node)?.lock().await;
         if spec.index != node || spec.id != locked.spec.id {
@@ -225,7 +224,7 @@ impl Cluster {
         self.start_locked(&mut locked).await
     }
 
-    /// SIGKILL, and waits for the end.
+    /// Sends SIGKILL to a node and waits for it to exit.
     pub async fn kill(&self, node: u16) -> Result<Ending, ClusterError> {
         let mut node = self.node(node)?.lock().await;
         let ending = self.runtime.kill(&node.spec.id).await?;
@@ -233,15 +232,15 @@ impl Cluster {
         Ok(ending)
     }
 
-    /// SIGTERM, after `grace` SIGKILL, and waits for the end. Does nothing to a node that isn't up.
+    /// Sends SIGTERM, then SIGKILL after `grace`, and waits for the node to exit. Does nothing if the node is down.
     pub async fn stop(&self, node: u16, grace: Duration) -> Result<NodeStatus, ClusterError> {
         let mut locked = self.node(node)?.lock().await;
         self.stop_locked(&mut locked, grace).await?;
         Ok(self.runtime.status(&locked.spec.id))
     }
 
-    /// Stops every node, all at once: the end of a run. The network goes when it is dropped. If a
-    /// node can't be stopped, the others are still stopped.
+    /// Stops all nodes concurrently at the end of a run. A failure to stop one node does not affect the others. The
+    /// network is torn down when it is dropped.
     pub async fn shutdown(self: &Arc<Self>, grace: Duration) -> Result<(), ClusterError> {
         let mut stops = tokio::task::JoinSet::new();
         for node in 0..self.node_count() {
@@ -264,23 +263,23 @@ impl Cluster {
         Ok(self.runtime.pause(&node.spec.id).await?)
     }
 
-    /// Lets a paused node go on, and waits until no thread is stopped.
+    /// Resumes a paused node and waits until none of its threads is stopped.
     pub async fn resume(&self, node: u16) -> Result<ThreadCensus, ClusterError> {
         let node = self.node(node)?.lock().await;
         Ok(self.runtime.resume(&node.spec.id).await?)
     }
 
-    /// The threads of a node, counted by the kernel.
+    /// Counts the threads of a node as reported by the kernel.
     pub fn census(&self, node: u16) -> Result<ThreadCensus, ClusterError> {
         Ok(self.runtime.census(self.id(node))?)
     }
 
-    /// The program or image of a running node, as the kernel or the engine shows it.
+    /// Returns the binary or image of a running node, as reported by the kernel or the container engine.
     pub async fn running(&self, node: u16) -> Result<Running, ClusterError> {
         Ok(self.runtime.running(self.id(node)).await?)
     }
 
-    /// Limits a node's processor cores, or lifts the limit; see [`Runtime::limit_cpu`].
+    /// Sets or removes a node's CPU limit, in cores. See [`Runtime::limit_cpu`].
     pub async fn limit_cpu(
         &self,
         node: u16,
@@ -290,7 +289,7 @@ impl Cluster {
         Ok(self.runtime.limit_cpu(&node.spec.id, cores).await?)
     }
 
-    /// Limits a node's memory in bytes, or lifts the limit; see [`Runtime::limit_memory`].
+    /// Sets or removes a node's memory limit, in bytes. See [`Runtime::limit_memory`].
     pub async fn limit_memory(
         &self,
         node: u16,
@@ -308,7 +307,7 @@ impl Cluster {
         self.runtime.status(self.id(node))
     }
 
-    /// Waits until a node has ended; returns at once if it has.
+    /// Waits for a node to exit. Returns immediately if it already has.
     pub async fn wait_exit(&self, node: u16) -> Result<Ending, ClusterError> {
         Ok(self.runtime.wait_exit(self.id(node)).await?)
     }
@@ -320,7 +319,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Opens every link, also those that no fault has cut.
+    /// Opens every link, including those that no fault has cut.
     pub async fn heal_links(&self) -> Result<(), ClusterError> {
         for (from, to) in Matrix::all_open(self.node_count()).pairs() {
             self.set_link(from, to, LinkRule::Open).await?;
@@ -328,12 +327,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// The links as the faults set them.
+    /// Returns the intended state of the links, as set by faults.
     pub fn links(&self) -> Matrix {
         self.wanted().clone()
     }
 
-    /// The links as measured: takes at most 250 ms.
+    /// Measures the actual state of the links. See [`Network::probe`] for how long this takes.
     pub async fn probe_matrix(&self) -> Result<Matrix, ClusterError> {
         let expected = self.links();
         Ok(self.network.probe(&expected).await?)
@@ -364,13 +363,13 @@ impl Cluster {
             node.undo = Some(recorded.map_err(|_| ClusterError::Ending)??);
         }
         node.spec.launch.write_files().map_err(|source| {
-            let (node, what) = (node.spec.id.clone(), "write the files of");
+            let (node, what) = (node.spec.id.clone(), "write the launch files of");
             RuntimeError::Io { node, what, source }
         })?;
         let pid = self.runtime.start(&node.spec).await?;
         self.keep_clocks(node).await;
         if let Some(undo) = node.undo {
-            // Nodes with a readable environment are found without this note.
+            // Errors are ignored because `heal` can find most nodes by their environment alone.
             let _ = self.journal.started(undo, pid);
         }
         Ok(pid)
@@ -383,7 +382,7 @@ impl Cluster {
         }
     }
 
-    /// Notes that an ended node needs no undo.
+    /// Records that a node has exited and no longer needs an undo.
     async fn settle(&self, node: &mut Node) -> Result<(), ClusterError> {
         node.ended = Some(Instant::now());
         let Some(id) = node.undo.take() else {

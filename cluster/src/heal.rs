@@ -1,6 +1,6 @@
-//! Undoes what dead runs left.
+//! Cleans up after runs that died.
 //!
-//! Only journals of dead owners are touched.
+//! Only journals whose owner is dead are touched.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,9 +18,9 @@ use crate::{cgroup, disk, proc};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct HealReport {
     pub dead: Vec<HealedRun>,
-    /// Names of runs with a living owner; they were not touched.
+    /// The names of the runs whose owner is still alive. These were skipped.
     pub live: Vec<String>,
-    /// Files that were left alone, with the reason.
+    /// The files that were skipped, each with the reason.
     pub left_alone: Vec<String>,
 }
 
@@ -28,9 +28,9 @@ pub struct HealReport {
 pub struct HealedRun {
     pub run: String,
     pub undone: Vec<String>,
-    /// Things that could not be undone; the journal stays then.
+    /// The entries that could not be undone. If there are any, the journal is kept.
     pub failed: Vec<String>,
-    /// Remarks, as on unreadable lines.
+    /// Additional notes, for example about unreadable lines.
     pub notes: Vec<String>,
 }
 
@@ -50,9 +50,9 @@ impl fmt::Display for HealReport {
             writeln!(f, "nothing to heal")?;
         }
         for run in &self.dead {
-            writeln!(f, "run {} had died", run.run)?;
+            writeln!(f, "run {} died without cleaning up", run.run)?;
             if run.undone.is_empty() && run.failed.is_empty() {
-                writeln!(f, "  nothing of it was left")?;
+                writeln!(f, "  nothing was left to undo")?;
             }
             run.undone
                 .iter()
@@ -66,17 +66,18 @@ impl fmt::Display for HealReport {
         }
         self.live
             .iter()
-            .try_for_each(|run| writeln!(f, "run {run} is alive: left alone"))?;
+            .try_for_each(|run| writeln!(f, "skipped run {run}: it is still running"))?;
         self.left_alone
             .iter()
-            .try_for_each(|line| writeln!(f, "left alone: {line}"))
+            .try_for_each(|line| writeln!(f, "skipped: {line}"))
     }
 }
 
-/// Undoes what the dead runs with a journal in `dir` left. A missing directory is an empty one.
-/// Call it before [`crate::enter_own_network`]: from inside a user namespace other runs' processes
-/// can't be looked into. `undoers` are for undos of other crates. Errors of a single run stand in
-/// the report.
+/// Cleans up after the dead runs that have a journal in `dir`. A missing directory counts as empty.
+///
+/// Call this before [`crate::enter_own_network`], because the processes of other runs cannot be inspected from inside
+/// a user namespace. `undoers` handle the undo entries of other crates. Errors that affect a single run are returned
+/// in the report.
 pub fn heal(dir: &Path, undoers: &[&dyn Undoer]) -> io::Result<HealReport> {
     let mut report = HealReport::default();
     let here = Owner::this_process()?;
@@ -102,7 +103,7 @@ pub fn heal(dir: &Path, undoers: &[&dyn Undoer]) -> io::Result<HealReport> {
     Ok(report)
 }
 
-/// Removes a journal that never got its final name: its run made nothing.
+/// Removes a temporary journal that was never renamed. Its run cannot have created anything.
 fn remove_unfinished(path: &Path, here: &Owner, report: &mut HealReport) {
     let owner = fs::read_to_string(path).ok().and_then(|text| {
         match serde_json::from_str(text.lines().next()?) {
@@ -110,7 +111,7 @@ fn remove_unfinished(path: &Path, here: &Owner, report: &mut HealReport) {
             _ => None,
         }
     });
-    // A journal without a readable owner may be half a second old: its process id is in the name.
+    // A journal without a readable owner may have just been created, so fall back to the PID in its name.
     let name_owner = || {
         path.file_stem()?
             .to_str()?
@@ -126,7 +127,7 @@ fn remove_unfinished(path: &Path, here: &Owner, report: &mut HealReport) {
     if !alive && let Err(error) = fs::remove_file(path) {
         report
             .left_alone
-            .push(format!("{}: can't be removed: {error}", path.display()));
+            .push(format!("failed to remove {}: {error}", path.display()));
     }
 }
 
@@ -138,11 +139,11 @@ fn heal_run(
     report: &mut HealReport,
 ) -> io::Result<()> {
     let text = match fs::read(path) {
-        // The run has just ended clean, or another process heals at the same time.
+        // The run has just finished cleanly, or another process is healing it concurrently.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(error) => {
             report.left_alone.push(format!(
-                "{}: can't be read: {error}; heal as its owner",
+                "failed to read {}: {error}; run `keyquake heal` as its owner",
                 path.display()
             ));
             return Ok(());
@@ -151,8 +152,8 @@ fn heal_run(
     };
     let Some(contents) = Contents::parse(&text) else {
         report.left_alone.push(format!(
-            "{}: its first line doesn't name an owner in format {FORMAT}, so it is unknown whether its run is alive; \
-             look at it, and remove it",
+            "{}: the first line doesn't name an owner in format {FORMAT}, so the run may still be alive; inspect \
+             the file and remove it",
             path.display()
         ));
         return Ok(());
@@ -160,8 +161,8 @@ fn heal_run(
     match contents.owner.state(here) {
         OwnerState::Alive => report.live.push(run.to_owned()),
         OwnerState::Elsewhere => report.left_alone.push(format!(
-            "{}: its run belongs to another container (or process id namespace); heal there, \
-             or remove the file once that is gone",
+            "{}: the run belongs to another container or PID namespace; run `keyquake heal` there, or remove the \
+             file once that container is gone",
             path.display()
         )),
         OwnerState::Dead => {
@@ -195,7 +196,7 @@ fn undo_all(
     }
     for (number, text) in &contents.unreadable {
         healed.notes.push(format!(
-            "line {number} can't be read ({text:?}): whatever carries the run's marker is undone instead"
+            "line {number} can't be read ({text:?}), so everything with the run's marker is undone instead"
         ));
     }
     let wanted =
@@ -221,7 +222,7 @@ fn undo_all(
     }
     for line in contents.unknown {
         healed.failed.push(format!(
-            "{line}: of a kind that this version doesn't know; heal with the version that wrote it"
+            "{line}: unknown kind of entry; run `keyquake heal` with the version that wrote it"
         ));
     }
     if healed.failed.is_empty()
@@ -230,16 +231,16 @@ fn undo_all(
     {
         healed
             .failed
-            .push(format!("the journal {} itself: {error}", path.display()));
+            .push(format!("failed to remove the journal {}: {error}", path.display()));
     }
     Ok(healed)
 }
 
-/// Removes control groups, which must be empty by then.
+/// Removes a run's cgroups, which must be empty by now.
 fn remove_group(path: &Path, marker: &str, healed: &mut HealedRun) {
     let line = format!("control groups in {}", path.display());
     if !cgroup::belongs_to(path, marker) {
-        let why = "the folder is not named after the run, so it is left alone";
+        let why = "skipped because the directory is not named after the run";
         healed.failed.push(format!("{line}: {why}"));
     } else if path.exists() {
         match cgroup::remove(path) {
@@ -249,12 +250,12 @@ fn remove_group(path: &Path, marker: &str, healed: &mut HealedRun) {
     }
 }
 
-/// Passes an undo to the crate that it belongs to.
+/// Passes an undo entry to the crate that handles it.
 fn undo_elsewhere(marker: &str, what: &Undo, undoers: &[&dyn Undoer], healed: &mut HealedRun) {
     let answer = undoers
         .iter()
         .find_map(|undoer| undoer.undo(marker, what))
-        .unwrap_or_else(|| Err("this program doesn't know how".to_owned()));
+        .unwrap_or_else(|| Err("this binary cannot undo entries of this kind".to_owned()));
     match answer {
         Ok(undone) => healed.undone.extend(undone),
         Err(why) => healed.failed.push(format!("{what}: {why}")),
@@ -315,10 +316,10 @@ impl Contents {
         Some(contents)
     }
 
-    /// The nodes that still run as the process that they were started as.
+    /// Returns the nodes whose original process is still running.
     fn leaders(&self, here: &Owner) -> Leaders {
         if self.owner.boot != here.boot {
-            // Process ids of another boot mean nothing.
+            // PIDs from an earlier boot are meaningless.
             return Leaders::new();
         }
         let is_there = |process: &GroupLeader| {

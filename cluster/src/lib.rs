@@ -1,20 +1,20 @@
-//! Nodes as processes in network namespaces, their links, and the heal journal.
+//! Runs nodes as processes in network namespaces, controls their links, and keeps the heal journal.
 //!
-//! What a node *is* ([`NodeSpec`]: release, flags, data, addresses) and what
-//! *runs* it ([`Runtime`]) are apart, and so are the nodes and their [`Network`]:
-//! containers (in a crate of their own) stand beside processes. The order of a run:
+//! The description of a node ([`NodeSpec`]: release, flags, data, addresses) is separate from the [`Runtime`] that
+//! runs it and from the [`Network`] that connects it. This lets another crate run nodes as containers. A run proceeds
+//! as follows:
 //!
-//! 1. [`heal()`] undoes what dead runs left (before the next step: from
-//!    inside a user namespace other runs' processes can't be looked into).
-//! 2. [`allow_own_networks`], from `main` before any thread; then [`enter_own_hub`] on a thread of
-//!    the run, which moves into a *hub* namespace, where it may make what it likes.
-//!    ([`enter_own_network`] does both for a process with one run.)
-//! 3. [`Network::build`], [`journal::Journal::open`], [`ProcessRuntime::new`],
-//!    [`Cluster::new`].
-//! 4. [`Cluster::shutdown`], then [`journal::Journal::finish`].
+//! 1. [`heal()`] cleans up after dead runs. This comes first because the processes of other runs cannot be inspected
+//!    from inside a user namespace.
+//! 2. `main` calls [`allow_own_networks`] before it starts any thread. A thread of the run then calls
+//!    [`enter_own_hub`] to move into a *hub* namespace, where it can configure the network freely.
+//!    [`enter_own_network`] does both for a process with a single run.
+//! 3. [`Network::build`], [`journal::Journal::open`], [`ProcessRuntime::new`] and [`Cluster::new`] set up the
+//!    cluster.
+//! 4. [`Cluster::shutdown`] and then [`journal::Journal::finish`] tear it down.
 //!
-//! Nothing of this outlives the suite, whatever kills it: nodes die with the
-//! thread that forked them, and namespaces are held by file descriptors only.
+//! None of this outlives the suite, however it is killed. Nodes die with the thread that forked them, and only file
+//! descriptors keep the namespaces alive.
 
 mod answers;
 mod cgroup;

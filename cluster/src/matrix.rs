@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::spec::node_name;
 
-/// Which node's packets reach which node. A node always reaches itself.
+/// Records for each ordered pair of nodes whether packets get through. A node always reaches itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Matrix {
     nodes: u16,
@@ -31,7 +31,7 @@ impl Matrix {
         self.nodes
     }
 
-    /// Every ordered pair of two different nodes.
+    /// Returns every ordered pair of distinct nodes.
     pub fn pairs(&self) -> impl Iterator<Item = (u16, u16)> + use<> {
         let nodes = self.nodes;
         (0..nodes).flat_map(move |from| {
@@ -41,7 +41,7 @@ impl Matrix {
         })
     }
 
-    /// Whether packets of `from` reach `to`; false for unknown nodes.
+    /// Returns whether packets from `from` reach `to`. Returns `false` for unknown nodes.
     pub fn is_open(&self, from: u16, to: u16) -> bool {
         self.slot(from, to).is_some_and(|slot| self.open[slot])
     }
@@ -52,7 +52,7 @@ impl Matrix {
         }
     }
 
-    /// The pairs that don't reach each other, in order.
+    /// Returns the pairs whose link is cut, in order.
     pub fn cuts(&self) -> Vec<(u16, u16)> {
         self.pairs()
             .filter(|&(from, to)| !self.is_open(from, to))
@@ -63,7 +63,7 @@ impl Matrix {
         self.open.iter().all(|&open| open)
     }
 
-    /// The pairs in which two matrices differ, in order.
+    /// Returns the pairs in which two matrices differ, in order.
     pub fn difference(&self, other: &Matrix) -> Vec<(u16, u16)> {
         self.pairs()
             .filter(|&(from, to)| self.is_open(from, to) != other.is_open(from, to))
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shows_each_direction_by_itself() {
+    fn displays_each_direction() {
         let mut matrix = Matrix::all_open(2);
         matrix.set(1, 0, false);
         assert_eq!(matrix.to_string(), "n1→n2 ok, n2→n1 cut");
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_always_reaches_itself_and_unknown_nodes_never() {
+    fn self_links_are_open_and_unknown_nodes_unreachable() {
         let mut matrix = Matrix::all_cut(3);
         matrix.set(0, 0, false);
         assert!(matrix.is_open(0, 0));

@@ -1,4 +1,4 @@
-//! Processes and their threads, as `/proc` shows them.
+//! Reads process and thread information from `/proc`.
 
 use std::fmt;
 use std::fs;
@@ -9,25 +9,24 @@ use serde::{Deserialize, Serialize};
 /// The fields of `/proc/<pid>/stat` that the suite needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Stat {
-    /// The state letter: `R`, `S`, `D`, `T`, `Z`, ….
+    /// The state code, such as `R`, `S`, `D`, `T` or `Z`.
     pub(crate) state: char,
     pub(crate) group: i32,
-    /// In clock ticks since the machine started.
+    /// The start time in clock ticks since boot.
     pub(crate) started: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ThreadCensus {
     pub threads: u32,
-    /// How many threads a signal has stopped.
+    /// The number of threads that are stopped by a signal.
     pub stopped: u32,
-    /// How often all threads together were switched off the processor. As long as this doesn't
-    /// grow, none of them has run.
+    /// The total number of context switches of all threads. As long as it does not grow, none of them has run.
     pub switches: u64,
 }
 
 impl ThreadCensus {
-    /// Whether there are threads and each one is stopped.
+    /// Returns whether there is at least one thread and all threads are stopped.
     pub fn is_all_stopped(&self) -> bool {
         self.threads > 0 && self.stopped == self.threads
     }
@@ -48,12 +47,12 @@ pub(crate) fn stat(path: &str) -> io::Result<Stat> {
     parse_stat(&text).ok_or_else(|| {
         io::Error::new(
             io::ErrorKind::InvalidData,
-            format!("{path}: unexpected {text:?}"),
+            format!("{path}: unexpected content {text:?}"),
         )
     })
 }
 
-/// The program's name may hold any characters, so fields are counted after its `)`.
+/// Parses `/proc/<pid>/stat`. The command name can contain any character, so fields are counted from the last `)`.
 fn parse_stat(text: &str) -> Option<Stat> {
     let (_, rest) = text.rsplit_once(')')?;
     let fields = rest.split_whitespace().collect::<Vec<_>>();
@@ -64,7 +63,7 @@ fn parse_stat(text: &str) -> Option<Stat> {
     })
 }
 
-/// Whether a process has ended, reaped or not.
+/// Returns whether a process has exited, even if it has not been reaped yet.
 pub(crate) fn has_ended(pid: u32) -> bool {
     stat(&format!("/proc/{pid}/stat")).map_or(true, |stat| matches!(stat.state, 'Z' | 'X'))
 }
@@ -79,13 +78,13 @@ pub(crate) fn is_in_group(pid: u32, group: i32) -> bool {
     stat(&format!("/proc/{pid}/stat")).is_ok_and(|stat| stat.group == group)
 }
 
-/// The threads of every process in a process group. Processes that end meanwhile are left out.
+/// Counts the threads of all processes in a process group, skipping processes that exit during the scan.
 pub(crate) fn census(group: i32) -> io::Result<ThreadCensus> {
     census_of(|pid| is_in_group(pid, group))
 }
 
-/// The threads of every process that `/proc` shows beside the calling one: those of a node, for an
-/// agent that shares its container's process ids.
+/// Counts the threads of all visible processes except the caller. For an agent that shares a PID namespace with a
+/// node, these are the node's threads.
 pub fn census_of_others() -> io::Result<ThreadCensus> {
     census_of(|pid| pid != std::process::id())
 }
@@ -130,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stat_survives_a_name_with_brackets() {
+    fn parses_stat_with_parentheses_in_name() {
         let text = "7 (a) b (c) T 1 42 42 0 -1 4 0 0 0 0 0 0 0 0 20 0 1 0 9876 0 0";
         assert_eq!(
             parse_stat(text),
@@ -144,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn both_kinds_of_switches_count() {
+    fn counts_voluntary_and_involuntary_switches() {
         assert_eq!(
             switches("Name:\tx\nvoluntary_ctxt_switches:\t40\nnonvoluntary_ctxt_switches:\t2\n"),
             42
@@ -152,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn this_process_is_found_in_its_group() {
+    fn census_includes_own_process() {
         let group = stat("/proc/self/stat").unwrap().group;
         let census = census(group).unwrap();
         assert!(census.threads > 0);

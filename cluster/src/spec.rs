@@ -1,4 +1,4 @@
-//! What a node is: everything needed to start it, whatever starts it.
+//! Everything that is needed to start a node, independent of the runtime.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -8,15 +8,15 @@ use std::{fs, io};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeSpec {
-    /// `n1` for the first.
+    /// The name of the node. The first node is `n1`.
     pub id: String,
-    /// The position in the cluster, from 0.
+    /// The zero-based position in the cluster.
     pub index: u16,
-    /// The release, as the plan spells it.
+    /// The release name as written in the plan.
     pub release: String,
-    /// Made at the first start, kept over restarts.
+    /// The data directory, which is created at the first start and kept across restarts.
     pub data_dir: PathBuf,
-    /// The folder of `<id>.log`.
+    /// The directory that holds `<id>.log`.
     pub log_dir: PathBuf,
     pub addresses: NodeAddresses,
     pub launch: Launch,
@@ -26,36 +26,36 @@ pub struct NodeSpec {
 pub struct NodeAddresses {
     /// See [`crate::NetworkKind::node_ip`].
     pub ip: IpAddr,
-    /// Ports by the name of the service (`grpc`, `resp`, …).
+    /// The ports by service name, such as `grpc` or `resp`.
     pub ports: BTreeMap<String, u16>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Launch {
-    /// A path, or a name to be found in `PATH`.
+    /// A path, or a name to look up in `PATH`.
     pub program: PathBuf,
     pub args: Vec<String>,
-    /// Set on top of the suite's own environment.
+    /// Variables to set in addition to the suite's own environment.
     pub env: Vec<(String, String)>,
-    /// Commands of further processes that belong to the node: they start, pause and end with it.
+    /// The commands of companion processes, which start, pause and exit together with the node.
     pub beside: Vec<Vec<String>>,
-    /// Written before the node starts.
+    /// Files to write before the node starts.
     pub files: Vec<LaunchFile>,
-    /// How long the node stays down before it is started again.
+    /// The minimum downtime before the node is restarted.
     pub restarts_after: Duration,
 }
 
-/// A file that a node needs at its start.
+/// A file that a node needs at startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LaunchFile {
     pub path: PathBuf,
     pub text: String,
-    /// Whether the node changes the file itself: then it is written before the first start only.
+    /// Whether to write the file only before the first start, because the node modifies it.
     pub once: bool,
 }
 
 impl Launch {
-    /// Writes the files, each whole or not at all.
+    /// Writes each of the files atomically.
     pub(crate) fn write_files(&self) -> io::Result<()> {
         for file in &self.files {
             if file.once && file.path.exists() {
@@ -72,7 +72,7 @@ impl Launch {
     }
 }
 
-/// The name of the node at a position: `n1` for 0.
+/// Returns the name of the node at a position, such as `n1` for 0.
 pub fn node_name(index: u16) -> String {
     format!("n{}", u32::from(index) + 1)
 }

@@ -1,4 +1,4 @@
-//! The status of a node, and how it ended.
+//! The run state and exit status of a node.
 
 use std::fmt;
 use std::os::unix::process::ExitStatusExt;
@@ -25,14 +25,14 @@ pub enum Ending {
     /// The process exited by itself with this code.
     Code(i32),
     Signal(i32),
-    /// The kernel killed the process, since it used more memory than its limit.
+    /// The kernel killed the process for exceeding its memory limit.
     OutOfMemory,
     /// The exit status was lost.
     Unknown,
 }
 
 impl NodeStatus {
-    /// Whether there is a process, running or paused.
+    /// Returns whether the node has a process, either running or paused.
     pub fn is_up(self) -> bool {
         self.pid().is_some()
     }
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn endings_name_the_signal() {
+    fn displays_exit_statuses() {
         assert_eq!(
             Ending::from(ExitStatus::from_raw(9)).to_string(),
             "ended by signal 9 (SIGKILL)"

@@ -1,4 +1,4 @@
-//! Frames of HTTP/2 (RFC 9113, section 4).
+//! HTTP/2 frames (RFC 9113, section 4).
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -16,16 +16,16 @@ pub(super) const PRIORITY: u8 = 0x20;
 const ACK: u8 = 0x01;
 
 const HEAD: usize = 9;
-/// The setting for the size of the table with which headers are compressed, and its length.
+/// The ID of `SETTINGS_HEADER_TABLE_SIZE`, which limits the header compression table.
 const HEADER_TABLE_SIZE: [u8; 2] = [0, 1];
 const SETTING: usize = 6;
 
-/// A whole frame.
+/// A complete frame, including its header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Frame(pub(super) Bytes);
 
 impl Frame {
-    /// Takes the next frame out of what was read, once all of it is there.
+    /// Removes the next frame from `buffer`, or returns `None` if it is incomplete.
     pub(super) fn take(buffer: &mut BytesMut) -> Option<Frame> {
         let head = buffer.get(..HEAD)?;
         let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
@@ -43,7 +43,7 @@ impl Frame {
         Frame(bytes.freeze())
     }
 
-    /// Lets the sender send so many more bytes on the whole connection.
+    /// Returns a frame that grows the flow control window of the connection by `more` bytes.
     pub(super) fn window_update(more: u32) -> Frame {
         Frame::new(WINDOW_UPDATE, 0, &more.to_be_bytes())
     }
@@ -56,7 +56,7 @@ impl Frame {
         self.0[4] & flag != 0
     }
 
-    /// The number of its stream; 0 for the connection.
+    /// Returns the stream ID, which is 0 for the connection itself.
     pub(super) fn stream(&self) -> u32 {
         let bytes = [self.0[5] & 0x7f, self.0[6], self.0[7], self.0[8]];
         u32::from_be_bytes(bytes)
@@ -66,8 +66,8 @@ impl Frame {
         &self.0[HEAD..]
     }
 
-    /// Settings that forbid the other side a table for its headers, so that each of its headers can
-    /// be read without those before. Other frames stay as they are.
+    /// Rewrites a SETTINGS frame to disable the peer's header compression table, so that each of its header blocks
+    /// can be decoded without the earlier ones. Other frames are returned unchanged.
     pub(super) fn without_table(self) -> Frame {
         if self.kind() != SETTINGS || self.has(ACK) {
             return self;
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frames_are_taken_whole() {
+    fn takes_only_complete_frames() {
         let frame = Frame::new(DATA, 5, b"hello");
         let mut buffer = BytesMut::new();
         for byte in &frame.0[..frame.0.len() - 1] {
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_is_forbidden_and_other_settings_stay() {
+    fn disables_header_table_and_keeps_other_settings() {
         let settings = [[0, 1, 0, 0, 16, 0], [0, 4, 0, 1, 0, 0]].concat();
         let changed = Frame::new(SETTINGS, 0, &settings).without_table();
         let expected = [[0, 4, 0, 1, 0, 0], [0, 1, 0, 0, 0, 0]].concat();

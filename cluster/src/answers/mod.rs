@@ -1,7 +1,7 @@
-//! Withholds a node's answers to one method of gRPC, while all other calls go on.
+//! Withholds a node's responses to one gRPC method without affecting other calls.
 //!
-//! A proxy stands before the node's port: the packet switch leads the connections of other nodes to
-//! it. It passes HTTP/2 frames on as they are, and keeps back or loses those of single answers.
+//! The packet switch redirects connections from other nodes to a proxy in front of the node's port. The proxy
+//! forwards HTTP/2 frames, but delays or drops those of the selected responses.
 
 mod frames;
 mod proxy;
@@ -15,25 +15,25 @@ use serde::{Deserialize, Serialize};
 
 pub use proxy::AnswerProxy;
 
-/// The answers that a node withholds, and for how long.
+/// Which responses of a node to withhold, and for how long.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct WithheldAnswers {
-    /// The method's path: `/package.Service/Method`.
+    /// The path of the method, in the form `/package.Service/Method`.
     pub method: String,
-    /// The nodes that don't get the answers.
+    /// The nodes from which the responses are withheld.
     pub from: Vec<IpAddr>,
-    /// How much later the answers arrive; `None` for those that wait until they are released.
+    /// How long to delay each response. `None` holds responses until they are released.
     pub delay: Option<Duration>,
-    /// The share of answers that never arrive.
+    /// The fraction of responses to drop.
     pub loss: f64,
 }
 
-/// What a node has withheld so far.
+/// Counts of the responses that have been withheld so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AnswerCounts {
     pub withheld: u64,
-    /// Answers that are still to be delivered.
+    /// The number of responses that are still waiting for delivery.
     pub waiting: u64,
-    /// Whether further answers are withheld.
+    /// Whether new responses are still being withheld.
     pub goes_on: bool,
 }

@@ -1,4 +1,4 @@
-//! The proxy before a node's port.
+//! The proxy in front of a node's port.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -12,10 +12,10 @@ use tokio::task::{AbortHandle, JoinSet};
 use super::relay::{Rules, relay};
 use super::{AnswerCounts, WithheldAnswers};
 
-/// Connects to the node that the proxy stands before. May block.
+/// Connects to the proxied node. May block.
 type Dial = Arc<dyn Fn() -> io::Result<TcpStream> + Send + Sync>;
 
-/// A running proxy. It ends when it is dropped, with all its connections.
+/// A running proxy. Dropping it stops the proxy and closes its connections.
 pub struct AnswerProxy {
     address: SocketAddr,
     rules: Arc<Rules>,
@@ -23,7 +23,7 @@ pub struct AnswerProxy {
 }
 
 impl AnswerProxy {
-    /// Serves the connections to a listener.
+    /// Starts a proxy that accepts connections on `listener` and reaches the node with `dial`.
     pub fn start(
         listener: TcpListener,
         dial: impl Fn() -> io::Result<TcpStream> + Send + Sync + 'static,
@@ -48,7 +48,7 @@ impl AnswerProxy {
         self.address.port()
     }
 
-    /// Withholds these answers from this moment on, or none: then those that wait are delivered.
+    /// Sets which responses to withhold from now on. `None` stops withholding and delivers the waiting responses.
     pub fn withhold(&self, answers: Option<WithheldAnswers>) {
         self.rules.withheld.send_replace(answers);
     }
@@ -96,7 +96,7 @@ async fn connect(
     let far = match dialled.map_err(io::Error::other)? {
         Ok(far) => far,
         Err(error) => {
-            // The node refuses connections: the client gets a reset, and no orderly end.
+            // The node refused the connection, so send the client a reset instead of a graceful close.
             let at_once = libc::linger {
                 l_onoff: 1,
                 l_linger: 0,

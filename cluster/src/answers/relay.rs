@@ -1,4 +1,4 @@
-//! One connection through the proxy.
+//! Relays one connection through the proxy.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -20,26 +20,26 @@ use super::WithheldAnswers;
 use super::frames::{DATA, END_STREAM, Frame, RST_STREAM};
 use super::requests::Requests;
 
-/// The first bytes of a client that speaks HTTP/2 without TLS.
+/// The connection preface of a cleartext HTTP/2 client.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// The rules of a proxy, and the answers that they have hit.
+/// The current rule of a proxy, and counts of the responses that have matched.
 pub(super) struct Rules {
     pub(super) withheld: watch::Sender<Option<WithheldAnswers>>,
     pub(super) hit: AtomicU64,
-    /// Answers that are still to be delivered.
+    /// The number of responses that are still waiting for delivery.
     pub(super) waiting: AtomicU64,
 }
 
-/// Streams with a request and without an answer.
+/// The streams whose request has no response yet.
 #[derive(Default)]
 struct OpenStreams {
     methods: HashMap<u32, String>,
-    /// Streams that the client no longer waits for.
+    /// The streams that the client has cancelled.
     cancelled: HashSet<u32>,
 }
 
-/// Passes everything on between a client and the node, but for the answers that are withheld.
+/// Relays all traffic between a client and the node, except for withheld responses.
 pub(super) async fn relay(
     client: IpAddr,
     mut near: TcpStream,
@@ -53,7 +53,7 @@ pub(super) async fn relay(
         }
     }
     if !first.starts_with(PREFACE) {
-        // Another protocol on the same port.
+        // The client uses another protocol on the same port, so relay raw bytes.
         far.write_all(&first).await?;
         copy_bidirectional(&mut near, &mut far).await?;
         return Ok(());
@@ -72,7 +72,7 @@ pub(super) async fn relay(
         dice: ChaCha8Rng::seed_from_u64(0),
         rules,
     };
-    // The connection ends with either side.
+    // Close the connection as soon as either side does.
     tokio::select! {
         ended = requests(first, from_client, &to_node, &streams) => ended,
         ended = answers.run(from_node) => ended,
@@ -83,7 +83,7 @@ fn lock(streams: &Mutex<OpenStreams>) -> MutexGuard<'_, OpenStreams> {
     streams.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Passes the client's frames on, and notes the method of each request.
+/// Forwards the client's frames and records the method of each request.
 async fn requests(
     mut buffer: BytesMut,
     mut client: OwnedReadHalf,
@@ -111,15 +111,15 @@ async fn requests(
     }
 }
 
-/// The way back, from the node to the client.
+/// The response direction of a connection, from the node to the client.
 struct Answers {
     client: IpAddr,
     to_client: OwnedWriteHalf,
     to_node: Arc<AsyncMutex<OwnedWriteHalf>>,
     streams: Arc<Mutex<OpenStreams>>,
-    /// In the order in which they were to arrive.
+    /// The withheld responses, in their original order.
     withheld: Vec<WithheldAnswer>,
-    /// Streams with an answer that never arrives.
+    /// The streams whose response is dropped.
     lost: HashSet<u32>,
     dice: ChaCha8Rng,
     rules: Arc<Rules>,
@@ -128,7 +128,7 @@ struct Answers {
 struct WithheldAnswer {
     stream: u32,
     frames: BytesMut,
-    /// `None` until it is released.
+    /// The delivery time, or `None` to hold the response until it is released.
     until: Option<Instant>,
     rules: Arc<Rules>,
 }
@@ -174,7 +174,7 @@ impl Answers {
         }
     }
 
-    /// Passes the node's frames on, or withholds them.
+    /// Forwards or withholds the frames from the node.
     async fn pass(&mut self, buffer: &mut BytesMut) -> io::Result<()> {
         let mut out = BytesMut::new();
         let mut lost = 0;
@@ -207,7 +207,7 @@ impl Answers {
         self.to_client.write_all(&out).await
     }
 
-    /// Decides on an answer when its first frame comes.
+    /// Decides whether to forward, delay or drop a response when its first frame arrives.
     fn decide(&mut self, stream: u32, method: &str) {
         let rule = self.rules.withheld.borrow().clone();
         let is_hit =
@@ -234,7 +234,7 @@ impl Answers {
         });
     }
 
-    /// Delivers the answers that are due. The client no longer knows streams that it has cancelled.
+    /// Delivers the responses that are due. Cancelled streams are skipped because the client no longer knows them.
     async fn deliver(&mut self) -> io::Result<()> {
         if self.withheld.is_empty() {
             lock(&self.streams).cancelled.clear();
@@ -251,7 +251,7 @@ impl Answers {
         Ok(())
     }
 
-    /// Allows the node to send as much again as was lost: the client will not do so.
+    /// Returns the flow control credit of dropped data to the node, since the client never will.
     async fn give_back(&self, bytes: u32) -> io::Result<()> {
         if bytes == 0 {
             return Ok(());

@@ -1,15 +1,15 @@
-//! Reads which method each stream of a connection calls.
+//! Decodes request headers to find the method that each stream calls.
 
 use loona_hpack::Decoder;
 
 use super::frames::{CONTINUATION, END_HEADERS, Frame, HEADERS, PADDED, PRIORITY};
 
-/// The bytes of a priority before the headers.
+/// The length of the priority fields that precede a header block.
 const PRIORITY_BYTES: usize = 5;
 
 pub(super) struct Requests {
     decoder: Decoder<'static>,
-    /// Headers that go on in the next frame.
+    /// The header block so far, which may continue in the next frame.
     block: Vec<u8>,
 }
 
@@ -21,8 +21,8 @@ impl Requests {
         }
     }
 
-    /// The stream and the path of a request, once its headers are whole. Every frame of the client
-    /// has to be seen, as later headers refer to earlier ones.
+    /// Returns the stream ID and path of a request once its headers are complete. Every frame from the client must be
+    /// passed in, because later headers refer to earlier ones.
     pub(super) fn see(&mut self, frame: &Frame) -> Option<(u32, String)> {
         match frame.kind() {
             HEADERS => self.block = header_block(frame)?.to_vec(),
@@ -39,7 +39,7 @@ impl Requests {
     }
 }
 
-/// The headers of a frame without padding and priority.
+/// Returns the header block of a frame, without padding and priority fields.
 fn header_block(frame: &Frame) -> Option<&[u8]> {
     let mut content = frame.content();
     if frame.has(PADDED) {

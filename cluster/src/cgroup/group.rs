@@ -1,4 +1,4 @@
-//! The control group of one node: its limits, and how often it reached them.
+//! Sets the limits of a node's cgroup and reads how often they were hit.
 
 use std::fs;
 use std::io;
@@ -7,17 +7,16 @@ use std::path::{Path, PathBuf};
 use super::parent::Version;
 use super::{Allowance, CgroupError};
 
-/// The period, in microseconds, for which processor time is granted.
+/// The period of the CPU quota, in microseconds.
 const PERIOD: u64 = 100_000;
-/// The kernel's smallest quota for a period.
+/// The smallest quota per period that the kernel accepts.
 const QUOTA_MIN: u64 = 1_000;
-/// Bytes of swap beside a limit of memory: hardly any.
+/// The swap allowance on top of a memory limit, in bytes. It is deliberately tiny.
 const SWAP: u64 = 1 << 20;
-/// Version 1 shows "no limit" as a number near the largest one; from this number on it counts as
-/// none.
+/// cgroup v1 reports "no limit" as a very large number. Values from this one up are treated as no limit.
 const ALL_MEMORY: u64 = 1 << 60;
 
-/// The group of one node; with version 2 both folders are the same.
+/// The cgroup of one node. With cgroup v2, both directories are the same.
 #[derive(Clone, Debug)]
 pub(crate) struct Group {
     pub(super) version: Version,
@@ -26,7 +25,7 @@ pub(crate) struct Group {
 }
 
 impl Group {
-    /// Files that put a process into the group when it writes `0` to them.
+    /// Opens the `cgroup.procs` files. A process joins the cgroup by writing `0` to each of them.
     pub(crate) fn entry_files(&self) -> Result<Vec<fs::File>, CgroupError> {
         let mut folders = vec![&self.cpu, &self.memory];
         folders.dedup();
@@ -42,8 +41,7 @@ impl Group {
         folders.iter().map(open).collect()
     }
 
-    /// Limits the group to so many cores, or lifts the limit; returns the limit that the kernel
-    /// shows then.
+    /// Sets or removes the CPU limit, in cores. Returns the limit as read back from the kernel.
     pub(crate) fn limit_cpu(&self, cores: Option<f64>) -> Result<Option<f64>, CgroupError> {
         let quota = cores.map(|cores| ((cores * PERIOD as f64) as u64).max(QUOTA_MIN));
         match self.version {
@@ -60,8 +58,8 @@ impl Group {
         self.cores()
     }
 
-    /// Limits the group to so many bytes of memory and hardly any swap, or lifts the limit; returns
-    /// the limit that the kernel shows then.
+    /// Sets or removes the memory limit, in bytes. A limit also allows almost no swap. Returns the limit as read back
+    /// from the kernel.
     pub(crate) fn limit_memory(&self, bytes: Option<u64>) -> Result<Option<u64>, CgroupError> {
         let file = |name: &str| self.memory.join(name);
         match self.version {
@@ -72,11 +70,10 @@ impl Group {
                     })
                 };
                 let plain = (file("memory.limit_in_bytes"), text(0));
-                // If both were equal, the kernel would count refusals for memory with swap, which
-                // isn't read here.
+                // If both limits were equal, the kernel would count hits in the memory+swap counter, which is not
+                // read here.
                 let with_swap = (file("memory.memsw.limit_in_bytes"), text(SWAP));
-                // The kernel refuses a limit of memory with swap that is below the limit of memory
-                // alone.
+                // The order matters because the kernel rejects a memory+swap limit below the memory limit.
                 let order = match bytes {
                     Some(_) => [plain, with_swap],
                     None => [with_swap, plain],
@@ -117,7 +114,7 @@ impl Group {
         })
     }
 
-    /// How many processes of the group the kernel has killed because memory ran out.
+    /// Returns the number of processes in the cgroup that the OOM killer has killed.
     pub(crate) fn oom_kills(&self) -> Result<u64, CgroupError> {
         let file = match self.version {
             Version::One => "memory.oom_control",
@@ -171,9 +168,9 @@ fn write(path: &Path, text: &str) -> Result<(), CgroupError> {
 
 fn unexpected(path: &Path, text: &str) -> CgroupError {
     CgroupError::Io {
-        what: "understand",
+        what: "parse",
         path: path.to_owned(),
-        source: io::Error::new(io::ErrorKind::InvalidData, format!("it says {text:?}")),
+        source: io::Error::new(io::ErrorKind::InvalidData, format!("unexpected content {text:?}")),
     }
 }
 
@@ -182,7 +179,7 @@ fn number(path: &Path) -> Result<u64, CgroupError> {
     text.parse().map_err(|_| unexpected(path, &text))
 }
 
-/// The number after a word in a file of such lines.
+/// Reads the value of the key `word` from a file of `key value` lines.
 fn entry(path: &Path, word: &str) -> Result<u64, CgroupError> {
     let text = read(path)?;
     let mut lines = text.lines().filter_map(|line| line.split_once(' '));
@@ -195,9 +192,9 @@ fn entry(path: &Path, word: &str) -> Result<u64, CgroupError> {
 mod tests {
     use super::*;
 
-    /// Version 2 has files of its own, and shows a limit as it was written.
+    /// cgroup v2 has different files than v1 and reports a limit exactly as it was written.
     #[test]
-    fn version_two_is_spoken_to_in_its_own_words() {
+    fn reads_and_writes_cgroup_v2_files() {
         let dir = tempfile::tempdir().unwrap();
         let put = |name: &str, text: &str| fs::write(dir.path().join(name), text).unwrap();
         put("cpu.max", "max 100000\n");

@@ -1,8 +1,7 @@
-//! Control groups of nodes that are processes: they limit processor time and memory.
+//! Cgroups that limit the CPU time and memory of nodes that run as processes.
 //!
-//! Each node has its own from its start: memory is charged to the group that took it, and does not
-//! move later. They lie in `keyquake-<marker>`, a folder that the heal journal names before it
-//! exists.
+//! Each node is in its own cgroup from the start, because memory stays charged to the cgroup that allocated it. The
+//! cgroups are created under `keyquake-<marker>`, which is recorded in the heal journal first.
 
 mod group;
 mod parent;
@@ -20,30 +19,30 @@ use parent::{ParentGroup, Version};
 
 use crate::journal::{Journal, JournalError, Undo, UndoId};
 
-/// Prefix of the folder of a run's groups; the run's marker follows.
+/// The prefix of the directory that holds a run's cgroups. It is followed by the run's marker.
 const PREFIX: &str = "keyquake-";
-/// How long a killed process may stay in its group.
+/// How long a killed process may take to leave its cgroup.
 const EMPTY_WITHIN: Duration = Duration::from_secs(5);
 const TRY_AGAIN: Duration = Duration::from_millis(10);
 
-/// A node's limits, its use of memory, and how often it reached the limits since its run began.
+/// A node's limits, its memory usage, and how often it has hit the limits during the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Allowance {
-    /// Processor cores; `None` without a limit.
+    /// The CPU limit in cores, if any.
     pub cores: Option<f64>,
-    /// Periods of 100 ms in which the node wanted more than its cores.
+    /// The number of 100 ms periods in which the node was throttled.
     pub throttled: u64,
-    /// Bytes of memory; `None` without a limit.
+    /// The memory limit in bytes, if any.
     pub memory: Option<u64>,
-    /// Bytes in use, with the kernel's cache of the node's files.
+    /// The memory usage in bytes, including the page cache of the node's files.
     pub used: u64,
-    /// How often the node wanted more memory than its limit.
+    /// The number of times that the node hit its memory limit.
     pub reached: u64,
 }
 
 #[derive(Debug, thiserror::Error)]
 pub enum CgroupError {
-    #[error("there are no control groups to limit nodes with: {why}")]
+    #[error("control groups are not available for limiting nodes: {why}")]
     None { why: String },
     #[error("failed to {what} {}: {source}", path.display())]
     Io {
@@ -57,17 +56,17 @@ pub enum CgroupError {
 
 pub struct Groups {
     nodes: BTreeMap<String, Group>,
-    /// Folders of the run, with their undo.
+    /// The directories created for the run, each with its undo entry.
     made: Mutex<Vec<(PathBuf, UndoId)>>,
 }
 
 impl Groups {
-    /// Checks whether groups can be made here, without making any.
+    /// Checks whether cgroups can be created on this host, without creating any.
     pub fn possible() -> Result<(), CgroupError> {
         ParentGroup::find().map(drop)
     }
 
-    /// Makes a group for each of these nodes, or none of them. Waits for the disk.
+    /// Creates a cgroup for each node, or none at all on error. Blocks on disk I/O.
     pub fn make(journal: &Journal, nodes: &[String]) -> Result<Groups, CgroupError> {
         let parent = ParentGroup::find()?;
         let name = folder_name(journal.marker());
@@ -110,7 +109,7 @@ impl Groups {
                 make(&folder.join(node))?;
             }
         }
-        // With version 2 both controllers share a folder.
+        // With cgroup v2, both controllers share one directory.
         match folders {
             [cpu, .., memory] => self.add_nodes(parent.version, cpu, memory, nodes),
             [both] => self.add_nodes(parent.version, both, both, nodes),
@@ -131,8 +130,7 @@ impl Groups {
                 cpu: cpu.join(node),
                 memory: memory.join(node),
             };
-            // Read once, so that a kernel without one of these files is noticed before the nodes
-            // start.
+            // Read the counters once to detect missing kernel support before any node starts.
             group.allowance()?;
             group.oom_kills()?;
             self.nodes.insert(node.clone(), group);
@@ -144,8 +142,8 @@ impl Groups {
         self.nodes.get(node)
     }
 
-    /// Removes the groups; their nodes must have ended. May be repeated. The undo of a group that
-    /// can't be removed stays in the journal.
+    /// Removes the cgroups. The nodes must have exited. This is idempotent, and the undo entry of a cgroup that
+    /// cannot be removed stays in the journal.
     pub fn clear(&self, journal: &Journal) -> Result<(), CgroupError> {
         let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
         while let Some((folder, undo)) = made.last() {
@@ -165,14 +163,15 @@ fn folder_name(marker: &str) -> String {
     format!("{PREFIX}{marker}")
 }
 
-/// Whether a run with this marker would have made this folder.
+/// Returns whether the directory is named after the run with this marker.
 pub(crate) fn belongs_to(folder: &Path, marker: &str) -> bool {
     folder
         .file_name()
         .is_some_and(|name| name == folder_name(marker).as_str())
 }
 
-/// Removes a run's groups, if they are there; processes that have just ended may still be in them.
+/// Removes a run's cgroups if they exist. Retries for a while, since processes that have just exited may still be in
+/// them.
 pub(crate) fn remove(folder: &Path) -> io::Result<()> {
     let deadline = Instant::now() + EMPTY_WITHIN;
     let inner = match fs::read_dir(folder) {
@@ -199,14 +198,14 @@ pub(crate) fn remove(folder: &Path) -> io::Result<()> {
 
 fn make(folder: &Path) -> Result<(), CgroupError> {
     fs::create_dir(folder).map_err(|source| CgroupError::Io {
-        what: "make the control group",
+        what: "create the control group",
         path: folder.to_owned(),
         source,
     })
 }
 
-/// Allows limits for the children of a group of version 2. This stays on after the run: to switch
-/// it off would take the limits from the nodes of other runs.
+/// Enables the CPU and memory controllers for the children of a v2 cgroup. They stay enabled after the run, because
+/// disabling them would lift the limits of other runs.
 fn enable(folder: &Path) -> Result<(), CgroupError> {
     let control = folder.join("cgroup.subtree_control");
     if parent::lists(&control) {
@@ -224,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_run_s_own_folder_is_removed_for_it() {
+    fn recognizes_only_own_cgroup_directory() {
         let folder = Path::new("/sys/fs/cgroup/memory/keyquake-r1@7-9");
         assert!(belongs_to(folder, "r1@7-9"));
         assert!(!belongs_to(folder, "r1@7-8"));

@@ -1,8 +1,8 @@
-//! Where this process may make control groups: version 1 or 2, and which folder.
+//! Detects the cgroup version and the directory in which this process can create cgroups.
 //!
-//! Groups are made below the suite's own, so that whatever limits the suite (a container, a job of
-//! CI) limits its nodes too. Version 2 lets no group have both processes and groups with
-//! controllers, so there it is the nearest group above that can have them.
+//! Cgroups are created under the suite's own cgroup, so that limits on the suite (from a container or a CI job) also
+//! apply to its nodes. In cgroup v2, a cgroup cannot have both processes and children with controllers, so the
+//! nearest ancestor that can have such children is used.
 
 use std::fs;
 use std::io;
@@ -20,7 +20,7 @@ pub(super) enum Version {
     Two,
 }
 
-/// The parents of new groups: one for each controller in version 1, one in version 2.
+/// The parent directories for new cgroups. There is one per controller in v1 and a shared one in v2.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ParentGroup {
     pub(super) version: Version,
@@ -29,7 +29,7 @@ pub(super) struct ParentGroup {
 }
 
 impl ParentGroup {
-    /// Finds the groups, and checks that they can be written to, without making any.
+    /// Finds the parent cgroups and checks that they are writable, without creating anything.
     pub(super) fn find() -> Result<ParentGroup, CgroupError> {
         let read = |path: &str| {
             fs::read_to_string(path).map_err(|source| CgroupError::Io {
@@ -63,10 +63,10 @@ impl ParentGroup {
 #[derive(Debug, PartialEq, Eq)]
 struct Mount {
     version: Version,
-    /// The group at the top of the mount.
+    /// The cgroup at the root of the mount.
     root: PathBuf,
     point: PathBuf,
-    /// In version 1 the controllers are among these words.
+    /// The mount options, which in v1 include the controllers.
     options: Vec<String>,
 }
 
@@ -74,7 +74,7 @@ fn mounts(mountinfo: &str) -> Vec<Mount> {
     mountinfo.lines().filter_map(mount).collect()
 }
 
-/// Reads a line of `/proc/self/mountinfo`, if it mounts control groups.
+/// Parses a line of `/proc/self/mountinfo`. Returns `None` unless it is a cgroup mount.
 fn mount(line: &str) -> Option<Mount> {
     let (place, kind) = line.split_once(" - ")?;
     let mut place = place.split(' ').skip(3);
@@ -93,8 +93,7 @@ fn mount(line: &str) -> Option<Mount> {
     })
 }
 
-/// The folder of this process's own group in a mount; the mount's top, if the group lies outside of
-/// it.
+/// Returns the directory of this process's cgroup in a mount, or the mount point if the cgroup is outside the mount.
 fn own_place(mount: &Mount, own: &str) -> PathBuf {
     let below = Path::new(own).strip_prefix(&mount.root);
     let place = below.map_or_else(|_| mount.point.clone(), |below| mount.point.join(below));
@@ -105,7 +104,7 @@ fn own_place(mount: &Mount, own: &str) -> PathBuf {
     }
 }
 
-/// The group's path in a line of `/proc/self/cgroup`: `4:cpu,cpuacct:/a/b`.
+/// Returns the cgroup path from the matching line of `/proc/self/cgroup`, such as `4:cpu,cpuacct:/a/b`.
 fn own_path(own: &str, is: impl Fn(&str) -> bool) -> Option<&str> {
     own.lines().find_map(|line| {
         let (_, line) = line.split_once(':')?;
@@ -122,7 +121,8 @@ fn version_one(mounts: &[Mount], own: &str, controller: &str) -> Option<PathBuf>
     Some(own_place(mount, path))
 }
 
-/// The nearest group, from this process's own upwards, that can give its children both controllers.
+/// Returns the nearest cgroup, starting at this process's own and going up, that can enable both controllers for its
+/// children.
 fn version_two(mounts: &[Mount], own: &str) -> Result<PathBuf, CgroupError> {
     let none = |why: &str| CgroupError::None {
         why: why.to_owned(),
@@ -130,20 +130,20 @@ fn version_two(mounts: &[Mount], own: &str) -> Result<PathBuf, CgroupError> {
     let mount = mounts
         .iter()
         .find(|mount| mount.version == Version::Two)
-        .ok_or_else(|| none("neither version 1 (with cpu and memory) nor version 2 is mounted"))?;
+        .ok_or_else(|| none("neither cgroup v1 (with cpu and memory) nor cgroup v2 is mounted"))?;
     if !lists(&mount.point.join("cgroup.controllers")) {
         return Err(none(
-            "version 2 is mounted, but without the controllers cpu and memory",
+            "cgroup v2 is mounted without the controllers cpu and memory",
         ));
     }
     let own = own_path(own, str::is_empty)
-        .ok_or_else(|| none("this process is in no group of version 2"))?;
+        .ok_or_else(|| none("this process is not in a v2 cgroup"))?;
     let place = own_place(mount, own);
     let mut refusal = None;
     for place in place.ancestors() {
         match usable(place) {
             Ok(()) => return Ok(place.to_owned()),
-            // A missing controller explains more than missing permissions of the groups above.
+            // A missing controller is a more useful error than missing permissions further up.
             Err(_) if matches!(refusal, Some(CgroupError::None { .. })) => {}
             Err(error) => refusal = Some(error),
         }
@@ -151,10 +151,10 @@ fn version_two(mounts: &[Mount], own: &str) -> Result<PathBuf, CgroupError> {
             break;
         }
     }
-    Err(refusal.unwrap_or_else(|| none("no group above this process can be written to")))
+    Err(refusal.unwrap_or_else(|| none("no cgroup above this process is writable")))
 }
 
-/// Whether a group of version 2 can have children with controllers.
+/// Checks whether a v2 cgroup can have children with controllers.
 fn usable(place: &Path) -> Result<(), CgroupError> {
     writable(place)?;
     let control = place.join("cgroup.subtree_control");
@@ -166,29 +166,29 @@ fn usable(place: &Path) -> Result<(), CgroupError> {
     if !has_both(&offered) {
         return Err(CgroupError::None {
             why: format!(
-                "the group above {} offers it only the controllers {:?}, and cpu and memory are needed (where systemd \
-                 made it: systemctl edit user@.service, and there Delegate=cpu memory below [Service])",
+                "{} only has the controllers {:?}, but cpu and memory are required (with systemd, run `systemctl \
+                 edit user@.service` and add Delegate=cpu memory under [Service])",
                 place.display(),
                 offered.trim()
             ),
         });
     }
     let procs = fs::read_to_string(place.join("cgroup.procs")).unwrap_or_default();
-    // The machine's root group alone may have both processes and limited children, and has no type.
-    // The top that a container sees is an ordinary group.
+    // Only the host's root cgroup may have both processes and limited children, and only it has no `cgroup.type`. The
+    // apparent root in a container is an ordinary cgroup.
     let is_root = !place.join("cgroup.type").exists();
     if is_root || procs.trim().is_empty() {
         return Ok(());
     }
     Err(CgroupError::None {
         why: format!(
-            "{} has processes, so no group below it can have limits",
+            "{} has processes, so its child cgroups cannot have limits",
             place.display()
         ),
     })
 }
 
-/// Whether a file of words names both controllers.
+/// Returns whether the file lists both controllers.
 pub(super) fn lists(path: &Path) -> bool {
     has_both(&fs::read_to_string(path).unwrap_or_default())
 }
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn mounts_are_found_among_others() {
+    fn parses_cgroup_mounts() {
         let found = mounts(MOUNTS);
         assert_eq!(found.len(), 3);
         assert_eq!(found[0].root, Path::new("/docker/ab"));
@@ -240,14 +240,14 @@ mod tests {
     }
 
     #[test]
-    fn the_own_group_is_seen_through_its_mount() {
+    fn resolves_own_cgroup_in_mount() {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir_all(dir.path().join("inner")).unwrap();
         let mount = mount_at(Version::One, "/docker/ab", dir.path());
         let place = |own| own_place(&mount, own);
         assert_eq!(place("/docker/ab/inner"), dir.path().join("inner"));
         assert_eq!(place("/docker/ab"), dir.path());
-        // Seen from outside of the container, or gone.
+        // The path was reported from outside the container, or the cgroup no longer exists.
         assert_eq!(place("/elsewhere"), dir.path());
         let own = "4:memory:/m\n3:cpu,cpuacct:/c\n0::/u\n";
         assert_eq!(
@@ -257,7 +257,7 @@ mod tests {
         assert_eq!(own_path(own, str::is_empty), Some("/u"));
     }
 
-    /// A folder that looks like a group of version 2.
+    /// Creates a directory that looks like a v2 cgroup.
     fn group(place: &Path, enabled: &str, procs: &str) {
         fs::create_dir_all(place).unwrap();
         fs::write(place.join("cgroup.controllers"), "cpuset cpu memory\n").unwrap();
@@ -266,14 +266,14 @@ mod tests {
         fs::write(place.join("cgroup.type"), "domain\n").unwrap();
     }
 
-    /// The machine's root group is the only one without a type.
+    /// Creates a fake root cgroup, which is the only cgroup without a type.
     fn root_group(place: &Path, enabled: &str, procs: &str) {
         group(place, enabled, procs);
         fs::remove_file(place.join("cgroup.type")).unwrap();
     }
 
     #[test]
-    fn with_version_two_the_nearest_group_without_processes_is_taken() {
+    fn v2_picks_nearest_cgroup_without_processes() {
         let dir = tempfile::tempdir().unwrap();
         let top = dir.path();
         let mounts = [mount_at(Version::Two, "/", top)];
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn the_top_of_a_container_is_no_root_group() {
+    fn container_root_is_not_root_cgroup() {
         let dir = tempfile::tempdir().unwrap();
         let mounts = [mount_at(Version::Two, "/", dir.path())];
         group(dir.path(), "", "1\n7\n");
@@ -304,17 +304,17 @@ mod tests {
     }
 
     #[test]
-    fn a_group_that_is_offered_less_is_passed_over_or_named() {
+    fn skips_or_reports_cgroup_without_controllers() {
         let dir = tempfile::tempdir().unwrap();
         let top = dir.path();
         let mounts = [mount_at(Version::Two, "/", top)];
         root_group(top, "memory pids", "1\n");
-        // As systemd leaves a user's groups unless told otherwise.
+        // This is how systemd sets up a user's cgroups by default.
         group(&top.join("user"), "", "");
         fs::write(top.join("user/cgroup.controllers"), "memory pids\n").unwrap();
         let parent = || version_two(&mounts, "0::/user\n");
         assert_eq!(parent().unwrap(), top);
-        // The top gives its children no controllers.
+        // The root can no longer enable controllers for its children.
         fs::remove_file(top.join("cgroup.subtree_control")).unwrap();
         let error = parent().unwrap_err().to_string();
         assert!(

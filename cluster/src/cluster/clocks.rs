@@ -1,4 +1,4 @@
-//! Nodes with clocks of their own, which differ from the machine's.
+//! Clock faults, which make a node's clocks differ from the host's.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use crate::status::NodeStatus;
 
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
-/// A change of a node's clocks that lasts, whatever becomes of its process.
+/// A clock change that persists across restarts of the node.
 #[derive(Clone, Copy)]
 pub(super) struct LastingChange {
     change: ClockChange,
@@ -24,7 +24,7 @@ impl LastingChange {
 }
 
 impl Cluster {
-    /// Changes the clocks of a node that is up. Each later start of it gets them too, until they are restored.
+    /// Changes the clocks of a node that is up. The change is reapplied after every restart until it is restored.
     pub async fn change_clocks(&self, node: u16, change: ClockChange) -> Result<(), ClusterError> {
         let mut node = self.node(node)?.lock().await;
         let lasting = LastingChange {
@@ -37,8 +37,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// What a node has read since its clocks were changed; `None` if they are the machine's. Programs that it has started
-    /// since get changed clocks here.
+    /// Returns a node's clock reads since its clocks were changed, or `None` if they are unchanged. Also applies the
+    /// change to any binaries that the node has started since.
     pub async fn clock_readings(&self, node: u16) -> Result<Option<ClockReadings>, ClusterError> {
         let node = self.node(node)?.lock().await;
         let Some(lasting) = node.clocks else {
@@ -48,15 +48,15 @@ impl Cluster {
         Ok(Some(state.await?.readings))
     }
 
-    /// Gives a node the machine's clocks again. A monotonic clock that was fast goes slower until it is right, and this
-    /// waits for that. A node that is down starts with the right ones.
+    /// Restores a node's clocks. A monotonic clock that is ahead is slowed down until it is correct, and this waits
+    /// for that. A node that is down gets correct clocks at its next start.
     pub async fn restore_clocks(&self, node: u16) -> Result<(), ClusterError> {
         loop {
             let mut locked = self.node(node)?.lock().await;
             locked.clocks = None;
             let id = &locked.spec.id;
             let left = match self.runtime.status(id) {
-                // A paused node must not run, not even for this.
+                // A paused node must not run at all, so wait until it is resumed.
                 NodeStatus::Paused { .. } => LOOK_AGAIN,
                 _ => match self.runtime.order_clocks(id, ClockOrder::Restore).await {
                     Err(_) if !self.runtime.status(id).is_up() => return Ok(()),
@@ -71,11 +71,11 @@ impl Cluster {
         }
     }
 
-    /// Changes the clocks of a node that was just started, if they are to last. A program that is started by another one
-    /// later gets them with the next readings.
+    /// Reapplies the active clock change, if any, to a node that has just started. Binaries that the node starts
+    /// later get the change at the next call to [`Cluster::clock_readings`].
     pub(super) async fn keep_clocks(&self, node: &Node) {
         if let Some(lasting) = &node.clocks {
-            // The readings tell if this has failed.
+            // A failure here shows up in the readings.
             let _ = self
                 .runtime
                 .order_clocks(&node.spec.id, lasting.kept())

@@ -1,30 +1,30 @@
-//! A node held still, so that its files can be copied as a kill would leave them.
+//! Freezes a node so that its files can be copied in the state that a kill would leave them in.
 //!
-//! Faults that need the node wait meanwhile, so it is held for milliseconds only.
+//! Faults that target the node have to wait, so a node should be frozen for milliseconds only.
 
 use tokio::sync::MutexGuard;
 
 use super::{Cluster, ClusterError, Node};
 use crate::status::NodeStatus;
 
-#[must_use = "a node that is not thawed stays stopped"]
+#[must_use = "the node stays stopped until it is thawed"]
 pub struct FrozenNode<'a> {
     node: MutexGuard<'a, Node>,
-    /// Whether freezing has stopped it, rather than a crash or a fault before.
+    /// Whether the freeze stopped the node, as opposed to an earlier crash or fault.
     stopped: bool,
     status: NodeStatus,
 }
 
 impl FrozenNode<'_> {
-    /// The node's status before it was frozen, and whether freezing has stopped it.
+    /// Returns the node's status before the freeze, and whether the freeze stopped it.
     pub fn found(&self) -> (NodeStatus, bool) {
         (self.status, self.stopped)
     }
 }
 
 impl Cluster {
-    /// Holds a node still: stops its threads if they run, and keeps it from being started, killed,
-    /// paused or resumed meanwhile.
+    /// Stops a node's threads if they are running, and prevents it from being started, killed, paused or resumed
+    /// until it is thawed.
     pub async fn freeze(&self, node: u16) -> Result<FrozenNode<'_>, ClusterError> {
         let node = self.node(node)?.lock().await;
         let id = node.spec.id.clone();
@@ -32,7 +32,7 @@ impl Cluster {
         let stopped = match status {
             NodeStatus::Running { .. } => match self.runtime.pause(&id).await {
                 Ok(_) => true,
-                // The files of a node that has ended meanwhile don't change either.
+                // The node exited in the meantime, so its files cannot change either.
                 Err(_) if !self.runtime.status(&id).is_up() => false,
                 Err(error) => {
                     let _ = self.runtime.resume(&id).await;
@@ -48,7 +48,7 @@ impl Cluster {
         })
     }
 
-    /// A node's status once it is not frozen: [`Cluster::status`] calls a frozen node paused.
+    /// Waits until a node is not frozen and returns its status. [`Cluster::status`] reports a frozen node as paused.
     pub async fn thawed_status(&self, node: u16) -> NodeStatus {
         let _thawed = match self.node(node) {
             Ok(node) => Some(node.lock().await),
@@ -57,7 +57,7 @@ impl Cluster {
         self.status(node)
     }
 
-    /// Lets a node go on.
+    /// Releases a frozen node, and resumes it if the freeze stopped it.
     pub async fn thaw(&self, frozen: FrozenNode<'_>) -> Result<(), ClusterError> {
         let id = &frozen.node.spec.id;
         if !frozen.stopped || !self.runtime.status(id).is_up() {

@@ -1,6 +1,6 @@
-//! Links that lose, delay or hold back packets. They need a network with a packet switch.
+//! Link impairments that drop, delay or hold packets. They require a network with a packet switch.
 //!
-//! The clients are an end of links, too: its position comes behind the nodes'.
+//! The clients count as one more link endpoint, positioned after the nodes.
 
 use lossy_switch::{Impairment, LinkCounts};
 
@@ -9,13 +9,12 @@ use crate::answers::{AnswerCounts, WithheldAnswers};
 use crate::network::LinkProbes;
 
 impl Cluster {
-    /// The position of the clients as an end of links.
+    /// Returns the position of the clients as a link endpoint.
     pub fn clients(&self) -> u16 {
         self.node_count()
     }
 
-    /// Impairs the way from one end to another, or lets it carry everything (`None`): then packets
-    /// that were held there arrive at once, in order.
+    /// Impairs one direction of a link. `None` clears the impairment and immediately delivers held packets in order.
     pub fn impair_link(
         &self,
         link: (u16, u16),
@@ -26,14 +25,14 @@ impl Cluster {
         Ok(())
     }
 
-    /// What was done to packets on a link since it was impaired; `None` if it is not.
+    /// Returns the packet counts of a link since it was impaired, or `None` if it is not impaired.
     pub fn link_counts(&self, link: (u16, u16)) -> Result<Option<LinkCounts>, ClusterError> {
         let (switch, link) = self.network.switched(link)?;
         Ok(switch.counts(link))
     }
 
-    /// Withholds answers of a node to other nodes, or none (`None`): then those that wait are
-    /// delivered. Needs a network with proxies.
+    /// Withholds a node's responses to other nodes. `None` stops withholding and delivers the waiting responses.
+    /// Requires a network with proxies.
     pub async fn withhold_answers(
         &self,
         node: u16,
@@ -42,12 +41,12 @@ impl Cluster {
         Ok(self.network.withhold_answers(node, answers).await?)
     }
 
-    /// The answers of a node that were withheld so far.
+    /// Returns counts of the node's responses that have been withheld so far.
     pub async fn answer_counts(&self, node: u16) -> Result<AnswerCounts, ClusterError> {
         Ok(self.network.answer_counts(node).await?)
     }
 
-    /// New probes between all ends, on this port (0: any).
+    /// Opens new probe sockets at all endpoints on `port`, or on any free port if it is 0.
     pub async fn link_probes(&self, port: u16) -> Result<LinkProbes, ClusterError> {
         Ok(self.network.link_probes(port).await?)
     }

@@ -1,4 +1,4 @@
-//! The disk of one node, which can be filled up.
+//! Fills a node's disk with a ballast file.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
@@ -6,33 +6,33 @@ use std::path::{Path, PathBuf};
 
 use super::DiskError;
 
-/// The file that fills the disk, beside the node's files.
+/// The name of the file that fills the disk.
 const BALLAST: &str = "ballast";
-/// Written to check that a relieved disk has room.
+/// The name of a test file that is written to verify that the disk has free space again.
 const TRIAL: &str = "trial";
-/// The size of writes, in bytes, while there is much room.
+/// The write size in bytes while there is plenty of free space.
 const BLOCK: usize = 1 << 20;
-/// The smallest write that is tried: the kernel grants room in pages.
+/// The smallest write size to try. The kernel allocates space in pages.
 const PAGE: usize = 4096;
 
 #[derive(Clone, Debug)]
 pub struct Disk {
     pub(super) root: PathBuf,
-    /// The mounted folder of the node's data.
+    /// The mounted data directory of the node.
     pub(super) data: PathBuf,
 }
 
-/// A disk on which a write of one page has just failed for want of room.
+/// The result of filling a disk until a one-page write failed with `ENOSPC`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskFill {
-    /// Bytes of ballast on the disk.
+    /// The total size of the ballast in bytes.
     pub ballast: u64,
-    /// Bytes of ballast that this call has added.
+    /// The bytes of ballast that this call added.
     pub added: u64,
 }
 
 impl Disk {
-    /// Writes ballast until not even a page of it can be written. Waits for the disk.
+    /// Appends ballast until not even one page can be written. Blocks on disk I/O.
     pub fn fill(&self) -> Result<DiskFill, DiskError> {
         let path = self.root.join(BALLAST);
         let failed = refused("write", &path);
@@ -47,8 +47,8 @@ impl Disk {
         })
     }
 
-    /// Checks that the disk is still full: all of the ballast is there, and again no page can be
-    /// written. Room that the node has freed meanwhile is filled.
+    /// Checks that the disk is still full, meaning that all `laid` bytes of ballast remain and no page can be
+    /// written. Any space that the node has freed in the meantime is filled too.
     pub fn still_full(&self, laid: u64) -> Result<DiskFill, DiskError> {
         let path = self.root.join(BALLAST);
         let there = fs::metadata(&path).map_or(0, |meta| meta.len());
@@ -58,7 +58,7 @@ impl Disk {
         self.fill()
     }
 
-    /// Removes the ballast, and checks that there is room again.
+    /// Removes the ballast and checks that the disk has free space again.
     pub fn relieve(&self) -> Result<(), DiskError> {
         let path = self.root.join(BALLAST);
         match fs::remove_file(&path) {
@@ -73,7 +73,7 @@ impl Disk {
         written.and(removed).map_err(refused("write", &path))
     }
 
-    /// Whether the node keeps any files on the disk.
+    /// Returns whether the node stores any files on the disk.
     pub fn is_used(&self) -> bool {
         fs::read_dir(&self.data).is_ok_and(|mut entries| entries.next().is_some())
     }

@@ -1,4 +1,4 @@
-//! The failures of a disk: errors, lies, delays and flipped bits, on the files that fit a pattern.
+//! Injects I/O errors, fake syncs, delays and bit flips into the files that match a pattern.
 
 use std::fmt;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -8,7 +8,7 @@ use forgetful_disk::{Action, DiskAnswer, Place};
 
 use super::pattern::ends_with;
 
-/// How often a slow disk looks whether its program is being killed, or the failure is over.
+/// How often a delayed sync checks whether its process is being killed or the failure has ended.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,21 +17,20 @@ pub enum FailureKind {
     WriteFails,
     /// Syncs fail with EIO, and the data is lost unless it is written again.
     SyncFails,
-    /// ENOSPC for whatever takes space. Writes into space that a file has succeed.
+    /// Anything that needs new space fails with ENOSPC. Writes to allocated space succeed.
     NoSpace,
-    /// Half of the bytes are written, and the program is told so.
+    /// Writes only half of the bytes and reports a short write.
     ShortWrite,
-    /// Syncs succeed, and nothing is durable.
+    /// Syncs report success but make nothing durable.
     SyncLies,
-    /// One bit of the bytes read is flipped; the number says which.
+    /// Flips one bit in the data that is read. The number selects the bit.
     FlippedBit(u64),
-    /// Syncs take so much longer.
+    /// Delays each sync by this duration.
     SlowSync(Duration),
 }
 
 impl FailureKind {
-    /// The failing disk's answer to an action; `None` for an action that this failure doesn't
-    /// touch.
+    /// Returns how the disk handles an action, or `None` if this failure does not affect it.
     fn answer(self, action: Action, place: &Place<'_>) -> Option<DiskAnswer> {
         let is_sync = matches!(action, Action::Sync | Action::SyncFolder);
         match (self, action) {
@@ -42,7 +41,7 @@ impl FailureKind {
             (Self::NoSpace, Action::Write(_) | Action::Reserve) if place.needs_space() => {
                 Some(DiskAnswer::Fail(libc::ENOSPC))
             }
-            // A single byte has no half.
+            // A one-byte write cannot be halved.
             (Self::ShortWrite, Action::Write(bytes @ 2..)) => Some(DiskAnswer::Shorten(bytes / 2)),
             (Self::SyncLies, _) if is_sync => Some(DiskAnswer::Lie),
             (Self::FlippedBit(bit), Action::Read(1..)) => Some(DiskAnswer::FlipBit(bit)),
@@ -70,9 +69,9 @@ impl fmt::Display for FailureKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskFailure {
     pub kind: FailureKind,
-    /// The end of the files' paths; `*` stands for any letters.
+    /// A suffix pattern for the paths of the affected files. `*` matches any characters.
     pub file: String,
-    /// How many actions fail; `None`: all, until the disk is mended.
+    /// How many actions fail. With `None`, all of them fail until the failure is cleared.
     pub times: Option<u32>,
 }
 
@@ -85,7 +84,7 @@ pub(super) struct Failures {
 #[derive(Default)]
 struct State {
     failure: Option<DiskFailure>,
-    /// How many actions have failed.
+    /// The number of actions that the failure has hit.
     shown: u32,
     is_ending: Option<Box<dyn Fn() -> bool + Send>>,
 }
@@ -95,7 +94,7 @@ impl Failures {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets the disk fail in this way; `is_ending` says whether its program is being killed.
+    /// Activates a failure. `is_ending` reports whether the process that uses the disk is being killed.
     pub(super) fn begin(
         &self,
         failure: DiskFailure,
@@ -108,19 +107,19 @@ impl Failures {
         };
     }
 
-    /// Lets the disk work again.
+    /// Clears the failure.
     pub(super) fn end(&self) {
         self.lock().failure = None;
         self.changed.notify_all();
     }
 
-    /// How many actions have failed; `None` if the disk works.
+    /// Returns the number of actions that the failure has hit, or `None` if no failure is active.
     pub(super) fn shown(&self) -> Option<u32> {
         let state = self.lock();
         state.failure.as_ref().map(|_| state.shown)
     }
 
-    /// The disk's answer to an action. A slow disk answers late.
+    /// Returns how the disk handles an action. Blocks for the delay of a slow sync.
     pub(super) fn answer(&self, action: Action, place: &Place<'_>) -> DiskAnswer {
         let mut state = self.lock();
         let Some(failure) = &state.failure else {
@@ -141,7 +140,7 @@ impl Failures {
         answer
     }
 
-    /// Waits as long as the disk is slow and its program lives.
+    /// Waits for `delay`, but returns early if the failure is cleared or the process is being killed.
     fn wait(&self, mut state: MutexGuard<'_, State>, delay: Duration) {
         let until = Instant::now() + delay;
         while state.failure.is_some()

@@ -1,8 +1,8 @@
-//! Separate disks for nodes: file systems in memory of a given size, so that they can be full, and
-//! file systems that forget unsynced data when their power is cut. One may lie on the other.
+//! Dedicated disks for nodes. A disk can be a fixed-size tmpfs, which can be filled up, or a file system that loses
+//! unsynced data when its power is cut, or the latter on top of the former.
 //!
-//! A node's data and its sidecar lie on one disk, which is mounted in place of their folders. At
-//! the end of a run all its files are brought back into these folders.
+//! A node's data and its sidecar share one disk, which is mounted over their directories. At the end of a run, all
+//! files are copied back into those directories.
 
 mod ballast;
 mod failure;
@@ -29,14 +29,15 @@ use self::ballast::refused;
 use self::power::Power;
 use crate::journal::{Journal, JournalError, Undo, UndoId};
 
-/// The folder of the mounts, in the run's.
+/// The subdirectory of the run directory that holds the mounts.
 const DISKS: &str = "disks";
 
 #[derive(Debug, thiserror::Error)]
 pub enum DiskError {
     #[error(
-        "failed to mount {} for a node: {source}; it takes root, or for processes unprivileged user namespaces, and \
-         /dev/fuse for power-loss and triggers on a `file`; or leave these, `disk` and full-disk out of the plan",
+        "failed to mount {} for a node: {source}; disks require root (or unprivileged user namespaces, if nodes \
+         run as processes), and power-loss and `file` triggers also require /dev/fuse; alternatively, remove \
+         these, `disk` and full-disk from the plan",
         path.display()
     )]
     Mount { path: PathBuf, source: io::Error },
@@ -46,7 +47,7 @@ pub enum DiskError {
         path: PathBuf,
         source: io::Error,
     },
-    #[error("the disk of {0} can't lose its power or fail: no fault of the plan needs that")]
+    #[error("the disk of {0} does not support power loss or I/O errors, because no fault in the plan requires them")]
     NoPower(String),
     #[error("{} has {there} bytes of ballast left of {laid}", path.display())]
     BallastGone {
@@ -58,26 +59,26 @@ pub enum DiskError {
     Journal(#[from] JournalError),
 }
 
-/// The kind of disk that nodes get.
+/// The kind of disk to give each node.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DiskKind {
-    /// Size of a disk in memory; `None` for a disk in the run's folder.
+    /// The size of an in-memory disk, or `None` to store the files in the run directory.
     pub bytes: Option<u64>,
-    /// Whether the disks' power can be cut.
+    /// Whether the disk can simulate power loss.
     pub has_power: bool,
 }
 
-/// The folders of one node that lie on its disk.
+/// The directories of a node that are stored on its disk.
 #[derive(Clone, Debug)]
 pub struct NodeFolders {
-    /// The node's id.
+    /// The ID of the node.
     pub node: String,
     pub data: PathBuf,
-    /// The folder of the node's sidecar.
+    /// The directory that holds the node's sidecar.
     pub keys: PathBuf,
 }
 
-/// The disks of a run, one for each node in order.
+/// The disks of a run, one per node, in node order.
 pub struct Disks {
     folder: PathBuf,
     marker: String,
@@ -87,8 +88,8 @@ pub struct Disks {
 }
 
 impl Disks {
-    /// Mounts a disk of this kind for each node, below `folder`, the run's. The undo is in the
-    /// journal before that; after an error all disks are removed again. Waits for the disk.
+    /// Mounts a disk for each node under the run directory `folder`. The undo entry is written first, and all disks
+    /// are removed again on error. Blocks on disk I/O.
     pub fn make(
         journal: &Journal,
         folder: &Path,
@@ -122,7 +123,7 @@ impl Disks {
         match mounted {
             Ok(()) => Ok(disks),
             Err(error) => {
-                // If this fails too, the undo stays in the journal.
+                // If the cleanup fails too, the undo entry stays in the journal.
                 if remove(&disks.folder, &disks.marker).is_ok() {
                     journal.done(undo)?;
                     *disks.undo() = None;
@@ -137,8 +138,8 @@ impl Disks {
         found.map(|(_, disk, _)| disk)
     }
 
-    /// Cuts the power of a node's disk and brings it back: unsynced data is gone. The node must
-    /// have ended. After an error the disk is as before. Waits for the disk.
+    /// Cuts and restores the power of a node's disk, which discards unsynced data. The node must have exited. On
+    /// error, the disk is left as it was. Blocks on disk I/O.
     pub fn cut_power(&self, node: u16, loss: Loss) -> Result<Lost, DiskError> {
         let power = self.power(node)?;
         let (folders, disk, _) = &self.nodes[usize::from(node)];
@@ -153,8 +154,8 @@ impl Disks {
         lost.map_err(failed)
     }
 
-    /// Holds the process of a node at a step that fits; `pid` gives that process. Only a disk with
-    /// power of its own hears of steps.
+    /// Blocks a node's process when it reaches a step that matches `pattern`. `pid` returns that process. Only disks
+    /// that support power loss can observe steps.
     pub fn hold_at(
         &self,
         node: u16,
@@ -165,8 +166,8 @@ impl Disks {
         Ok(HeldStep::new(power.steps.clone(), pattern, pid))
     }
 
-    /// Lets the disk of a node fail in this way, or work again; `pid` gives the node's process.
-    /// Only a disk with power of its own can fail.
+    /// Injects a failure into a node's disk, or clears it with `None`. `pid` returns the node's process. Only disks
+    /// that support power loss can fail.
     pub fn fail(
         &self,
         node: u16,
@@ -185,20 +186,20 @@ impl Disks {
         Ok(())
     }
 
-    /// How often the failure of a node's disk has shown; `None` if the disk works.
+    /// Returns how many operations the injected failure has hit, or `None` if no failure is active.
     pub fn failures_shown(&self, node: u16) -> Result<Option<u32>, DiskError> {
         Ok(self.power(node)?.steps.failures.shown())
     }
 
-    /// The steps of a node on its files since the first [`Disks::hold_at`]; none if its disk has no
-    /// power of its own.
+    /// Returns the disk steps of a node since the first call to [`Disks::hold_at`]. The list is empty if the disk
+    /// does not support power loss.
     pub fn steps(&self, node: u16) -> Vec<(Instant, DiskStep)> {
         let power = self.power(node);
         power.map_or_else(|_| Vec::new(), |power| steps::done(&power.steps))
     }
 
-    /// Lets the disk of a node hear of `sync` and `syncfs`, which Linux doesn't tell it of; `None`
-    /// if it has no power of its own. The command is the one that is about to start the node.
+    /// Intercepts the `sync` and `syncfs` calls of a node, which Linux does not forward to FUSE. `command` is the
+    /// command that is about to start the node. Returns `None` if the disk does not support power loss.
     pub fn sync_calls(&self, node: &str, command: &mut Command) -> io::Result<Option<SyncCalls>> {
         let mut nodes = self.nodes.iter();
         let power =
@@ -218,9 +219,10 @@ impl Disks {
         self.undo.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Copies all files on the disks into the folders below the mounts, and removes the disks.
-    /// Their nodes must have ended. May be repeated. Waits for the disk. After an error the undo
-    /// stays in the journal.
+    /// Copies the files of all disks into the directories under the mount points, and removes the disks. The nodes
+    /// must have exited.
+    ///
+    /// This is idempotent and blocks on disk I/O. On error, the undo entry stays in the journal.
     pub fn clear(&self, journal: &Journal) -> Result<(), DiskError> {
         let mut undo = self.undo();
         let Some(id) = *undo else {
@@ -230,9 +232,9 @@ impl Disks {
             for (_, seen) in parts(node) {
                 match mounts::unmount(seen) {
                     Err(error) if error.raw_os_error() != Some(libc::EINVAL) => {
-                        return Err(refused("take a disk away from", seen)(error));
+                        return Err(refused("unmount", seen)(error));
                     }
-                    // `EINVAL`: the folder is no mount (any more).
+                    // `EINVAL` means that the directory is not mounted.
                     _ => {}
                 }
             }
@@ -244,16 +246,16 @@ impl Disks {
                     Some(power) => power.files(name),
                     None => disk.root.join(name),
                 };
-                // Within one file system, moving the folder is enough.
+                // A rename is enough if both paths are on the same file system.
                 if fs::rename(&kept, seen).is_err() {
-                    copy(&kept, seen).map_err(refused("bring a disk back to", seen))?;
+                    copy(&kept, seen).map_err(refused("copy the files of a disk back to", seen))?;
                 }
             }
-            // A run without keys has no such folder.
+            // A run without keys should have no key directory, so remove it if it is empty.
             let _ = fs::remove_dir(&node.keys);
         }
         remove(&self.folder, &self.marker).map_err(refused("remove", &self.folder))?;
-        // A disk outside of memory leaves empty folders.
+        // A disk that is not in memory leaves empty directories.
         let _ = fs::remove_dir_all(&self.folder);
         journal.done(id)?;
         *undo = None;
@@ -262,7 +264,7 @@ impl Disks {
 }
 
 impl Drop for Disks {
-    /// Mounts must not outlive a run that ends without [`Disks::clear`]; their files are lost then.
+    /// Unmounts the disks of a run that did not call [`Disks::clear`]. Their files are lost.
     fn drop(&mut self) {
         if self.undo().is_some() {
             let _ = remove(&self.folder, &self.marker);
@@ -270,7 +272,7 @@ impl Drop for Disks {
     }
 }
 
-/// The folders on a disk, and where each is mounted.
+/// Returns the name and mount point of each directory on a node's disk.
 fn parts(node: &NodeFolders) -> [(&'static str, &Path); 2] {
     [("data", &node.data), ("keys", &node.keys)]
 }
@@ -311,7 +313,7 @@ fn mount_one(
     Ok(power)
 }
 
-/// Copies a folder's contents into another folder.
+/// Recursively copies the contents of one directory into another.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     let entries = match fs::read_dir(from) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
@@ -334,8 +336,8 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes the disks of the run with this marker that this process can see, and their folder,
-/// unless it holds other files; returns the mounts that were removed.
+/// Unmounts all disks of the run with this marker that are visible to this process, and removes their directory
+/// unless it contains other files. Returns the mount points that were unmounted.
 pub(crate) fn remove(folder: &Path, marker: &str) -> io::Result<Vec<PathBuf>> {
     let mounted = mounts::of_run(marker)?;
     for point in &mounted {

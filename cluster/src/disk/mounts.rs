@@ -1,4 +1,4 @@
-//! Mounts of file systems in memory: made, found again, removed.
+//! Creates, finds and removes the mounts of a run.
 
 use std::fs;
 use std::io;
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 
-/// Prefix of a run's file systems; the run's marker follows.
+/// The prefix of the source name of a run's mounts. It is followed by the run's marker.
 const PREFIX: &str = "keyquake-";
 
 pub(super) fn in_memory(marker: &str, at: &Path, bytes: u64) -> io::Result<()> {
@@ -23,20 +23,20 @@ pub(super) fn in_memory(marker: &str, at: &Path, bytes: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Shows a folder in a second place.
+/// Bind-mounts a directory at `at`.
 pub(super) fn bind(folder: &Path, at: &Path) -> io::Result<()> {
     let none = None::<&str>;
     mount(Some(folder), at, none, MsFlags::MS_BIND, none)?;
     Ok(())
 }
 
-/// Removes a mount; open files stay readable.
+/// Lazily unmounts `at`. Open files stay readable.
 pub(super) fn unmount(at: &Path) -> io::Result<()> {
     umount2(at, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW)?;
     Ok(())
 }
 
-/// The mount points of a run's file systems, the last one first.
+/// Returns the mount points of a run's file systems, newest first.
 pub(super) fn of_run(marker: &str) -> io::Result<Vec<PathBuf>> {
     let mounts = fs::read_to_string("/proc/self/mountinfo")?;
     let mut found = points(&mounts, &source(marker));
@@ -59,7 +59,7 @@ fn points(mountinfo: &str, source: &str) -> Vec<PathBuf> {
     mountinfo.lines().filter_map(point).collect()
 }
 
-/// Decodes a field in which spaces and the like are `\040`.
+/// Decodes the octal escapes in a mountinfo field, such as `\040` for a space.
 fn plain(field: &str) -> String {
     let mut bytes = Vec::with_capacity(field.len());
     let mut rest = field.as_bytes();
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_run_s_own_mounts_are_found() {
+    fn finds_only_own_mounts() {
         let mounts = "\
 36 25 0:30 / /runs/a\\040b/disks/n1 rw shared:9 - tmpfs keyquake-r@1-2 rw,size=1024k
 37 25 0:30 /data /runs/a\\040b/nodes/n1 rw - tmpfs keyquake-r@1-2 rw,size=1024k

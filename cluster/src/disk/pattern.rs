@@ -1,4 +1,4 @@
-//! Patterns for files: the end of a path, with `*` for any letters.
+//! File patterns, which match the end of a path. `*` matches any characters.
 
 pub(super) fn ends_with(path: &str, end: &str) -> bool {
     let mut rest = path;
@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_a_path_is_compared() {
+    fn matches_path_suffix() {
         assert!(ends_with("data/n1/fsm.db", "fsm.db"));
         assert!(ends_with("data/n1/journal/17", "journal/*"));
         assert!(ends_with("data/n1/journal/17", "*"));

@@ -1,4 +1,4 @@
-//! The power of a node's disk. A power cut destroys all unsynced data.
+//! Simulates power loss on a node's disk, which discards unsynced data.
 
 use std::fs;
 use std::io;
@@ -9,9 +9,9 @@ use forgetful_disk::{Disk, Loss, Lost, Mounted};
 
 use super::steps::DiskSteps;
 
-/// The real files, in the folder of the node's disk.
+/// The subdirectory of a node's disk that holds the backing files.
 const FILES: &str = "files";
-/// Removed files, until their removal is durable.
+/// The subdirectory that holds removed files until their removal is durable.
 const HELD: &str = "held";
 /// The mount point.
 const SEEN: &str = "seen";
@@ -26,7 +26,7 @@ pub(super) struct Power {
 }
 
 impl Power {
-    /// Makes a disk in this folder, with these folders on it, and turns it on.
+    /// Creates and mounts a disk under `root` that contains the directories `folders`.
     pub(super) fn turn_on(name: &str, root: &Path, folders: &[&str]) -> io::Result<Self> {
         for folder in folders {
             fs::create_dir_all(root.join(FILES).join(folder))?;
@@ -44,34 +44,34 @@ impl Power {
         })
     }
 
-    /// The path of a folder on the mounted disk.
+    /// Returns the path of a directory on the mounted disk.
     pub(super) fn seen(&self, folder: &str) -> PathBuf {
         self.root.join(SEEN).join(folder)
     }
 
-    /// The path of a folder's real files.
+    /// Returns the path of a directory's backing files.
     pub(super) fn files(&self, folder: &str) -> PathBuf {
         self.root.join(FILES).join(folder)
     }
 
-    /// Cuts the power and brings it back. No process may use the disk.
+    /// Cuts and restores the power. No process may be using the disk.
     pub(super) fn cut(&self, loss: Loss) -> io::Result<Lost> {
         let mut mounted = self.mounted.lock().unwrap_or_else(PoisonError::into_inner);
         let taken_away = mounted.take().map_or(Ok(()), Mounted::unmount);
         let lost = taken_away.and_then(|()| self.disk.lose_power(loss));
-        // After an error too: a node without any files would look as if it had lost them.
+        // Remount even after an error. Otherwise the node would appear to have lost all its files.
         *mounted = Some(self.disk.mount(&self.name, &self.root.join(SEEN))?);
         lost
     }
 
     /// Makes all data on the disk durable.
     pub(super) fn sync(&self) -> io::Result<()> {
-        // The kernel has the pages of mapped files.
+        // Flush the dirty pages of memory-mapped files first, since only the kernel has them.
         nix::unistd::syncfs(fs::File::open(self.seen(""))?)?;
         self.disk.sync()
     }
 
-    /// Lets the next reads come from the disk, not from the kernel's memory.
+    /// Drops the page cache, so that the next reads reach the disk.
     pub(super) fn forget_pages(&self) {
         let mounted = self.mounted.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(mounted) = &*mounted {
@@ -79,7 +79,7 @@ impl Power {
         }
     }
 
-    /// Turns the disk off in good order: no data is lost.
+    /// Unmounts the disk cleanly, without losing data.
     pub(super) fn turn_off(&self) {
         let mut mounted = self.mounted.lock().unwrap_or_else(PoisonError::into_inner);
         *mounted = None;

@@ -1,5 +1,5 @@
-//! The steps of a node on its files. Its process can be held at a step, so that it dies exactly
-//! there.
+//! Observes a node's file operations (steps). The node's process can be blocked at a step, so that it can be killed
+//! at exactly that point.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -13,21 +13,21 @@ use tokio::sync::oneshot;
 use super::failure::Failures;
 use super::pattern::ends_with;
 
-/// A process is never held longer than this.
+/// The longest time for which a process is blocked.
 const HELD_MAX: Duration = Duration::from_secs(10);
-/// How often a held process is checked for a signal that kills it.
+/// How often to check whether a blocked process has a fatal signal pending.
 const LOOK_EVERY: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileEvent {
-    /// A file or folder was made.
+    /// A file or directory was created.
     Created,
-    /// A file or folder was renamed; the step names the new path.
+    /// A file or directory was renamed. The step contains the new path.
     Renamed,
     Removed,
     /// A file's data was synced.
     Synced,
-    /// A folder was synced.
+    /// A directory was synced.
     FolderSynced,
 }
 
@@ -67,27 +67,27 @@ impl FromStr for FileEvent {
         let found = Self::ALL.iter().find(|(_, known)| *known == word);
         found.map(|(event, _)| *event).ok_or_else(|| {
             let all = Self::ALL.map(|(_, word)| word).join(", ");
-            format!("there is no event `{word}` of a file; there are {all}")
+            format!("unknown file event `{word}`; expected one of {all}")
         })
     }
 }
 
-/// The step that a process is to be held at.
+/// Selects the step at which a process is blocked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StepPattern {
-    /// The end of the file's path; `*` stands for any letters.
+    /// A suffix pattern for the path of the file. `*` matches any characters.
     pub file: String,
-    /// The event; `None` fits any.
+    /// The event to match, or `None` for any event.
     pub event: Option<FileEvent>,
-    /// Whether the process is held when the file's folder is about to be synced after the step,
-    /// rather than when the step is done.
+    /// Whether to block the process just before the directory sync that follows the step, instead of right after the
+    /// step.
     pub before_folder_sync: bool,
-    /// The number among the steps that fit, from 1.
+    /// Which matching step to block at, counting from 1.
     pub number: u32,
 }
 
 impl StepPattern {
-    /// Whether a step fits, whichever its number.
+    /// Returns whether a step matches, ignoring `number`.
     pub fn fits(&self, step: &DiskStep) -> bool {
         self.event.is_none_or(|event| event == step.event)
             && ends_with(&step.file.to_string_lossy(), &self.file)
@@ -115,7 +115,7 @@ impl fmt::Display for StepPattern {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskStep {
     pub event: FileEvent,
-    /// The file, from the top of the node's disk.
+    /// The path of the file, relative to the root of the node's disk.
     pub file: PathBuf,
 }
 
@@ -125,7 +125,7 @@ impl fmt::Display for DiskStep {
     }
 }
 
-/// Hears of the steps on one disk, and lets them fail.
+/// Observes the steps on one disk and injects failures into them.
 #[derive(Default)]
 pub(super) struct DiskSteps {
     pub(super) failures: Failures,
@@ -144,9 +144,9 @@ struct AwaitedStep {
     pattern: StepPattern,
     left: u32,
     reached: Option<oneshot::Sender<DiskStep>>,
-    /// Set while all actions on the disk wait.
+    /// Set while all actions on the disk are blocked.
     held_since: Option<Instant>,
-    /// The process that is held.
+    /// Returns the process that is blocked.
     pid: Box<dyn Fn() -> Option<u32> + Send>,
 }
 
@@ -155,8 +155,8 @@ impl DiskSteps {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits while the disk is held, or until the process is to stop. `true` if the process is being killed: the disk
-    /// must not change for it any more.
+    /// Blocks while the disk is held, or until the process is about to be stopped or killed. Returns `true` if it is
+    /// being killed, in which case it must not change the disk any more.
     fn wait(&self, mut state: MutexGuard<'_, State>) -> bool {
         loop {
             let Some(wanted) = &state.wanted else {
@@ -239,15 +239,15 @@ impl Watcher for DiskSteps {
     }
 }
 
-/// A pattern that is set. The process is held at its step until this is dropped or the process is
-/// killed.
+/// An armed step pattern. Once the process reaches the step, it stays blocked until this value is dropped or the
+/// process is killed.
 pub struct HeldStep {
     steps: Arc<DiskSteps>,
     reached: oneshot::Receiver<DiskStep>,
 }
 
 impl HeldStep {
-    /// Sets the pattern for a process.
+    /// Arms the pattern for a process.
     pub(super) fn new(
         steps: Arc<DiskSteps>,
         pattern: StepPattern,
@@ -270,7 +270,7 @@ impl HeldStep {
         }
     }
 
-    /// Returns when the process is held; `None` if another pattern takes this one's place.
+    /// Waits until the process is blocked. Returns `None` if another pattern has replaced this one.
     pub async fn reached(&mut self) -> Option<DiskStep> {
         (&mut self.reached).await.ok()
     }
@@ -283,17 +283,17 @@ impl Drop for HeldStep {
     }
 }
 
-/// The steps on a disk since the first pattern was set.
+/// Returns the steps on a disk since the first pattern was armed.
 pub(super) fn done(steps: &DiskSteps) -> Vec<(Instant, DiskStep)> {
     steps.lock().done.clone().unwrap_or_default()
 }
 
-/// Whether a process has got a signal that ends or stops it, or is gone.
+/// Returns whether a process has SIGKILL or SIGSTOP pending, or has exited.
 pub(super) fn is_ending(pid: Option<u32>) -> bool {
     has_got(pid, &[libc::SIGKILL, libc::SIGSTOP])
 }
 
-/// Whether a process has got one of these signals, or is gone.
+/// Returns whether a process has one of these signals pending, or has exited.
 fn has_got(pid: Option<u32>, signals: &[i32]) -> bool {
     let wanted = signals
         .iter()

@@ -1,5 +1,5 @@
-//! `sync` and `syncfs` of a node. Linux doesn't tell file systems like this disk about them, so the
-//! node's processes get a filter for these two system calls, which lets the suite answer them.
+//! Intercepts a node's `sync` and `syncfs` calls. Linux does not forward them to FUSE file systems, so the node's
+//! processes get a seccomp filter that hands both calls to the suite.
 
 use std::fs;
 use std::io;
@@ -17,7 +17,7 @@ use nix::sys::socket::{
 
 use super::power::Power;
 
-/// The filter's numbers of system calls are those of this architecture only.
+/// The audit architecture that the system call numbers in the filter are valid for.
 #[cfg(target_arch = "x86_64")]
 const ARCHITECTURE: u32 = 0xC000_003E;
 #[cfg(target_arch = "aarch64")]
@@ -26,11 +26,11 @@ const ARCHITECTURE: u32 = 0xC000_00B7;
 #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
 const ARCHITECTURE: u32 = 0;
 
-/// Offsets of the call's number and of the architecture in the filter's input.
+/// The offset of the system call number in `seccomp_data`. The architecture follows it.
 const CALL_AT: u32 = 0;
 const ARCHITECTURE_AT: u32 = 4;
 
-/// Lets the suite answer the two calls, and allows all others.
+/// Builds a filter that notifies the suite of the two calls and allows all others.
 fn filter() -> [libc::sock_filter; 7] {
     let step = |code: u32, k: u32, jt, jf| libc::sock_filter {
         code: code as u16,
@@ -52,15 +52,15 @@ fn filter() -> [libc::sock_filter; 7] {
     ]
 }
 
-/// The filtered calls of a node that is about to start.
+/// The sync interception for a node that is about to start.
 pub struct SyncCalls {
-    /// Receives the descriptor that the calls are read from.
+    /// The socket on which the child sends its seccomp notification descriptor.
     inbox: OwnedFd,
     power: Weak<Power>,
 }
 
 impl SyncCalls {
-    /// Gives the command its filter.
+    /// Makes the command install the filter before it executes.
     pub(super) fn of(command: &mut Command, power: &Arc<Power>) -> io::Result<Self> {
         let flags = SockFlag::SOCK_CLOEXEC;
         let (inbox, outbox) = socketpair(AddressFamily::Unix, SockType::Datagram, None, flags)?;
@@ -70,7 +70,7 @@ impl SyncCalls {
                 len: filter.len() as u16,
                 filter: filter.as_mut_ptr(),
             };
-            // SAFETY: the program is there during the call.
+            // SAFETY: the filter outlives the call.
             let calls = unsafe {
                 libc::syscall(
                     libc::SYS_seccomp,
@@ -79,20 +79,20 @@ impl SyncCalls {
                     &raw const program,
                 )
             };
-            // If the kernel refuses the filter, the node runs without it.
+            // If the kernel rejects the filter, the node runs without it.
             if calls >= 0 {
                 send(outbox.as_raw_fd(), calls as RawFd)?;
             }
             Ok(())
         };
-        // SAFETY: only system calls, nothing that allocates or locks.
+        // SAFETY: the closure only makes system calls. It does not allocate or take locks.
         unsafe { command.pre_exec(install) };
         let power = Arc::downgrade(power);
         Ok(Self { inbox, power })
     }
 
-    /// Answers the calls until the node's last process has ended. The command must have been
-    /// started. `false` if the kernel has refused the filter.
+    /// Spawns a thread that handles the calls until the node's last process exits. The command must already have been
+    /// started. Returns `false` if the kernel rejected the filter.
     pub fn answer(self) -> io::Result<bool> {
         let Some(calls) = receive(&self.inbox)? else {
             return Ok(false);
@@ -104,7 +104,7 @@ impl SyncCalls {
     }
 }
 
-/// Sends a descriptor through a socket, from a process that must not allocate.
+/// Sends a descriptor over a socket without allocating, which makes it safe to call between `fork` and `exec`.
 fn send(socket: RawFd, descriptor: RawFd) -> io::Result<()> {
     const SIZE: u32 = size_of::<RawFd>() as u32;
     let (mut byte, mut control) = (0_u8, [0_u64; 8]);
@@ -112,7 +112,7 @@ fn send(socket: RawFd, descriptor: RawFd) -> io::Result<()> {
         iov_base: (&raw mut byte).cast(),
         iov_len: 1,
     };
-    // SAFETY: all pointers are to values that live until the end, and the buffer is long enough for one descriptor.
+    // SAFETY: all pointers refer to locals that outlive the call, and the buffer is large enough for one descriptor.
     let sent = unsafe {
         let mut message: libc::msghdr = zeroed();
         message.msg_iov = &raw mut part;
@@ -149,11 +149,11 @@ fn receive(socket: &OwnedFd) -> io::Result<Option<OwnedFd>> {
         ControlMessageOwned::ScmRights(descriptors) => descriptors.first().copied(),
         _ => None,
     });
-    // SAFETY: the descriptor was just made for this process.
+    // SAFETY: the kernel has just created the descriptor for this process.
     Ok(descriptor.map(|descriptor| unsafe { OwnedFd::from_raw_fd(descriptor) }))
 }
 
-/// Waits for a call and answers it. An error means that the last process has ended.
+/// Waits for the next call and handles it. An error means that the last process has exited.
 fn answer_next(calls: &OwnedFd, power: &Weak<Power>) -> io::Result<()> {
     let mut ready = [PollFd::new(
         std::os::fd::AsFd::as_fd(calls),
@@ -168,7 +168,7 @@ fn answer_next(calls: &OwnedFd, power: &Weak<Power>) -> io::Result<()> {
     {
         return Err(io::ErrorKind::BrokenPipe.into());
     }
-    // SAFETY: all zeros are a valid value, and the one that the kernel asks for.
+    // SAFETY: all zeros is a valid value, and the kernel requires a zeroed buffer.
     let mut call: libc::seccomp_notif = unsafe { zeroed() };
     // SAFETY: the kernel writes one value of this type.
     if unsafe {
@@ -179,14 +179,14 @@ fn answer_next(calls: &OwnedFd, power: &Weak<Power>) -> io::Result<()> {
         )
     } < 0
     {
-        // A process that was killed meanwhile has taken its call back.
+        // The calling process was killed in the meantime, which cancels its call.
         return Ok(());
     }
     let synced = match power.upgrade() {
         Some(power) if concerns(&call, &power) => power.sync(),
         _ => Ok(()),
     };
-    // The kernel goes on with the call: there may be other file systems.
+    // Let the kernel execute the call too, since it may cover other file systems.
     let mut answer = libc::seccomp_notif_resp {
         id: call.id,
         val: 0,
@@ -199,7 +199,7 @@ fn answer_next(calls: &OwnedFd, power: &Weak<Power>) -> io::Result<()> {
         answer.error = -error.raw_os_error().unwrap_or(libc::EIO);
         answer.flags = 0;
     }
-    // SAFETY: the kernel reads one value of this type. If it fails, nothing waits for the answer any more.
+    // SAFETY: the kernel reads one value of this type. A failure means that the caller is no longer waiting.
     unsafe {
         libc::ioctl(
             calls.as_raw_fd(),
@@ -210,7 +210,7 @@ fn answer_next(calls: &OwnedFd, power: &Weak<Power>) -> io::Result<()> {
     Ok(())
 }
 
-/// Whether a call syncs this disk: `syncfs` names a file on its file system.
+/// Returns whether a call syncs this disk. `sync` always does, and `syncfs` does if its file is on the disk.
 fn concerns(call: &libc::seccomp_notif, power: &Power) -> bool {
     if i64::from(call.data.nr) != libc::SYS_syncfs {
         return true;

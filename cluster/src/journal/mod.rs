@@ -1,9 +1,8 @@
-//! The heal journal: each undo is written down before the run makes the thing.
+//! The heal journal, which records how to undo each resource before the run creates it.
 //!
-//! One file of JSON lines per run, `<dir>/<run>.jsonl`. Its first line names the owner (the suite's
-//! process); then come `undo` lines, each on disk before the thing exists, and `done` lines once it
-//! is gone. A run that ends clean removes its file, so [`crate::heal()`] finds only the journals of dead
-//! runs.
+//! Each run has one JSON Lines file, `<dir>/<run>.jsonl`. The first line identifies the owner, which is the suite's
+//! process. An `undo` line is synced before a resource is created, and a `done` line is added once it is gone. A run
+//! that finishes cleanly removes its file, so [`crate::heal()`] only has to clean up after dead runs.
 
 mod owner;
 mod processes;
@@ -24,43 +23,43 @@ use crate::proc;
 
 /// The environment variable that marks every process of a run.
 pub const RUN_VARIABLE: &str = "KEYQUAKE_RUN";
-/// The environment variable that names the node a process belongs to.
+/// The environment variable that identifies the node that a process belongs to.
 pub const NODE_VARIABLE: &str = "KEYQUAKE_NODE";
-/// The version of the file format, in its first line.
+/// The version of the file format, which is stored in the first line.
 pub(crate) const FORMAT: u32 = 1;
 
-/// How to undo one thing.
+/// How to clean up one resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Undo {
-    /// Kill the processes of a node: those with the run's marker and this node's name in their
-    /// environment. (A process id would not do: it is not known before the process is there.)
+    /// Kills the processes that have the run's marker and this node's name in their environment. A PID cannot be used
+    /// because it is unknown until the process exists.
     Process { node: String },
-    /// Remove the containers and networks with the run's marker as their label, and the sockets of
-    /// their agents. The crate for the engine does it, by an [`Undoer`].
+    /// Removes the containers and networks that are labeled with the run's marker, and the sockets of their agents.
+    /// The Docker crate implements this as an [`Undoer`].
     Containers {
-        /// The engine's address.
+        /// The address of the container engine.
         engine: String,
-        /// The folder of the sockets.
+        /// The directory that holds the sockets.
         sockets: PathBuf,
     },
-    /// Remove the run's control groups, once the processes in them are gone.
+    /// Removes the run's cgroups once their processes have exited.
     Cgroup {
-        /// The folder; its name ends with the run's marker.
+        /// The cgroup directory, whose name ends with the run's marker.
         path: PathBuf,
     },
-    /// Unmount the run's disks, which have the run's marker in their name.
+    /// Unmounts the run's disks, which have the run's marker in their source name.
     Disks { folder: PathBuf },
 }
 
-/// Undoes things that another crate has made.
+/// Cleans up resources that another crate has created.
 pub trait Undoer {
-    /// Undoes a thing of the run with this marker. Returns a line for each undone thing; `None` for
-    /// an undo that belongs to another crate.
+    /// Cleans up a resource of the run with this marker. Returns a description of each removed item, or `None` if the
+    /// entry belongs to another crate.
     fn undo(&self, marker: &str, what: &Undo) -> Option<Result<Vec<String>, String>>;
 }
 
-/// Names one line of a journal.
+/// Identifies an undo entry in a journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct UndoId(u64);
 
@@ -76,8 +75,8 @@ pub(crate) enum Line {
         id: UndoId,
         what: Undo,
     },
-    /// The process that a node was started as. Its environment, by which it is known, can't be read
-    /// if its program has capabilities.
+    /// Records the process that a node was started as. Nodes are normally identified by their environment, but that
+    /// is unreadable if the binary has file capabilities.
     Started {
         id: UndoId,
         process: GroupLeader,
@@ -87,25 +86,34 @@ pub(crate) enum Line {
     },
 }
 
-/// A process that leads its group. The start time tells it from a later process of the same id.
+/// A process group leader. The start time distinguishes it from a later process with the same PID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GroupLeader {
     pub(crate) pid: u32,
-    /// In clock ticks since the machine started.
+    /// The start time in clock ticks since boot.
     pub(crate) started: u64,
 }
 
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
-    #[error("the heal journal {} can't be {done}: {source}; without it nothing may be started (check owner, mode and free space)", path.display())]
+    #[error(
+        "the heal journal {} can't be {done}: {source}; nothing is started without it, so check the owner, mode and \
+         free space",
+        path.display()
+    )]
     Io {
         path: PathBuf,
         done: &'static str,
         source: io::Error,
     },
-    #[error("there is a heal journal {} already: another run of this name is alive, or died and was not healed; run `keyquake heal`", path.display())]
+    #[error("the heal journal {} already exists, so another run with this name is either alive or died without being \
+         healed; run `keyquake heal`", path.display())]
     Exists { path: PathBuf },
-    #[error("not everything of the run is undone, so its heal journal {} stays: {left}; run `keyquake heal` when the suite has ended", path.display())]
+    #[error(
+        "cleanup is incomplete, so the heal journal {} is kept (remaining: {left}); run `keyquake heal` after \
+         keyquake has exited",
+        path.display()
+    )]
     NotDone { path: PathBuf, left: String },
 }
 
@@ -122,37 +130,37 @@ struct Inner {
 }
 
 impl Journal {
-    /// Begins the journal of a run in `dir`, which is made if need be. The run's name must be new
-    /// there.
+    /// Creates the journal of a run in `dir`, creating the directory if needed. Fails if `dir` already has a journal
+    /// for a run with this name.
     pub fn open(dir: &Path, run: &str) -> Result<Self, JournalError> {
         let path = dir.join(format!("{run}.jsonl"));
         let refuse = |done| {
             let path = path.clone();
             move |source| JournalError::Io { path, done, source }
         };
-        fs::create_dir_all(dir).map_err(refuse("made"))?;
-        let owner = Owner::this_process().map_err(refuse("given an owner"))?;
-        // Unlike the run's name, this is unique on the machine: the name alone could appear under
-        // two results roots at once.
+        fs::create_dir_all(dir).map_err(refuse("created"))?;
+        let owner = Owner::this_process().map_err(refuse("assigned an owner"))?;
+        // The marker must be unique on the host. The run name alone is not, since it can be in use under two results
+        // directories at the same time.
         let marker = format!("{run}@{}-{}", owner.pid, owner.started);
         let first = Line::Owner {
             format: FORMAT,
             marker: marker.clone(),
             owner: owner.clone(),
         };
-        // Written under another name first, so that the journal never appears without its owner.
+        // Write to a temporary name first, so that the journal never appears without its owner line.
         let temporary = dir.join(format!(".{run}.{}.new", owner.pid));
         let mut file = OpenOptions::new()
             .create(true)
             .append(true)
             .open(&temporary)
-            .map_err(refuse("made"))?;
+            .map_err(refuse("created"))?;
         append(&mut file, &first).map_err(refuse("written"))?;
         publish(&temporary, &path).map_err(|source| match source.kind() {
             io::ErrorKind::AlreadyExists => JournalError::Exists { path: path.clone() },
-            _ => refuse("made")(source),
+            _ => refuse("created")(source),
         })?;
-        sync_dir(dir).map_err(refuse("made"))?;
+        sync_dir(dir).map_err(refuse("created"))?;
         let inner = Mutex::new(Inner {
             file,
             next: 0,
@@ -165,7 +173,7 @@ impl Journal {
         })
     }
 
-    /// The value of [`RUN_VARIABLE`] in every process of this run.
+    /// Returns the value of [`RUN_VARIABLE`] in every process of this run.
     pub fn marker(&self) -> &str {
         &self.marker
     }
@@ -174,8 +182,9 @@ impl Journal {
         &self.path
     }
 
-    /// Writes an undo down; it is on disk when this returns, and only then may the thing be made.
-    /// Waits for the disk: not for an async thread.
+    /// Appends an undo entry and syncs it. The resource may be created only after this returns.
+    ///
+    /// This blocks on disk I/O, so do not call it on an async thread.
     pub fn record(&self, what: Undo) -> Result<UndoId, JournalError> {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         let id = UndoId(inner.next);
@@ -192,11 +201,11 @@ impl Journal {
         Ok(id)
     }
 
-    /// Notes which process a node was started as, under the undo of that node. It needn't be on
-    /// disk: no process outlives a crash of the machine.
+    /// Records the process that a node was started as, under the node's undo entry. The line is not synced because no
+    /// process survives a host crash.
     pub fn started(&self, id: UndoId, pid: u32) -> Result<(), JournalError> {
         let Ok(stat) = proc::stat(&format!("/proc/{pid}/stat")) else {
-            // The process has ended already.
+            // The process has already exited.
             return Ok(());
         };
         let process = GroupLeader {
@@ -208,20 +217,20 @@ impl Journal {
             .map_err(|source| self.unwritable(source))
     }
 
-    /// Kills the processes of a node, wherever they have gone. Gives those that are still there, and why.
+    /// Kills all processes of a node, even those that have left its process group. Returns the survivors, each with
+    /// the reason.
     pub fn kill(&self, node: &str) -> io::Result<Vec<String>> {
         Ok(kill_marked(&self.marker, &Leaders::new(), |known| known == node)?.failed)
     }
 
-    /// Notes that a thing is undone. After an error it would be undone once more, which does no
-    /// harm.
+    /// Marks an entry as undone. If this fails, the entry is undone again later, which is harmless.
     pub fn done(&self, id: UndoId) -> Result<(), JournalError> {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         inner.open.remove(&id);
         append(&mut inner.file, &Line::Done { id }).map_err(|source| self.unwritable(source))
     }
 
-    /// The clean end: removes the file, unless an undo is left.
+    /// Removes the journal at the end of a run. Fails if any entry has not been undone.
     pub fn finish(&self) -> Result<(), JournalError> {
         let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         if !inner.open.is_empty() {
@@ -263,11 +272,11 @@ impl std::fmt::Display for Undo {
     }
 }
 
-/// Gives a file its name, unless that is taken.
+/// Moves `temporary` to `path` unless `path` already exists.
 fn publish(temporary: &Path, path: &Path) -> io::Result<()> {
     let linked = fs::hard_link(temporary, path);
     match &linked {
-        // A file system without hard links: the gap between the two calls is small.
+        // The file system has no hard links. Checking and then renaming is racy, but the window is small.
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists && !path.exists() => {
             fs::rename(temporary, path)
         }
@@ -302,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clean_run_leaves_no_file() {
+    fn clean_run_removes_journal() {
         let dir = tempfile::tempdir().unwrap();
         let journal = Journal::open(&dir.path().join("deep"), "r1").unwrap();
         let id = journal.record(process("n1")).unwrap();
@@ -317,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn two_runs_of_one_name_are_refused() {
+    fn rejects_duplicate_run_name() {
         let dir = tempfile::tempdir().unwrap();
         let _first = Journal::open(dir.path(), "r1").unwrap();
         let error = Journal::open(dir.path(), "r1").err().unwrap();
@@ -325,13 +334,13 @@ mod tests {
         assert_eq!(
             fs::read_dir(dir.path()).unwrap().count(),
             1,
-            "no half-made file is left"
+            "the temporary file was not removed"
         );
     }
 
     #[test]
-    fn lines_stay_readable() {
-        // The format on disk: what is written today must be healed tomorrow.
+    fn on_disk_format_is_stable() {
+        // Later versions must be able to heal journals that this version writes.
         let line = Line::Undo {
             id: UndoId(3),
             what: process("n2"),

@@ -1,4 +1,4 @@
-//! The process that a journal belongs to, and whether it still runs.
+//! Identifies the process that owns a journal, and checks whether it is still running.
 
 use std::fs;
 use std::io;
@@ -11,15 +11,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::proc;
 
-/// A process. The start time tells it from a later process of the same id.
+/// The identity of a process. The start time distinguishes it from a later process with the same PID.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owner {
     pub pid: u32,
-    /// In clock ticks since the machine started.
+    /// The start time in clock ticks since boot.
     pub started: u64,
-    /// The machine's boot: ticks of another one mean nothing.
+    /// The host's boot ID. Start times from different boots are not comparable.
     pub boot: String,
-    /// The inode of its process id namespace: ids of another one mean nothing.
+    /// The inode of the PID namespace. PIDs from different namespaces are not comparable.
     pub pid_namespace: u64,
 }
 
@@ -27,7 +27,7 @@ pub struct Owner {
 pub(crate) enum OwnerState {
     Alive,
     Dead,
-    /// The owner runs in another process id namespace (a container), which can't be seen from here.
+    /// The owner is in another PID namespace, such as a container, so its state is unknown.
     Elsewhere,
 }
 
@@ -56,7 +56,7 @@ impl Owner {
                 OwnerState::Alive
             }
             Ok(_) => OwnerState::Dead,
-            // Where `/proc` hides the processes of other users, the kernel still tells that there is one.
+            // `/proc` may hide other users' processes, but `EPERM` shows that the PID exists.
             Err(_) if kill(Pid::from_raw(self.pid as i32), None) == Err(Errno::EPERM) => {
                 OwnerState::Alive
             }
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_owner_is_more_than_its_process_id() {
+    fn owner_identity_includes_start_boot_and_namespace() {
         let here = Owner::this_process().unwrap();
         assert_eq!(here.state(&here), OwnerState::Alive);
         let reborn = Owner {

@@ -1,8 +1,8 @@
 //! Finds and kills the processes of a run.
 //!
-//! Processes are held by a descriptor before they are looked at, so that another process that gets
-//! the id meanwhile is never hit. A node is known by the marker in its environment; where that can't
-//! be read (its program has capabilities), by the process that it was started as.
+//! Each process is pinned with a pidfd before it is inspected, so a reused PID is never killed by mistake. A node is
+//! identified by the marker in its environment. If that is unreadable because the binary has file capabilities, the
+//! node is identified by the process that it was started as.
 
 use std::collections::BTreeMap;
 use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
@@ -14,14 +14,14 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use super::{NODE_VARIABLE, RUN_VARIABLE};
 use crate::proc;
 
-/// How long a killed process may take to vanish.
+/// How long a killed process may take to exit.
 const GONE_WITHIN_MS: u16 = 5_000;
-/// How long processes without any environment are taken to be in the middle of an `exec`.
+/// How long a process with an empty environment is assumed to be in the middle of an `exec`.
 const EXEC_WITHIN: Duration = Duration::from_millis(500);
-/// Processes may fork while they are being killed, so the search for them is repeated.
+/// The maximum number of scans. Processes may fork while they are being killed, so one scan is not enough.
 const SWEEPS_MAX: usize = 10;
 
-/// Nodes by the process group that each leads.
+/// Maps a process group ID to the node that leads the group.
 pub(crate) type Leaders = BTreeMap<i32, String>;
 
 /// The result of [`kill_marked`], with one line for each process.
@@ -31,8 +31,7 @@ pub(crate) struct Kills {
     pub(crate) failed: Vec<String>,
 }
 
-/// Kills every process that carries the marker and belongs to a wanted node, until a search finds
-/// none.
+/// Kills every process that has the marker and belongs to a `wanted` node. Repeats until a scan finds none.
 pub(crate) fn kill_marked(
     marker: &str,
     leaders: &Leaders,
@@ -59,7 +58,7 @@ pub(crate) fn kill_marked(
                     kills.killed.push(line);
                 }
                 Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                    kills.failed.push(format!("{line}: {error}; heal as root"));
+                    kills.failed.push(format!("{line}: {error}; run `keyquake heal` as root"));
                 }
                 Err(error) => {
                     kills.failed.push(format!("{line}: {error}"));
@@ -71,12 +70,12 @@ pub(crate) fn kill_marked(
         }
     }
     kills.failed.push(format!(
-        "processes marked {marker} keep coming; look for {RUN_VARIABLE} in /proc/*/environ"
+        "new processes marked {marker} keep appearing; search /proc/*/environ for {RUN_VARIABLE}"
     ));
     Ok(kills)
 }
 
-/// A descriptor of the process and its node, if it carries the marker.
+/// Returns a pidfd and the node name if the process belongs to the run with this marker.
 fn marked(
     pid: u32,
     marker: &str,
@@ -107,11 +106,11 @@ fn marked(
     })
 }
 
-/// A process's environment. In the middle of an `exec` there is none for a moment.
+/// Reads the environment of a process. Retries while it is empty, which it briefly is during an `exec`.
 fn environment(pid: u32, patience: Instant) -> io::Result<Vec<u8>> {
     loop {
         let environment = fs::read(format!("/proc/{pid}/environ"))?;
-        // Kernel threads and zombies have neither environment nor program.
+        // Kernel threads and zombies have neither an environment nor an executable.
         let is_program = || fs::read_link(format!("/proc/{pid}/exe")).is_ok();
         if !environment.is_empty() || Instant::now() > patience || !is_program() {
             return Ok(environment);
@@ -121,7 +120,7 @@ fn environment(pid: u32, patience: Instant) -> io::Result<Vec<u8>> {
 }
 
 fn pidfd_open(pid: u32) -> io::Result<OwnedFd> {
-    // SAFETY: a system call without pointers; the descriptor it gives has no other owner.
+    // SAFETY: the system call takes no pointers, and the returned descriptor has no other owner.
     unsafe {
         let descriptor = libc::syscall(libc::SYS_pidfd_open, pid as libc::pid_t, 0);
         if descriptor < 0 {
@@ -132,10 +131,10 @@ fn pidfd_open(pid: u32) -> io::Result<OwnedFd> {
     }
 }
 
-/// SIGKILL, and waits until it is gone.
+/// Sends SIGKILL and waits for the process to exit.
 fn kill(process: &OwnedFd) -> io::Result<()> {
     let no_info = std::ptr::null::<libc::siginfo_t>();
-    // SAFETY: a system call on an open descriptor; the pointer may be null.
+    // SAFETY: the descriptor is open, and the info pointer may be null.
     let sent = unsafe {
         libc::syscall(
             libc::SYS_pidfd_send_signal,
@@ -156,7 +155,7 @@ fn kill(process: &OwnedFd) -> io::Result<()> {
     let mut gone = [PollFd::new(process.as_fd(), PollFlags::POLLIN)];
     match poll(&mut gone, PollTimeout::from(GONE_WITHIN_MS))? {
         0 => Err(io::Error::other(format!(
-            "still there {GONE_WITHIN_MS} ms after SIGKILL"
+            "still running {GONE_WITHIN_MS} ms after SIGKILL"
         ))),
         _ => Ok(()),
     }

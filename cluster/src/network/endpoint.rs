@@ -1,4 +1,4 @@
-//! A node's end of its network. The suite opens it in the namespaces that it makes, an agent in its
+//! A node's network endpoint. The suite opens it in the namespaces that it creates, and an agent opens it in its
 //! container.
 
 use std::io;
@@ -10,11 +10,11 @@ use super::probe::ProbeSocket;
 use super::switched::SwitchPort;
 use super::{LinkRule, NetworkError};
 
-/// An Ethernet address that no interface has: locally administered, never assigned.
+/// A locally administered MAC address that is never assigned to an interface.
 const UNUSED_MAC: Mac = [0x02, 0x6b, 0x71, 0xde, 0xad, 0x00];
 
-/// A node's interface, its neighbour table and a socket for probes. It stays in the network
-/// it was opened in, whatever thread uses it.
+/// A node's interface, neighbour table and probe socket. It stays bound to the network namespace in which it was
+/// opened, regardless of which thread uses it.
 pub struct Endpoint {
     pub(super) netlink: Netlink,
     pub(super) interface: u32,
@@ -23,8 +23,8 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Opens the end with an interface of this name, in the network of the calling thread. Its
-    /// background task goes to `runtime`, which may be another thread's.
+    /// Opens the endpoint for `interface` in the network namespace of the calling thread. The background task is
+    /// spawned on `runtime`, which may belong to another thread.
     pub fn open(
         runtime: &tokio::runtime::Handle,
         interface: &str,
@@ -42,19 +42,19 @@ impl Endpoint {
         &self.probe
     }
 
-    /// Makes a device for a packet switch in the network of the calling thread, which has to be the
-    /// node's, and sends all packets for these addresses there.
+    /// Creates a packet switch device and routes all packets for `others` through it. The calling thread must be in
+    /// the node's network namespace.
     pub async fn switch_device(&self, others: &[Ipv4Addr]) -> Result<OwnedFd, NetworkError> {
         let port = SwitchPort::open().map_err(|source| NetworkError::Io {
-            what: "make a device for the packet switch".into(),
+            what: "create a packet switch device".into(),
             source,
         })?;
         let others = others.iter().copied();
         port.connect(&self.netlink, self.ip, others).await
     }
 
-    /// Opens or cuts the way to a neighbour: its entry gets its own Ethernet address, or one that
-    /// no interface has.
+    /// Opens or cuts the link to a neighbour by pointing its neighbour table entry at its real MAC address or at an
+    /// unused one.
     pub async fn set_link(
         &self,
         to: Ipv4Addr,

@@ -1,8 +1,7 @@
-//! The suite's own move into a network namespace: the hub.
+//! Moves the suite into its own network namespace, the hub.
 //!
-//! It is tried in a forked child first. On some hosts (Ubuntu 24.04 and later)
-//! an unprivileged process may make a user namespace but gets no capabilities in
-//! it; after the move it would have no loopback either, and could not return.
+//! The move is first tried in a forked child. On some hosts (Ubuntu 24.04 and later), an unprivileged process can
+//! create a user namespace but gets no capabilities in it. It would then be stuck without even a loopback interface.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -15,7 +14,7 @@ use nix::unistd::{ForkResult, fork, getegid, geteuid};
 
 use super::{NetworkError, NetworkKind, NetworkMode, hub};
 
-/// Why this process has no network of its own.
+/// The reason why this process could not enter its own namespaces.
 #[derive(Debug, thiserror::Error)]
 pub enum EnterError {
     #[error(
@@ -23,32 +22,33 @@ pub enum EnterError {
          enable unprivileged user namespaces ({hint}), or pass --network loopback"
     )]
     NotPossible {
-        /// The refused step, and the kernel's answer.
+        /// The step that failed, and the kernel's error.
         detail: String,
-        /// The setting that would change it.
+        /// The setting that would allow it.
         hint: String,
     },
     #[error(
-        "no permission to mount disks for the nodes: {detail}; run as root, enable unprivileged \
-         user namespaces ({hint}), or leave `disk` and full-disk out of the plan"
+        "no permission to mount disks for the nodes: {detail}; run as root, enable unprivileged user namespaces \
+         ({hint}), or remove `disk` and full-disk from the plan"
     )]
     NoMounts { detail: String, hint: String },
     #[error(
-        "network namespaces are of no use here: {detail}; the kernel needs bridges and virtual \
-         interfaces (CONFIG_BRIDGE, CONFIG_VETH), or pass --network loopback"
+        "network namespaces are unusable on this host: {detail}; use a kernel with bridge and veth support \
+         (CONFIG_BRIDGE, CONFIG_VETH), or pass --network loopback"
     )]
     NoUse { detail: String },
-    /// Only a process with a single thread can move as a whole.
-    #[error("the network must be entered before threads are started, but there are {threads}")]
+    /// Only a single-threaded process can move into a namespace as a whole.
+    #[error("namespaces must be entered before any thread is started, but {threads} threads are running")]
     Threads { threads: usize },
     #[error(
-        "failed to enter a network namespace, though a trial had worked: {detail}; try again, or pass --network loopback"
+        "failed to enter a network namespace, although a test in a child process succeeded: {detail}; try again, \
+         or pass --network loopback"
     )]
     Unexpected { detail: String },
 }
 
-/// Moves this process into a network namespace of its own and sets it up as the hub. Call it from
-/// `main`, before any thread or runtime is started. For its errors see [`allow_own_networks`].
+/// Moves this process into a new network namespace and sets it up as the hub. Call this from `main`, before any
+/// thread or runtime is started. See [`allow_own_networks`] for the errors.
 pub fn enter_own_network(mode: NetworkMode) -> Result<NetworkKind, EnterError> {
     let kind = allow_own_networks(mode)?;
     if kind == NetworkKind::Namespace {
@@ -57,16 +57,15 @@ pub fn enter_own_network(mode: NetworkMode) -> Result<NetworkKind, EnterError> {
     Ok(kind)
 }
 
-/// Finds out which network the runs of this process can have, and lets its threads call
-/// [`enter_own_hub`]. Call it from `main`, before any thread or runtime is started.
+/// Determines which kind of network this process can use, and prepares its threads to call [`enter_own_hub`]. Call
+/// this from `main`, before any thread or runtime is started.
 ///
-/// Root needs nothing for that; else the process moves into a user namespace, in which the user
-/// keeps its id. With `Auto`, where that isn't allowed, the answer is `Loopback` and says why; with
-/// `Namespace` it is an error.
+/// Root needs no preparation. Any other process moves into a user namespace in which it keeps its UID. If that is not
+/// allowed, `Auto` falls back to `Loopback` with the reason, and `Namespace` fails.
 pub fn allow_own_networks(mode: NetworkMode) -> Result<NetworkKind, EnterError> {
     if mode == NetworkMode::Loopback {
         return Ok(NetworkKind::Loopback {
-            why: "it was asked for".into(),
+            why: "loopback was requested".into(),
         });
     }
     let threads = fs::read_dir("/proc/self/task").map_or(1, |tasks| tasks.count());
@@ -87,17 +86,17 @@ pub fn allow_own_networks(mode: NetworkMode) -> Result<NetworkKind, EnterError> 
     Ok(NetworkKind::Namespace)
 }
 
-/// Moves the calling thread, and every thread that it starts from then on, into a network namespace
-/// of its own and sets it up as the hub. So a process can have several clusters side by side, once
-/// [`allow_own_networks`] has said that it can have namespaces.
+/// Moves the calling thread, and any thread that it starts later, into a new network namespace and sets it up as the
+/// hub. This lets one process run several clusters concurrently. [`allow_own_networks`] must have confirmed that
+/// namespaces are available.
 pub fn enter_own_hub() -> Result<(), EnterError> {
     enter(Attempt::Real).map_err(|refusal| EnterError::Unexpected {
         detail: refusal.detail,
     })
 }
 
-/// Moves this process into a mount namespace of its own, so that it may mount disks, which all go
-/// with it. Call it from `main`, after [`enter_own_network`] and before any thread is started.
+/// Moves this process into a new mount namespace, so that it can mount disks that disappear when it exits. Call this
+/// from `main`, after [`enter_own_network`] and before any thread is started.
 pub fn enter_own_mounts() -> Result<(), EnterError> {
     let threads = fs::read_dir("/proc/self/task").map_or(1, |tasks| tasks.count());
     if threads > 1 {
@@ -109,26 +108,26 @@ pub fn enter_own_mounts() -> Result<(), EnterError> {
     };
     isolate(CloneFlags::CLONE_NEWNS).map_err(refused)?;
     let none = None::<&str>;
-    // Mounts of the host still appear here; mounts of this namespace don't appear on the host.
+    // Host mounts still propagate into this namespace, but not the other way around.
     mount(none, "/", none, MsFlags::MS_SLAVE | MsFlags::MS_REC, none).map_err(|error| {
         refused(format!(
-            "separating the mounts from the host's failed: {error}"
+            "failed to stop mounts from propagating to the host: {error}"
         ))
     })
 }
 
-/// Whether nodes that are processes can have disks that lose their power: that takes FUSE and the right to mount. Call it
-/// from `main`, after [`allow_own_networks`] and before any thread is started.
+/// Returns whether nodes that run as processes can have disks that simulate power loss, which requires FUSE and
+/// permission to mount. Call this from `main`, after [`allow_own_networks`] and before any thread is started.
 pub fn can_lose_power() -> bool {
     let fuse = File::options().read(true).write(true).open("/dev/fuse");
     let mounts = || enter_own_mounts().map_err(|error| Refusal::other(error.to_string()));
     fuse.is_ok() && in_child(mounts).is_ok()
 }
 
-/// Why a step was refused.
+/// The reason why a setup step failed.
 #[derive(Debug)]
 struct Refusal {
-    /// Whether more rights would help.
+    /// Whether more privileges would help.
     permission: bool,
     detail: String,
 }
@@ -141,17 +140,17 @@ impl Refusal {
         }
     }
 
-    /// The reason, for a run that goes on over loopback.
+    /// Describes the failure for a run that falls back to loopback.
     fn why(self) -> String {
         if self.permission {
             let hint = blocking_setting();
             format!(
-                "no permission to create network namespaces: {}; to have them, run as root \
-                 or enable unprivileged user namespaces ({hint})",
+                "no permission to create network namespaces: {}; to use them, run as root or enable unprivileged \
+                 user namespaces ({hint})",
                 self.detail
             )
         } else {
-            format!("network namespaces are of no use here: {}", self.detail)
+            format!("network namespaces are unusable on this host: {}", self.detail)
         }
     }
 }
@@ -181,11 +180,11 @@ fn enter(attempt: Attempt) -> Result<(), Refusal> {
         permission: true,
         detail,
     })?;
-    // This runtime lives on the calling thread only, and ends here.
+    // A single-threaded runtime spawns no threads, and it is dropped before this function returns.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Refusal::other(format!("a runtime for netlink: {error}")))?;
+        .map_err(|error| Refusal::other(format!("failed to start an async runtime for netlink: {error}")))?;
     let built = runtime.block_on(async {
         match attempt {
             Attempt::Trial => hub::try_build().await,
@@ -193,13 +192,13 @@ fn enter(attempt: Attempt) -> Result<(), Refusal> {
         }
     });
     built.map_err(|error| Refusal {
-        // On some hosts the namespace can be made, but gives no capabilities.
+        // On some hosts, the namespace can be created but grants no capabilities.
         permission: matches!(&error, NetworkError::Io { source, .. } if source.kind() == io::ErrorKind::PermissionDenied),
         detail: error.to_string(),
     })
 }
 
-/// Makes these namespaces, in a user namespace if they aren't permitted without one.
+/// Unshares the `wanted` namespaces, falling back to a new user namespace if that is not permitted.
 fn isolate(wanted: CloneFlags) -> Result<(), String> {
     let Err(plain) = unshare(wanted) else {
         return Ok(());
@@ -210,11 +209,11 @@ fn isolate(wanted: CloneFlags) -> Result<(), String> {
         } else {
             "CLONE_NEWNS"
         };
-        format!("unshare({wanted}) says {plain}, and with CLONE_NEWUSER {error}")
+        format!("unshare({wanted}) failed with {plain}, and together with CLONE_NEWUSER it failed with {error}")
     })
 }
 
-/// Makes a user namespace in which user and group stay the same, and these namespaces in it.
+/// Enters a new user namespace that keeps the current UID and GID, along with the `inner` namespaces.
 fn enter_user_namespace(inner: CloneFlags) -> Result<(), String> {
     let (user, group) = (geteuid(), getegid());
     unshare(CloneFlags::CLONE_NEWUSER | inner).map_err(|error| error.to_string())?;
@@ -226,17 +225,16 @@ fn enter_user_namespace(inner: CloneFlags) -> Result<(), String> {
     write("/proc/self/gid_map", format!("{group} {group} 1"))
 }
 
-/// The child's exit codes for a refusal: more rights would help, or not.
+/// The child's exit code if more privileges would help. Other failures use `NO_USE`.
 const NO_PERMISSION: i32 = 1;
 const NO_USE: i32 = 2;
 
-/// Runs `trial` in a forked child; its exit code says whether it is refused,
-/// and the reason comes back through a pipe.
+/// Runs `trial` in a forked child. The exit code gives the kind of failure, and a pipe carries the details.
 fn in_child(trial: impl FnOnce() -> Result<(), Refusal>) -> Result<(), Refusal> {
     let failed = |what: &str, error: io::Error| Refusal::other(format!("{what}: {error}"));
     let (mut answer, mut say) = io::pipe().map_err(|error| failed("pipe", error))?;
-    // SAFETY: the caller made sure that this process has one thread only, so
-    // the child has all of its state intact; it never returns from this block.
+    // SAFETY: the caller has checked that this process is single-threaded, so the child's state is consistent. The
+    // child never leaves this block.
     match unsafe { fork() }.map_err(|error| failed("fork", error.into()))? {
         ForkResult::Child => {
             let code = match trial() {
@@ -250,7 +248,7 @@ fn in_child(trial: impl FnOnce() -> Result<(), Refusal>) -> Result<(), Refusal> 
                     }
                 }
             };
-            // SAFETY: ends the child without running anything of the parent's.
+            // SAFETY: `_exit` terminates the child without running the parent's exit handlers.
             unsafe { libc::_exit(code) }
         }
         ForkResult::Parent { child } => {
@@ -258,7 +256,7 @@ fn in_child(trial: impl FnOnce() -> Result<(), Refusal>) -> Result<(), Refusal> 
             let mut detail = String::new();
             let read = answer.read_to_string(&mut detail);
             let status = waitpid(child, None)
-                .map_err(|error| failed("waiting for the trial", error.into()))?;
+                .map_err(|error| failed("failed to wait for the test process", error.into()))?;
             match status {
                 WaitStatus::Exited(_, 0) => Ok(()),
                 WaitStatus::Exited(_, code @ (NO_PERMISSION | NO_USE)) => Err(Refusal {
@@ -266,14 +264,14 @@ fn in_child(trial: impl FnOnce() -> Result<(), Refusal>) -> Result<(), Refusal> 
                     detail,
                 }),
                 other => Err(Refusal::other(format!(
-                    "the trial ended as {other:?} ({read:?})"
+                    "the test process terminated with {other:?} ({read:?})"
                 ))),
             }
         }
     }
 }
 
-/// The setting of this host that most likely forbids user namespaces.
+/// Returns a hint for changing the host setting that most likely blocks user namespaces.
 fn blocking_setting() -> String {
     let settings = [
         (
@@ -302,7 +300,7 @@ fn blocking_setting() -> String {
     });
     blocking.map_or_else(
         || {
-            "in a container: allow CAP_SYS_ADMIN, or a seccomp profile that lets unshare pass"
+            "in a container, grant CAP_SYS_ADMIN or use a seccomp profile that allows unshare"
                 .into()
         },
         |(_, _, remedy)| (*remedy).into(),

@@ -1,6 +1,5 @@
-//! The hub: the namespace the suite itself sits in, with one bridge that all
-//! nodes are plugged into. A bridge of the host would pass through the host's
-//! firewall (a Docker daemon drops what it forwards); the hub has none.
+//! The hub is the suite's own network namespace, with one bridge that connects all nodes. A bridge on the host would
+//! be subject to the host's firewall, where Docker drops forwarded packets. The hub has no firewall.
 
 use std::net::Ipv4Addr;
 
@@ -11,11 +10,11 @@ use super::netlink::{Mac, Netlink, interface_index, refused};
 
 /// The suite's own address, from which clients connect.
 pub(super) const HUB_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 254);
-/// Ethernet address of the hub's end of the bridge ("kq" in the middle).
+/// The MAC address of the hub's bridge. Bytes 2 and 3 spell "kq".
 pub(super) const HUB_MAC: Mac = [0x02, 0x6b, 0x71, 0, 0, 0xfe];
 pub(super) const BRIDGE: &str = "kq0";
 
-/// Sets up the namespace of the calling thread: loopback on, bridge, address.
+/// Sets up loopback, the bridge and its address in the namespace of the calling thread.
 pub(super) async fn build() -> Result<(), NetworkError> {
     let netlink = open()?;
     netlink.up(index_of("lo")?).await?;
@@ -24,18 +23,18 @@ pub(super) async fn build() -> Result<(), NetworkError> {
     request
         .execute()
         .await
-        .map_err(refused(|| format!("make the bridge {BRIDGE}")))?;
+        .map_err(refused(|| format!("create the bridge {BRIDGE}")))?;
     netlink.add_address(index_of(BRIDGE)?, HUB_ADDRESS).await
 }
 
-/// Tries what [`build`] does, and one pair of interfaces as nodes get it.
+/// Runs [`build`] and also creates a veth pair, to test that the kernel supports everything that nodes need.
 pub(super) async fn try_build() -> Result<(), NetworkError> {
     build().await?;
     let pair = LinkVeth::new("kq-try", "kq-try-peer").build();
     let request = open()?.handle.link().add(pair).execute();
     request
         .await
-        .map_err(refused(|| "make a pair of virtual interfaces".into()))
+        .map_err(refused(|| "create a veth pair".into()))
 }
 
 pub(super) fn open() -> Result<Netlink, NetworkError> {

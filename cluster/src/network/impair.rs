@@ -1,4 +1,4 @@
-//! Networks with a packet switch: their links can be impaired, and single answers withheld.
+//! Operations on networks with a packet switch, which can impair links and withhold individual responses.
 
 use lossy_switch::PacketSwitch;
 
@@ -7,7 +7,8 @@ use crate::answers::{AnswerCounts, AnswerProxy, WithheldAnswers};
 use crate::spec::node_name;
 
 impl Network {
-    /// The packet switch, and a way through it. The suite's own end comes behind the nodes'.
+    /// Returns the packet switch and the given link in terms of its endpoints. The suite's endpoint comes after those
+    /// of the nodes.
     pub fn switched(
         &self,
         (from, to): (u16, u16),
@@ -26,7 +27,7 @@ impl Network {
         })
     }
 
-    /// Opens new sockets for probes on this port (0: any) at all ends of the switch.
+    /// Opens new probe sockets at all endpoints of the switch on `port`, or on any free port if it is 0.
     pub async fn link_probes(&self, port: u16) -> Result<LinkProbes, NetworkError> {
         let probers = match self {
             Network::Namespaces(namespaces) => namespaces.probes(port)?,
@@ -49,8 +50,8 @@ impl Network {
         }
     }
 
-    /// Withholds answers of a node to other nodes from this moment on, or none (`None`): then those
-    /// that wait are delivered.
+    /// Withholds a node's responses to other nodes from now on. `None` stops withholding and delivers the waiting
+    /// responses.
     pub async fn withhold_answers(
         &self,
         index: u16,
@@ -65,7 +66,7 @@ impl Network {
         }
     }
 
-    /// The answers of a node that were withheld so far.
+    /// Returns counts of the node's responses that have been withheld so far.
     pub async fn answer_counts(&self, index: u16) -> Result<AnswerCounts, NetworkError> {
         match self {
             Network::Containers(links) => links.answer_counts(index).await,

@@ -1,7 +1,7 @@
-//! Threads inside another network namespace.
+//! Runs code inside another network namespace.
 //!
-//! A namespace is a property of a thread. A short-lived one goes there, works,
-//! and ends, so that no thread of a pool is ever in the wrong place.
+//! Namespace membership is per thread. A short-lived thread does the work, so that no pool thread ever ends up in the
+//! wrong namespace.
 
 use std::fs::File;
 use std::io;
@@ -10,8 +10,7 @@ use std::thread;
 
 use nix::sched::{CloneFlags, setns, unshare};
 
-/// Makes an empty network namespace that lives as long as the descriptor (and
-/// the processes put into it).
+/// Creates an empty network namespace. It exists as long as the descriptor is open or a process is in it.
 pub(super) fn create() -> io::Result<OwnedFd> {
     on_thread(|| {
         unshare(CloneFlags::CLONE_NEWNET)?;

@@ -1,4 +1,4 @@
-//! Measures how the links between all ends carry packets: how many arrive, when, and in what order.
+//! Measures packet loss, latency and ordering on the links between all endpoints.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -8,27 +8,26 @@ use std::time::Duration;
 use super::NetworkError;
 use super::probe::{BYTES_MAX, Burst, ProbeArrival, Prober, new_round};
 
-/// Sockets at all ends. To a firewall or switch, the datagrams between two of them are one
-/// connection.
+/// Probe sockets at all endpoints. A firewall or switch treats the datagrams between two of them as one connection.
 pub struct LinkProbes {
     probers: Vec<Box<dyn Prober>>,
     round: u64,
-    /// The datagrams that were sent over each link so far.
+    /// The number of datagrams that have been sent over each link so far.
     sent: u32,
-    /// The number of the first datagram of this measurement.
+    /// The sequence number of the first datagram of the current measurement.
     first: u32,
     arrivals: BTreeMap<(u16, u16), Vec<ProbeArrival>>,
 }
 
-/// What became of the datagrams on a link.
+/// The results of a measurement on one link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LinkFigures {
     pub sent: u32,
     pub arrived: u32,
-    /// Those that are missing, though later ones have arrived.
+    /// The number of datagrams that are missing although later ones have arrived.
     pub lost: u32,
     pub doubled: u32,
-    /// Those that arrived behind later ones.
+    /// The number of datagrams that arrived after later ones.
     pub overtaken: u32,
     pub fastest: Duration,
     pub median: Duration,
@@ -36,7 +35,7 @@ pub struct LinkFigures {
 }
 
 impl LinkProbes {
-    /// The longest datagram of a measurement.
+    /// The maximum size of a probe datagram.
     pub const BYTES_MAX: usize = BYTES_MAX;
 
     pub(super) fn new(probers: Vec<Box<dyn Prober>>) -> Self {
@@ -49,7 +48,7 @@ impl LinkProbes {
         }
     }
 
-    /// Every way from one end to another.
+    /// Returns every directed link between two endpoints.
     pub fn links(&self) -> impl Iterator<Item = (u16, u16)> + use<> {
         let ends = self.probers.len() as u16;
         (0..ends).flat_map(move |from| {
@@ -58,13 +57,13 @@ impl LinkProbes {
         })
     }
 
-    /// Begins another measurement.
+    /// Starts a new measurement.
     pub fn begin(&mut self) {
         self.first = self.sent;
         self.arrivals.clear();
     }
 
-    /// Sends so many datagrams over every link, in one go.
+    /// Sends a burst of `count` datagrams over every link.
     pub async fn send(&mut self, count: u32, bytes: usize) -> Result<(), NetworkError> {
         let addresses: Vec<SocketAddr> =
             self.probers.iter().map(|prober| prober.address()).collect();
@@ -84,7 +83,7 @@ impl LinkProbes {
         Ok(())
     }
 
-    /// Takes note of the datagrams that have arrived.
+    /// Collects the datagrams that have arrived.
     pub async fn receive(&mut self) -> Result<(), NetworkError> {
         for (to, prober) in (0..).zip(&self.probers) {
             let arrived = prober.receive(self.round, to).await.map_err(measuring)?;
@@ -96,15 +95,15 @@ impl LinkProbes {
         Ok(())
     }
 
-    /// The figures of a link in this measurement.
+    /// Returns the results of the current measurement for a link.
     pub fn figures(&self, link: (u16, u16)) -> LinkFigures {
         let arrivals = self.arrivals.get(&link).map_or(&[][..], Vec::as_slice);
         let of_now = arrivals.iter().filter(|one| one.number >= self.first);
         figures(self.sent - self.first, self.first, of_now)
     }
 
-    /// The numbers of datagrams of earlier measurements that have arrived on a link since this one
-    /// has begun, in their order.
+    /// Returns the sequence numbers of datagrams from earlier measurements that have arrived on a link during the
+    /// current one, in order of arrival.
     pub fn late(&self, link: (u16, u16)) -> Vec<u32> {
         let arrivals = self.arrivals.get(&link).into_iter().flatten();
         let late = arrivals.filter(|one| one.number < self.first);
@@ -155,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_arrives_shows_what_became_of_the_rest() {
+    fn computes_figures_from_arrivals() {
         let arrival = |(number, ms)| ProbeArrival {
             from: 0,
             number,
@@ -167,7 +166,7 @@ mod tests {
             arrived: 4,
             lost: 2,
             doubled: 1,
-            // The copy of a packet that was overtaken comes late, too.
+            // The duplicate of a reordered packet counts as reordered too.
             overtaken: 2,
             fastest: Duration::from_millis(1),
             median: Duration::from_millis(5),

@@ -1,4 +1,4 @@
-//! The network of the nodes: namespaces of their own, loopback ports, or containers.
+//! The network between the nodes, which uses network namespaces, loopback ports or containers.
 
 mod endpoint;
 mod enter;
@@ -33,39 +33,39 @@ use namespaces::Namespaces;
 pub use netlink::Mac;
 pub use probe::{Burst, ProbeArrival, ProbeSocket, Prober, probe};
 
-/// The user's choice of a network.
+/// The kind of network that the user requested.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NetworkMode {
-    /// Namespaces if they can be made, else loopback.
+    /// Use namespaces if possible, and loopback otherwise.
     #[default]
     Auto,
-    /// Namespaces or an error.
+    /// Use namespaces, and fail if they are unavailable.
     Namespace,
-    /// Loopback: no link faults.
+    /// Use loopback, which does not support link faults.
     Loopback,
 }
 
-/// The network that this process got.
+/// The kind of network that this process actually uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NetworkKind {
-    /// The process sits in a hub namespace; each node gets its own beside it.
+    /// The process is in a hub namespace, and each node gets its own namespace.
     Namespace,
     /// All nodes share 127.0.0.1.
     Loopback {
-        /// The reason for loopback, as a sentence for the user.
+        /// A user-facing explanation of why loopback is used.
         why: String,
     },
-    /// Containers, on a network that their engine makes.
+    /// Nodes are containers on a network that the container engine creates.
     Container {
-        /// The first address of its 256; the first node has the next one.
+        /// The base address of the /24 subnet. The first node gets the next address.
         subnet: Ipv4Addr,
     },
 }
 
 impl NetworkKind {
-    /// The address of the node at a position (0 is the first): `10.77.0.1` and so on with the same
-    /// ports on each, or 127.0.0.1 with ports that differ.
+    /// Returns the IP address of the node at a zero-based position. In namespaces, nodes get `10.77.0.1` and up and
+    /// use the same ports. On loopback, they share 127.0.0.1 and use different ports.
     pub fn node_ip(&self, index: u16) -> IpAddr {
         match self {
             NetworkKind::Namespace => IpAddr::V4(namespaces::node_address(index)),
@@ -91,73 +91,72 @@ impl NetworkKind {
     }
 }
 
-/// The faults that a network allows.
+/// The faults that a network supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Capabilities {
     /// Whether links between nodes can be cut, one direction at a time.
     pub links: bool,
-    /// The reason for a missing capability.
+    /// The reason why link faults are unavailable, if they are.
     pub why_not: Option<String>,
 }
 
 impl fmt::Display for Capabilities {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.why_not {
-            None => write!(f, "faults of processes and of links"),
-            Some(why) => write!(f, "faults of processes only, no partitions: {why}"),
+            None => write!(f, "process and link faults"),
+            Some(why) => write!(f, "process faults only, no partitions: {why}"),
         }
     }
 }
 
-/// The fate of one node's packets to another.
+/// What happens to the packets from one node to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LinkRule {
     Open,
-    /// The packets vanish silently; the sender sees no error.
+    /// Packets are dropped silently, so the sender sees no error.
     Cut,
 }
 
 /// How packets get from node to node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Wiring {
-    /// Over a bridge of the kernel.
+    /// Over a kernel bridge.
     #[default]
     Plain,
     /// Through a packet switch, so that links can be impaired.
     Switch,
-    /// Through a packet switch, and to this port through a proxy before the node, so that single
-    /// answers can be withheld.
+    /// Through a packet switch, with a proxy in front of this port of each node so that individual responses can be
+    /// withheld.
     Proxied { port: u16 },
 }
 
 #[derive(Debug, thiserror::Error)]
 pub enum NetworkError {
     #[error(
-        "can't {what}: the nodes share the loopback network ({why}); \
-         run as root or with unprivileged user namespaces (--network namespace shows what is missing), \
-         or leave partitions out (--faults kill,pause)"
+        "can't {what}: the nodes share the loopback network ({why}); run as root or enable unprivileged user \
+         namespaces (--network namespace shows what is missing), or run without partitions (--faults kill,pause)"
     )]
     Unsupported { what: &'static str, why: String },
     #[error(
-        "no packet switch carries the packets from {from} to {to}, so they can't be delayed or lost"
+        "no packet switch carries the packets from {from} to {to}, so they can't be delayed or dropped"
     )]
     NoSwitch { from: String, to: String },
-    #[error("no proxy stands before {0}, so single answers of it can't be withheld")]
+    #[error("{0} has no proxy, so its responses can't be withheld")]
     NoProxy(String),
-    #[error("{nodes} nodes are too many for one network: at most {max}")]
+    #[error("a network supports at most {max} nodes, but {nodes} were requested")]
     TooManyNodes { nodes: u16, max: u16 },
-    #[error("there is no node at position {index}: the cluster has {nodes}")]
+    #[error("there is no node at position {index}: the cluster size is {nodes}")]
     NoSuchNode { index: u16, nodes: u16 },
     #[error("{0} has no link to itself")]
     SameNode(String),
-    #[error("the network of {0} is its container's: the suite can't enter it")]
+    #[error("can't enter the network of {0} because it belongs to a container")]
     Contained(String),
-    #[error("containers need a network that their engine has made")]
+    #[error("a container network must be created by the container engine")]
     NoEngine,
     #[error(
-        "the nodes' network was made, but {seconds} s later it still doesn't carry every packet (the last \
-             position is the suite's own): {seen}; is a firewall active for new network namespaces?"
+        "some links still drop packets {seconds} s after the network was created: {seen} (the last node listed is \
+         keyquake itself); check whether a firewall applies to new network namespaces"
     )]
     NotOpen {
         seconds: u64,
@@ -171,21 +170,21 @@ pub enum NetworkError {
     },
 }
 
-/// Links that another crate has made and can cut: the network of containers.
+/// Links that another crate creates and controls. The container network implements this.
 #[async_trait]
 pub trait Links: Send + Sync {
     fn node_count(&self) -> u16;
 
-    /// Opens or cuts one direction between two nodes, for new and established connections alike.
+    /// Opens or cuts one direction between two nodes, for both new and established connections.
     async fn set_link(&self, from: u16, to: u16, rule: LinkRule) -> Result<(), NetworkError>;
 
-    /// Measures which node's packets reach which; see [`probe()`].
+    /// Measures which nodes can reach which. See [`probe()`].
     async fn probe(&self, expected: &Matrix) -> Result<Matrix, NetworkError>;
 
-    /// The switch that carries all packets between the nodes, if there is one.
+    /// Returns the switch that carries all packets between the nodes, if there is one.
     fn switch(&self) -> Option<&PacketSwitch>;
 
-    /// New sockets for probes on this port (0: any), in the network of each node.
+    /// Opens a new probe socket in each node's network on `port`, or on any free port if it is 0.
     async fn probes(&self, port: u16) -> Result<Vec<Box<dyn Prober>>, NetworkError>;
 
     /// See [`Network::withhold_answers`].
@@ -206,13 +205,13 @@ pub enum Network {
 }
 
 impl Network {
-    /// Makes the network for so many nodes, all links open. Networks of containers are an error:
-    /// their engine makes them.
+    /// Creates a network for `nodes` nodes with all links open. Fails for a container network, which the container
+    /// engine has to create.
     pub async fn build(kind: &NetworkKind, nodes: u16) -> Result<Network, NetworkError> {
         Self::wired(kind, nodes, Wiring::Plain).await
     }
 
-    /// Like [`Network::build`], with another way from node to node. Loopback has only the plain one.
+    /// Like [`Network::build`], but with the given wiring. Loopback ignores the wiring.
     pub async fn wired(
         kind: &NetworkKind,
         nodes: u16,
@@ -250,7 +249,7 @@ impl Network {
         }
     }
 
-    /// The namespace of a node, for its process.
+    /// Returns the network namespace in which to start a node's process.
     pub fn namespace(&self, index: u16) -> Option<BorrowedFd<'_>> {
         match self {
             Network::Namespaces(namespaces) => namespaces.namespace(index),
@@ -258,8 +257,8 @@ impl Network {
         }
     }
 
-    /// Runs `work` on a separate thread in the node's network. Sockets made there belong to the
-    /// node's network for ever. Containers' networks can't be entered.
+    /// Runs `work` on a separate thread in the node's network. Sockets created there stay in that network. Fails for
+    /// containers, whose networks cannot be entered.
     pub fn inside<T: Send>(
         &self,
         index: u16,
@@ -278,8 +277,7 @@ impl Network {
         }
     }
 
-    /// Opens or cuts one direction between two nodes, for new and established connections alike. An
-    /// error on loopback.
+    /// Opens or cuts one direction between two nodes, for both new and established connections. Fails on loopback.
     pub async fn set_link(&self, from: u16, to: u16, rule: LinkRule) -> Result<(), NetworkError> {
         self.check(from)?;
         self.check(to)?;
@@ -301,8 +299,8 @@ impl Network {
         }
     }
 
-    /// Measures which node's packets reach which, by sending some: at most 250 ms (on containers a
-    /// second). The measurement ends early once it shows `expected`. An error on loopback.
+    /// Sends probes to measure which nodes can reach which. This takes at most 250 ms, or 1 s with containers, and
+    /// returns early once the result matches `expected`. Fails on loopback.
     pub async fn probe(&self, expected: &Matrix) -> Result<Matrix, NetworkError> {
         match self {
             Network::Namespaces(namespaces) => namespaces.probe(expected).await,

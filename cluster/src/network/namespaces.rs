@@ -1,14 +1,11 @@
-//! A network namespace for each node, wired to the hub's bridge, with links
-//! that can be cut one direction at a time.
+//! One network namespace per node, connected to the hub's bridge by links that can be cut one direction at a time.
 //!
-//! A cut is a wrong entry in the sender's neighbour table: the receiver gets an
-//! Ethernet address that no interface has. Packets leave, and vanish: no error comes
-//! back, established connections fall silent too, and no firewall is needed.
-//! The bridge may flood such a frame to every port; every interface behind
-//! them drops it, since it is not addressed to it. All entries are permanent
-//! from the start, so that no address resolution can heal a cut by itself.
+//! A link is cut by pointing the sender's neighbour table entry for the receiver at an unused MAC address. Packets
+//! are then dropped without an error, even on established connections, and no firewall is needed. The bridge may
+//! flood such a frame to every port, but each interface discards it because it is addressed to someone else. All
+//! entries are permanent from the start, so ARP cannot heal a cut.
 //!
-//! Links that are to lose or delay packets lead through a packet switch, which makes the cuts too.
+//! If links have to drop or delay packets, they go through a packet switch, which then implements cuts too.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -29,23 +26,22 @@ use crate::answers::AnswerProxy;
 use crate::matrix::Matrix;
 use crate::spec::node_name;
 
-/// Addresses 10.77.0.1 to 10.77.0.253 are nodes'; .254 is the hub's.
+/// Nodes use the addresses 10.77.0.1 to 10.77.0.253, and the hub uses 10.77.0.254.
 const MAX_NODES: u16 = 253;
-/// How long new links may take to carry packets.
+/// How long new links may take to start carrying packets.
 const OPEN_WITHIN: Duration = Duration::from_secs(10);
 /// How long a measurement may take.
 const PROBE_WITHIN: Duration = Duration::from_millis(250);
-/// The name of a node's interface, inside.
+/// The name of the interface inside a node's namespace.
 const INTERFACE: &str = "eth0";
 
 pub struct Namespaces {
     nodes: Vec<NodeNamespace>,
-    /// Measurements share the sockets, so they run one after the other.
+    /// Serializes measurements, which share the probe sockets.
     probing: Mutex<()>,
-    /// Carries all packets between the nodes, and between them and the hub, if links are to be
-    /// impaired.
+    /// Carries all packets between the nodes and the hub. Present only if links can be impaired.
     switch: Option<PacketSwitch>,
-    /// Before a port of each node, if single answers are to be withheld.
+    /// One proxy per node. Empty unless responses can be withheld.
     proxies: Vec<AnswerProxy>,
 }
 
@@ -64,7 +60,7 @@ fn node_mac(index: u16) -> Mac {
 }
 
 impl Namespaces {
-    /// Makes and connects the namespaces. The calling thread must be in the hub's.
+    /// Creates and connects the namespaces. The calling thread must be in the hub.
     pub(super) async fn build(count: u16, wiring: Wiring) -> Result<Self, NetworkError> {
         if count > MAX_NODES {
             return Err(NetworkError::TooManyNodes {
@@ -85,7 +81,7 @@ impl Namespaces {
         let proxies = match (wiring, &switch) {
             (Wiring::Proxied { port }, Some(switch)) => start_proxies(&nodes, switch, port)
                 .map_err(|source| NetworkError::Io {
-                    what: format!("start a proxy before port {port} of each node"),
+                    what: format!("start a proxy for port {port} of each node"),
                     source,
                 })?,
             _ => Vec::new(),
@@ -112,8 +108,7 @@ impl Namespaces {
         self.proxies.get(usize::from(index))
     }
 
-    /// New sockets for probes on this port (0: any), in the network of each node and last in the
-    /// hub.
+    /// Opens a new probe socket on `port` (0 for any) in each node's network, followed by one in the hub.
     pub(super) fn probes(&self, port: u16) -> Result<Vec<Box<dyn Prober>>, NetworkError> {
         let mut probers: Vec<Box<dyn Prober>> = Vec::new();
         for (index, node) in (0..).zip(&self.nodes) {
@@ -147,9 +142,10 @@ impl Namespaces {
             .await
     }
 
-    /// A new link carries nothing until the bridge forwards on it, which under
-    /// load can take a while; a first packet lost to that would be sent again only
-    /// a second later. The hub is measured too: clients connect from there.
+    /// Waits until all links carry packets, including those to the hub, where clients connect from.
+    ///
+    /// The bridge can take a while under load to start forwarding on a new link, and a first packet that is lost
+    /// would only be retransmitted a second later.
     async fn wait_until_open(&self) -> Result<(), NetworkError> {
         let hub = ProbeSocket::at(hub::HUB_ADDRESS).map_err(measuring)?;
         let mut probers = self.probers();
@@ -203,7 +199,7 @@ impl NodeNamespace {
     ) -> Result<Self, NetworkError> {
         let name = node_name(index);
         let io = |source| NetworkError::Io {
-            what: format!("make the network namespace of {name}"),
+            what: format!("create the network namespace of {name}"),
             source,
         };
         let descriptor = inside::create().map_err(io)?;
@@ -235,13 +231,13 @@ impl NodeNamespace {
     }
 }
 
-/// Connects all nodes and the hub by a switch, which takes the packets from the cables.
+/// Connects all nodes and the hub through a packet switch, which takes over the traffic from the veth links.
 async fn start_switch(
     nodes: &[NodeNamespace],
     hub: &Netlink,
 ) -> Result<PacketSwitch, NetworkError> {
     let io = |source| NetworkError::Io {
-        what: "connect the nodes by a packet switch".into(),
+        what: "connect the nodes to the packet switch".into(),
         source,
     };
     let own = (0..).take(nodes.len()).map(node_address);
@@ -262,8 +258,8 @@ async fn start_switch(
     PacketSwitch::start(ends).map_err(io)
 }
 
-/// Starts a proxy before this port of each node. The switch leads the other nodes' connections to it,
-/// and the clients' past it.
+/// Starts a proxy for port `asked` of each node. The switch redirects connections from other nodes to the proxy,
+/// while client connections bypass it.
 fn start_proxies(
     nodes: &[NodeNamespace],
     switch: &PacketSwitch,
@@ -282,7 +278,7 @@ fn start_proxies(
     (0..).zip(nodes).map(start).collect()
 }
 
-/// Makes a pair of interfaces: one at the hub's bridge, the other in the node's namespace.
+/// Creates a veth pair with one end on the hub's bridge and the other in the node's namespace.
 async fn plug_in(
     name: &str,
     index: u16,
@@ -302,5 +298,5 @@ async fn plug_in(
     let request = hub.handle.link().add(cable).execute();
     request
         .await
-        .map_err(refused(|| format!("plug {name} into the bridge")))
+        .map_err(refused(|| format!("connect {name} to the bridge")))
 }

@@ -1,4 +1,4 @@
-//! The few changes of the kernel's network tables that the suite makes.
+//! The netlink requests with which the suite configures interfaces, routes and neighbours.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -12,15 +12,15 @@ use super::NetworkError;
 
 pub type Mac = [u8; 6];
 
-/// A netlink socket of one namespace, with the task that reads it.
+/// A netlink socket in one namespace, together with the task that reads from it.
 pub(super) struct Netlink {
     pub(super) handle: Handle,
     reader: JoinHandle<()>,
 }
 
 impl Netlink {
-    /// Opens a socket in the namespace of the calling thread. The reading task
-    /// goes to `runtime`, which may be another thread's.
+    /// Opens a socket in the namespace of the calling thread. The reader task is spawned on `runtime`, which may
+    /// belong to another thread.
     pub(super) fn open(runtime: &tokio::runtime::Handle) -> io::Result<Self> {
         let _context = runtime.enter();
         let (connection, handle, _) = rtnetlink::new_connection()?;
@@ -50,10 +50,10 @@ impl Netlink {
         request
             .execute()
             .await
-            .map_err(refused(|| format!("switch interface {index} on")))
+            .map_err(refused(|| format!("enable interface {index}")))
     }
 
-    /// Sends packets for one address over an interface, with this address as their sender's.
+    /// Routes packets for `to` over an interface, with `own` as their source address.
     pub(super) async fn add_route(
         &self,
         index: u32,
@@ -73,8 +73,7 @@ impl Netlink {
             .map_err(refused(|| format!("add the route to {to}")))
     }
 
-    /// Sets the Ethernet address of an IP address permanently: the kernel never
-    /// replaces such an entry by what it learns from packets.
+    /// Adds a permanent neighbour entry, which the kernel never replaces with an address that it learns from traffic.
     pub(super) async fn set_neighbour(
         &self,
         index: u32,
@@ -91,7 +90,7 @@ impl Netlink {
         request
             .execute()
             .await
-            .map_err(refused(|| format!("set the neighbour {address}")))
+            .map_err(refused(|| format!("set the neighbour entry for {address}")))
     }
 }
 
@@ -101,7 +100,7 @@ impl Drop for Netlink {
     }
 }
 
-/// Turns a netlink error into a [`NetworkError`]; the closure names the refused action.
+/// Converts a netlink error into a [`NetworkError`]. The closure describes the action that failed.
 pub(super) fn refused(
     what: impl FnOnce() -> String,
 ) -> impl FnOnce(rtnetlink::Error) -> NetworkError {
@@ -117,7 +116,7 @@ pub(super) fn refused(
     }
 }
 
-/// The number of an interface in the namespace of the calling thread.
+/// Returns the index of an interface in the namespace of the calling thread.
 pub(super) fn interface_index(name: &str) -> io::Result<u32> {
     Ok(nix::net::if_::if_nametoindex(name)?)
 }

@@ -1,5 +1,5 @@
-//! Measures which node's packets reach which: datagrams from each node's network to
-//! each other one's, independent of what the nodes' processes do.
+//! Measures reachability by sending datagrams between the networks of all nodes. This does not involve the nodes'
+//! processes.
 
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
@@ -12,40 +12,40 @@ use serde::{Deserialize, Serialize};
 
 use crate::matrix::Matrix;
 
-/// A probe that has not arrived is sent again after this.
+/// The interval at which a probe that has not arrived is resent.
 const RESEND_AFTER: Duration = Duration::from_millis(25);
-/// How long to listen for packets over cut links, once all others have arrived.
+/// How long to keep listening for probes over cut links after all other probes have arrived.
 const SETTLE: Duration = Duration::from_millis(25);
-/// Marks the datagrams of the suite.
+/// The magic number that identifies probe datagrams.
 const MAGIC: &[u8; 8] = b"kqprobe2";
-/// The shortest datagram: magic, round, sender, receiver, number, time.
+/// The minimum datagram size, which holds the magic number, round, sender, receiver, sequence number and timestamp.
 const BYTES_MIN: usize = 32;
-/// The longest one that fits into one packet.
+/// The maximum datagram size, chosen to fit in one packet.
 pub(super) const BYTES_MAX: usize = 1400;
 
-/// One end of the measurement: sends and receives probes in a node's network.
+/// Sends and receives probes in one node's network.
 #[async_trait]
 pub trait Prober: Send + Sync {
-    /// The address for probes to this node.
+    /// Returns the address at which this node receives probes.
     fn address(&self) -> SocketAddr;
 
-    /// Sends a burst to each of these. A link that is down is no error.
+    /// Sends a burst to each of the given nodes. A link that is down is not an error.
     async fn send(&self, burst: Burst, to: &[(u16, SocketAddr)]) -> io::Result<()>;
 
-    /// This round's datagrams to the node at position `to` that have arrived since the last call.
+    /// Returns the datagrams of `round` that have arrived for the node at position `to` since the last call.
     async fn receive(&self, round: u64, to: u16) -> io::Result<Vec<ProbeArrival>>;
 }
 
-/// Datagrams that a node sends in one go.
+/// A series of datagrams that a node sends back to back.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Burst {
     pub round: u64,
     /// The sender's position.
     pub from: u16,
-    /// The number of the first datagram.
+    /// The sequence number of the first datagram.
     pub first: u32,
     pub count: u32,
-    /// The length of each.
+    /// The size of each datagram.
     pub bytes: usize,
 }
 
@@ -54,18 +54,18 @@ pub struct Burst {
 pub struct ProbeArrival {
     pub from: u16,
     pub number: u32,
-    /// The time from its sender to the look into the receiver's socket.
+    /// The time from sending the datagram to reading it from the receiver's socket.
     pub took: Duration,
 }
 
-/// The number of a new round.
+/// Returns a new, unique round number.
 pub(super) fn new_round() -> u64 {
     static ROUNDS: AtomicU64 = AtomicU64::new(0);
     ROUNDS.fetch_add(1, Ordering::Relaxed)
 }
 
-/// Measures the matrix. Ends once probes have arrived over all links that `expected` calls open,
-/// and had time to arrive over the others too; at the latest after `longest`.
+/// Measures the reachability matrix. Returns once probes have arrived over all links that are open in `expected` and
+/// have had time to arrive over the others, or after `longest` at the latest.
 pub async fn probe(
     probers: &[&dyn Prober],
     expected: &Matrix,
@@ -128,19 +128,19 @@ pub async fn probe(
     Ok(seen)
 }
 
-/// A socket for probes in the network it was made in, whatever thread uses it.
+/// A probe socket. It stays in the network in which it was created, regardless of which thread uses it.
 pub struct ProbeSocket {
     socket: UdpSocket,
     address: SocketAddr,
 }
 
 impl ProbeSocket {
-    /// Makes a socket in the network of the calling thread, at this address.
+    /// Creates a socket that is reachable at `ip` in the network of the calling thread.
     pub fn at(ip: Ipv4Addr) -> io::Result<Self> {
         Self::on_port(ip, 0)
     }
 
-    /// Like [`ProbeSocket::at`], on this port.
+    /// Like [`ProbeSocket::at`], but binds to `port`.
     pub fn on_port(ip: Ipv4Addr, port: u16) -> io::Result<Self> {
         let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port))?;
         socket.set_nonblocking(true)?;
@@ -188,14 +188,13 @@ fn send(
     .concat();
     datagram.resize(burst.bytes.clamp(BYTES_MIN, BYTES_MAX), 0);
     match socket.send_to(&datagram, address) {
-        // The node's interface is off, or its queue is full: the link isn't open, but the
-        // measurement works.
+        // The interface is down or its queue is full. That means a closed link, not a failed measurement.
         Err(error) if is_of_the_link(&error) => Ok(()),
         sent => sent.map(drop),
     }
 }
 
-/// The time on a clock that all processes of this machine share.
+/// Reads a clock that all processes on this host share.
 fn now_ns() -> io::Result<u64> {
     let now = clock_gettime(ClockId::CLOCK_MONOTONIC)?;
     Ok(Duration::from(now).as_nanos() as u64)
@@ -212,7 +211,7 @@ fn is_of_the_link(error: &io::Error) -> bool {
     )
 }
 
-/// Every datagram of this round that lies in the socket of node `to`.
+/// Drains the socket of node `to` and returns the datagrams that belong to `round`.
 fn receive(socket: &UdpSocket, round: u64, to: u16) -> io::Result<Vec<ProbeArrival>> {
     let expected = [&MAGIC[..], &round.to_be_bytes()].concat();
     let mut arrivals = Vec::new();

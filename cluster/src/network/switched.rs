@@ -1,4 +1,4 @@
-//! A node's way into the packet switch, which carries its packets in place of its cable.
+//! Connects a node to the packet switch, which then carries its packets instead of the veth link.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -12,14 +12,14 @@ use super::netlink::{Netlink, interface_index};
 /// The name of the device in the node's network.
 const DEVICE: &str = "kq-switch";
 
-/// A device with its other end at the switch.
+/// A TUN device whose other end belongs to the switch.
 pub(super) struct SwitchPort {
     interface: u32,
     descriptor: OwnedFd,
 }
 
 impl SwitchPort {
-    /// Makes the device in the network of the calling thread.
+    /// Creates the device in the network of the calling thread.
     pub(super) fn open() -> io::Result<Self> {
         let descriptor = open_device(DEVICE)?;
         Ok(Self {
@@ -28,7 +28,7 @@ impl SwitchPort {
         })
     }
 
-    /// Sends all packets for these addresses to the switch. Returns the switch's end.
+    /// Routes all packets for `others` through the switch. Returns the switch's end of the device.
     pub(super) async fn connect(
         self,
         netlink: &Netlink,

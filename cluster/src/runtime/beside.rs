@@ -1,12 +1,12 @@
-//! The command of a node that consists of several processes.
+//! Builds the command for a node that consists of several processes.
 
 use std::path::Path;
 use std::process::Command;
 
 use crate::spec::Launch;
 
-/// Starts the program of the launch. Further processes are started before it, in its process group, so
-/// that each signal reaches all of them.
+/// Builds the command that starts a node. Companion processes (`launch.beside`) are started first and in the same
+/// process group, so that every signal reaches all of them.
 pub(super) fn command(program: &Path, launch: &Launch) -> Command {
     if launch.beside.is_empty() {
         let mut command = Command::new(program);
@@ -22,7 +22,8 @@ pub(super) fn command(program: &Path, launch: &Launch) -> Command {
     command
 }
 
-/// The words come as arguments, so that none has to be quoted.
+/// Returns a shell script that starts the companion processes and then executes the node. The commands are passed as
+/// positional parameters to avoid quoting.
 fn script(beside: &[Vec<String>]) -> String {
     let start = |words: &Vec<String>| {
         let places = (1..=words.len()).map(|place| format!("\"${{{place}}}\""));
@@ -38,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_processes_get_their_own_words() {
+    fn passes_arguments_to_each_process() {
         let words = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("beside");
@@ -53,7 +54,7 @@ mod tests {
         };
         let output = command(Path::new("/bin/echo"), &launch).output().unwrap();
         assert_eq!(String::from_utf8_lossy(&output.stdout), "a b $c\n");
-        // The output ends only when no process holds it any more.
+        // `output` only returns once every process has closed stdout, so the file is complete.
         assert_eq!(std::fs::read_to_string(file).unwrap(), "d'e\n");
     }
 }

@@ -1,4 +1,4 @@
-//! The checks before a node is started.
+//! Checks that run before a node is started.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -10,7 +10,7 @@ use nix::unistd::{AccessFlags, Uid, access, geteuid};
 use super::RuntimeError;
 use crate::spec::NodeSpec;
 
-/// Finds the program as the shell would, and says what is wrong with it.
+/// Resolves the node's binary like a shell would, and checks that it can be run.
 pub(super) fn check_program(spec: &NodeSpec) -> Result<PathBuf, RuntimeError> {
     let program = &spec.launch.program;
     let not_found = || RuntimeError::ProgramNotFound {
@@ -49,24 +49,23 @@ pub(super) fn check_program(spec: &NodeSpec) -> Result<PathBuf, RuntimeError> {
     }
 }
 
-/// Whether a user may end the process of a program with this mode and owner.
+/// Returns whether `user` can kill a process that runs a binary with this mode and owner.
 fn may_end(mode: u32, owner: u32, user: Uid) -> bool {
     const SET_USER_ID: u32 = 0o4000;
-    // A user namespace shows owners from outside of it with this id; the set-user-ID bit has no
-    // effect there.
+    // A user namespace maps outside owners to this UID. The set-user-ID bit has no effect for them.
     const OUTSIDER: u32 = 65_534;
     mode & SET_USER_ID == 0 || user.is_root() || [user.as_raw(), OUTSIDER].contains(&owner)
 }
 
-/// Explains why the kernel refused a program that had passed the checks.
+/// Converts the spawn error of a binary that had passed the checks into a descriptive error.
 pub(super) fn not_started(spec: &NodeSpec, program: PathBuf, source: io::Error) -> RuntimeError {
     let node = spec.id.clone();
     match source.kind() {
-        // The file itself was seen, so its interpreter is missing.
+        // The file exists, so `ENOENT` must refer to its interpreter.
         ErrorKind::NotFound => RuntimeError::NotExecutable {
             node,
             program,
-            reason: "its interpreter or loader is not there".into(),
+            reason: "its interpreter or loader is missing".into(),
         },
         ErrorKind::PermissionDenied => RuntimeError::NotExecutable {
             node,
@@ -81,8 +80,8 @@ pub(super) fn not_started(spec: &NodeSpec, program: PathBuf, source: io::Error) 
     }
 }
 
-/// Makes the directory if need be, and checks that it can be written to. No probe file is written:
-/// a start must leave a data directory as it was.
+/// Creates the directory if needed and checks that it is writable. No test file is written, because starting a node
+/// must not modify its data directory.
 pub fn check_directory(
     spec: &NodeSpec,
     role: &'static str,
@@ -95,7 +94,7 @@ pub fn check_directory(
         done,
         source,
     };
-    fs::create_dir_all(path).map_err(|source| refuse("made", source))?;
+    fs::create_dir_all(path).map_err(|source| refuse("created", source))?;
     access(path, AccessFlags::W_OK | AccessFlags::X_OK)
         .map_err(|error| refuse("written to", error.into()))
 }
@@ -105,12 +104,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_that_becomes_another_user_is_not_this_one_s_to_end() {
+    fn cannot_kill_setuid_binary_of_other_user() {
         let user = Uid::from_raw(1000);
         assert!(!may_end(0o104_755, 0, user));
         assert!(may_end(0o104_755, 0, Uid::from_raw(0)));
         assert!(may_end(0o104_755, 1000, user));
-        // Another group changes nothing, and neither does an owner without the bit.
+        // Neither the set-group-ID bit nor a different owner alone is a problem.
         assert!(may_end(0o102_755, 0, user));
         assert!(may_end(0o100_755, 0, user));
     }

@@ -1,4 +1,4 @@
-//! Clocks of a node's processes.
+//! Changes the clocks of all processes of a node.
 
 use std::io;
 use std::time::Duration;
@@ -8,35 +8,35 @@ use serde::{Deserialize, Serialize};
 
 use crate::proc;
 
-/// What to do with the clocks of a node's processes.
+/// A command for the clocks of a node's processes.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ClockOrder {
-    /// Change them, as if that had begun so long ago.
+    /// Apply the change as if it had started the given time ago.
     Change(ClockChange, Duration),
-    /// Change those of processes that run a program with the machine's clocks, and leave the others.
+    /// Apply the change only to processes whose clocks are still unchanged.
     Keep(ClockChange, Duration),
-    /// Make them right.
+    /// Restore the host's clocks.
     Restore,
 }
 
-/// The clocks of a node's processes after an order.
+/// The state of a node's clocks after a command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockState {
-    /// What the processes have read since their clocks were changed.
+    /// The clock reads of the processes since their clocks were changed.
     pub readings: ClockReadings,
-    /// When to order again: a monotonic clock that was fast is right only then.
+    /// The delay before `Restore` must be sent again. A monotonic clock that was ahead is not correct until then.
     pub restored_in: Duration,
 }
 
-/// Carries out an order on the clocks of every process that `/proc` shows beside the calling one: those of a node,
-/// for an agent that shares its container's process ids.
+/// Applies a clock command to all visible processes except the caller. For an agent that shares a PID namespace with
+/// a node, these are the node's processes.
 pub fn order_clocks_of_others(order: ClockOrder) -> io::Result<ClockState> {
     let own = std::process::id();
     carry_out(order, proc::pids()?.into_iter().filter(|pid| *pid != own))
 }
 
-/// Carries out an order on the clocks of processes.
+/// Applies a clock command to the given processes.
 pub(super) fn carry_out(
     order: ClockOrder,
     processes: impl Iterator<Item = u32>,
@@ -45,7 +45,7 @@ pub(super) fn carry_out(
     for process in processes {
         match one(order, process) {
             Ok(one) => all.add(one),
-            // Processes may end at any time.
+            // A process can exit at any time.
             Err(_) if proc::has_ended(process) => {}
             Err(error) => return Err(io::Error::other(error)),
         }

@@ -1,9 +1,8 @@
-//! A small process that kills the nodes once the suite has died.
+//! A watchdog process that kills the nodes when the suite dies.
 //!
-//! The kernel kills a node with its parent (`PR_SET_PDEATHSIG`), but not when the node's program
-//! has file capabilities or a set-user-ID bit. This process, a fork of the suite, reads a pipe that
-//! only the suite writes to: the pipe closes when the suite ends, for whatever reason. Each node
-//! writes its process id into it before its program begins.
+//! `PR_SET_PDEATHSIG` kills a node with its parent, but not if the node's binary has file capabilities or a
+//! set-user-ID bit. The guard is a fork of the suite that reads from a pipe. Only the suite keeps the write end open,
+//! so the pipe closes when the suite exits for any reason. Each node writes its PID to the pipe before `exec`.
 
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
@@ -16,10 +15,10 @@ use nix::sys::signal::{SigSet, SigmaskHow, Signal, kill, killpg, sigprocmask};
 use nix::sys::wait::waitpid;
 use nix::unistd::{ForkResult, Pid, fork, getpid, pipe2, read, setsid, write};
 
-/// How many nodes can be watched at once; a cluster has far fewer.
+/// The maximum number of nodes that can be watched at the same time. Clusters are far smaller.
 const NODES_MAX: usize = 64;
 
-/// A handle on the guard, which ends with it.
+/// A handle to the guard process. Dropping it kills the guard.
 pub(super) struct Guard {
     process: Pid,
     pipe: OwnedFd,
@@ -28,7 +27,7 @@ pub(super) struct Guard {
 impl Guard {
     pub(super) fn start() -> io::Result<Self> {
         let (inbox, pipe) = pipe2(OFlag::O_CLOEXEC)?;
-        // SAFETY: the child makes system calls only, allocates nothing and never returns.
+        // SAFETY: the child only makes system calls, does not allocate and never returns.
         match unsafe { fork() }? {
             ForkResult::Child => {
                 drop(pipe);
@@ -41,16 +40,15 @@ impl Guard {
         }
     }
 
-    /// Lets a command, which must lead a process group, report to the guard before its program
-    /// begins.
+    /// Makes a command register with the guard before `exec`. The command must lead a process group.
     pub(super) fn watch(&self, command: &mut Command) -> io::Result<()> {
         let pipe = self.pipe.try_clone()?;
         let report = move || {
-            // If the guard is dead, the kernel may still end the node.
+            // Ignore errors. Even if the guard is dead, the kernel may still kill the node.
             let _ = write(&pipe, &getpid().as_raw().to_ne_bytes());
             Ok(())
         };
-        // SAFETY: two system calls, nothing that allocates or locks.
+        // SAFETY: the closure makes two system calls. It does not allocate or take locks.
         unsafe { command.pre_exec(report) };
         Ok(())
     }
@@ -63,7 +61,7 @@ impl Drop for Guard {
     }
 }
 
-/// A node by its process group, and by a descriptor that never means another process.
+/// A node's process group, and a pidfd for its leader that is immune to PID reuse.
 struct WatchedNode {
     group: Pid,
     leader: OwnedFd,
@@ -71,7 +69,7 @@ struct WatchedNode {
 
 /// The guard's main function, in its own process.
 fn run(inbox: &OwnedFd) -> ! {
-    // Signals to the suite's process group or terminal must not end this process.
+    // Signals sent to the suite's process group or terminal must not kill this process.
     let _ = setsid();
     close_others(inbox);
     let _ = sigprocmask(SigmaskHow::SIG_SETMASK, Some(&SigSet::all()), None);
@@ -82,7 +80,7 @@ fn run(inbox: &OwnedFd) -> ! {
         match read(inbox, &mut message) {
             Ok(length) if length == message.len() => {
                 let group = Pid::from_raw(i32::from_ne_bytes(message));
-                // A new node takes the place of one that has ended.
+                // Reuse the slot of a node that has exited.
                 let free = nodes
                     .iter_mut()
                     .find(|place| place.as_ref().is_none_or(|node| !is_there(&node.leader)));
@@ -97,32 +95,32 @@ fn run(inbox: &OwnedFd) -> ! {
     for node in nodes.iter().flatten().filter(|node| is_there(&node.leader)) {
         let _ = killpg(node.group, Signal::SIGKILL);
     }
-    // SAFETY: ends this process without running anything of the suite's.
+    // SAFETY: `_exit` terminates this process without running the suite's exit handlers.
     unsafe { libc::_exit(0) }
 }
 
-/// Closes the suite's descriptors: copies would keep pipes and ports of its other runs in use.
+/// Closes the descriptors inherited from the suite, which would keep the pipes and ports of its other runs open.
 fn close_others(kept: &OwnedFd) {
     const STDERR: RawFd = 2;
     let kept = kept.as_raw_fd();
     for (first, last) in [(STDERR + 1, kept - 1), (kept + 1, RawFd::MAX)] {
-        // SAFETY: this process uses no other descriptor. An empty range is refused.
+        // SAFETY: this process uses no other descriptor. The kernel rejects an empty range, which is harmless.
         unsafe { libc::syscall(libc::SYS_close_range, first, last, 0) };
     }
 }
 
 fn open(process: Pid) -> Option<OwnedFd> {
-    // SAFETY: a system call without pointers; the descriptor it gives has no other owner.
+    // SAFETY: the system call takes no pointers, and the returned descriptor has no other owner.
     unsafe {
         let descriptor = libc::syscall(libc::SYS_pidfd_open, process.as_raw(), 0);
         (descriptor >= 0).then(|| OwnedFd::from_raw_fd(descriptor as RawFd))
     }
 }
 
-/// Whether a process is there, if only as a zombie: until then no other process gets its id.
+/// Returns whether a process still exists, even as a zombie. Its PID cannot be reused until it is gone.
 fn is_there(process: &OwnedFd) -> bool {
     let no_info = std::ptr::null::<libc::siginfo_t>();
-    // SAFETY: a system call on an open descriptor; the pointer may be null, signal 0 is none.
+    // SAFETY: the descriptor is open, the info pointer may be null, and signal 0 is never delivered.
     let sent = unsafe {
         libc::syscall(
             libc::SYS_pidfd_send_signal,

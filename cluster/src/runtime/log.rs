@@ -1,7 +1,7 @@
-//! A node's output, line by line into one file, with the time since the run began.
+//! Writes a node's output to a log file, prefixing each line with the time since the start of the run.
 //!
-//! A thread per stream reads all output, so that a full pipe never holds a node up; lines that
-//! can't be written (a full disk) are dropped and counted.
+//! One thread per stream drains the output, so a full pipe never blocks a node. Lines that cannot be written, for
+//! example to a full disk, are dropped and counted.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -10,10 +10,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Instant;
 
-/// A longer line is cut here, and goes on in the next one.
+/// The maximum line length. Longer lines are split.
 pub const LINE_BYTES_MAX: u64 = 64 * 1024;
 
-/// In place of a stream's name before the suite's own lines.
+/// Replaces the stream name in lines that the suite writes itself.
 const SUITE: &str = "---";
 
 /// One node's log file, shared by its streams.
@@ -29,7 +29,7 @@ struct Inner {
 }
 
 impl NodeLog {
-    /// Opens `<dir>/<node>.log` for appending. Times count from `started`.
+    /// Opens `<dir>/<node>.log` for appending. Timestamps are relative to `started`.
     pub fn open(dir: &Path, node: &str, started: Instant) -> io::Result<Self> {
         let file = OpenOptions::new()
             .create(true)
@@ -41,7 +41,7 @@ impl NodeLog {
         })
     }
 
-    /// Reads a stream to its end on a thread of its own.
+    /// Spawns a thread that copies a stream to the log until EOF.
     pub(super) fn capture(
         &self,
         stream: &'static str,
@@ -59,7 +59,7 @@ impl NodeLog {
         Ok(())
     }
 
-    /// Writes a line of the suite itself.
+    /// Writes a line on behalf of the suite.
     pub fn note(&self, text: &str) {
         self.write(SUITE, text.as_bytes());
     }
@@ -73,7 +73,7 @@ impl NodeLog {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         if inner.dropped > 0 {
             let note = format!(
-                "{seconds:>10.4} --- {} lines before this one could not be written\n",
+                "{seconds:>10.4} --- failed to write earlier output (lines dropped: {})\n",
                 inner.dropped
             );
             if inner.file.write_all(note.as_bytes()).is_ok() {
@@ -86,7 +86,7 @@ impl NodeLog {
     }
 }
 
-/// The node's own output in a line of its log; `None` for a line of the suite.
+/// Extracts the node's output from a log line. Returns `None` for lines that the suite wrote.
 pub(super) fn node_output(line: &str) -> Option<&str> {
     let (_seconds, line) = line.trim_start().split_once(' ')?;
     let (stream, said) = line.split_once(' ')?;
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_carry_time_and_stream_and_long_ones_are_cut() {
+    fn prefixes_lines_with_time_and_stream() {
         let dir = tempfile::tempdir().unwrap();
         let log = NodeLog::open(dir.path(), "n1", Instant::now()).unwrap();
         log.write("out", b"hello\n");

@@ -1,4 +1,4 @@
-//! What runs a node: a process, or a container (in another crate).
+//! The [`Runtime`] trait, which runs nodes as processes or, in another crate, as containers.
 
 mod beside;
 mod checks;
@@ -26,28 +26,27 @@ pub use log::{LINE_BYTES_MAX, NodeLog};
 pub use process::ProcessRuntime;
 pub use tail::LogTail;
 
-/// How long a signal's effect is waited for. A thread deep in the disk's queue stops only when it
-/// comes back from there.
+/// How long to wait for a signal to take effect. A thread that is blocked on disk I/O only stops once the I/O
+/// completes.
 pub const EFFECT_SECONDS: u64 = 10;
-/// How long all threads of a node may take to stop before it is stopped anew.
+/// How long to wait for all threads of a node to stop before retrying.
 const STOPS_WITHIN: Duration = Duration::from_millis(200);
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
-/// Starts, stops and breaks nodes. Nodes are named by their id.
+/// Starts, stops and disrupts nodes, which are identified by their ID.
 #[async_trait]
 pub trait Runtime: Send + Sync {
-    /// The undo that must be in the heal journal before this node is started; `None` if it was
-    /// written when the runtime was made.
+    /// Returns the undo entry that must be in the heal journal before this node is started, or `None` if the entry
+    /// was written when the runtime was created.
     fn undo(&self, spec: &NodeSpec) -> Option<Undo>;
 
-    /// Starts a node that isn't up; returns its process id.
+    /// Starts a node that is down and returns its PID.
     async fn start(&self, spec: &NodeSpec) -> Result<u32, RuntimeError>;
 
-    /// Sends a signal to a node that is up; one that stops or continues goes to every process of
-    /// the node.
+    /// Sends a signal to a node that is up. SIGSTOP and SIGCONT reach every process of the node.
     async fn signal(&self, node: &str, signal: Signal) -> Result<(), RuntimeError>;
 
-    /// SIGKILL, and waits until the node is gone.
+    /// Sends SIGKILL and waits for the node to exit.
     async fn kill(&self, node: &str) -> Result<Ending, RuntimeError> {
         self.signal(node, Signal::SIGKILL).await?;
         let limit = Duration::from_secs(EFFECT_SECONDS);
@@ -57,10 +56,10 @@ pub trait Runtime: Send + Sync {
         }
     }
 
-    /// SIGTERM, and SIGKILL after `grace`.
+    /// Sends SIGTERM, then SIGKILL after `grace`, and waits for the node to exit.
     async fn stop(&self, node: &str, grace: Duration) -> Result<Ending, RuntimeError> {
         self.signal(node, Signal::SIGTERM).await?;
-        // A paused process takes no notice of SIGTERM before it goes on.
+        // A paused process does not handle SIGTERM until it is resumed.
         let _ = self.signal(node, Signal::SIGCONT).await;
         if let Ok(ending) = tokio::time::timeout(grace, self.wait_exit(node)).await {
             return ending;
@@ -74,7 +73,7 @@ pub trait Runtime: Send + Sync {
         }
     }
 
-    /// SIGSTOP, and waits until every thread was seen stopped.
+    /// Sends SIGSTOP and waits until every thread is stopped.
     async fn pause(&self, node: &str) -> Result<ThreadCensus, RuntimeError> {
         let deadline = deadline();
         loop {
@@ -91,38 +90,38 @@ pub trait Runtime: Send + Sync {
                 Err(RuntimeError::NoEffect { .. }) if soon < deadline => {}
                 stopped => return stopped,
             }
-            // A thread that starts a program by vfork waits for it, and does not stop. If the new
-            // process was stopped before it runs the program, both must go on first.
+            // A thread that is blocked in `vfork` cannot stop. If its child was stopped before `exec`, both have to
+            // be resumed before the next attempt.
             self.signal(node, Signal::SIGCONT).await?;
             tokio::time::sleep(LOOK_AGAIN).await;
         }
     }
 
-    /// SIGCONT, and waits until no thread is stopped.
+    /// Sends SIGCONT and waits until no thread is stopped.
     async fn resume(&self, node: &str) -> Result<ThreadCensus, RuntimeError> {
         self.signal(node, Signal::SIGCONT).await?;
         let goes_on = |census: &ThreadCensus| census.threads > 0 && census.stopped == 0;
         until_threads(self, node, Signal::SIGCONT, deadline(), goes_on).await
     }
 
-    /// The node's threads, counted by the kernel.
+    /// Counts the node's threads as reported by the kernel.
     fn census(&self, node: &str) -> Result<ThreadCensus, RuntimeError>;
 
-    /// The program or image of a running node, as the kernel or the engine shows it, not the node
-    /// itself.
+    /// Returns the binary or image of a running node. The information comes from the kernel or the container engine,
+    /// not from the node.
     async fn running(&self, node: &str) -> Result<Running, RuntimeError>;
 
     fn status(&self, node: &str) -> NodeStatus;
 
-    /// Waits until the node has ended; returns at once if it has.
+    /// Waits for the node to exit. Returns immediately if it already has.
     async fn wait_exit(&self, node: &str) -> Result<Ending, RuntimeError>;
 
-    /// Changes the clocks that a node's processes read, or makes them right.
+    /// Changes or restores the clocks of a node's processes.
     async fn order_clocks(&self, node: &str, order: ClockOrder)
     -> Result<ClockState, RuntimeError>;
 
-    /// Limits a node's processor cores (0.1 is a tenth of one), or lifts the limit; returns the
-    /// limits as read back. They stay when the node is started again.
+    /// Sets or removes a node's CPU limit, in cores (0.1 is a tenth of a core). Returns the limit as read back. The
+    /// limit persists across restarts.
     async fn limit_cpu(
         &self,
         node: &str,
@@ -131,8 +130,8 @@ pub trait Runtime: Send + Sync {
         Err(no_limits(node))
     }
 
-    /// Limits a node's memory in bytes, or lifts the limit; returns the limits as read back. They
-    /// stay when the node is started again. The kernel may refuse less than the node already uses.
+    /// Sets or removes a node's memory limit, in bytes. Returns the limit as read back. The limit persists across
+    /// restarts. The kernel may reject a limit below the node's current usage.
     async fn limit_memory(
         &self,
         node: &str,
@@ -141,12 +140,12 @@ pub trait Runtime: Send + Sync {
         Err(no_limits(node))
     }
 
-    /// The node's limits, and how often it reached them.
+    /// Returns the node's limits and how often it has hit them.
     async fn allowance(&self, node: &str) -> Result<Allowance, RuntimeError> {
         Err(no_limits(node))
     }
 
-    /// The error for a signal without effect; `seen` is the node's state instead.
+    /// Builds the error for a signal that had no effect. `seen` adds details about the node's actual state.
     #[doc(hidden)]
     fn no_effect(&self, node: &str, signal: Signal, seen: &str) -> RuntimeError {
         RuntimeError::NoEffect {
@@ -164,7 +163,7 @@ fn no_limits(node: &str) -> RuntimeError {
     }
 }
 
-/// When a signal that is sent at this moment must have had its effect.
+/// Returns the time by which a signal that is sent now must have taken effect.
 fn deadline() -> Instant {
     Instant::now() + Duration::from_secs(EFFECT_SECONDS)
 }
@@ -189,7 +188,7 @@ async fn until_threads<R: Runtime + ?Sized>(
     }
 }
 
-/// The effect of a signal, for an error.
+/// Returns the past participle that describes a signal's effect in error messages.
 pub fn done_by(signal: Signal) -> &'static str {
     match signal {
         Signal::SIGKILL => "killed",
@@ -200,12 +199,12 @@ pub fn done_by(signal: Signal) -> &'static str {
     }
 }
 
-/// The program of a running node.
+/// What a node is running.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Running {
-    /// A path from which the running program can be read, whatever file has replaced it since.
+    /// A path from which the running binary can be read, even if the original file has been replaced.
     Program(PathBuf),
-    /// The id of its container's image.
+    /// The ID of the container's image.
     Image(String),
 }
 
@@ -216,34 +215,41 @@ pub enum RuntimeError {
     #[error("{node} can't be {done}: it is not up ({status})")]
     NotUp {
         node: String,
-        /// `killed`, `paused`, ….
+        /// The attempted action as a past participle, such as `killed` or `paused`.
         done: &'static str,
         status: NodeStatus,
     },
-    #[error("{node} can't be started: there is no program {}; build it, or give the right path", program.display())]
+    #[error("{node} can't be started: binary {} not found; build it or correct the path", program.display())]
     ProgramNotFound { node: String, program: PathBuf },
-    #[error("{node} can't be started: {} can't be executed ({reason}); check that it is a program and its mode (chmod +x)", program.display())]
+    #[error(
+        "{node} can't be started: {} can't be executed ({reason}); check that it is an executable file (chmod +x)",
+        program.display()
+    )]
     NotExecutable {
         node: String,
         program: PathBuf,
         reason: String,
     },
     #[error(
-        "{node} can't be started: {} has the set-user-ID bit of uid {owner}, so this user could not end it; \
-         run keyquake as root, or take the bit away (chmod u-s)", program.display()
+        "{node} can't be started: {} is set-user-ID to uid {owner}, so the current user could not kill it; run \
+         keyquake as root, or clear the bit (chmod u-s)", program.display()
     )]
     NotToBeEnded {
         node: String,
         program: PathBuf,
         owner: u32,
     },
-    #[error("{node} can't be started: its {role} directory {} can't be {done}: {source}; check its owner and mode, or choose another --results", path.display())]
+    #[error(
+        "{node} can't be started: its {role} directory {} can't be {done}: {source}; check its owner and mode, or \
+         pass a different --results",
+        path.display()
+    )]
     Directory {
         node: String,
         /// `data` or `log`.
         role: &'static str,
         path: PathBuf,
-        /// `made` or `written to`.
+        /// `created` or `written to`.
         done: &'static str,
         source: std::io::Error,
     },
@@ -272,7 +278,7 @@ pub enum RuntimeError {
         node: String,
         signal: &'static str,
         seconds: u64,
-        /// The node's state instead.
+        /// The actual state of the node.
         seen: String,
     },
 }

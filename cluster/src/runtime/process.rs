@@ -1,4 +1,4 @@
-//! Nodes as child processes of the suite.
+//! Runs nodes as child processes of the suite.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -36,39 +36,38 @@ use crate::status::{Ending, NodeStatus};
 
 const SIGKILL: i32 = Signal::SIGKILL as i32;
 
-/// Runs nodes as child processes, each in its namespace of `network`.
+/// Runs each node as a child process in its own namespace of `network`.
 ///
-/// A node leads a process group, dies with the suite, and carries the run's
-/// marker in its environment. Dropping the runtime kills its nodes.
+/// A node leads a process group, dies with the suite, and has the run's marker in its environment. Dropping the
+/// runtime kills its nodes.
 pub struct ProcessRuntime {
     network: Arc<Network>,
     marker: String,
     started: Instant,
     spawner: Spawner,
-    /// Lives as long as any node.
+    /// The guard process, which lives as long as any node does.
     guard: Mutex<Weak<Guard>>,
     nodes: Mutex<HashMap<String, Arc<NodeProcess>>>,
     groups: Option<Arc<Groups>>,
     disks: Option<Arc<Disks>>,
 }
 
-/// One start of one node.
+/// A node's process, from one start until it exits.
 struct NodeProcess {
     group: Pid,
-    /// True once another process may have the process id. Signals are sent with this locked, so
-    /// that they never hit that one.
+    /// Whether the process has been reaped, after which its PID may be reused. Signals are sent while this lock is
+    /// held, so that they never hit an unrelated process.
     reaped: Mutex<bool>,
     ended: watch::Sender<Option<Ending>>,
     control: Option<Group>,
     program: Option<File>,
-    /// The number of processes that the kernel had killed in the node's control group before this
-    /// start.
+    /// The OOM kill count of the node's cgroup before this start.
     killed_before: Option<u64>,
 }
 
 impl ProcessRuntime {
-    /// A runtime for the run with this marker ([`crate::journal::Journal::marker`]). Times in the
-    /// logs count from `started`.
+    /// Creates a runtime for the run with this marker ([`crate::journal::Journal::marker`]). Log timestamps are
+    /// relative to `started`.
     pub fn new(network: Arc<Network>, marker: &str, started: Instant) -> io::Result<Self> {
         Ok(Self {
             network,
@@ -82,19 +81,19 @@ impl ProcessRuntime {
         })
     }
 
-    /// Lets a node's `sync` reach these disks too.
+    /// Forwards the `sync` calls of nodes to these disks.
     pub fn on_disks(mut self, disks: Arc<Disks>) -> Self {
         self.disks = Some(disks);
         self
     }
 
-    /// Gives each node a control group, so that it can be limited.
+    /// Puts each node in its cgroup, so that it can be limited.
     pub fn grouped(mut self, groups: Arc<Groups>) -> Self {
         self.groups = Some(groups);
         self
     }
 
-    /// The running guard, or a new one.
+    /// Returns the running guard, starting a new one if needed.
     fn guard(&self) -> io::Result<Arc<Guard>> {
         let mut known = self.guard.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(guard) = known.upgrade() {
@@ -145,8 +144,8 @@ impl ProcessRuntime {
             .stderr(Stdio::piped());
         if let Some(namespace) = self.network.namespace(spec.index) {
             let descriptor = namespace.as_raw_fd();
-            // SAFETY: one system call; the descriptor belongs to `network`,
-            // which lives at least as long as this runtime.
+            // SAFETY: the closure makes one system call. The descriptor belongs to `network`, which lives at least as
+            // long as this runtime.
             unsafe {
                 command.pre_exec(move || {
                     setns(BorrowedFd::borrow_raw(descriptor), CloneFlags::CLONE_NEWNET)?;
@@ -197,21 +196,21 @@ impl Runtime for ProcessRuntime {
         let control = self.group(&spec.id).cloned();
         if let Some(control) = &control {
             let entered = enter(&mut command, control);
-            entered.map_err(grouped(&spec.id, "put into its control group"))?;
+            entered.map_err(grouped(&spec.id, "set the control group of"))?;
         }
-        let guard = self.guard().map_err(io("watch over"))?;
-        guard.watch(&mut command).map_err(io("watch over"))?;
+        let guard = self.guard().map_err(io("start a watchdog for"))?;
+        guard.watch(&mut command).map_err(io("start a watchdog for"))?;
         let disks = self.disks.as_ref();
         let sync_calls = disks.map(|disks| disks.sync_calls(&spec.id, &mut command));
-        let sync_calls = sync_calls.transpose().map_err(io("hear the syncs of"))?;
-        // Kept open, as the kernel may not show the node's program.
+        let sync_calls = sync_calls.transpose().map_err(io("intercept the sync calls of"))?;
+        // Keep the binary open, because `/proc/<pid>/exe` may be unreadable.
         let opened = File::open(&program).ok();
         let spawned = self.spawner.spawn(command).await;
         let mut child = spawned.map_err(|source| not_started(spec, program, source))?;
         if let Some(calls) = sync_calls.flatten()
-            && !calls.answer().map_err(io("hear the syncs of"))?
+            && !calls.answer().map_err(io("intercept the sync calls of"))?
         {
-            log.note("the kernel refuses a filter: `sync` and `syncfs` make nothing durable");
+            log.note("the kernel rejected the seccomp filter, so `sync` and `syncfs` will not make data durable");
         }
         let pid = child.id();
         log.note(&format!(
@@ -250,7 +249,7 @@ impl Runtime for ProcessRuntime {
         match process.signal(signal) {
             Ok(()) => Ok(()),
             Err(Errno::ESRCH) => {
-                // The node has just ended by itself: say how.
+                // The node has just exited by itself. Wait for its exit status so that the error can include it.
                 let limit = Duration::from_secs(EFFECT_SECONDS);
                 let _ = tokio::time::timeout(limit, process.end()).await;
                 Err(RuntimeError::NotUp {
@@ -268,7 +267,7 @@ impl Runtime for ProcessRuntime {
     }
 
     fn census(&self, node: &str) -> Result<ThreadCensus, RuntimeError> {
-        let process = self.up(node, "looked at")?;
+        let process = self.up(node, "inspected")?;
         proc::census(process.group.as_raw()).map_err(|source| RuntimeError::Io {
             node: node.to_owned(),
             what: "count the threads of",
@@ -277,9 +276,9 @@ impl Runtime for ProcessRuntime {
     }
 
     async fn running(&self, node: &str) -> Result<Running, RuntimeError> {
-        let process = self.up(node, "looked at")?;
+        let process = self.up(node, "inspected")?;
         let shown = format!("/proc/{}/exe", process.group);
-        // The kernel hides the program if it has capabilities that this process lacks.
+        // The kernel hides the link if the binary has capabilities that this process does not have.
         let opened = process
             .program
             .as_ref()
@@ -300,7 +299,7 @@ impl Runtime for ProcessRuntime {
         node: &str,
         order: ClockOrder,
     ) -> Result<ClockState, RuntimeError> {
-        let process = self.up(node, "given clocks")?;
+        let process = self.up(node, "given new clocks")?;
         let ordered = tokio::task::spawn_blocking(move || process.order_clocks(order)).await;
         let ordered = ordered.unwrap_or_else(|error| Err(io::Error::other(error)));
         ordered.map_err(|source| RuntimeError::Io {
@@ -312,7 +311,7 @@ impl Runtime for ProcessRuntime {
 
     async fn limit_cpu(&self, node: &str, cores: Option<f64>) -> Result<Option<f64>, RuntimeError> {
         let limited = self.limitable(node)?.limit_cpu(cores);
-        limited.map_err(grouped(node, "limit the processor time of"))
+        limited.map_err(grouped(node, "limit the CPU time of"))
     }
 
     async fn limit_memory(
@@ -349,7 +348,7 @@ impl Drop for ProcessRuntime {
 }
 
 impl NodeProcess {
-    /// Sends a signal to the whole group, if its leader hasn't ended.
+    /// Sends a signal to the process group unless its leader has exited.
     fn signal(&self, signal: Signal) -> Result<(), Errno> {
         let reaped = self.reaped.lock().unwrap_or_else(PoisonError::into_inner);
         if *reaped || self.has_ended() {
@@ -359,7 +358,7 @@ impl NodeProcess {
     }
 
     fn order_clocks(&self, order: ClockOrder) -> io::Result<ClockState> {
-        // Until the leader is reaped, no other process gets the number of the group.
+        // The process group ID cannot be reused until the leader is reaped.
         let reaped = self.reaped.lock().unwrap_or_else(PoisonError::into_inner);
         if *reaped {
             return Err(Errno::ESRCH.into());
@@ -370,7 +369,7 @@ impl NodeProcess {
         clocks::carry_out(order, processes)
     }
 
-    /// Whether the process has ended, reaped or not.
+    /// Returns whether the process has exited, even if it has not been reaped yet.
     fn has_ended(&self) -> bool {
         let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT | WaitPidFlag::WNOHANG;
         !matches!(
@@ -379,20 +378,20 @@ impl NodeProcess {
         )
     }
 
-    /// Waits for the end on a separate thread, and publishes it.
+    /// Waits for the process to exit and publishes its exit status. Runs on a dedicated thread.
     fn wait(&self, mut child: Child, log: &NodeLog, guard: Arc<Guard>) {
-        // Without reaping: until then no other process gets its id.
+        // Do not reap the process yet, so that its PID cannot be reused.
         let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
         loop {
             match waitid(Id::Pid(self.group), flags) {
                 Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) | Err(Errno::ECHILD) => break,
                 Err(Errno::EINTR) => {}
-                // The kernel also tells of a process that is held still while its clocks are changed.
+                // `waitid` also reports the ptrace stops of a clock change. Taking the lock waits until that is done.
                 _ => drop(self.reaped.lock()),
             }
         }
         let mut reaped = self.reaped.lock().unwrap_or_else(PoisonError::into_inner);
-        // Processes that the node has started must not outlive it.
+        // The node's child processes must not outlive it.
         let _ = killpg(self.group, Signal::SIGKILL);
         let ending = child.wait().map_or(Ending::Unknown, Ending::from);
         let ending = match ending {
@@ -401,7 +400,7 @@ impl NodeProcess {
         };
         *reaped = true;
         drop(reaped);
-        // Before the end is published, so that no guard outlives the cluster.
+        // Drop the guard before publishing the exit, so that no guard outlives the cluster.
         drop(guard);
         log.note(&ending.to_string());
         self.ended.send_replace(Some(ending));
@@ -431,8 +430,8 @@ impl NodeProcess {
     }
 }
 
-/// Lets a command enter its control group before its program begins: memory is charged to the group
-/// that a process is in when it takes it.
+/// Makes a command join its cgroup before `exec`, because memory is charged to the cgroup that a process is in when
+/// it allocates.
 fn enter(command: &mut Command, group: &Group) -> Result<(), CgroupError> {
     let files = group.entry_files()?;
     let enter = move || {
@@ -441,7 +440,7 @@ fn enter(command: &mut Command, group: &Group) -> Result<(), CgroupError> {
         }
         Ok(())
     };
-    // SAFETY: only system calls on descriptors that were opened before; nothing allocates.
+    // SAFETY: the closure only writes to descriptors that are already open, and does not allocate.
     unsafe { command.pre_exec(enter) };
     Ok(())
 }

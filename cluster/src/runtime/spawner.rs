@@ -1,9 +1,8 @@
-//! The one thread that forks nodes.
+//! A dedicated thread that forks all nodes.
 //!
-//! `PR_SET_PDEATHSIG` is tied to the *thread* that forked: a node started from
-//! a thread of a pool would die when the pool retires it. This thread lives as
-//! long as its runtime; when it ends, by whatever cause, its nodes end too. For programs that
-//! the kernel doesn't do this for there is the [`super::guard`].
+//! `PR_SET_PDEATHSIG` is tied to the forking *thread*, so a node started from a pool thread would die when the pool
+//! retires that thread. This thread lives as long as its runtime, and its nodes die when it exits for any reason.
+//! [`super::guard`] covers the binaries for which the kernel ignores the setting.
 
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -30,7 +29,7 @@ impl Spawner {
             .spawn(move || {
                 for (mut command, answer) in inbox {
                     if let Err(Ok(mut orphan)) = answer.send(command.spawn()) {
-                        // The caller has given up: nothing else would ever stop this process.
+                        // The caller was cancelled, so nothing else would ever stop this process.
                         let _ = orphan.kill();
                         let _ = orphan.wait();
                     }
@@ -39,15 +38,16 @@ impl Spawner {
         Ok(Self { jobs })
     }
 
-    /// Forks `command` as the leader of a new process group that dies with the suite. Signals that
-    /// the suite inherited as ignored get their default action: a node must learn when its children
-    /// end, and end on SIGTERM.
+    /// Spawns `command` as the leader of a new process group that dies with the suite.
+    ///
+    /// SIGCHLD and SIGTERM are reset to their defaults in case the suite inherited them as ignored. A node must be
+    /// able to wait for its children, and must exit on SIGTERM.
     pub(super) async fn spawn(&self, mut command: Command) -> io::Result<Child> {
         let suite = nix::unistd::getpid();
         command.process_group(0);
         let bind_to_suite = move || {
             set_pdeathsig(Signal::SIGKILL)?;
-            // The suite may have died before the line above.
+            // The suite may have died before `set_pdeathsig` took effect.
             if getppid() != suite {
                 return Err(io::Error::from(io::ErrorKind::BrokenPipe));
             }
@@ -57,10 +57,10 @@ impl Spawner {
             }
             Ok(())
         };
-        // SAFETY: only system calls, nothing that allocates or locks.
+        // SAFETY: the closure only makes system calls. It does not allocate or take locks.
         unsafe { command.pre_exec(bind_to_suite) };
         let (answer, result) = oneshot::channel();
-        let gone = || io::Error::other("the spawning thread is gone");
+        let gone = || io::Error::other("the spawner thread has exited");
         self.jobs.send((command, answer)).map_err(|_| gone())?;
         result.await.map_err(|_| gone())?
     }

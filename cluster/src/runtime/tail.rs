@@ -1,4 +1,4 @@
-//! The new lines of a node's log.
+//! Follows a node's log, like `tail -f`.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -6,20 +6,19 @@ use std::path::{Path, PathBuf};
 
 use super::log::node_output;
 
-/// Reads the lines that are written to a node's log after this is made.
+/// Reads the lines that are appended to a node's log after this value is created.
 ///
-/// Lines of the suite itself (a start, an end) are passed over: they are not the node's.
+/// Lines that the suite wrote, such as start and exit notices, are skipped.
 #[derive(Debug)]
 pub struct LogTail {
     path: PathBuf,
     read: u64,
-    /// The beginning of an unfinished line.
+    /// The start of an incomplete line.
     rest: Vec<u8>,
 }
 
 impl LogTail {
-    /// Begins at the current end of `<dir>/<node>.log`; a log that is not there yet is read from
-    /// its beginning.
+    /// Starts at the current end of `<dir>/<node>.log`. A log that does not exist yet is read from the start.
     pub fn from_now(dir: &Path, node: &str) -> Self {
         let path = dir.join(format!("{node}.log"));
         let read = path.metadata().map_or(0, |about| about.len());
@@ -30,7 +29,7 @@ impl LogTail {
         }
     }
 
-    /// The node's lines since the last call, without time and stream. A missing log has no lines.
+    /// Returns the node's lines since the last call, without timestamp and stream name. A missing log has no lines.
     pub fn lines(&mut self) -> io::Result<Vec<String>> {
         let mut file = match File::open(&self.path) {
             Ok(file) => file,
@@ -57,7 +56,7 @@ mod tests {
     use crate::runtime::NodeLog;
 
     #[test]
-    fn only_what_the_node_says_from_now_on_is_read() {
+    fn reads_only_new_node_output() {
         let dir = tempfile::tempdir().unwrap();
         let mut early = LogTail::from_now(dir.path(), "n1");
         assert_eq!(early.lines().unwrap(), [] as [&str; 0]);
@@ -75,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_line_is_not_read_yet() {
+    fn waits_for_complete_lines() {
         let dir = tempfile::tempdir().unwrap();
         let mut tail = LogTail::from_now(dir.path(), "n1");
         let path = dir.path().join("n1.log");

@@ -1,4 +1,4 @@
-//! A node's answers to single methods, behind its proxy.
+//! Tests of the proxy that withholds a node's responses to individual methods.
 
 use std::io::{ErrorKind, Read, Write};
 use std::time::{Duration, Instant};
@@ -10,10 +10,10 @@ use crate::calls::{PORT, call, client, connect, listen, serve};
 use crate::stage::{block_on, enter_namespace};
 
 const SOON: Duration = Duration::from_secs(20);
-/// An answer that takes longer does not come.
+/// How long to wait before concluding that a response is being withheld.
 const PATIENCE: Duration = Duration::from_millis(200);
 
-/// Plays a scene with two nodes, and proxies before their ports.
+/// Runs a scenario with two nodes that have proxies in front of their ports.
 fn play(scene: impl AsyncFnOnce(&Network, &NetworkKind)) {
     let kind = enter_namespace();
     block_on(async {
@@ -73,7 +73,7 @@ pub fn one_method() {
     });
 }
 
-/// Polls the counts of n2's proxy. It runs concurrently, so a client can see a response before it is counted.
+/// Polls the counts of n2's proxy. The proxy runs concurrently, so a client can see a response before it is counted.
 async fn wait_for_counts(network: &Network, withheld: u64, waiting: u64, goes_on: bool) {
     let expected = AnswerCounts {
         withheld,
@@ -102,6 +102,6 @@ pub fn other_protocol() {
         near.read_exact(&mut heard).unwrap();
         assert_eq!(&heard, b"+OK\n");
         drop(far);
-        assert_eq!(near.read(&mut heard).unwrap(), 0, "it ends with the node's");
+        assert_eq!(near.read(&mut heard).unwrap(), 0, "expected EOF after the node closed");
     });
 }

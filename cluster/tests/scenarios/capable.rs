@@ -1,5 +1,5 @@
-//! Nodes with a program that has a file capability: the kernel doesn't bind them to their parent, and
-//! hides their environment from processes with fewer capabilities.
+//! Tests of nodes whose binary has a file capability. The kernel does not kill them with their parent, and hides
+//! their environment from processes with fewer capabilities.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -11,33 +11,33 @@ use keyquake_cluster::{Launch, NetworkMode, Running, enter_own_network, heal};
 use crate::healing::{Ended, lives};
 use crate::stage::{CAPABLE, Fixture, block_on, launch_part, part, until};
 
-/// Starts a node with a capability.
+/// Returns the launch settings for a node with a capability.
 fn launch() -> Launch {
     let launch = launch_part("part_sleep");
     let program = launch.program.with_file_name(CAPABLE);
     Launch { program, ..launch }
 }
 
-/// A node that sleeps, with a child that sleeps too.
+/// Runs a node that spawns a sleeping child and then sleeps too.
 pub fn part_sleep() {
     let child = std::process::Command::new("sleep").arg("1000").spawn();
     println!("child {}", child.unwrap().id());
     std::thread::sleep(std::time::Duration::from_secs(1000));
 }
 
-/// A suite with one such node, to be killed.
+/// Runs a suite with one such node and waits to be killed.
 pub fn part_suite() {
     let kind = enter_own_network(NetworkMode::Loopback).unwrap();
     block_on(async {
         let fixture = Fixture::new(&kind, 1, launch()).await;
         let pid = fixture.cluster.start(0).await.unwrap();
-        until("its child is there", || {
+        until("its child has started", || {
             fixture.log(0).contains("out child ")
         })
         .await;
-        // The node's program can be seen all the same.
+        // The node's binary must be readable despite the capability.
         let Running::Program(program) = fixture.cluster.running(0).await.unwrap() else {
-            panic!("a process runs a program");
+            panic!("expected a binary, not an image");
         };
         assert!(fs::read(program).unwrap().starts_with(b"\x7fELF"));
         let log = fixture.log(0);
@@ -48,7 +48,7 @@ pub fn part_suite() {
     });
 }
 
-/// Starts the suite; returns it with its node, the node's child, and the journal.
+/// Starts the suite. Returns it with the PIDs of the node and its child, and the journal directory.
 fn suite(place: &std::path::Path) -> (Ended, Vec<u32>, PathBuf) {
     let suite = part(&std::env::current_exe().unwrap(), "part_capable_suite")
         .env("TMPDIR", place)
@@ -67,13 +67,13 @@ fn kill(suite: &mut Child) {
     suite.wait().unwrap();
 }
 
-/// The process that watches over the nodes of a suite.
+/// Finds the guard process of a suite.
 fn guard_of(suite: u32) -> Option<nix::unistd::Pid> {
     let parent = format!(" {suite} ");
     fs::read_dir("/proc").unwrap().flatten().find_map(|entry| {
         let stat = fs::read_to_string(entry.path().join("stat")).ok()?;
         let (before, after) = stat.split_once(" (node-guard) ")?;
-        // Its state is one letter; its parent follows.
+        // The state is a single character, followed by the parent PID.
         let is_ours = after.get(1..)?.starts_with(&parent);
         is_ours.then(|| nix::unistd::Pid::from_raw(before.parse().unwrap()))
     })
@@ -83,7 +83,7 @@ pub fn killed_suite() {
     let place = tempfile::tempdir().unwrap();
     let (mut suite, pids, journal) = suite(place.path());
     kill(&mut suite.0);
-    block_on(until("all of the node has died with the suite", || {
+    block_on(until("the node and its child have died with the suite", || {
         !pids.iter().any(|&pid| lives(pid))
     }));
     let report = heal(&journal, &[]).unwrap();
@@ -93,22 +93,22 @@ pub fn killed_suite() {
 pub fn orphan() {
     let place = tempfile::tempdir().unwrap();
     let (mut suite, pids, journal) = suite(place.path());
-    let guard = guard_of(suite.0.id()).expect("a guard");
+    let guard = guard_of(suite.0.id()).expect("the suite has no guard process");
     nix::sys::signal::kill(guard, nix::sys::signal::Signal::SIGKILL).unwrap();
     kill(&mut suite.0);
-    // Root has every capability, so the kernel binds the node to its parent.
+    // Root has every capability, so the kernel still kills the node with its parent.
     let undone = if nix::unistd::geteuid().is_root() {
         block_on(until("the node is gone", || !lives(pids[0])));
         None
     } else {
-        assert!(lives(pids[0]), "its guard is dead, so it lives on");
+        assert!(lives(pids[0]), "the node should survive when its guard is dead");
         Some(format!("process {} (", pids[0]))
     };
     let report = heal(&journal, &[]).unwrap();
     assert!(report.is_clean(), "{report}");
     let told = report.to_string();
     assert!(undone.is_none_or(|line| told.contains(&line)), "{told}");
-    block_on(until("all of it is gone", || {
+    block_on(until("the node and its child are gone", || {
         !pids.iter().any(|&pid| lives(pid))
     }));
 }

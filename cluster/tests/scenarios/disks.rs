@@ -1,4 +1,4 @@
-//! Disks of a given size: full, with room again, and removed without a trace.
+//! Tests that fill, free and remove the disks of nodes.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -55,11 +55,11 @@ pub fn full() {
     }
     write("n2/data").unwrap();
     assert_eq!(disk.still_full(full.ballast).unwrap().added, 0);
-    // Room that the node frees is filled.
+    // Space that the node frees is filled again.
     fs::remove_file(dir.path().join("nodes/n1/data")).unwrap();
     let fuller = disk.still_full(full.ballast).unwrap();
     assert!(fuller.added >= 8192, "{fuller:?}");
-    // Ballast that another process removes is noticed.
+    // Removal of ballast by another process is detected.
     let ballast = dir.path().join("disks/n1/ballast");
     fs::write(&ballast, [0; 100]).unwrap();
     let error = disk.still_full(fuller.ballast).unwrap_err().to_string();
@@ -91,7 +91,7 @@ pub fn copied_back() {
     journal.finish().unwrap();
 }
 
-/// A node keeps its data on its disk, at the usual path.
+/// A node's data directory is on its disk, at the usual path.
 pub fn node() {
     let kind = enter_own_network(NetworkMode::Loopback).unwrap();
     enter_own_mounts().unwrap();
@@ -108,7 +108,7 @@ pub fn node() {
     });
 }
 
-/// A suite that mounts in the host's namespace, as one on Docker does, and dies.
+/// Runs a suite that mounts disks in the host's namespace, as it does with Docker, and then dies.
 pub fn part_disk_suite() {
     let dir = PathBuf::from(std::env::var("KEYQUAKE_TEST_DIR").unwrap());
     let journal = Journal::open(&dir.join("journal"), "test").unwrap();
@@ -131,7 +131,7 @@ pub fn killed_suite() {
     assert!(!dir.path().join("disks").exists());
 }
 
-/// Without the permission to mount, the error says what is needed.
+/// Without permission to mount, the error explains what is required.
 pub fn refused() {
     if nix::unistd::geteuid().is_root() {
         return;
@@ -141,14 +141,14 @@ pub fn refused() {
     let made = Disks::make(&journal, dir.path(), on_disk(dir.path()), SMALL);
     let error = made.err().unwrap().to_string();
     assert!(
-        error.contains("failed to mount") && error.contains("it takes root"),
+        error.contains("failed to mount") && error.contains("require root"),
         "{error}"
     );
     assert!(!dir.path().join("disks").exists());
     journal.finish().unwrap();
 }
 
-/// A process that still uses a disk when its power is cut gets errors, and is not waited for.
+/// Cutting the power does not wait for a process that still uses the disk. That process gets errors.
 pub fn in_use() {
     enter();
     let dir = tempfile::tempdir().unwrap();
@@ -202,7 +202,7 @@ pub fn power() {
     }
 }
 
-/// Linux doesn't tell the disk of `sync` and `syncfs`.
+/// Linux does not forward `sync` and `syncfs` to the disk, so they have to be intercepted.
 pub fn sync_calls() {
     enter();
     let dir = tempfile::tempdir().unwrap();

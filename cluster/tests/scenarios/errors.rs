@@ -1,4 +1,4 @@
-//! Impossible requests are refused with the reason and a way out.
+//! Checks that impossible requests fail with a reason and a remedy.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -23,7 +23,7 @@ pub fn loopback() {
         assert!(!cluster.capabilities().links);
         assert_eq!(
             cluster.capabilities().to_string(),
-            "faults of processes only, no partitions: it was asked for"
+            "process faults only, no partitions: loopback was requested"
         );
         let cut = cluster
             .set_link(0, 1, LinkRule::Cut)
@@ -42,7 +42,7 @@ pub fn loopback() {
     });
 }
 
-/// A process without privileges on a host that forbids namespaces.
+/// Simulates an unprivileged process on a host that forbids namespaces.
 pub fn denied() {
     let user = nix::unistd::geteuid();
     unshare(CloneFlags::CLONE_NEWUSER).unwrap();
@@ -56,18 +56,18 @@ pub fn denied() {
         .to_string();
     assert!(
         error
-            .starts_with("no permission to create network namespaces: unshare(CLONE_NEWNET) says "),
+            .starts_with("no permission to create network namespaces: unshare(CLONE_NEWNET) failed "),
         "{error}"
     );
     assert!(error.contains("run as root, enable unprivileged user namespaces (sysctl -w user.max_user_namespaces=10000)"), "{error}");
     assert!(error.ends_with("or pass --network loopback"), "{error}");
 
     let NetworkKind::Loopback { why } = enter_own_network(NetworkMode::Auto).unwrap() else {
-        panic!("namespaces?")
+        panic!("expected a fallback to loopback")
     };
     assert!(
         why.starts_with("no permission to create network namespaces: ")
-            && why.contains("to have them, run as root or enable"),
+            && why.contains("to use them, run as root or enable"),
         "{why}"
     );
     block_on(async {
@@ -86,7 +86,7 @@ pub fn threads() {
         .to_string();
     assert_eq!(
         error,
-        "the network must be entered before threads are started, but there are 2"
+        "namespaces must be entered before any thread is started, but 2 threads are running"
     );
     drop(hold);
     assert!(other.join().unwrap());
@@ -111,12 +111,12 @@ pub fn not_startable() {
         let cases = [
             (
                 with_program(&dir.join("nowhere")),
-                "n1 can't be started: there is no program ",
-                "give the right path",
+                "n1 can't be started: binary ",
+                "correct the path",
             ),
             (
                 with_program("no-such-name-anywhere".as_ref()),
-                "there is no program no-such-name-anywhere",
+                "binary no-such-name-anywhere not found",
                 "build it",
             ),
             (
@@ -127,12 +127,12 @@ pub fn not_startable() {
             (
                 with_program(dir),
                 " can't be executed (it is a directory)",
-                "check that it is a program",
+                "check that it is an executable file",
             ),
             (
                 with_program(&script),
-                "script can't be executed (its interpreter or loader is not there)",
-                "check that it is a program",
+                "script can't be executed (its interpreter or loader is missing)",
+                "check that it is an executable file",
             ),
         ];
         for (spec, first, second) in cases {
@@ -172,7 +172,7 @@ pub fn no_directory() {
             &fixture,
             data,
             "n1 can't be started: its data directory ",
-            "can't be made: Not a directory",
+            "can't be created: Not a directory",
         )
         .await;
         let log = NodeSpec {
@@ -183,10 +183,10 @@ pub fn no_directory() {
             &fixture,
             log,
             "n1 can't be started: its log directory ",
-            "can't be made: Not a directory",
+            "can't be created: Not a directory",
         )
         .await;
-        // Root may write everywhere.
+        // Root can write anywhere.
         if !nix::unistd::geteuid().is_root() {
             let locked = dir.join("locked");
             fs::create_dir(&locked).unwrap();
@@ -216,7 +216,7 @@ pub fn misuse() {
             .await
             .unwrap_err()
             .to_string();
-        assert_eq!(no_node, "there is no node at position 2: the cluster has 2");
+        assert_eq!(no_node, "there is no node at position 2: the cluster size is 2");
         let itself = network
             .set_link(1, 1, LinkRule::Cut)
             .await
@@ -224,14 +224,14 @@ pub fn misuse() {
             .to_string();
         assert_eq!(itself, "n2 has no link to itself");
         let many = Network::build(&kind, 254).await.err().unwrap().to_string();
-        assert_eq!(many, "254 nodes are too many for one network: at most 253");
+        assert_eq!(many, "a network supports at most 253 nodes, but 254 were requested");
         let again = Network::build(&kind, 2)
             .await
             .err()
             .map(|error| error.to_string());
         assert_eq!(
             again.as_deref(),
-            Some("failed to plug n1 into the bridge: File exists (os error 17)")
+            Some("failed to connect n1 to the bridge: File exists (os error 17)")
         );
         assert!(
             network
@@ -258,7 +258,7 @@ pub fn misuse() {
             "{error}"
         );
         let error = fixture.cluster.start(3).await.unwrap_err().to_string();
-        assert_eq!(error, "there is no node at position 3: the cluster has 1");
+        assert_eq!(error, "there is no node at position 3: the cluster size is 1");
         fixture.end().await;
     });
 }

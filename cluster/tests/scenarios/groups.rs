@@ -1,4 +1,4 @@
-//! Control groups limit processor time and memory, and are removed without a trace.
+//! Checks that cgroups limit CPU time and memory, and that they are cleaned up.
 
 use std::fs;
 use std::io::Write;
@@ -24,7 +24,7 @@ pub fn part_busy() {
     }
 }
 
-/// Takes memory for ever, a mebibyte at a time.
+/// Allocates memory forever, 1 MiB at a time.
 pub fn part_greedy() {
     println!("up");
     std::io::stdout().flush().unwrap();
@@ -35,7 +35,7 @@ pub fn part_greedy() {
     }
 }
 
-/// Whether this user can make groups; if not, the error must say why.
+/// Returns whether this user can create cgroups. If not, asserts that the error explains why.
 fn to_be_had() -> bool {
     match Groups::possible() {
         Ok(()) => true,
@@ -48,7 +48,7 @@ fn to_be_had() -> bool {
     }
 }
 
-/// The group folders that the kernel shows for a process, by controller.
+/// Returns the contents of `/proc/<pid>/cgroup`.
 fn groups_of(pid: u32) -> String {
     fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap()
 }
@@ -83,7 +83,7 @@ pub fn processor() {
     });
 }
 
-/// How many millions the node counts in half a second.
+/// Returns how many millions the node counts in half a second.
 async fn work(fixture: &Fixture) -> usize {
     tokio::time::sleep(Duration::from_millis(200)).await;
     let count = || fixture.log(0).matches(" out ").count();
@@ -109,7 +109,7 @@ pub fn memory() {
         assert!(seen.reached > 0 && seen.memory == Some(MEMORY), "{seen:?}");
         assert_eq!(cluster.limit_memory(0, None).await.unwrap(), None);
         cluster.start(0).await.unwrap();
-        until("it has more than it was allowed", || {
+        until("it uses more memory than the old limit", || {
             let NodeStatus::Running { pid } = cluster.status(0) else {
                 panic!("it is {}", cluster.status(0));
             };
@@ -118,13 +118,13 @@ pub fn memory() {
             resident * 4096 > MEMORY
         })
         .await;
-        // The suite's own SIGKILL is not taken for the kernel's.
+        // The suite's own SIGKILL must not be mistaken for an OOM kill.
         assert_eq!(cluster.kill(0).await.unwrap(), Ending::Signal(9));
         fixture.end().await;
     });
 }
 
-/// A node without a group can't be limited, and says so.
+/// Limiting a node without a cgroup fails with a clear error.
 pub fn no_groups() {
     let kind = enter_namespace();
     block_on(async {
@@ -138,7 +138,7 @@ pub fn no_groups() {
     });
 }
 
-/// A suite that dies while its node is limited.
+/// Runs a suite that dies while its node is limited.
 pub fn part_grouped_suite() {
     let kind = enter_namespace();
     block_on(async {
@@ -181,7 +181,7 @@ pub fn killed_suite() {
     fs::remove_dir_all(journal.parent().unwrap()).unwrap();
 }
 
-/// Folders that a journal names and that are not the suite's are left alone.
+/// Healing skips directories that are listed in a journal but are not named after the run.
 pub fn folders_of_others() {
     let dir = tempfile::tempdir().unwrap();
     let other = dir.path().join("keyquake-other");

@@ -1,4 +1,4 @@
-//! A killed suite leaves no living process, and `heal` undoes the rest.
+//! Checks that nodes die with a killed suite, and that `heal` cleans up the rest.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -12,25 +12,25 @@ use keyquake_cluster::{NodeStatus, Wiring, check_devices, heal};
 
 use crate::stage::{Fixture, block_on, enter_namespace, launch_shell, part, until};
 
-/// Whether a process is there and not merely waiting to be reaped.
+/// Returns whether a process exists and is not a zombie.
 pub fn lives(pid: u32) -> bool {
     fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "))
 }
 
-/// A suite of its own, to be killed: one of its nodes starts a daemon that
-/// leaves the process group and would survive.
+/// Runs a suite and waits to be killed. Each node starts a daemon that leaves the process group and would therefore
+/// survive.
 pub fn part_suite() {
     let kind = enter_namespace();
     block_on(async {
         let launch = launch_shell("setsid sleep 1000 & echo daemon $!; exec sleep 1001");
-        // Some systems let only root use it.
+        // Some systems allow only root to use `/dev/net/tun`.
         let fixture = match check_devices() {
             Ok(()) => Fixture::wired(&kind, 3, launch, Wiring::Switch).await,
             Err(_) => Fixture::new(&kind, 3, launch).await,
         };
         fixture.cluster.start_all().await.unwrap();
         for node in 0..3 {
-            until("the daemon is there", || {
+            until("the daemon has started", || {
                 fixture.log(node).contains("out daemon ")
             })
             .await;
@@ -47,7 +47,7 @@ pub fn part_suite() {
             let log = fixture.log(node);
             let daemon = log.split("out daemon ").nth(1).unwrap();
             let daemon = daemon.lines().next().unwrap();
-            // Before that it would be killed with the group that it was forked in.
+            // Until then, the daemon would be killed with its original process group.
             until("the daemon has left its group", || {
                 fs::read_to_string(format!("/proc/{daemon}/comm"))
                     .is_ok_and(|name| name.trim() == "sleep")
@@ -70,7 +70,7 @@ pub fn part_suite() {
     });
 }
 
-/// Ends with the scenario, even if that fails.
+/// Kills the child on drop, even if the scenario fails.
 pub struct Ended(pub Child);
 
 impl Drop for Ended {
@@ -116,14 +116,14 @@ pub fn killed_suite() {
     assert_eq!(
         (report.live.len(), report.dead.len()),
         (1, 0),
-        "a living run is left alone: {report}"
+        "a live run must be skipped: {report}"
     );
     assert!(pids.iter().chain(&daemons).all(|&pid| lives(pid)));
 
     suite.0.kill().unwrap();
     assert_eq!(suite.0.wait().unwrap().signal(), Some(9));
     block_on(async {
-        until("every node has died with it", || {
+        until("every node has died with the suite", || {
             pids.iter().all(|&pid| !lives(pid))
         })
         .await;
@@ -145,7 +145,7 @@ pub fn killed_suite() {
     assert_eq!(heal(journal, &[]).unwrap().to_string(), "nothing to heal\n");
 }
 
-/// Whether any process or thread lives in a namespace or has it open.
+/// Returns whether any process or thread is in a namespace or has it open.
 fn is_held(namespace: &str) -> bool {
     let links = |path: String| {
         fs::read_dir(path)
@@ -167,7 +167,7 @@ fn is_held(namespace: &str) -> bool {
         })
 }
 
-/// A run that writes its journal and dies; its directory is the argument.
+/// Writes a journal to `JOURNAL_DIR` and exits without finishing it.
 pub fn part_dead_run() {
     let dir = std::env::var("JOURNAL_DIR").unwrap();
     let journal = Journal::open(Path::new(&dir), "dead").unwrap();
@@ -216,9 +216,9 @@ pub fn orphan() {
     let alive = Journal::open(dir.path(), "alive").unwrap();
     let children = vec![
         marked_sleep(&marker, "n1"),
-        // Paused ones can be killed as well.
+        // Stopped processes are killed too.
         marked_sleep(&marker, "n1"),
-        // The journal does not name this node, so it is left alone.
+        // The journal marks this node as done, so it is not killed.
         marked_sleep(&marker, "n2"),
         marked_sleep(alive.marker(), "n1"),
         marked_sleep(&format!("{marker}0"), "n1"),
@@ -244,8 +244,8 @@ pub fn orphan() {
     assert!(report.is_clean());
     let text = report.to_string();
     assert!(
-        text.contains("run dead had died\n  undone: process ")
-            && text.contains("run alive is alive: left alone"),
+        text.contains("run dead died without cleaning up\n  undone: process ")
+            && text.contains("skipped run alive: it is still running"),
         "{text}"
     );
     alive.finish().unwrap();
@@ -256,7 +256,7 @@ pub fn broken_journals() {
     let dir = tempfile::tempdir().unwrap();
     assert!(heal(&dir.path().join("nowhere"), &[]).unwrap().is_empty());
 
-    // A torn line: everything that carries the marker is undone.
+    // After a torn line, everything with the marker is undone.
     let marker = dead_run(dir.path());
     let path = dir.path().join("dead.jsonl");
     append(&path, "{\"undo\":{\"id\":7,\"wh");
@@ -264,7 +264,7 @@ pub fn broken_journals() {
         let children = vec![marked_sleep(&marker, "n5")];
         tokio::time::timeout(
             Duration::from_secs(20),
-            until("it runs under its own name", || {
+            until("the child has executed sleep", || {
                 fs::read_to_string(format!("/proc/{}/comm", children[0].id()))
                     .is_ok_and(|name| name == "sleep\n")
             }),
@@ -281,7 +281,7 @@ pub fn broken_journals() {
     );
     assert!(report.is_clean() && !path.exists());
 
-    // An undo of a later version stays, and is reported.
+    // An undo entry from a later version is kept and reported.
     dead_run(dir.path());
     append(
         &path,
@@ -298,7 +298,7 @@ pub fn broken_journals() {
     );
     fs::remove_file(&path).unwrap();
 
-    // Without an owner, it is unknown whether the run lives.
+    // Without an owner line, the run could still be alive.
     fs::write(&path, "hello\n").unwrap();
     let report = heal(dir.path(), &[]).unwrap();
     assert!(
@@ -307,7 +307,7 @@ pub fn broken_journals() {
     );
     assert!(path.exists() && !report.is_clean());
 
-    // A journal that never got its name.
+    // A temporary journal that was never renamed is removed.
     fs::remove_file(&path).unwrap();
     fs::write(dir.path().join(".young.4999999.new"), "").unwrap();
     assert!(heal(dir.path(), &[]).unwrap().is_empty());

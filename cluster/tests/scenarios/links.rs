@@ -1,4 +1,4 @@
-//! Links: open, cut one way, open again; measured by datagrams and by TCP.
+//! Cuts and reopens links in one direction, and observes the effect with datagrams and TCP.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -66,17 +66,17 @@ pub fn cut_silences_tcp() {
         network.set_link(0, 1, LinkRule::Cut).await.unwrap();
         near.write_all(b"b").unwrap();
         far.write_all(b"c").unwrap();
-        assert_eq!(hear(&mut far), None, "what the cut-off end says vanishes");
-        assert_eq!(hear(&mut near), Some(b'c'), "what it is told arrives");
+        assert_eq!(hear(&mut far), None, "data over the cut direction must be dropped");
+        assert_eq!(hear(&mut near), Some(b'c'), "data in the other direction must arrive");
         assert_eq!(
             connect().err().map(|error| error.kind()),
             Some(ErrorKind::TimedOut),
-            "a new connection gets no answer"
+            "a new connection must time out"
         );
 
         network.set_link(0, 1, LinkRule::Open).await.unwrap();
         far.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
-        assert_eq!(hear(&mut far), Some(b'b'), "TCP sends it again");
+        assert_eq!(hear(&mut far), Some(b'b'), "TCP must retransmit the data");
         connect().unwrap();
     });
 }
@@ -105,7 +105,7 @@ pub fn hub_stays_connected() {
     });
 }
 
-/// The next byte; `None` if none comes in time.
+/// Reads the next byte, or returns `None` on timeout.
 fn hear(stream: &mut TcpStream) -> Option<u8> {
     let mut byte = [0];
     match stream.read_exact(&mut byte) {

@@ -1,4 +1,4 @@
-//! The cluster against real processes, namespaces and disks.
+//! Tests of the cluster with real processes, namespaces and disks.
 
 mod answers;
 #[path = "../stage/calls.rs"]
@@ -21,75 +21,75 @@ use self::stage::{Needs, Scenario};
 
 const ANYWHERE: &[Scenario] = &[
     (
-        "all_links_are_open_at_first_and_a_cut_is_seen_exactly",
+        "probe_detects_exactly_the_cut_links",
         links::cut_is_seen_exactly,
     ),
     (
-        "a_cut_silences_an_established_connection_one_way",
+        "cut_drops_one_direction_of_established_connection",
         links::cut_silences_tcp,
     ),
     (
-        "the_hub_reaches_every_node_whatever_is_cut",
+        "hub_reaches_every_node_despite_cuts",
         links::hub_stays_connected,
     ),
     (
-        "a_node_lives_in_a_namespace_that_survives_it",
+        "namespace_survives_node_restart",
         nodes::namespace_survives,
     ),
     ("start_kill_stop_restart", nodes::lifecycle),
-    ("an_end_by_itself_is_noticed_and_logged", nodes::own_end),
-    ("a_node_is_held_still", nodes::frozen),
-    ("a_pause_stops_every_thread", nodes::pause),
+    ("exit_is_detected_and_logged", nodes::own_end),
+    ("freeze_and_thaw", nodes::frozen),
+    ("pause_stops_every_thread", nodes::pause),
     (
-        "a_node_that_starts_programs_can_be_paused",
+        "pause_works_while_node_forks",
         nodes::paused_while_it_starts_programs,
     ),
-    ("a_node_s_children_end_with_it", nodes::children),
-    ("loopback_says_what_can_not_be_cut", errors::loopback),
-    ("without_permission_there_is_a_reason", errors::denied),
-    ("threads_are_refused", errors::threads),
-    ("what_can_not_be_started_is_named", errors::not_startable),
+    ("children_die_with_node", nodes::children),
+    ("loopback_rejects_link_faults", errors::loopback),
+    ("missing_permission_is_explained", errors::denied),
+    ("rejects_multithreaded_process", errors::threads),
+    ("reports_unusable_binary", errors::not_startable),
     (
-        "a_directory_that_can_not_be_used_is_named",
+        "reports_unusable_directory",
         errors::no_directory,
     ),
-    ("misuse_is_named", errors::misuse),
-    ("a_killed_suite_leaves_nothing", healing::killed_suite),
+    ("reports_invalid_arguments", errors::misuse),
+    ("killed_suite_leaks_nothing", healing::killed_suite),
     (
-        "an_orphan_is_healed_and_other_processes_are_left_alone",
+        "heal_kills_only_orphans",
         healing::orphan,
     ),
     (
-        "an_ignored_sigchld_is_not_inherited",
+        "ignored_sigchld_is_not_inherited",
         nodes::ignored_sigchld,
     ),
     ("broken_journals_are_reported", healing::broken_journals),
-    ("less_processor_time_is_less_work", groups::processor),
-    ("a_node_out_of_memory_is_said_to_be", groups::memory),
-    ("without_a_group_nothing_is_limited", groups::no_groups),
-    ("a_killed_suite_s_groups_are_healed", groups::killed_suite),
-    ("a_full_disk_is_one_node_s", disks::full),
-    ("a_node_keeps_its_data_on_its_disk", disks::node),
-    ("data_outlives_its_disk", disks::copied_back),
-    ("a_disk_that_can_not_be_had_leaves_nothing", disks::refused),
+    ("cpu_limit_slows_node", groups::processor),
+    ("oom_kill_is_reported", groups::memory),
+    ("limits_require_cgroup", groups::no_groups),
+    ("heal_removes_cgroups", groups::killed_suite),
+    ("full_disk_affects_one_node", disks::full),
+    ("node_stores_data_on_its_disk", disks::node),
+    ("data_is_copied_back_from_disk", disks::copied_back),
+    ("failed_mount_leaks_nothing", disks::refused),
     (
-        "folders_of_others_are_left_alone",
+        "heal_skips_foreign_directories",
         groups::folders_of_others,
     ),
 ];
 
 const WITH_TUN: &[Scenario] = &[
     (
-        "a_switch_carries_what_is_not_held_back",
+        "switch_delivers_held_packets_in_order",
         switched::held_in_order,
     ),
     (
-        "a_switch_resets_connections_that_it_refuses",
+        "switch_resets_connections",
         switched::refused,
     ),
-    ("a_switch_makes_cuts_too", switched::cut),
-    ("answers_to_one_method_are_withheld", answers::one_method),
-    ("a_proxy_passes_other_protocols_on", answers::other_protocol),
+    ("switch_cuts_links", switched::cut),
+    ("proxy_withholds_responses_to_one_method", answers::one_method),
+    ("proxy_relays_other_protocols", answers::other_protocol),
 ];
 
 const WITH_CAPABILITY: &[Scenario] = &[
@@ -97,14 +97,14 @@ const WITH_CAPABILITY: &[Scenario] = &[
         "nodes_with_a_capability_die_with_the_suite",
         capable::killed_suite,
     ),
-    ("a_node_that_outlives_its_guard_is_healed", capable::orphan),
+    ("heal_kills_node_that_outlives_guard", capable::orphan),
 ];
 
-const AS_ROOT: &[Scenario] = &[("a_killed_suite_s_disks_are_healed", disks::killed_suite)];
+const AS_ROOT: &[Scenario] = &[("heal_unmounts_disks", disks::killed_suite)];
 
 const WITH_FUSE: &[Scenario] = &[
-    ("what_was_not_synced_goes_with_the_power", disks::power),
-    ("a_disk_in_use_loses_its_power_too", disks::in_use),
+    ("power_loss_discards_unsynced_data", disks::power),
+    ("power_loss_works_on_busy_disk", disks::in_use),
     ("sync_and_syncfs_make_a_disk_durable", disks::sync_calls),
 ];
 

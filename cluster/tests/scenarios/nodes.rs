@@ -1,4 +1,4 @@
-//! Nodes as processes: their life, their namespace, their log.
+//! Tests of the lifecycle, namespace and log of nodes that run as processes.
 
 use std::fs;
 use std::thread;
@@ -44,7 +44,7 @@ pub fn namespace_survives() {
         assert_eq!(
             different.len(),
             4,
-            "each node has its own, and none the suite's: {before:?}"
+            "the suite and each node must have distinct namespaces: {before:?}"
         );
         cluster.kill(1).await.unwrap();
         cluster.start(1).await.unwrap();
@@ -75,14 +75,14 @@ pub fn lifecycle() {
 
         until("it is ready", || fixture.log(0).contains("out ready")).await;
         let Running::Program(program) = cluster.running(0).await.unwrap() else {
-            panic!("a process runs a program");
+            panic!("expected a binary, not an image");
         };
         let shell = fs::canonicalize("/bin/sh").unwrap();
         assert_eq!(fs::canonicalize(program).unwrap(), shell);
         assert_eq!(cluster.kill(0).await.unwrap(), Ending::Signal(9));
         assert_eq!(cluster.status(0), NodeStatus::Exited(Ending::Signal(9)));
         let error = cluster.running(0).await.unwrap_err().to_string();
-        assert!(error.contains("n1 can't be looked at"), "{error}");
+        assert!(error.contains("n1 can't be inspected"), "{error}");
         let error = cluster.kill(0).await.unwrap_err().to_string();
         assert_eq!(
             error,
@@ -90,7 +90,7 @@ pub fn lifecycle() {
         );
 
         cluster.start(0).await.unwrap();
-        until("it listens to SIGTERM", || {
+        until("it handles SIGTERM", || {
             fixture.log(0).matches("ready").count() == 2
         })
         .await;
@@ -104,7 +104,7 @@ pub fn lifecycle() {
         other.launch.env.push(("RELEASE".into(), "next".into()));
         cluster.restart(0, other.clone()).await.unwrap();
         assert_eq!(cluster.spec(0).await.unwrap(), other);
-        until("the other release speaks", || {
+        until("the new release has started", || {
             fixture.log(0).contains("out release next")
         })
         .await;
@@ -112,7 +112,7 @@ pub fn lifecycle() {
         assert_eq!(
             ended,
             NodeStatus::Exited(Ending::Signal(9)),
-            "who ignores SIGTERM is killed"
+            "a node that ignores SIGTERM must be killed"
         );
         fixture.end().await;
     });
@@ -160,7 +160,7 @@ pub fn pause() {
         let fixture = Fixture::new(&kind, 1, launch_part("part_threads")).await;
         let cluster = &fixture.cluster;
         cluster.start(0).await.unwrap();
-        until("its threads are there", || {
+        until("its threads have started", || {
             fixture.log(0).contains("out ready")
         })
         .await;
@@ -176,7 +176,7 @@ pub fn pause() {
             assert_eq!(
                 cluster.census(0).unwrap(),
                 stopped,
-                "it doesn't run meanwhile"
+                "a paused node must not run"
             );
         }
         assert_eq!(cluster.resume(0).await.unwrap().stopped, 0);
@@ -204,7 +204,7 @@ pub fn pause() {
     });
 }
 
-/// A node with threads that never rest.
+/// Runs a node whose threads wake up every millisecond.
 pub fn part_threads() {
     for _ in 0..4 {
         thread::spawn(|| {
@@ -226,7 +226,7 @@ pub fn children() {
         let fixture =
             Fixture::new(&kind, 1, launch_shell("sleep 1000 & echo child $!; wait")).await;
         fixture.cluster.start(0).await.unwrap();
-        until("the child is there", || {
+        until("the child has started", || {
             fixture.log(0).contains("out child ")
         })
         .await;
@@ -247,7 +247,7 @@ pub fn children() {
     });
 }
 
-/// A spec that runs `sleep`; the error scenarios use it too.
+/// Returns a spec that runs `sleep`. The error scenarios use it too.
 pub fn sleeper(dir: &std::path::Path, kind: &NetworkKind) -> keyquake_cluster::NodeSpec {
     spec(dir, kind, 0, launch_shell(SLEEP))
 }
@@ -267,10 +267,10 @@ pub fn frozen() {
         let held = cluster.freeze(0).await.unwrap();
         assert!(matches!(held.found(), (NodeStatus::Running { .. }, true)));
         assert!(cluster.census(0).unwrap().is_all_stopped());
-        // No other call can change the node meanwhile.
+        // No other call can change the node while it is frozen.
         let kill = cluster.kill(0);
         let killed = tokio::time::timeout(Duration::from_millis(200), kill).await;
-        assert!(killed.is_err(), "it was killed while it was held");
+        assert!(killed.is_err(), "the node was killed while it was frozen");
         cluster.thaw(held).await.unwrap();
         assert!(matches!(cluster.status(0), NodeStatus::Running { .. }));
 
@@ -289,7 +289,7 @@ pub fn frozen() {
     });
 }
 
-/// A process that was stopped before it runs its program keeps its parent from stopping.
+/// A child that is stopped between `vfork` and `exec` keeps its parent from stopping.
 pub fn paused_while_it_starts_programs() {
     let kind = loopback();
     block_on(async {
@@ -306,12 +306,12 @@ pub fn paused_while_it_starts_programs() {
     });
 }
 
-/// Some window managers start all programs with SIGCHLD ignored, and programs inherit that.
+/// Some window managers start applications with SIGCHLD ignored, and child processes inherit that.
 pub fn ignored_sigchld() {
     use nix::sys::signal::{SigHandler, Signal, signal};
     let deaf_to = [Signal::SIGCHLD, Signal::SIGTERM];
     for ignored in deaf_to {
-        // SAFETY: no handler runs.
+        // SAFETY: no handler is installed.
         unsafe { signal(ignored, SigHandler::SigIgn) }.unwrap();
     }
     let kind = loopback();
@@ -319,7 +319,7 @@ pub fn ignored_sigchld() {
         let launch = launch_shell("grep SigIgn: /proc/self/status; exec sleep 1000");
         let fixture = Fixture::new(&kind, 1, launch).await;
         fixture.cluster.start(0).await.unwrap();
-        until("it has looked", || fixture.log(0).contains("SigIgn:")).await;
+        until("it has printed its ignored signals", || fixture.log(0).contains("SigIgn:")).await;
         let log = fixture.log(0);
         let ignored = log.split("SigIgn:").nth(1).unwrap();
         let ignored = ignored.split_whitespace().next().unwrap();
@@ -331,7 +331,7 @@ pub fn ignored_sigchld() {
                 "{signal} in {ignored:x}"
             );
         }
-        // The kernel has thrown the exit status away, and none is made up.
+        // The kernel has discarded the exit status, so it must be reported as unknown.
         assert_eq!(fixture.cluster.kill(0).await.unwrap(), Ending::Unknown);
         let status = fixture.cluster.status(0);
         assert_eq!(status, NodeStatus::Exited(Ending::Unknown));

@@ -1,4 +1,4 @@
-//! Links through the packet switch, as TCP sees them.
+//! Tests of TCP connections through the packet switch.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -10,7 +10,7 @@ use crate::stage::{block_on, enter_namespace};
 
 const SOON: Duration = Duration::from_secs(20);
 
-/// Plays a scene with three nodes on a switch.
+/// Runs a scenario with three nodes on a switch.
 fn play(scene: impl AsyncFnOnce(&Network, &NetworkKind)) {
     let kind = enter_namespace();
     block_on(async {
@@ -24,7 +24,7 @@ fn impair(network: &Network, link: (u16, u16), impairment: Option<Impairment>) {
     switch.impair(link, impairment);
 }
 
-/// A connection from the first node to the second.
+/// Opens a connection from the first node to the second.
 fn connect(network: &Network, kind: &NetworkKind) -> std::io::Result<(TcpStream, TcpStream)> {
     let address = SocketAddr::new(kind.node_ip(1), 7000);
     let listener = network.inside(1, || TcpListener::bind(address)).unwrap()?;

@@ -1,4 +1,4 @@
-//! Calls of gRPC from the first node to the second, without a library of gRPC.
+//! Makes gRPC calls from the first node to the second, without a gRPC library.
 
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
@@ -8,11 +8,11 @@ use h2::client::SendRequest;
 use http::{HeaderMap, Request, Response};
 use keyquake_cluster::{Network, NetworkKind};
 
-/// The port that the specs of nodes call `grpc`.
+/// The port that node specs list as `grpc`.
 pub const PORT: u16 = 50_051;
 const SOON: Duration = Duration::from_secs(20);
 
-/// A connection from the first node to the second.
+/// Opens a connection from the first node to the second.
 pub fn connect(network: &Network, kind: &NetworkKind) -> std::io::Result<TcpStream> {
     let address = SocketAddr::new(kind.node_ip(1), PORT);
     let dial = || TcpStream::connect_timeout(&address, SOON);
@@ -27,7 +27,7 @@ pub fn listen(network: &Network, kind: &NetworkKind) -> TcpListener {
         .unwrap()
 }
 
-/// Answers each call with its path, as gRPC does: headers, data, trailers.
+/// Responds to each call with its path, using gRPC's sequence of headers, data and trailers.
 pub async fn serve(listener: TcpListener) {
     listener.set_nonblocking(true).unwrap();
     let listener = tokio::net::TcpListener::from_std(listener).unwrap();
@@ -43,7 +43,7 @@ pub async fn serve(listener: TcpListener) {
     }
 }
 
-/// Calls a method; gives what was answered.
+/// Calls a method and returns the response body.
 pub async fn call(client: &SendRequest<Bytes>, method: &str) -> String {
     let mut client = client.clone().ready().await.unwrap();
     let uri = format!("http://node{method}");
@@ -59,7 +59,7 @@ pub async fn call(client: &SendRequest<Bytes>, method: &str) -> String {
     String::from_utf8(data.to_vec()).unwrap()
 }
 
-/// A client on the first node.
+/// Connects an HTTP/2 client from the first node.
 pub async fn client(network: &Network, kind: &NetworkKind) -> SendRequest<Bytes> {
     let stream = connect(network, kind).unwrap();
     stream.set_nonblocking(true).unwrap();

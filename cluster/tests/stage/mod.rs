@@ -1,5 +1,5 @@
-//! A stage for scenarios that enter a network of their own: each runs in a separate process without
-//! threads, as root (if the tests run as root) and as user 65534, without any privilege.
+//! A test harness for scenarios that enter their own network namespace. Each scenario runs in a separate
+//! single-threaded process. If the tests run as root, it runs both as root and as the unprivileged user 65534.
 
 use std::env;
 use std::ffi::OsStr;
@@ -23,13 +23,13 @@ use tempfile::TempDir;
 
 const SCENARIO: &str = "KEYQUAKE_TEST_SCENARIO";
 const UNPRIVILEGED: u32 = 65534;
-/// The variable with the data directory of a part.
+/// The environment variable that holds the data directory of a helper process.
 pub const DATA: &str = "KEYQUAKE_TEST_DATA";
 
-/// The same program with a file capability, beside the plain one; only root can make it.
+/// The file name of a copy of the test executable that has a file capability. Only root can create it.
 pub const CAPABLE: &str = "scenarios-with-capability";
 
-/// A scenario's name and function, which runs in a separate process and panics when it fails.
+/// A scenario's name and function. The function runs in a separate process and panics on failure.
 pub type Scenario = (&'static str, fn());
 
 /// What a group of scenarios needs from the host. Without it, a scenario is reported as ignored.
@@ -45,7 +45,7 @@ pub enum Needs {
 }
 
 impl Needs {
-    /// `uid` is the user to switch to, if any.
+    /// Returns whether the requirement is met. `uid` is the user to switch to, if any.
     fn is_met(self, uid: Option<u32>) -> bool {
         match self {
             Needs::Nothing => true,
@@ -63,8 +63,8 @@ impl Needs {
     }
 }
 
-/// Runs one scenario if this process was started for one, and the test harness otherwise. `parts` are further
-/// programs that scenarios start from this same file.
+/// Runs one scenario if this process was started for one, and the test harness otherwise. `parts` are helper
+/// processes that scenarios start from this same executable.
 pub fn main(groups: &[(Needs, &[Scenario])], parts: &[Scenario]) -> ExitCode {
     if let Ok(name) = env::var(SCENARIO) {
         let (_, play) = groups
@@ -72,7 +72,7 @@ pub fn main(groups: &[(Needs, &[Scenario])], parts: &[Scenario]) -> ExitCode {
             .flat_map(|(_, scenarios)| *scenarios)
             .chain(parts)
             .find(|(known, _)| *known == name)
-            .expect("a known scenario");
+            .expect("unknown scenario");
         play();
         return ExitCode::SUCCESS;
     }
@@ -125,7 +125,7 @@ fn perform(name: &str, needs: Needs, uid: Option<u32>) -> Result<(), Failed> {
     }
 }
 
-/// The command that runs another scenario or part from `program`.
+/// Returns the command that runs a scenario or helper process from the executable `program`.
 pub fn part(program: &Path, name: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     command
@@ -134,7 +134,7 @@ pub fn part(program: &Path, name: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// A launch that runs a part of this same file.
+/// Returns launch settings that run a helper process from this executable.
 pub fn launch_part(name: &str) -> Launch {
     Launch {
         program: env::current_exe().unwrap(),
@@ -143,14 +143,14 @@ pub fn launch_part(name: &str) -> Launch {
     }
 }
 
-/// Like `setcap cap_net_bind_service+ep`.
+/// Does the equivalent of `setcap cap_net_bind_service+ep`.
 fn give_capability(program: &Path) {
     const REVISION_2_EFFECTIVE: u32 = 0x0200_0001;
     const NET_BIND_SERVICE: u32 = 1 << 10;
     let words = [REVISION_2_EFFECTIVE, NET_BIND_SERVICE, 0, 0, 0].map(u32::to_le_bytes);
     let value = words.concat();
     let path = std::ffi::CString::new(program.to_str().unwrap()).unwrap();
-    // SAFETY: both strings end with 0, and the value has the length that is given.
+    // SAFETY: both strings are NUL-terminated, and the value has the given length.
     let set = unsafe {
         libc::setxattr(
             path.as_ptr(),
@@ -163,7 +163,7 @@ fn give_capability(program: &Path) {
     assert_eq!(set, 0, "{}", std::io::Error::last_os_error());
 }
 
-/// A launch through the shell.
+/// Returns launch settings that run a shell script.
 pub fn launch_shell(script: &str) -> Launch {
     Launch {
         program: PathBuf::from("/bin/sh"),
@@ -172,7 +172,7 @@ pub fn launch_shell(script: &str) -> Launch {
     }
 }
 
-/// A directory that is open to every user.
+/// Creates a temporary directory that every user can read.
 pub fn open_tempdir() -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
@@ -186,7 +186,7 @@ pub fn enter_namespace() -> NetworkKind {
     kind
 }
 
-/// Runs to the end on a runtime with two threads.
+/// Runs a future to completion on a runtime with two threads.
 pub fn block_on<T>(work: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
@@ -196,16 +196,16 @@ pub fn block_on<T>(work: impl Future<Output = T>) -> T {
     runtime.block_on(work)
 }
 
-/// Polls until `ready` says so; fails the scenario after a generous while.
+/// Polls until `ready` returns `true`. Fails the scenario after 20 seconds.
 pub async fn until(what: &str, mut ready: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(20);
     while !ready() {
-        assert!(Instant::now() < deadline, "waited in vain until {what}");
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
-/// A cluster in a directory of its own.
+/// A cluster in its own temporary directory.
 pub struct Fixture {
     pub cluster: Arc<Cluster>,
     pub journal: Arc<Journal>,
@@ -214,7 +214,7 @@ pub struct Fixture {
     disks: Option<Arc<Disks>>,
 }
 
-/// A fixture's groups and disks.
+/// The optional cgroups and disks of a fixture.
 #[derive(Default)]
 struct Extras {
     groups: Option<Arc<Groups>>,
@@ -222,18 +222,18 @@ struct Extras {
 }
 
 impl Fixture {
-    /// Nodes that all run `launch`, not started yet.
+    /// Creates nodes that all run `launch`, without starting them.
     pub async fn new(kind: &NetworkKind, nodes: u16, launch: Launch) -> Self {
         Self::with(kind, nodes, launch, |_, _| Extras::default()).await
     }
 
-    /// Like [`Fixture::new`], with another way from node to node.
+    /// Like [`Fixture::new`], but with the given wiring.
     pub async fn wired(kind: &NetworkKind, nodes: u16, launch: Launch, wiring: Wiring) -> Self {
         let network = Network::wired(kind, nodes, wiring).await.unwrap();
         Self::on_network(kind, network, launch, |_, _| Extras::default())
     }
 
-    /// Like [`Fixture::new`], with a control group for each node.
+    /// Like [`Fixture::new`], but with a cgroup for each node.
     pub async fn grouped(kind: &NetworkKind, nodes: u16, launch: Launch) -> Self {
         let names: Vec<_> = (0..nodes).map(node_name).collect();
         Self::with(kind, nodes, launch, |journal, _| Extras {
@@ -243,7 +243,7 @@ impl Fixture {
         .await
     }
 
-    /// Like [`Fixture::new`], with a disk of this kind for each node; mounts must be allowed.
+    /// Like [`Fixture::new`], but with a disk for each node. The process must be allowed to mount.
     pub async fn on_disks(
         network: &NetworkKind,
         nodes: u16,
@@ -311,7 +311,7 @@ impl Fixture {
         }
     }
 
-    /// Stops all nodes; the journal must be empty after that.
+    /// Stops all nodes and asserts that the journal is empty afterwards.
     pub async fn end(self) {
         self.cluster.shutdown(Duration::from_secs(5)).await.unwrap();
         if let Some(groups) = &self.groups {
@@ -335,7 +335,7 @@ impl Fixture {
 }
 
 impl Drop for Fixture {
-    /// Ends the nodes and removes the groups of a scenario that failed.
+    /// Kills the nodes and removes the cgroups of a failed scenario.
     fn drop(&mut self) {
         if let Some(groups) = self.groups.take() {
             let nodes = 0..self.cluster.node_count();
