@@ -1,9 +1,9 @@
-# keyquake itself, in an image with nothing but its executable and the libraries of that.
-# From the root of the sources:
+# Builds an image that contains only the keyquake executable and its shared libraries.
+# Run this from the repository root:
 #
 #   docker build -f docker/Dockerfile -t keyquake .
 #
-# BUILD names the image that it is built in: any with cargo and a C compiler.
+# BUILD selects the builder image, which needs cargo and a C compiler.
 ARG BUILD=rust:1.95-slim
 
 FROM ${BUILD} AS build

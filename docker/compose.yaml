@@ -1,9 +1,9 @@
-# Runs keyquake against an image of yours, with nothing but Docker on the host:
+# Runs keyquake against your own image. The host only needs Docker:
 #
 #   KEYQUAKE_RESULTS=$PWD/results IMAGE=elastickv:head docker compose -f docker/compose.yaml run --rm keyquake
 #
-# The image keyquake comes from docker/Dockerfile. The results folder must be an absolute path:
-# it is mounted under the same one, since the nodes' containers are told of it.
+# Build the keyquake image from docker/Dockerfile. The results directory must be an absolute path.
+# It is mounted at the same path in the container, because keyquake passes that path to the nodes' containers.
 services:
   keyquake:
     image: ${KEYQUAKE_IMAGE:-keyquake}
@@ -18,8 +18,8 @@ services:
     volumes:
       - /var/run/docker.sock:/var/run/docker.sock
       - ${KEYQUAKE_RESULTS}:${KEYQUAKE_RESULTS}
-    # SELinux would keep it from both of them; where there is none, this does nothing.
+    # SELinux would deny access to both volumes. Without SELinux, this option has no effect.
     security_opt:
       - label=disable
-    # So that a later keyquake sees whether the one that wrote a heal journal still lives.
+    # Share the host's PID namespace, so that a later run can check whether the owner of a heal journal is alive.
     pid: host

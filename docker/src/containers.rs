@@ -1,4 +1,4 @@
-//! The network and the containers of one run: made here, and removed here.
+//! Creates and removes the network and containers of a run.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -21,28 +21,28 @@ use crate::links::ContainerLinks;
 use crate::runtime::{ContainerRuntime, NodeSandbox};
 use crate::suite::own_container;
 
-/// The folder of the agents' sockets, in the run's folder.
+/// The subdirectory of the run directory that holds the agents' sockets.
 const AGENTS: &str = "agents";
-/// How long a new agent may take until it answers.
+/// How long a new agent may take to respond.
 const AGENT_WITHIN: Duration = Duration::from_secs(20);
 const TRY_AGAIN: Duration = Duration::from_millis(10);
-/// The capability to change a neighbour table.
+/// The capability needed to edit the neighbour table.
 const NET_ADMIN: &str = "NET_ADMIN";
-/// The capability to change the clocks that other processes read.
+/// The capability needed to change the clocks of other processes.
 const SYS_PTRACE: &str = "SYS_PTRACE";
-/// The device from which a packet switch gets its packets.
+/// The device from which the packet switch gets its packets.
 const TUN: &str = "/dev/net/tun";
 
 #[derive(Clone, Debug)]
 pub struct RunSpec {
     pub id: String,
-    /// The run's folder, which all containers see at the same path; absolute.
+    /// The absolute path of the run directory, which is mounted at the same path in all node containers.
     pub folder: PathBuf,
     pub nodes: u16,
     pub wiring: Wiring,
-    /// The network's first address; see [`Engine::free_subnet`].
+    /// The base address of the network. See [`Engine::free_subnet`].
     pub subnet: Ipv4Addr,
-    /// Time zero of the nodes' logs.
+    /// The time that log timestamps are relative to.
     pub begun: Instant,
 }
 
@@ -51,8 +51,7 @@ pub struct Containers {
     labels: RunLabels,
     sockets: PathBuf,
     journal: Arc<Journal>,
-    /// The task that makes everything. It goes on when its caller is cancelled, so that removal
-    /// comes after it and not in the middle.
+    /// The setup task. It keeps running if its caller is cancelled, so that cleanup never races with a partial setup.
     making: Mutex<Option<JoinHandle<Result<ClusterParts, DockerError>>>>,
     undo: Arc<Mutex<Option<UndoId>>>,
 }
@@ -63,7 +62,7 @@ pub struct ClusterParts {
 }
 
 impl Containers {
-    /// Prepares a run; the engine holds no part of it yet.
+    /// Prepares a run without creating anything in the engine.
     pub fn of(engine: Engine, run: &RunSpec, journal: Arc<Journal>) -> Self {
         Self {
             engine,
@@ -78,8 +77,8 @@ impl Containers {
         }
     }
 
-    /// Makes the network and a pause container for each node, and waits until all are connected.
-    /// The undo is on disk before anything is made. After an error, call [`Containers::clear`].
+    /// Creates the network and one pause container per node, and waits until all are connected. The undo entry is
+    /// written to disk first. After an error, call [`Containers::clear`].
     pub async fn start(&self, images: Images, run: &RunSpec) -> Result<ClusterParts, DockerError> {
         let mut making = self.making.lock().await;
         let undo = Undo::Containers {
@@ -98,11 +97,11 @@ impl Containers {
         made.map_err(|_| DockerError::Ending)?
     }
 
-    /// Removes network and containers, nodes included; does nothing if there are none. After an
-    /// error the undo stays in the journal.
+    /// Removes the network and all containers, including the nodes. Does nothing if there are none. On error, the
+    /// undo entry stays in the journal.
     pub async fn clear(&self) -> Result<(), DockerError> {
         if let Some(making) = self.making.lock().await.take() {
-            // The caller was cancelled, so the outcome has no use.
+            // The caller of `start` was cancelled, so nobody needs the result.
             let _ = making.await;
         }
         let mut undo = self.undo.lock().await;
@@ -135,10 +134,10 @@ async fn make(
     labels: &RunLabels,
     sockets: &Path,
 ) -> Result<ClusterParts, DockerError> {
-    fs::create_dir_all(sockets).map_err(io(|| format!("make the folder {}", sockets.display())))?;
+    fs::create_dir_all(sockets).map_err(io(|| format!("create the directory {}", sockets.display())))?;
     let name = labels.name("net");
     let at = |host: u32| Ipv4Addr::from(u32::from(run.subnet) + host);
-    // As in namespaces: nodes count from 1, the machine's end of the bridge comes last.
+    // Use the same layout as with namespaces: nodes start at .1, and the host's end of the bridge is last.
     let (gateway, guest) = (at(254), at(253));
     engine
         .create_network(&name, run.subnet, gateway, labels.of_run())
@@ -247,12 +246,12 @@ async fn start_pause(
                 last: if alive {
                     last.to_string()
                 } else {
-                    "it has ended".to_owned()
+                    "its container has exited".to_owned()
                 },
                 words: if words.is_empty() {
                     String::new()
                 } else {
-                    format!(", its last output: {words}")
+                    format!("; its last output was: {words}")
                 },
             });
         }

@@ -1,88 +1,94 @@
-//! Errors of engines, images and containers.
+//! Errors from the engine, images and containers.
 
 use std::path::PathBuf;
 
 use keyquake_cluster::NetworkError;
 use keyquake_cluster::journal::JournalError;
 
-/// The oldest engine API that will do, as (major, minor).
+/// The oldest supported engine API version, as (major, minor).
 pub(crate) const API_MIN: (u32, u32) = (1, 41);
 
 #[derive(Debug, thiserror::Error)]
 pub enum DockerError {
     #[error(
-        "no Docker daemon answers at {endpoint} ({reason}); to get one on Debian: apt-get install docker.io, \
-         and start it (systemctl start docker, or dockerd &); if yours listens elsewhere: DOCKER_HOST=unix:///path"
+        "cannot connect to a Docker daemon at {endpoint} ({reason}); on Debian, install it with `apt-get install \
+         docker.io` and start it with `systemctl start docker` or `dockerd &`; if it listens on another socket, \
+         set DOCKER_HOST=unix:///path"
     )]
     NoDaemon { endpoint: String, reason: String },
     #[error(
-        "no permission to use the Docker daemon at {endpoint}; run as root, or let an administrator add you to \
+        "no permission to use the Docker daemon at {endpoint}; run as root, or have an administrator add you to \
          the socket's group (usermod -aG docker USER) and log in again"
     )]
     NoPermission { endpoint: String },
     #[error(
-        "{value} can't be used: nodes' folders are mounted and nodes' addresses are dialled from here, \
-         so the daemon must be this machine's: DOCKER_HOST=unix:///path"
+        "{value} can't be used: keyquake mounts local directories into the nodes and connects to them directly, so \
+         the daemon must run on this host; set DOCKER_HOST=unix:///path"
     )]
     NotLocal {
-        /// The setting that names the engine, and its value.
+        /// The setting that selects the engine, and its value.
         value: String,
     },
     #[error(
-        "the Docker context {name} can't be used: {reason}; docker context ls lists them, and DOCKER_HOST=unix:///path \
-         does without"
+        "the Docker context {name} can't be used: {reason}; list the contexts with `docker context ls`, or set \
+         DOCKER_HOST=unix:///path instead"
     )]
     Context { name: String, reason: String },
     #[error(
-        "the engine at {endpoint} is rootless: its networks lie in a namespace of their own, so its nodes can't be \
-         reached from here; use the machine's own engine (DOCKER_HOST=unix:///var/run/docker.sock), run keyquake itself \
-         in a container of this one (docker/compose.yaml), or do without containers (--runtime process)"
+        "the engine at {endpoint} is rootless, so its networks are in a separate namespace and keyquake can't \
+         reach the nodes; use the system engine (DOCKER_HOST=unix:///var/run/docker.sock), run keyquake in a \
+         container on this engine (docker/compose.yaml), or run the nodes as processes (--runtime process)"
     )]
     Rootless { endpoint: String },
     #[error(
-        "the plan limits processor time or memory of nodes, and this engine can't limit {what}: the control group that it \
-         runs in offers no controller for it (docker info warns of it); start it where cpu and memory are delegated, or leave \
-         slow-cpu and memory-limit out"
+        "the plan limits the CPU time or memory of nodes, but this engine can't limit {what} because its control \
+         group has no such controller (see the warnings of `docker info`); delegate cpu and memory to the engine, \
+         or remove slow-cpu and memory-limit from the plan"
     )]
     NoLimits {
-        /// The resource without a limit.
+        /// The resource that cannot be limited.
         what: &'static str,
     },
-    #[error("the Docker engine at {endpoint} speaks API {version}, at least {}.{} is needed (Docker 20.10)", API_MIN.0, API_MIN.1)]
+    #[error(
+        "the Docker engine at {endpoint} has API version {version}, but at least {}.{} (Docker 20.10) is required",
+        API_MIN.0, API_MIN.1
+    )]
     TooOld { endpoint: String, version: String },
     #[error("Docker failed to {what}: {reason}")]
     Refused {
-        /// The refused request.
+        /// The request that failed.
         what: String,
         reason: String,
     },
     #[error(
-        "this Docker engine has no image {0}; keyquake pulls none: docker pull it or docker build it first (docker images lists what is there)"
+        "image {0} not found in the Docker engine; keyquake never pulls images, so run `docker pull` or `docker \
+         build` first (`docker images` lists the available ones)"
     )]
     NoImage(String),
     #[error(
-        "the image {name} runs a line of the shell ({line}), which takes no arguments, and nodes need theirs; name the \
-         program alone in its Dockerfile: ENTRYPOINT [\"/app\"]"
+        "the image {name} starts with a shell-form command ({line}), which ignores the node's arguments; use the \
+         exec form in its Dockerfile: ENTRYPOINT [\"/app\"]"
     )]
     ShellLine { name: String, line: String },
     #[error(
-        "there is no image for release {0}: give one with --image {0}=NAME (or --image NAME for all), or a static program with --binary"
+        "no image for release {0}; pass --image {0}=NAME (or --image NAME for all releases), or pass a static \
+         binary with --binary"
     )]
     NoImageForRelease(String),
-    #[error("no image can be made of {}: {reason}", path.display())]
+    #[error("cannot build an image from {}: {reason}", path.display())]
     BadProgram { path: PathBuf, reason: String },
     #[error(
-        "found no free network of 256 addresses in 10.64.0.0/10; docker network prune removes unused ones"
+        "no free /24 subnet in 10.64.0.0/10; remove unused networks with `docker network prune`"
     )]
     NoSubnet,
     #[error(
-        "the agent of {node} did not answer within {seconds} s ({last}){words}; if keyquake itself runs in a container, its \
-         results folder must be mounted under the same path as on the host"
+        "the agent of {node} did not respond within {seconds} s ({last}){words}; if keyquake runs in a container, \
+         its results directory must be mounted at the same path as on the host"
     )]
     NoAgent {
         node: String,
         seconds: u64,
-        /// The last error while connecting.
+        /// The last connection error.
         last: String,
         /// The agent's last output, if there was any.
         words: String,
@@ -91,7 +97,7 @@ pub enum DockerError {
     Network(#[from] NetworkError),
     #[error(transparent)]
     Journal(#[from] JournalError),
-    #[error("the suite is ending")]
+    #[error("keyquake is shutting down")]
     Ending,
     #[error("failed to {what}: {source}")]
     Io {
@@ -102,7 +108,7 @@ pub enum DockerError {
 }
 
 impl DockerError {
-    /// Whether the user's input is the cause, not the environment.
+    /// Returns whether the error is caused by the user's input rather than the environment.
     pub fn is_input(&self) -> bool {
         matches!(
             self,
@@ -114,7 +120,7 @@ impl DockerError {
     }
 }
 
-/// Turns an operating system's error into a [`DockerError`]; the closure names the failed action.
+/// Converts an I/O error into a [`DockerError`]. The closure describes the action that failed.
 pub(crate) fn io(what: impl FnOnce() -> String) -> impl FnOnce(std::io::Error) -> DockerError {
     |source| DockerError::Io {
         what: what(),

@@ -1,4 +1,4 @@
-//! Removes what a run has at an engine: at its end, and after its death.
+//! Removes a run's containers and networks, either when it finishes or after it has died.
 
 use std::fs;
 use std::path::Path;
@@ -11,25 +11,24 @@ use crate::engine::{Engine, ListedContainer};
 use crate::error::{DockerError, io};
 use crate::labels::MARKER;
 
-/// The engine may still carry out a request that the suite sent right before it died. Once no new
-/// container or network has appeared for this long, none will: an idle engine makes a network in a
-/// tenth of a second.
+/// How long no new container or network must appear before healing is complete. The engine may still be executing a
+/// request that the suite sent just before it died. An idle engine creates a network in about 0.1 s.
 const QUIET: Duration = Duration::from_secs(3);
-/// How often the engine is asked meanwhile.
+/// The interval at which the engine is polled.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// How long removed containers may take to vanish.
+/// How long removed containers may take to disappear.
 const GONE_WITHIN: Duration = Duration::from_secs(10);
 
-/// Removes containers and networks with this marker, and the sockets; returns their names. May be
-/// repeated, and be interrupted anywhere.
+/// Removes the containers and networks with this marker, and the agent sockets. Returns what was removed. This is
+/// idempotent and safe to interrupt at any point.
 pub(crate) async fn remove(
     engine: &Engine,
     marker: &str,
     sockets: &Path,
 ) -> Result<Vec<String>, DockerError> {
     let mut undone = remove_containers(engine, marker).await?;
-    // After the containers: a network that is in use can't be removed. Only the suite's own container
-    // may still be connected.
+    // Networks come second because they cannot be removed while in use. At this point, only the suite's own container
+    // can still be connected.
     for (id, name) in engine.networks(MARKER, marker).await? {
         undone.extend(remove_network(engine, marker, &id).await?);
         undone.push(format!("network {name}"));
@@ -42,8 +41,8 @@ pub(crate) async fn remove(
     Ok(undone)
 }
 
-/// Removes a network. A container that was still being made may connect to it right before that:
-/// then containers and network are removed again. Returns these containers.
+/// Removes a network. A container that was still being created can connect to it at the last second, in which case
+/// the containers are removed again before retrying. Returns those containers.
 async fn remove_network(
     engine: &Engine,
     marker: &str,
@@ -66,8 +65,8 @@ async fn remove_network(
     }
 }
 
-/// Removes containers until none is left: one may still have been in the making, and another client
-/// may be removing one.
+/// Removes containers until none is left. This loops because a container may still be being created, or another
+/// client may be removing one.
 async fn remove_containers(engine: &Engine, marker: &str) -> Result<Vec<String>, DockerError> {
     let deadline = Instant::now() + GONE_WITHIN;
     let mut undone = Vec::new();
@@ -79,10 +78,10 @@ async fn remove_containers(engine: &Engine, marker: &str) -> Result<Vec<String>,
         if Instant::now() > deadline {
             return Err(DockerError::Refused {
                 what: format!("remove the container {}", first.name),
-                reason: format!("it is still there after {} s", GONE_WITHIN.as_secs()),
+                reason: format!("it still exists after {} s", GONE_WITHIN.as_secs()),
             });
         }
-        // Podman removes no container while others share its network.
+        // Podman cannot remove a container while others share its network, so pause containers go last.
         if left.iter().any(|container| !container.is_pause) {
             left.retain(|container| !container.is_pause);
         }
@@ -101,14 +100,14 @@ async fn remove_containers(engine: &Engine, marker: &str) -> Result<Vec<String>,
         }
         match refusal {
             Some(error) if Instant::now() > deadline => return Err(error),
-            // A container that was still being made may share its network by now.
+            // A container that was still being created may have joined a pause container's network.
             Some(_) => tokio::time::sleep(LOOK_AGAIN).await,
             None => {}
         }
     }
 }
 
-/// Undoes what dead runs left at an engine, for `keyquake heal`.
+/// Removes the containers and networks of dead runs for `keyquake heal`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ContainerUndoer;
 
@@ -121,8 +120,8 @@ impl Undoer for ContainerUndoer {
     }
 }
 
-/// On a runtime without threads: a run enters its network after healing, and must have only one
-/// thread then.
+/// Removes a dead run's resources. This uses a single-threaded runtime because a run enters its network namespace
+/// after healing, and must have only one thread at that point.
 fn undo(marker: &str, engine: &str, sockets: &Path) -> Result<Vec<String>, DockerError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -151,9 +150,9 @@ mod tests {
     use super::*;
     use crate::engine::mock::Mock;
 
-    /// Like Podman, the mock refuses to remove a container that others depend on.
+    /// Like Podman, the mock cannot remove a container that others depend on.
     #[tokio::test]
-    async fn the_container_that_shares_its_network_goes_last() {
+    async fn removes_pause_containers_last() {
         let there = Mutex::new(vec![
             ("p1", "pause"),
             ("n1", "node"),
@@ -184,6 +183,6 @@ mod tests {
             undone,
             ["n1", "n2", "p1", "p2"].map(|name| format!("container {name}"))
         );
-        assert_eq!(mock.count("DELETE"), 4, "nothing was refused");
+        assert_eq!(mock.count("DELETE"), 4, "a removal had to be retried");
     }
 }

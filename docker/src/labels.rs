@@ -1,20 +1,20 @@
-//! The labels of a run's containers, networks and images, by which they are found and removed.
+//! The labels by which a run's containers, networks and images are found and removed.
 
 use std::collections::HashMap;
 
 pub(crate) const RUN: &str = "keyquake.run";
-/// The run's marker in its heal journal.
+/// The run's marker from its heal journal.
 pub(crate) const MARKER: &str = "keyquake.marker";
 /// The node that a container belongs to.
 pub(crate) const NODE: &str = "keyquake.node";
-/// [`PAUSE`] (it holds the network, with the agent) or `node`.
+/// The container's role, which is either [`PAUSE`] or `node`.
 pub(crate) const ROLE: &str = "keyquake.role";
-/// The role of a container that shares its network with the node.
+/// The role of the container that holds a node's network and runs the agent.
 pub(crate) const PAUSE: &str = "pause";
-/// On images that the suite makes, and containers of them: the digest of the images' files.
+/// The digest of the files in an image that the suite has built. It is set on those images and their containers.
 pub(crate) const CONTENT: &str = "keyquake.content";
 
-/// The run's name and marker, in labels and names.
+/// The run's name and marker, from which labels and container names are derived.
 #[derive(Clone, Debug)]
 pub(crate) struct RunLabels {
     pub(crate) run: String,
@@ -22,7 +22,7 @@ pub(crate) struct RunLabels {
 }
 
 impl RunLabels {
-    /// Labels of the run's network.
+    /// Returns the labels for the run's network.
     pub(crate) fn of_run(&self) -> HashMap<String, String> {
         HashMap::from([
             (RUN.to_owned(), self.run.clone()),
@@ -38,7 +38,7 @@ impl RunLabels {
         labels
     }
 
-    /// A name that is unique on the machine. Docker allows letters, digits, `_.-`.
+    /// Returns a name that is unique on the host. Docker only allows alphanumeric characters and `_.-`.
     pub(crate) fn name(&self, what: &str) -> String {
         let marker: String = self
             .marker

@@ -1,9 +1,9 @@
-//! Nodes as containers, for a Docker engine of this machine.
+//! Runs nodes as containers on a local Docker engine.
 //!
 //! ```text
 //!   suite ──docker.sock──▶ engine            network of the run (a bridge, 10.x.y.0/24)
 //!     │                                        │ .1            │ .2
-//!     │ unix sockets in the run's folder   ┌───┴────┐      ┌───┴────┐
+//!     │ unix sockets in the run directory  ┌───┴────┐      ┌───┴────┐
 //!     └───────────────────────────────────▶│ pause  │      │ pause  │   agent: links, probes,
 //!                                          │  n1    │      │  n2    │   census, stop/continue
 //!                                          └───┬────┘      └───┬────┘
@@ -13,9 +13,9 @@
 //!                                          └────────┘      └────────┘
 //! ```
 //!
-//! The order of a run: [`Engine::find`], [`Images::prepare`], [`Engine::free_subnet`], then
-//! [`Containers::start`], which gives runtime and network for a `Cluster`; at the end
-//! [`Containers::clear`]. What a killed suite leaves is undone by [`ContainerUndoer`].
+//! A run calls [`Engine::find`], [`Images::prepare`] and [`Engine::free_subnet`]. [`Containers::start`] then returns
+//! the runtime and network for a `Cluster`, and [`Containers::clear`] removes them at the end. [`ContainerUndoer`]
+//! cleans up after a suite that was killed.
 
 pub mod agent;
 mod containers;

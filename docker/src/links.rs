@@ -1,4 +1,4 @@
-//! The links between containers, cut and measured through their agents.
+//! Cuts and measures the links between containers through their agents.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -13,25 +13,24 @@ use tokio::sync::Mutex;
 
 use crate::agent::Agent;
 
-/// How long a measurement may take. More than for namespaces: agents are processes, which wait for
-/// the processor on a busy machine.
+/// How long a measurement may take. This is longer than for namespaces because agents are separate processes that
+/// have to wait for a CPU on a busy host.
 const PROBE_WITHIN: Duration = Duration::from_secs(1);
-/// How long new links may take to carry packets.
+/// How long new links may take to start carrying packets.
 const OPEN_WITHIN: Duration = Duration::from_secs(10);
 
 pub(crate) struct ContainerLinks {
     agents: Vec<Agent>,
     addresses: Vec<Ipv4Addr>,
-    /// Measurements share the sockets, so they run one after the other.
+    /// Serializes measurements, which share the probe sockets.
     probing: Mutex<()>,
-    /// Carries all packets between the nodes, if links are to be impaired.
+    /// Carries all packets between the nodes. Present only if links can be impaired.
     switch: Option<PacketSwitch>,
 }
 
 impl ContainerLinks {
-    /// Writes every node's address permanently into every other's neighbour table, so that no
-    /// address resolution can heal a cut; then waits until all links carry packets, and the
-    /// nodes can be reached by the suite, which has the address `suite` on their network.
+    /// Adds a permanent entry for every node to the neighbour tables of all others, so that ARP cannot heal a cut.
+    /// Then waits until all links carry packets and the suite, at address `suite`, can reach the nodes.
     pub(crate) async fn open(
         agents: Vec<Agent>,
         addresses: Vec<Ipv4Addr>,
@@ -54,10 +53,10 @@ impl ContainerLinks {
         Ok(links)
     }
 
-    /// Connects the nodes by a packet switch, which takes the packets from the engine's bridge.
+    /// Connects the nodes through a packet switch, which takes over the traffic from the engine's bridge.
     async fn start_switch(&self, wiring: Wiring) -> Result<PacketSwitch, NetworkError> {
         let io = |source| NetworkError::Io {
-            what: "connect the containers by a packet switch".into(),
+            what: "connect the containers to the packet switch".into(),
             source,
         };
         let mut ends = Vec::new();
@@ -89,7 +88,7 @@ impl ContainerLinks {
         probers.push(&own);
         let nodes = self.node_count();
         let mut needed = Matrix::all_open(nodes + 1);
-        // A firewall may block packets from the nodes to the machine; the suite doesn't need them.
+        // A firewall may block packets from the nodes to the host, and the suite does not need that direction.
         for node in 0..nodes {
             needed.set(node, nodes, false);
         }
@@ -189,7 +188,7 @@ fn measuring(source: io::Error) -> NetworkError {
 
 fn withholding(source: io::Error) -> NetworkError {
     NetworkError::Io {
-        what: "withhold answers".into(),
+        what: "withhold responses".into(),
         source,
     }
 }

@@ -1,4 +1,4 @@
-//! Addresses for a run: a network of 256 that is free on this machine.
+//! Finds a /24 subnet for a run that is not in use on this host.
 
 use std::fs;
 use std::hash::{BuildHasher, RandomState};
@@ -7,14 +7,13 @@ use std::net::Ipv4Addr;
 use crate::engine::Engine;
 use crate::error::DockerError;
 
-/// The range of the search: 10.64.0.0/10, which Docker itself gives out last.
+/// The pool to search, 10.64.0.0/10, which Docker itself allocates from last.
 const POOL: u32 = u32::from_be_bytes([10, 64, 0, 0]);
 const POOL_BITS: u32 = 10;
 
 impl Engine {
-    /// A network of 256 addresses that neither the engine nor this machine uses. Two suites that
-    /// search at the same moment most likely get different ones: the search begins at a random
-    /// place.
+    /// Returns a /24 subnet that neither the engine nor the host uses. The search starts at a random position, so
+    /// concurrent suites are unlikely to pick the same subnet.
     pub async fn free_subnet(&self) -> Result<Ipv4Addr, DockerError> {
         let mut taken: Vec<Range> = self
             .subnets()
@@ -22,7 +21,7 @@ impl Engine {
             .iter()
             .filter_map(|subnet| parse(subnet))
             .collect();
-        // A machine without this file has no routes that could be hit.
+        // A host without this file has no routes to conflict with.
         let routes = fs::read_to_string("/proc/net/route").unwrap_or_default();
         taken.extend(routes.lines().skip(1).filter_map(route));
         let start = RandomState::new().hash_one(std::process::id()) as u32;
@@ -30,7 +29,7 @@ impl Engine {
     }
 }
 
-/// First and last address.
+/// The first and last address of a subnet.
 type Range = (u32, u32);
 
 fn choose(taken: &[Range], start: u32) -> Option<Ipv4Addr> {
@@ -45,7 +44,7 @@ fn choose(taken: &[Range], start: u32) -> Option<Ipv4Addr> {
         .map(Ipv4Addr::from)
 }
 
-/// `172.17.0.0/16`
+/// Parses CIDR notation such as `172.17.0.0/16`.
 fn parse(text: &str) -> Option<Range> {
     let (address, bits) = text.split_once('/')?;
     let address = u32::from(address.parse::<Ipv4Addr>().ok()?);
@@ -53,12 +52,12 @@ fn parse(text: &str) -> Option<Range> {
     Some(range(address, u32::MAX.checked_shl(32 - bits).unwrap_or(0)))
 }
 
-/// A line of `/proc/net/route`; addresses are in hexadecimal, lowest byte first.
+/// Parses a line of `/proc/net/route`, in which addresses are little-endian hexadecimal.
 fn route(line: &str) -> Option<Range> {
     let fields: Vec<_> = line.split_whitespace().collect();
     let number = |field: &str| Some(u32::from_str_radix(field, 16).ok()?.swap_bytes());
     let (destination, mask) = (number(fields.get(1)?)?, number(fields.get(7)?)?);
-    // The default route claims no addresses, and neither does a route that covers the whole pool.
+    // Ignore the default route and any other route that is at least as wide as the pool.
     (mask.leading_ones() > POOL_BITS).then(|| range(destination, mask))
 }
 
@@ -71,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn taken_networks_are_passed_over() {
+    fn skips_subnets_in_use() {
         let none = choose(&[], 0).unwrap();
         assert_eq!(none, Ipv4Addr::new(10, 64, 0, 0));
         let taken = [
@@ -84,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn routes_are_read_as_the_kernel_writes_them() {
+    fn parses_kernel_routes() {
         let line = "eth0\t000011AC\t00000000\t0001\t0\t0\t0\t0000FFFF\t0\t0\t0";
         assert_eq!(route(line), parse("172.17.0.0/16"));
         let default = "eth0\t00000000\t010011AC\t0003\t0\t0\t0\t00000000\t0\t0\t0";

@@ -1,17 +1,17 @@
-//! Whether the suite itself runs on the engine's machine, or in a container of the engine.
+//! Detects whether the suite runs directly on the engine's host or in one of its containers.
 
 use std::fs;
 
 use crate::engine::Engine;
 use crate::error::DockerError;
 
-/// The id of the container that this process runs in, if it has a network of its own and so must
-/// join the nodes' network. On the machine itself every node can be reached.
+/// Returns the ID of this process's container if it has its own network and must therefore join the nodes' network.
+/// From the host's network, all nodes are already reachable.
 pub(crate) async fn own_container(engine: &Engine) -> Result<Option<String>, DockerError> {
     let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     for id in candidates(&mounts, &groups) {
-        // A container of another engine has no mode here.
+        // This engine reports no network mode for a container of another engine.
         if let Some(mode) = engine.network_mode(&id).await? {
             return owner_of_network(engine, id, mode).await;
         }
@@ -19,8 +19,7 @@ pub(crate) async fn own_container(engine: &Engine) -> Result<Option<String>, Doc
     Ok(None)
 }
 
-/// The container that owns the network of a container with this mode; `None` for the machine's own
-/// network.
+/// Follows `container:` network modes to the container that owns the network. Returns `None` for the host's network.
 async fn owner_of_network(
     engine: &Engine,
     mut id: String,
@@ -41,8 +40,8 @@ async fn owner_of_network(
 }
 
 impl Engine {
-    /// Checks that nodes on this engine can be reached from here, and limited if the plan needs
-    /// that.
+    /// Checks that nodes on this engine are reachable from this process and, if `limits` is set, that they can be
+    /// limited.
     pub async fn check_fit(&self, limits: bool) -> Result<(), DockerError> {
         if self.facts.rootless && own_container(self).await?.is_none() {
             return Err(DockerError::Rootless {
@@ -50,7 +49,7 @@ impl Engine {
             });
         }
         let missing = [
-            (self.facts.limits_processor, "processor time"),
+            (self.facts.limits_processor, "CPU time"),
             (self.facts.limits_memory, "memory"),
         ];
         match missing.iter().find(|(has, _)| limits && !has) {
@@ -59,8 +58,8 @@ impl Engine {
         }
     }
 
-    /// Whether this process runs in a container of this engine. The engine can't see its mounts
-    /// then.
+    /// Returns whether this process runs in a container of this engine, in which case the engine cannot see its
+    /// mounts.
     pub async fn holds_suite(&self) -> Result<bool, DockerError> {
         let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
         for id in candidates(&mounts, "") {
@@ -72,8 +71,8 @@ impl Engine {
     }
 }
 
-/// Ids of containers that this process may be in. The engine mounts three small files into each
-/// container, from a folder that is named by the id; cgroups may be named by it too.
+/// Returns the IDs of containers that this process may be in. The engine mounts three small files into each container
+/// from a directory that is named after the ID, and cgroup paths may contain the ID too.
 fn candidates(mounts: &str, groups: &str) -> Vec<String> {
     const OWN_FILES: [&str; 3] = ["/etc/hostname", "/etc/hosts", "/etc/resolv.conf"];
     let sources = mounts.lines().filter_map(|line| {
@@ -99,7 +98,7 @@ mod tests {
     use crate::engine::mock::Mock;
 
     #[tokio::test]
-    async fn an_engine_that_can_not_serve_is_refused_with_the_cause() {
+    async fn rejects_unsuitable_engine() {
         let refusal = async |info: &'static str, limits: bool| {
             let info =
                 move |request: &str| request.contains("/info").then(|| (200, info.to_owned()));
@@ -114,13 +113,13 @@ mod tests {
         );
         let no_processor = r#"{"CpuCfsQuota": false, "MemoryLimit": true}"#;
         let text = refusal(no_processor, true).await;
-        assert!(text.contains("can't limit processor time"), "{text}");
+        assert!(text.contains("can't limit CPU time"), "{text}");
         assert_eq!(refusal(no_processor, false).await, "");
         assert_eq!(refusal("{}", true).await, "");
     }
 
     #[tokio::test]
-    async fn the_network_is_that_of_the_container_which_owns_it() {
+    async fn finds_container_that_owns_network() {
         let container = |mode: &str| {
             let body = format!(
                 r#"{{"State": {{"Running": true}}, "HostConfig": {{"NetworkMode": "{mode}"}}}}"#
@@ -144,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_knows_its_id_and_the_machine_has_none() {
+    fn finds_own_container_id() {
         let id = "0123456789abcdef".repeat(4);
         let inside = format!(
             "612 590 254:0 /var/lib/docker/containers/{id}/hostname /etc/hostname rw,relatime - ext4 /dev/vda rw\n"
@@ -154,7 +153,7 @@ mod tests {
             candidates("", &format!("3:cpu:/docker/{id}\n")).concat(),
             id
         );
-        // The machine sees mounts of all its containers.
+        // The host sees the mounts of all its containers, which must not count.
         let machine =
             format!("99 26 0:44 / /var/lib/docker/containers/{id}/mounts/shm rw - tmpfs shm rw\n");
         assert!(candidates(&machine, "0::/init.scope\n").is_empty());

@@ -1,4 +1,4 @@
-//! The suite's side of an agent's socket.
+//! The client side of the agent protocol, used by the suite.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IoSliceMut, Write};
@@ -20,10 +20,10 @@ use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg};
 
 use super::{Answer, Request};
 
-/// An agent answers at once; on an overloaded machine within this.
+/// The request timeout. An agent normally responds immediately, but the host may be overloaded.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
-/// A node's agent that has answered.
+/// A node's agent that has responded to the initial request.
 #[derive(Clone)]
 pub(crate) struct Agent {
     socket: AgentSocket,
@@ -31,7 +31,7 @@ pub(crate) struct Agent {
     pub(crate) probe: AgentProbe,
 }
 
-/// A socket for probes in the node's network.
+/// A probe socket in the node's network.
 #[derive(Clone)]
 pub(crate) struct AgentProbe {
     agent: AgentSocket,
@@ -40,14 +40,14 @@ pub(crate) struct AgentProbe {
 
 #[derive(Clone)]
 struct AgentSocket {
-    /// A socket's path may have 107 bytes, and a results folder can lie deep: it is reached
-    /// through this descriptor.
+    /// The directory of the socket. Socket paths are limited to 107 bytes and results directories can be deeply
+    /// nested, so the socket is reached through this descriptor.
     folder: Arc<File>,
     node: Arc<str>,
 }
 
 impl Agent {
-    /// Connects to the agent of a node by its socket in `folder`.
+    /// Connects to a node's agent through its socket in `folder`.
     pub(crate) async fn connect(folder: &Path, node: &str) -> io::Result<Self> {
         let socket = AgentSocket {
             folder: Arc::new(File::open(folder)?),
@@ -66,7 +66,7 @@ impl Agent {
         }
     }
 
-    /// Opens another socket for probes on this port (0: any). It lives until the next such call.
+    /// Opens an additional probe socket on `port` (0 for any). It stays open until the next call.
     pub(crate) async fn open_probe(&self, port: u16) -> io::Result<AgentProbe> {
         match self.socket.ask(Request::Probe { port }).await? {
             Answer::Probe(address) => Ok(AgentProbe {
@@ -77,15 +77,15 @@ impl Agent {
         }
     }
 
-    /// Gets a device of the packet switch, to which the node sends all packets for these addresses.
+    /// Requests a packet switch device through which the node routes all packets for `others`.
     pub(crate) async fn switch_device(&self, others: Vec<Ipv4Addr>) -> io::Result<OwnedFd> {
         let socket = self.socket.clone();
         tokio::task::spawn_blocking(move || socket.ask_for_device(others))
             .await
-            .map_err(|_| io::Error::other("the suite is ending"))?
+            .map_err(|_| io::Error::other("keyquake is shutting down"))?
     }
 
-    /// Starts a proxy before this port of the node; returns the port of the proxy.
+    /// Starts a proxy for this port of the node and returns the proxy's port.
     pub(crate) async fn start_proxy(&self, port: u16) -> io::Result<u16> {
         match self.socket.ask(Request::Proxy { port }).await? {
             Answer::Proxy(port) => Ok(port),
@@ -104,7 +104,7 @@ impl Agent {
         }
     }
 
-    /// Opens or cuts the way from this node to another.
+    /// Opens or cuts the link from this node to another.
     pub(crate) async fn set_link(&self, to: Ipv4Addr, mac: Mac, rule: LinkRule) -> io::Result<()> {
         self.socket.execute(Request::Link { to, mac, rule }).await
     }
@@ -122,7 +122,7 @@ impl Agent {
         }
     }
 
-    /// The node's threads. Blocks until the answer is there: well under a millisecond.
+    /// Counts the node's threads. Blocks until the agent responds, which takes well under a millisecond.
     pub(crate) fn census(&self) -> io::Result<ThreadCensus> {
         match self.socket.ask_now(&Request::Census)? {
             Answer::Census(census) => Ok(census),
@@ -167,7 +167,7 @@ impl AgentSocket {
         let socket = self.clone();
         tokio::task::spawn_blocking(move || socket.ask_now(&request))
             .await
-            .map_err(|_| io::Error::other("the suite is ending"))?
+            .map_err(|_| io::Error::other("keyquake is shutting down"))?
     }
 
     fn ask_now(&self, request: &Request) -> io::Result<Answer> {
@@ -176,7 +176,7 @@ impl AgentSocket {
         read_answer(&answer)
     }
 
-    /// Sends a request; the answer can be read from the stream.
+    /// Sends a request and returns the stream from which to read the response.
     fn request(&self, request: &Request) -> io::Result<UnixStream> {
         let descriptor = self.folder.as_raw_fd();
         let path = format!("/proc/self/fd/{descriptor}/{}.sock", self.node);
@@ -189,7 +189,7 @@ impl AgentSocket {
         Ok(stream)
     }
 
-    /// Asks for a device. Its descriptor comes beside the answer.
+    /// Requests a device. Its descriptor arrives as ancillary data of the response.
     fn ask_for_device(&self, others: Vec<Ipv4Addr>) -> io::Result<OwnedFd> {
         let stream = self.request(&Request::Device { others })?;
         let mut text = [0; 1024];
@@ -201,7 +201,7 @@ impl AgentSocket {
             ControlMessageOwned::ScmRights(descriptors) => descriptors.first().copied(),
             _ => None,
         });
-        // SAFETY: the kernel has just made this descriptor for this process, and it has no other owner.
+        // SAFETY: the kernel has just created this descriptor for this process, and it has no other owner.
         let device = device.map(|device| unsafe { OwnedFd::from_raw_fd(device) });
         let length = message.bytes;
         let answer = read_answer(&String::from_utf8_lossy(&text[..length]))?;
@@ -217,5 +217,5 @@ fn read_answer(text: &str) -> io::Result<Answer> {
 }
 
 fn unexpected(answer: &Answer) -> io::Error {
-    io::Error::other(format!("the agent answered {answer:?}"))
+    io::Error::other(format!("unexpected response from the agent: {answer:?}"))
 }

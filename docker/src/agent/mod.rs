@@ -1,11 +1,11 @@
-//! A small part of the suite inside each node's pause container.
+//! The agent that runs inside each node's pause container.
 //!
-//! The pause container owns the node's network and sees its processes; the agent, which is
-//! its only program, does what needs privileges or the node's namespaces: it changes the neighbour
-//! table, sends and receives probes, counts threads, stops and continues them, changes clocks. So the suite
-//! needs nothing of the host but Docker's socket, and a node's image needs nothing at all.
+//! The pause container owns the node's network and PID namespaces, and the agent is the only binary in it. The agent
+//! does everything that needs privileges or those namespaces. It edits the neighbour table, sends and receives
+//! probes, counts, stops and resumes threads, and changes clocks. As a result, the suite needs only the Docker socket
+//! from the host, and nothing from a node's image.
 //!
-//! One request per line on a unix socket in a folder of the run, one answer per line, as JSON.
+//! Requests and responses are JSON lines on a Unix socket in the run directory.
 
 mod client;
 mod server;
@@ -21,21 +21,21 @@ use serde::{Deserialize, Serialize};
 pub(crate) use client::Agent;
 pub use server::main;
 
-/// The folder of the sockets inside a pause container.
+/// The socket directory inside a pause container.
 pub(crate) const SOCKETS: &str = "/run/keyquake";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Request {
-    /// Ask for the node's addresses.
+    /// Get the node's addresses.
     Hello,
-    /// Open or cut the way to a neighbour.
+    /// Open or cut the link to a neighbour.
     Link {
         to: Ipv4Addr,
         mac: Mac,
         rule: LinkRule,
     },
-    /// Open another socket for probes on this port (0: any), and close the last such one.
+    /// Open an additional probe socket on this port (0 for any), closing the previous one.
     Probe {
         port: u16,
     },
@@ -45,24 +45,24 @@ pub(crate) enum Request {
         burst: Burst,
         to: Vec<(u16, SocketAddr)>,
     },
-    /// Ask which probes of a round have arrived at the socket on this port.
+    /// Get the probes of a round that have arrived at the socket on this port.
     Receive {
         port: u16,
         round: u64,
         to: u16,
     },
-    /// Ask for a device of the packet switch, which gets all packets for these addresses. It comes
-    /// with the answer, as a descriptor.
+    /// Create a packet switch device that receives all packets for these addresses. Its descriptor is sent with the
+    /// response.
     Device {
         others: Vec<Ipv4Addr>,
     },
-    /// Start a proxy before this port of the node.
+    /// Start a proxy for this port of the node.
     Proxy {
         port: u16,
     },
-    /// Withhold these answers of the node, or none.
+    /// Withhold these responses of the node, or stop withholding with `None`.
     Withhold(Option<WithheldAnswers>),
-    /// Ask how many answers were withheld.
+    /// Get the counts of withheld responses.
     Withheld,
     Census,
     /// Send a signal to every process of the node.
@@ -75,12 +75,12 @@ pub(crate) enum Request {
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Answer {
     Done,
-    /// The node's Ethernet address, and the address for probes to it.
+    /// The node's MAC address and the address of its probe socket.
     Hello {
         mac: Mac,
         probe: SocketAddr,
     },
-    /// The address for probes to the new socket.
+    /// The address of the new probe socket.
     Probe(SocketAddr),
     Received(Vec<ProbeArrival>),
     /// The port of the proxy.

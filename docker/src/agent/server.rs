@@ -1,4 +1,4 @@
-//! The agent's own side: it answers the requests of the suite.
+//! The server side of the agent protocol.
 
 use std::ffi::OsString;
 use std::fs;
@@ -22,10 +22,10 @@ use tokio::sync::Mutex;
 
 use super::{Answer, Request, SOCKETS};
 
-/// The only interface of a container on one network.
+/// The only interface of a container that is attached to one network.
 const INTERFACE: &str = "eth0";
 
-/// Runs the agent: `NODE IP UID GID`. It ends with its container only.
+/// Runs the agent with the arguments `NODE IP UID GID`. It runs until its container stops.
 pub fn main(words: impl Iterator<Item = OsString>) -> ExitCode {
     match serve(words) {
         Ok(never) => match never {},
@@ -39,7 +39,7 @@ pub fn main(words: impl Iterator<Item = OsString>) -> ExitCode {
 fn serve(words: impl Iterator<Item = OsString>) -> io::Result<std::convert::Infallible> {
     let usage = || {
         io::Error::other(
-            "this is the suite's own part of a pause container; it takes NODE IP UID GID",
+            "this internal command only runs as PID 1 of a pause container, with the arguments NODE IP UID GID",
         )
     };
     let words = words
@@ -48,7 +48,7 @@ fn serve(words: impl Iterator<Item = OsString>) -> io::Result<std::convert::Infa
     let [node, ip, uid, gid] = words.as_slice() else {
         return Err(usage());
     };
-    // The agent signals every process that it sees: those must be the node's alone.
+    // The agent signals every process that it can see, so it must only see the node's processes.
     if getpid() != Pid::from_raw(1) {
         return Err(usage());
     }
@@ -57,8 +57,8 @@ fn serve(words: impl Iterator<Item = OsString>) -> io::Result<std::convert::Infa
         uid.parse().map_err(|_| usage())?,
         gid.parse().map_err(|_| usage())?,
     );
-    // SAFETY: no handler runs. As the first process it inherits orphans of the node, which the kernel
-    // reaps while the signal is ignored.
+    // SAFETY: no handler is installed. As PID 1, the agent inherits the node's orphans, and ignoring SIGCHLD makes
+    // the kernel reap them.
     unsafe { signal(Signal::SIGCHLD, SigHandler::SigIgn) }?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -67,7 +67,7 @@ fn serve(words: impl Iterator<Item = OsString>) -> io::Result<std::convert::Infa
         let end = Endpoint::open(&tokio::runtime::Handle::current(), INTERFACE, ip)?;
         let text = fs::read_to_string(format!("/sys/class/net/{INTERFACE}/address"))?;
         let mac = parse_mac(&text)
-            .ok_or_else(|| io::Error::other(format!("strange Ethernet address {text:?}")))?;
+            .ok_or_else(|| io::Error::other(format!("invalid MAC address {text:?}")))?;
         let network = Arc::new(NodeNetwork {
             end,
             mac,
@@ -95,7 +95,7 @@ struct NodeNetwork {
     end: Endpoint,
     mac: Mac,
     ip: Ipv4Addr,
-    /// A socket for probes beside the one that is always there.
+    /// An additional probe socket, next to the permanent one in `end`.
     other_probe: Mutex<Option<ProbeSocket>>,
     proxy: Mutex<Option<AnswerProxy>>,
 }
@@ -126,7 +126,7 @@ async fn converse(network: &NodeNetwork, stream: UnixStream) -> io::Result<()> {
     Ok(())
 }
 
-/// Sends a text with a descriptor beside it. Both fit into the socket, which is empty.
+/// Sends `text` with a descriptor attached. A single call is enough because the socket buffer is empty.
 fn send_with(stream: &UnixStream, text: &[u8], descriptor: &OwnedFd) -> io::Result<()> {
     let descriptors = [descriptor.as_raw_fd()];
     let beside = [ControlMessage::ScmRights(&descriptors)];
@@ -136,7 +136,7 @@ fn send_with(stream: &UnixStream, text: &[u8], descriptor: &OwnedFd) -> io::Resu
 }
 
 impl NodeNetwork {
-    /// The socket for probes on a port.
+    /// Returns the probe socket for a port.
     fn probe<'a>(&'a self, other: &'a Option<ProbeSocket>, port: u16) -> &'a ProbeSocket {
         let other = other.as_ref();
         let found = other.filter(|other| other.address().port() == port);
@@ -156,7 +156,7 @@ impl NodeNetwork {
             }
             Request::Probe { port } => {
                 let mut other = self.other_probe.lock().await;
-                // The port may be the last one's, which must be free first.
+                // Close the previous socket first, since it may use the same port.
                 *other = None;
                 let opened = other.insert(ProbeSocket::on_port(self.ip, port)?);
                 Ok(Answer::Probe(opened.address()))
@@ -189,7 +189,7 @@ impl NodeNetwork {
                 let counts = proxy.as_ref().ok_or_else(no_proxy)?.counts();
                 Ok(Answer::Withheld(counts))
             }
-            Request::Device { .. } => Err(io::Error::other("a device has no answer of its own")),
+            Request::Device { .. } => Err(io::Error::other("a device request needs a response with a descriptor")),
             Request::Census => Ok(Answer::Census(census_of_others()?)),
             Request::Clocks(order) => {
                 let ordered = tokio::task::spawn_blocking(move || order_clocks_of_others(order));
@@ -204,10 +204,10 @@ impl NodeNetwork {
 }
 
 fn no_proxy() -> io::Error {
-    io::Error::other("no proxy stands before the node")
+    io::Error::other("the node has no proxy")
 }
 
-/// Signals every process but this one: the node and all its children.
+/// Signals every process except this one, which means the node and all its children.
 fn signal_others(signal: Signal) -> io::Result<()> {
     for entry in fs::read_dir("/proc")? {
         let name = entry?.file_name();
@@ -216,7 +216,7 @@ fn signal_others(signal: Signal) -> io::Result<()> {
             continue;
         };
         match kill(Pid::from_raw(pid), signal) {
-            // The process has just ended.
+            // `ESRCH` means that the process has just exited.
             Ok(()) | Err(Errno::ESRCH) => {}
             Err(error) => return Err(error.into()),
         }
@@ -224,7 +224,7 @@ fn signal_others(signal: Signal) -> io::Result<()> {
     Ok(())
 }
 
-/// `02:42:0a:4d:00:01`
+/// Parses a MAC address such as `02:42:0a:4d:00:01`.
 fn parse_mac(text: &str) -> Option<Mac> {
     let bytes = text
         .trim()
@@ -240,14 +240,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_ethernet_address_is_read_as_the_kernel_writes_it() {
+    fn parses_mac_address() {
         let mac = parse_mac("02:42:0a:4d:00:FE\n");
         assert_eq!(mac, Some([0x02, 0x42, 0x0a, 0x4d, 0, 0xfe]));
         assert_eq!(parse_mac("02:42"), None);
     }
 
     #[test]
-    fn outside_of_a_container_it_refuses_to_run() {
+    fn refuses_to_run_outside_container() {
         let words = ["n1", "10.64.0.1", "0", "0"].map(OsString::from);
         let error = serve(words.into_iter()).unwrap_err().to_string();
         assert!(error.contains("pause container"), "{error}");

@@ -1,4 +1,4 @@
-//! Containers: made, started, signalled, waited for, listened to, removed.
+//! Creates, starts, signals, waits for, attaches to and removes containers.
 
 use std::collections::HashMap;
 use std::net::Ipv4Addr;
@@ -26,31 +26,31 @@ use crate::labels::{PAUSE, ROLE};
 pub(crate) struct ContainerSpec {
     pub(crate) name: String,
     pub(crate) image: String,
-    /// Program and arguments; the image's own entrypoint is not used.
+    /// The binary and its arguments. The image's own entrypoint is overridden.
     pub(crate) command: Vec<String>,
     pub(crate) env: Vec<String>,
-    /// `uid:gid`; `None` is root.
+    /// The user as `uid:gid`, or `None` for root.
     pub(crate) user: Option<String>,
     pub(crate) labels: HashMap<String, String>,
-    /// Folders of the host, and their paths inside.
+    /// Bind mounts, as pairs of a host directory and its path in the container.
     pub(crate) folders: Vec<(PathBuf, PathBuf)>,
     pub(crate) namespaces: NamespaceSource,
     pub(crate) capabilities: Vec<String>,
-    /// Devices of the machine, by their paths.
+    /// The paths of host devices to pass through.
     pub(crate) devices: Vec<String>,
     pub(crate) limits: Limits,
 }
 
-/// The network, and process ids, of a container.
+/// Where a container gets its network and PID namespaces from.
 #[derive(Clone, Debug)]
 pub(crate) enum NamespaceSource {
-    /// Its own address on a network.
+    /// New namespaces, with a fixed address on a network.
     Network {
         name: String,
         ip: Ipv4Addr,
         hostname: String,
     },
-    /// Network and process ids of another container.
+    /// The network and PID namespaces of another container.
     Container(String),
 }
 
@@ -58,9 +58,9 @@ pub(crate) enum NamespaceSource {
 pub(crate) struct ContainerState {
     pub(crate) image: String,
     pub(crate) running: bool,
-    /// The process id on the host; 0 when the container doesn't run.
+    /// The PID on the host, or 0 if the container is not running.
     pub(crate) pid: u32,
-    /// `None` if the engine doesn't know.
+    /// `None` if the engine does not report one.
     pub(crate) exit_code: Option<i64>,
     pub(crate) oom_killed: bool,
 }
@@ -69,15 +69,15 @@ pub(crate) struct ContainerState {
 pub(crate) struct ListedContainer {
     pub(crate) id: String,
     pub(crate) name: String,
-    /// Whether other containers share its network and process ids.
+    /// Whether this is a pause container, whose network and PID namespaces other containers share.
     pub(crate) is_pause: bool,
 }
 
-/// The output of a container: the stream's name (`out`, `err`) and some bytes.
+/// The output of a container, as chunks of bytes tagged with their stream name (`out` or `err`).
 pub(crate) type Output = Pin<Box<dyn Stream<Item = (&'static str, Vec<u8>)> + Send>>;
 
 impl Engine {
-    /// Makes a container; returns its id.
+    /// Creates a container and returns its ID.
     pub(crate) async fn create(&self, spec: &ContainerSpec) -> Result<String, DockerError> {
         let body = body(spec, self.facts);
         let options = CreateContainerOptions {
@@ -87,13 +87,13 @@ impl Engine {
         let made = self.docker.create_container(Some(options), body).await;
         match made {
             Ok(made) => Ok(made.id),
-            // A network or a container that the new one was to join may be missing too.
+            // A 404 can also refer to the network or container to join, so check that the image is really missing.
             Err(error)
                 if status(&error) == Some(404) && self.image(&spec.image).await?.is_none() =>
             {
                 Err(DockerError::NoImage(spec.image.clone()))
             }
-            Err(error) => Err(refused(|| format!("make the container {}", spec.name))(
+            Err(error) => Err(refused(|| format!("create the container {}", spec.name))(
                 error,
             )),
         }
@@ -104,7 +104,7 @@ impl Engine {
         started.map_err(refused(|| "start the container".into()))
     }
 
-    /// Sends a signal to the container's first process; false if it doesn't run.
+    /// Sends a signal to the container's main process. Returns `false` if the container is not running.
     pub(crate) async fn signal(&self, id: &str, signal: &str) -> Result<bool, DockerError> {
         let options = KillContainerOptions {
             signal: signal.to_owned(),
@@ -113,7 +113,7 @@ impl Engine {
             Ok(()) => Ok(true),
             Err(error) if matches!(status(&error), Some(404 | 409)) => Ok(false),
             Err(error) => match self.state_if_there(id).await? {
-                // Podman answers 500 for a container that has ended.
+                // Podman responds with 500 for a container that has exited.
                 Some(state) if state.running => {
                     Err(refused(|| format!("send {signal} to the container"))(error))
                 }
@@ -122,7 +122,7 @@ impl Engine {
         }
     }
 
-    /// Removes a container, running or not; no error if it is gone.
+    /// Removes a container, even if it is running. A missing container is not an error.
     pub(crate) async fn remove(&self, id: &str) -> Result<(), DockerError> {
         let options = RemoveContainerOptions {
             force: true,
@@ -138,14 +138,14 @@ impl Engine {
         }
     }
 
-    /// Waits until a container that was started has stopped.
+    /// Waits until a started container has stopped.
     pub(crate) async fn wait(&self, id: &str) -> Result<(), DockerError> {
         let options = WaitContainerOptions {
             condition: "not-running".into(),
         };
         let answer = self.docker.wait_container(id, Some(options)).next().await;
         match answer {
-            // A non-zero exit code comes as an error.
+            // bollard reports a non-zero exit code as an error.
             None | Some(Ok(_)) | Some(Err(Error::DockerContainerWaitError { .. })) => Ok(()),
             Some(Err(error)) => Err(refused(|| "wait for the container".into())(error)),
         }
@@ -154,19 +154,19 @@ impl Engine {
     pub(crate) async fn state(&self, id: &str) -> Result<ContainerState, DockerError> {
         let state = self.state_if_there(id).await?;
         state.ok_or_else(|| DockerError::Refused {
-            what: "look at the container".into(),
+            what: "inspect the container".into(),
             reason: "it has been removed".into(),
         })
     }
 
-    /// The state of a container; `None` if the engine doesn't know it.
+    /// Returns the state of a container, or `None` if it does not exist.
     pub(crate) async fn state_if_there(
         &self,
         id: &str,
     ) -> Result<Option<ContainerState>, DockerError> {
         let answer = match self.docker.inspect_container(id, None).await {
             Err(error) if status(&error) == Some(404) => return Ok(None),
-            answer => answer.map_err(refused(|| "look at the container".into()))?,
+            answer => answer.map_err(refused(|| "inspect the container".into()))?,
         };
         let state = answer.state.unwrap_or_default();
         Ok(Some(ContainerState {
@@ -181,8 +181,8 @@ impl Engine {
         }))
     }
 
-    /// The network mode of a running container (`bridge`, `host`, …); `None` for an unknown or
-    /// stopped one.
+    /// Returns the network mode of a running container, such as `bridge` or `host`. Returns `None` if the container
+    /// is unknown or stopped.
     pub(crate) async fn network_mode(&self, id: &str) -> Result<Option<String>, DockerError> {
         match self.docker.inspect_container(id, None).await {
             Ok(answer) => {
@@ -194,11 +194,11 @@ impl Engine {
                 Ok(running.then(|| mode.unwrap_or_default()))
             }
             Err(error) if status(&error) == Some(404) => Ok(None),
-            Err(error) => Err(refused(|| format!("look at the container {id}"))(error)),
+            Err(error) => Err(refused(|| format!("inspect the container {id}"))(error)),
         }
     }
 
-    /// The future output of a container: attached before its start, the stream misses nothing.
+    /// Attaches to a container's output. Call this before starting the container, so that no output is missed.
     pub(crate) async fn attach(&self, id: &str) -> Result<Output, DockerError> {
         let options = AttachContainerOptions {
             stream: true,
@@ -207,7 +207,7 @@ impl Engine {
             ..Default::default()
         };
         let attached = self.docker.attach_container(id, Some(options)).await;
-        let attached = attached.map_err(refused(|| "listen to the container".into()))?;
+        let attached = attached.map_err(refused(|| "attach to the container".into()))?;
         Ok(pieces(attached.output))
     }
 
@@ -227,7 +227,7 @@ impl Engine {
         lines.map_err(refused(|| "read the container's log".into()))
     }
 
-    /// All containers with a label, running or not.
+    /// Lists all containers with this label value, including stopped ones.
     pub(crate) async fn containers(
         &self,
         label: &str,
@@ -259,7 +259,7 @@ impl Engine {
     }
 }
 
-/// The output of a process, as far as it can be read: the stream ends with an error.
+/// Converts bollard's output stream into [`Output`], discarding read errors.
 pub(super) fn pieces(
     output: impl Stream<Item = Result<LogOutput, Error>> + Send + 'static,
 ) -> Output {
@@ -274,7 +274,7 @@ pub(super) fn pieces(
     }))
 }
 
-/// The id of an image with its kind before it, which some engines leave out.
+/// Adds the `sha256:` prefix to an image ID, since some engines omit it.
 fn digest(id: String) -> String {
     if id.is_empty() || id.contains(':') {
         id
@@ -292,7 +292,7 @@ fn body(spec: &ContainerSpec, engine: EngineFacts) -> ContainerCreateBody {
         .folders
         .iter()
         .map(|(outside, inside)| Mount {
-            // Unlike `binds`, this refuses a folder that isn't there.
+            // Unlike `binds`, `mounts` fails if the source directory does not exist.
             typ: Some(MountType::BIND),
             source: Some(outside.display().to_string()),
             target: Some(inside.display().to_string()),
@@ -308,9 +308,9 @@ fn body(spec: &ContainerSpec, engine: EngineFacts) -> ContainerCreateBody {
         mounts: Some(mounts),
         devices: Some(devices.collect()),
         cap_add: Some(spec.capabilities.clone()),
-        // Files that nodes write must belong to the suite's own user.
+        // Files that nodes write must be owned by the suite's user.
         userns_mode: engine.remaps_users.then(|| "host".to_owned()),
-        // The run's folder keeps its labels, so only containers of the suite may use it.
+        // The run directory is not relabeled, so turn off SELinux labeling for the suite's containers only.
         security_opt: engine.selinux.then(|| vec!["label=disable".to_owned()]),
         ..Default::default()
     };
@@ -345,7 +345,7 @@ fn body(spec: &ContainerSpec, engine: EngineFacts) -> ContainerCreateBody {
         cmd: Some(args.to_vec()),
         image: Some(spec.image.clone()),
         labels: Some(spec.labels.clone()),
-        // The image's own health check would start processes in the node that faults don't expect.
+        // The image's health check would start processes in the node that faults do not expect.
         healthcheck: Some(HealthConfig {
             test: Some(vec!["NONE".to_owned()]),
             ..Default::default()
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_signal_to_an_ended_container_is_no_error_with_podman() {
+    async fn signalling_exited_podman_container_is_not_an_error() {
         let mock = Mock::new(|request| {
             let state = |running| format!(r#"{{"State": {{"Running": {running}}}}}"#);
             match request {
@@ -410,7 +410,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_a_missing_image_is_called_one() {
+    async fn distinguishes_missing_image_from_missing_network() {
         let mock = Mock::new(|request| match request {
             _ if request.contains("/create") => Some((
                 404,
@@ -435,7 +435,7 @@ mod tests {
         assert!(matches!(error, DockerError::NoImage(_)), "{error}");
     }
 
-    /// The request to an engine with these security options.
+    /// Returns the create request for an engine with these security options.
     fn create_request(options: &[&str]) -> serde_json::Value {
         let info = SystemInfo {
             security_options: Some(options.iter().map(|word| (*word).to_owned()).collect()),
@@ -445,9 +445,9 @@ mod tests {
     }
 
     #[test]
-    fn a_container_fits_its_engine() {
+    fn create_request_follows_security_options() {
         let plain = create_request(&["name=seccomp,profile=default"]);
-        // An image's own health check must not run beside its node.
+        // The image's health check must be disabled.
         assert_eq!(plain["Healthcheck"]["Test"], serde_json::json!(["NONE"]));
         assert_eq!(plain["Entrypoint"], serde_json::json!(["/tini"]));
         assert!(plain["HostConfig"]["UsernsMode"].is_null());

@@ -1,7 +1,7 @@
-//! Finds the engine that `docker` itself would speak to.
+//! Finds the engine that the `docker` CLI would use.
 //!
-//! `DOCKER_HOST` comes first, then the context that `DOCKER_CONTEXT` names, then the current one of
-//! the client's configuration, then the machine's own socket.
+//! The order of precedence is `DOCKER_HOST`, the context in `DOCKER_CONTEXT`, the current context in the client
+//! configuration, and the default socket.
 
 use std::env;
 use std::fs;
@@ -13,21 +13,21 @@ use sha2::{Digest, Sha256};
 use crate::error::DockerError;
 
 const DEFAULT_SOCKET: &str = "/var/run/docker.sock";
-/// The context that stands for the machine's own socket; it has no file.
+/// The built-in context for the default socket. It has no metadata file.
 const DEFAULT_CONTEXT: &str = "default";
 
-/// The environment variables that name the engine. Empty ones count as unset.
+/// The environment variables that select the engine. Empty values count as unset.
 #[derive(Clone, Debug, Default)]
 struct ClientEnvironment {
     host: Option<String>,
     context: Option<String>,
-    /// The folder of the client's configuration.
+    /// The directory of the client configuration.
     config: Option<PathBuf>,
-    /// The folder of a rootless daemon's socket.
+    /// The directory that holds a rootless daemon's socket.
     runtime: Option<PathBuf>,
 }
 
-/// The engine's address (`unix:///path`).
+/// Returns the address of the engine, in the form `unix:///path`.
 pub(super) fn find() -> Result<String, DockerError> {
     let word = |name: &str| env::var(name).ok().filter(|value| !value.is_empty());
     let home = || Some(PathBuf::from(word("HOME")?).join(".docker"));
@@ -40,7 +40,7 @@ pub(super) fn find() -> Result<String, DockerError> {
     .endpoint()
 }
 
-/// The used fields of the client's `config.json`.
+/// The relevant fields of the client's `config.json`.
 #[derive(Deserialize)]
 struct Config {
     #[serde(rename = "currentContext", default)]
@@ -79,11 +79,12 @@ impl ClientEnvironment {
         }
         let host = self.host_of(&context, &by)?;
         local(&host, || {
-            format!("the Docker context {context} ({by}), which is {host},")
+            format!("the Docker context {context} (set by {by}), which points to {host},")
         })
     }
 
-    /// The current context's name, and the file that names it; both empty without a configuration.
+    /// Returns the name of the current context and the file that sets it. Both are empty if there is no
+    /// configuration.
     fn current_context(&self) -> Result<(String, String), DockerError> {
         let Some(path) = self
             .config
@@ -100,12 +101,12 @@ impl ClientEnvironment {
             Ok(config) => Ok((config.current_context, by)),
             Err(error) => Err(DockerError::Context {
                 name: "in use".into(),
-                reason: format!("{by} can't be understood ({error})"),
+                reason: format!("failed to parse {by} ({error})"),
             }),
         }
     }
 
-    /// The address of a context's engine.
+    /// Returns the engine address of a context.
     fn host_of(&self, context: &str, by: &str) -> Result<String, DockerError> {
         let refuse = |reason: String| DockerError::Context {
             name: context.to_owned(),
@@ -116,16 +117,16 @@ impl ClientEnvironment {
         let config = self.config.as_deref().unwrap_or(Path::new("."));
         let path = config.join("contexts/meta").join(folder).join("meta.json");
         let text = fs::read(&path)
-            .map_err(|error| refuse(format!("{by} names it, but {}: {error}", path.display())))?;
+            .map_err(|error| refuse(format!("it is set by {by}, but reading {} failed: {error}", path.display())))?;
         let found: Context = serde_json::from_slice(&text)
             .map_err(|error| refuse(format!("{}: {error}", path.display())))?;
         match found.endpoints.docker {
             Some(docker) if !docker.host.is_empty() => Ok(docker.host),
-            _ => Err(refuse(format!("{} names no engine", path.display()))),
+            _ => Err(refuse(format!("{} has no Docker endpoint", path.display()))),
         }
     }
 
-    /// The system's socket, or a rootless daemon's if only that exists.
+    /// Returns the system socket, or a rootless daemon's socket if only that one exists.
     fn usual_socket(&self) -> PathBuf {
         let rootless = self
             .runtime
@@ -138,7 +139,7 @@ impl ClientEnvironment {
     }
 }
 
-/// Refuses engines of other machines; `named_by` is the setting with this address.
+/// Rejects engines on other hosts. `named_by` describes the setting that contains the address.
 fn local(host: &str, named_by: impl FnOnce() -> String) -> Result<String, DockerError> {
     match host.strip_prefix("unix://") {
         Some(_) => Ok(host.to_owned()),
@@ -150,7 +151,7 @@ fn local(host: &str, named_by: impl FnOnce() -> String) -> Result<String, Docker
 mod tests {
     use super::*;
 
-    /// A client's folder with these contexts, of which `current` is in use.
+    /// Creates a client configuration with these contexts, in which `current` is selected.
     fn client(current: &str, contexts: &[(&str, &str)]) -> tempfile::TempDir {
         let dir = tempfile::tempdir().unwrap();
         let config = format!(r#"{{"auths": {{}}, "currentContext": "{current}"}}"#);
@@ -171,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn the_engine_is_the_one_that_docker_itself_would_take() {
+    fn follows_docker_cli_precedence() {
         let dir = client(
             "rootless",
             &[
@@ -196,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_not_be_used_is_refused_with_its_name() {
+    fn rejects_unusable_engine_and_names_setting() {
         let dir = client("farm", &[("farm", "ssh://me@far")]);
         let mut environment = ClientEnvironment {
             config: Some(dir.path().into()),
@@ -208,7 +209,7 @@ mod tests {
         assert!(
             text.contains("context farm")
                 && text.contains("ssh://me@far")
-                && text.contains("this machine's"),
+                && text.contains("must run on this host"),
             "{text}"
         );
         environment.context = Some("gone".into());
@@ -221,6 +222,6 @@ mod tests {
         assert!(refusal(&environment).starts_with("DOCKER_HOST=tcp://far:2375 can't be used"));
         fs::write(dir.path().join("config.json"), "{").unwrap();
         (environment.host, environment.context) = (None, None);
-        assert!(refusal(&environment).contains("config.json can't be understood"));
+        assert!(refusal(&environment).contains("config.json ("));
     }
 }

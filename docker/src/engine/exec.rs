@@ -1,4 +1,4 @@
-//! Further processes in a running container. They end with its first process.
+//! Runs additional processes in a container. They exit with its main process.
 
 use bollard::exec::{CreateExecOptions, StartExecResults};
 
@@ -7,7 +7,7 @@ use super::{Engine, refused};
 use crate::error::DockerError;
 
 impl Engine {
-    /// Starts a process in a container, as the container's user and with its environment; gives its output.
+    /// Starts a process in a container with the container's user and environment, and returns its output.
     pub(crate) async fn start_beside(
         &self,
         id: &str,

@@ -1,14 +1,14 @@
-//! Features of an engine: the users that it runs containers as, and the limits that it supports.
+//! Detects how an engine maps users and which limits it supports.
 
 use bollard::models::SystemInfo;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct EngineFacts {
-    /// The engine runs in a user namespace, and its networks in a namespace of that.
+    /// The engine runs in a user namespace, so its networks are not in the host's network namespace.
     pub(crate) rootless: bool,
-    /// The engine gives containers other users than the machine's, unless told otherwise.
+    /// The engine remaps container UIDs to different host UIDs by default.
     pub(crate) remaps_users: bool,
-    /// SELinux keeps containers from folders that don't carry its label.
+    /// SELinux denies containers access to directories without the container label.
     pub(crate) selinux: bool,
     pub(crate) limits_memory: bool,
     pub(crate) limits_processor: bool,
@@ -16,7 +16,7 @@ pub(crate) struct EngineFacts {
 
 impl EngineFacts {
     pub(super) fn of(info: &SystemInfo) -> Self {
-        // `name=userns`, or `name=seccomp,profile=default`
+        // Options look like `name=userns` or `name=seccomp,profile=default`.
         let has = |wanted: &str| {
             let options = info.security_options.iter().flatten();
             let mut words = options.flat_map(|option| option.split(','));
@@ -41,8 +41,8 @@ mod tests {
     }
 
     #[test]
-    fn an_engine_s_own_words_are_understood() {
-        // As Docker's reference of `GET /info` has them.
+    fn parses_engine_info() {
+        // The examples follow Docker's API reference for `GET /info`.
         let plain = facts(
             r#"{"MemoryLimit": true, "CpuCfsQuota": true, "CgroupVersion": "2", "SecurityOptions":
                 ["name=apparmor", "name=seccomp,profile=default", "name=cgroupns"]}"#,
@@ -51,7 +51,7 @@ mod tests {
         assert!(plain.limits_memory && plain.limits_processor);
         let strict = facts(r#"{"SecurityOptions": ["name=selinux", "name=userns"]}"#);
         assert!(strict.selinux && strict.remaps_users && !strict.rootless);
-        // Without the controller that its parent group keeps for itself.
+        // The parent cgroup does not delegate the CPU controller.
         let rootless = facts(
             r#"{"MemoryLimit": true, "CpuCfsQuota": false, "SecurityOptions":
                 ["name=seccomp,profile=builtin", "name=rootless"]}"#,

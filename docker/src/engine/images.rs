@@ -1,4 +1,4 @@
-//! Images: found, loaded, removed. None is ever pulled.
+//! Inspects, loads and removes images. Images are never pulled.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -15,7 +15,7 @@ const LOAD_WITHIN: Duration = Duration::from_secs(600);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ImageFacts {
     pub(crate) id: String,
-    /// The image's names in registries (`name@sha256:…`); none if it never was in one.
+    /// The registry digests (`name@sha256:…`). Empty if the image was never in a registry.
     pub(crate) digests: Vec<String>,
     pub(crate) entrypoint: Vec<String>,
     pub(crate) command: Vec<String>,
@@ -34,25 +34,25 @@ impl Engine {
                 }))
             }
             Err(error) if status(&error) == Some(404) => Ok(None),
-            Err(error) => Err(refused(|| format!("look for the image {name}"))(error)),
+            Err(error) => Err(refused(|| format!("inspect the image {name}"))(error)),
         }
     }
 
-    /// Loads an archive as `docker save` writes it.
+    /// Loads an image archive in the format of `docker save`.
     pub(crate) async fn load(&self, archive: Vec<u8>) -> Result<(), DockerError> {
         let options = ImportImageOptions {
             quiet: true,
             ..Default::default()
         };
         let body = bollard::body_full(archive.into());
-        // A busy disk takes minutes for what other requests do in a moment.
+        // Loading can take minutes on a busy disk, far longer than other requests.
         let docker = self.docker.clone().with_timeout(LOAD_WITHIN);
         let answers = docker.import_image(options, body, None);
         let done = answers.try_for_each(|_| async { Ok(()) }).await;
         done.map_err(refused(|| "load an image".into()))
     }
 
-    /// All images that have a label: id, tags, and the label's value.
+    /// Lists the ID, tags and label value of every image that has this label.
     pub(crate) async fn images_with(
         &self,
         label: &str,
@@ -75,20 +75,19 @@ impl Engine {
             .collect())
     }
 
-    /// How long ago an image got its latest name; `None` if the engine doesn't say.
+    /// Returns how long ago an image was last tagged, or `None` if the engine does not report it.
     pub(crate) async fn tagged_ago(&self, name: &str) -> Result<Option<Duration>, DockerError> {
         let answer = self.docker.inspect_image(name).await;
-        let answer = answer.map_err(refused(|| format!("look at the image {name}")))?;
+        let answer = answer.map_err(refused(|| format!("inspect the image {name}")))?;
         let time = answer.metadata.and_then(|metadata| metadata.last_tag_time);
         let time = time.and_then(|time| time.parse::<Timestamp>().ok());
-        // An engine that doesn't know gives the year 1.
+        // An engine that does not know the time reports the year 1.
         Ok(time
             .filter(|time| *time > Timestamp::UNIX_EPOCH)
             .and_then(|time| Timestamp::now().duration_since(time).try_into().ok()))
     }
 
-    /// Removes a name from an image, and with its last name the image. An image that a container
-    /// uses stays.
+    /// Removes a tag, and also the image if that was its last tag. An image that a container uses is kept.
     pub(crate) async fn untag(&self, name: &str) -> Result<(), DockerError> {
         let options = RemoveImageOptions::default();
         match self.docker.remove_image(name, Some(options), None).await {

@@ -1,4 +1,4 @@
-//! Limits of a container's processor time and memory.
+//! CPU and memory limits of containers.
 
 use bollard::models::{ContainerUpdateBody, HostConfig};
 use bollard::query_parameters::StatsOptions;
@@ -8,28 +8,28 @@ use keyquake_cluster::Allowance;
 use super::{Engine, refused};
 use crate::error::DockerError;
 
-/// The period, in microseconds, for which processor time is granted.
+/// The period of the CPU quota, in microseconds.
 const PERIOD: i64 = 100_000;
-/// More memory than any machine has: the only way to tell an engine "no limit".
+/// More memory than any host has. This is the only way to remove a limit through the engine API.
 const ALL_MEMORY: i64 = 1 << 50;
 
-/// Bytes of swap beside a limit of memory: hardly any.
+/// The swap allowance on top of a memory limit, in bytes. It is deliberately tiny.
 const SWAP: i64 = 1 << 20;
-/// Version 2 of control groups doesn't tell an engine how often a limit was met, but how many pages
-/// were looked through to stay below it.
+/// The counter of pages scanned for reclaim. With cgroup v2, the engine reports this instead of how often the memory
+/// limit was hit.
 const RECLAIMED: &str = "pgscan";
 
-/// A container's limits; `None` is unlimited.
+/// The limits of a container. `None` means unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Limits {
     pub(crate) cores: Option<f64>,
-    /// Bytes of memory, with hardly any swap beside.
+    /// The memory limit in bytes. A limit also allows almost no swap.
     pub(crate) memory: Option<u64>,
 }
 
 impl Limits {
     fn quota(self) -> i64 {
-        // The kernel refuses less than a hundredth of a core.
+        // The kernel rejects quotas below a hundredth of a core.
         self.cores
             .map_or(-1, |cores| ((cores * PERIOD as f64) as i64).max(1_000))
     }
@@ -40,8 +40,8 @@ impl Limits {
             .map_or(ALL_MEMORY, |bytes| bytes.min(ALL_MEMORY))
     }
 
-    /// Memory and swap together. If it were equal to memory alone, version 1 of control groups would
-    /// count refusals in a file that engines don't read.
+    /// Returns the memory+swap limit. If it were equal to the memory limit, cgroup v1 would count hits in a file that
+    /// engines do not read.
     fn with_swap(self) -> i64 {
         let memory = self.memory();
         (memory + SWAP).min(ALL_MEMORY)
@@ -60,7 +60,7 @@ impl Limits {
 }
 
 impl Engine {
-    /// Limits a container's processor cores; returns the limit as read back.
+    /// Sets a container's CPU limit and returns the limit as read back.
     pub(crate) async fn limit_cores(
         &self,
         id: &str,
@@ -72,11 +72,11 @@ impl Engine {
             ..Default::default()
         };
         let updated = self.docker.update_container(id, body).await;
-        updated.map_err(refused(|| "limit the container's processor time".into()))?;
+        updated.map_err(refused(|| "limit the container's CPU time".into()))?;
         self.cores(id).await
     }
 
-    /// Limits a container's memory, running or not.
+    /// Sets the memory limit of a running or stopped container.
     pub(crate) async fn limit_memory(&self, id: &str, limits: Limits) -> Result<(), DockerError> {
         let body = ContainerUpdateBody {
             memory: Some(limits.memory()),
@@ -87,7 +87,7 @@ impl Engine {
         updated.map_err(refused(|| "limit the container's memory".into()))
     }
 
-    /// A container's limits, and how often it reached them since its last start.
+    /// Returns a container's limits and how often it has hit them since its last start.
     pub(crate) async fn allowance(&self, id: &str) -> Result<Allowance, DockerError> {
         let options = StatsOptions {
             stream: false,
@@ -96,7 +96,7 @@ impl Engine {
         let stats = self.docker.stats(id, Some(options)).next().await;
         let stats = stats
             .transpose()
-            .map_err(refused(|| "look at what the container uses".into()))?
+            .map_err(refused(|| "read the container's resource usage".into()))?
             .unwrap_or_default();
         let throttling = stats.cpu_stats.and_then(|cpu| cpu.throttling_data);
         let memory = stats.memory_stats.unwrap_or_default();
@@ -116,10 +116,10 @@ impl Engine {
         })
     }
 
-    /// The limit of cores that the engine has stored.
+    /// Returns the CPU limit that the engine has stored, in cores.
     async fn cores(&self, id: &str) -> Result<Option<f64>, DockerError> {
         let answer = self.docker.inspect_container(id, None).await;
-        let answer = answer.map_err(refused(|| "look at the container's limits".into()))?;
+        let answer = answer.map_err(refused(|| "read the container's limits".into()))?;
         let host = answer.host_config.unwrap_or_default();
         let period = host.cpu_period.filter(|period| *period > 0);
         let quota = host.cpu_quota.filter(|quota| *quota > 0);
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn limits_are_an_engine_s_numbers() {
+    fn converts_limits_to_engine_units() {
         let limits = Limits {
             cores: Some(0.25),
             memory: Some(64 << 20),

@@ -1,4 +1,4 @@
-//! An engine for tests: a socket in a folder of its own that gives recorded answers.
+//! A mock engine for tests, which serves canned responses on a socket in a temporary directory.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -8,17 +8,17 @@ use tempfile::TempDir;
 
 use super::Engine;
 
-/// A mock server, and an engine that speaks to it.
+/// A mock server and an [`Engine`] that is connected to it.
 pub(crate) struct Mock {
     pub(crate) engine: Engine,
-    /// All requests: method and path.
+    /// The method and path of every request received.
     asked: Arc<Mutex<Vec<String>>>,
     _dir: TempDir,
 }
 
 impl Mock {
-    /// `answer` gets `DELETE /containers/c1?force=true` and returns status and body. Requests for
-    /// which it returns `None` are answered as by a plain engine without any containers.
+    /// Starts a mock server. `answer` receives a request line such as `DELETE /containers/c1?force=true` and returns
+    /// the status and body. If it returns `None`, the server responds like a default engine without containers.
     pub(crate) async fn new(
         answer: impl Fn(&str) -> Option<(u16, String)> + Send + 'static,
     ) -> Self {
@@ -29,7 +29,7 @@ impl Mock {
         let noted = asked.clone();
         std::thread::spawn(move || {
             while let Ok((stream, _)) = listener.accept() {
-                // A client that closes the connection early needs no answer.
+                // Ignore errors from clients that close the connection early.
                 let _ = serve(stream, |request| {
                     noted.lock().unwrap().push(request.to_owned());
                     answer(request).unwrap_or_else(|| plain(request))
@@ -44,7 +44,7 @@ impl Mock {
         }
     }
 
-    /// How many requests contained these words.
+    /// Returns the number of requests that contained `words`.
     pub(crate) fn count(&self, words: &str) -> usize {
         let asked = self.asked.lock().unwrap();
         asked

@@ -1,7 +1,7 @@
-//! The one place that speaks with Docker: typed, and without bollard's models outside.
+//! A typed wrapper around the Docker API. bollard's models do not leave this module.
 //!
-//! bollard sends its URLs without a version, so every engine answers in its newest; the requests
-//! here mean the same since API 1.41.
+//! bollard sends unversioned URLs, so every engine responds with its newest API version. The requests used here have
+//! not changed their meaning since API 1.41.
 
 mod containers;
 mod endpoint;
@@ -30,10 +30,10 @@ use facts::EngineFacts;
 use crate::error::{API_MIN, DockerError};
 use crate::labels::MARKER;
 
-/// How long a request may take. Waiting for a container is not limited: its answer is a stream.
+/// The request timeout. It does not apply to waiting for a container, whose response is a stream.
 const REQUEST_SECONDS: u64 = 60;
 
-/// A Docker engine of this machine that answers, and is new enough.
+/// A local Docker engine that is reachable and recent enough.
 #[derive(Clone)]
 pub struct Engine {
     docker: Docker,
@@ -43,13 +43,13 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// The engine that `docker` would speak to: by `DOCKER_HOST`, by its context, or the machine's
-    /// own.
+    /// Connects to the engine that the `docker` CLI would use, based on `DOCKER_HOST`, the Docker context or the
+    /// default socket.
     pub async fn find() -> Result<Self, DockerError> {
         Self::at(&endpoint::find()?).await
     }
 
-    /// The engine at this address (`unix:///path`).
+    /// Connects to the engine at an address of the form `unix:///path`.
     pub async fn at(endpoint: &str) -> Result<Self, DockerError> {
         let path = endpoint
             .strip_prefix("unix://")
@@ -60,7 +60,8 @@ impl Engine {
             endpoint: endpoint.to_owned(),
             reason,
         };
-        // bollard's own error doesn't tell a missing permission from a missing daemon.
+        // Connect directly first, because bollard's error does not distinguish missing permissions from a missing
+        // daemon.
         UnixStream::connect(path).map_err(|error| match error.kind() {
             std::io::ErrorKind::PermissionDenied => DockerError::NoPermission {
                 endpoint: endpoint.to_owned(),
@@ -80,7 +81,7 @@ impl Engine {
                 version,
             });
         }
-        // An engine that doesn't report its features counts as one without special ones.
+        // If the engine does not report its features, assume the defaults.
         let info = docker.info().await.unwrap_or_default();
         Ok(Self {
             facts: EngineFacts::of(&info),
@@ -94,7 +95,7 @@ impl Engine {
         &self.endpoint
     }
 
-    /// The names of the containers and networks of the run with this marker.
+    /// Returns the names of the containers and networks of the run with this marker.
     pub async fn of_run(&self, marker: &str) -> Result<Vec<String>, DockerError> {
         let containers = self.containers(MARKER, marker).await?;
         let networks = self.networks(MARKER, marker).await?;
@@ -103,7 +104,7 @@ impl Engine {
         Ok(containers.chain(networks).collect())
     }
 
-    /// The engine's version (`20.10.24`).
+    /// Returns the engine's version, such as `20.10.24`.
     pub fn version(&self) -> &str {
         &self.version
     }
@@ -114,7 +115,7 @@ fn parse_version(text: &str) -> Option<(u32, u32)> {
     Some((major.parse().ok()?, minor.parse().ok()?))
 }
 
-/// Turns an error of bollard into a [`DockerError`]; the closure describes the request.
+/// Converts a bollard error into a [`DockerError`]. The closure describes the request.
 fn refused(what: impl FnOnce() -> String) -> impl FnOnce(bollard::errors::Error) -> DockerError {
     |error| DockerError::Refused {
         what: what(),
@@ -122,7 +123,7 @@ fn refused(what: impl FnOnce() -> String) -> impl FnOnce(bollard::errors::Error)
     }
 }
 
-/// The engine's own message, or an error with all its causes.
+/// Returns the engine's own message if there is one, and otherwise the error with all its causes.
 fn chain(error: &bollard::errors::Error) -> String {
     if let bollard::errors::Error::DockerResponseServerError { message, .. } = error {
         return message.trim().to_owned();
@@ -139,7 +140,7 @@ fn chain(error: &bollard::errors::Error) -> String {
     text
 }
 
-/// The HTTP status of an answer that is an error.
+/// Returns the HTTP status of an error response.
 fn status(error: &bollard::errors::Error) -> Option<u16> {
     match error {
         bollard::errors::Error::DockerResponseServerError { status_code, .. } => Some(*status_code),
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn without_a_daemon_the_error_says_how_to_get_one() {
+    async fn missing_daemon_error_explains_installation() {
         let dir = tempfile::tempdir().unwrap();
         let endpoint = format!("unix://{}/none.sock", dir.path().display());
         let error = Engine::at(&endpoint).await.err().unwrap().to_string();
@@ -172,7 +173,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_daemon_that_hangs_up_is_none() {
+    async fn closed_connection_means_no_daemon() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("deaf.sock");
         let listener = std::os::unix::net::UnixListener::bind(&path).unwrap();

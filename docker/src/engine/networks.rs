@@ -1,4 +1,4 @@
-//! Networks: made, found, joined, removed.
+//! Creates, lists, connects to and removes networks.
 
 use std::collections::HashMap;
 use std::net::Ipv4Addr;
@@ -11,7 +11,7 @@ use super::{Engine, refused, status};
 use crate::error::DockerError;
 
 impl Engine {
-    /// Makes a bridge of 256 addresses.
+    /// Creates a bridge network with a /24 subnet.
     pub(crate) async fn create_network(
         &self,
         name: &str,
@@ -36,10 +36,10 @@ impl Engine {
         };
         let made = self.docker.create_network(request).await;
         made.map(drop)
-            .map_err(refused(|| format!("make the network {subnet}/24")))
+            .map_err(refused(|| format!("create the network {subnet}/24")))
     }
 
-    /// Removes a network; no error if it is gone.
+    /// Removes a network. A missing network is not an error.
     pub(crate) async fn remove_network(&self, name: &str) -> Result<(), DockerError> {
         match self.docker.remove_network(name).await {
             Ok(()) => Ok(()),
@@ -48,7 +48,7 @@ impl Engine {
         }
     }
 
-    /// All networks with a label: id and name.
+    /// Lists the ID and name of every network with this label value.
     pub(crate) async fn networks(
         &self,
         label: &str,
@@ -65,7 +65,7 @@ impl Engine {
             .collect())
     }
 
-    /// The address ranges of all networks of the engine (`172.17.0.0/16`).
+    /// Returns the subnets of all the engine's networks, such as `172.17.0.0/16`.
     pub(crate) async fn subnets(&self) -> Result<Vec<String>, DockerError> {
         let found = self.docker.list_networks(None).await;
         let found = found.map_err(refused(|| "list the networks".into()))?;
@@ -81,7 +81,7 @@ impl Engine {
             .collect())
     }
 
-    /// The containers on a network, by id.
+    /// Returns the IDs of the containers on a network.
     pub(crate) async fn connected_containers(
         &self,
         network: &str,
@@ -89,11 +89,11 @@ impl Engine {
         match self.docker.inspect_network(network, None).await {
             Ok(answer) => Ok(answer.containers.unwrap_or_default().into_keys().collect()),
             Err(error) if status(&error) == Some(404) => Ok(Vec::new()),
-            Err(error) => Err(refused(|| format!("look at the network {network}"))(error)),
+            Err(error) => Err(refused(|| format!("inspect the network {network}"))(error)),
         }
     }
 
-    /// Connects a running container to one more network.
+    /// Connects a running container to an additional network.
     pub(crate) async fn connect(
         &self,
         network: &str,
@@ -108,7 +108,7 @@ impl Engine {
         connected.map_err(refused(|| format!("connect {container} to {network}")))
     }
 
-    /// Disconnects a container from a network; no error if it wasn't connected.
+    /// Disconnects a container from a network. It is not an error if the container was not connected.
     pub(crate) async fn disconnect(
         &self,
         network: &str,

@@ -1,7 +1,7 @@
-//! Images as `docker load` takes them in: one layer of files, shared by any number of names.
+//! Builds archives for `docker load`, with one layer that any number of tags share.
 //!
-//! The archive doesn't depend on the time and place of its making (entries are sorted, times are
-//! 0), so the same files give the same image, and an engine that has it needs no second copy.
+//! Archives are reproducible because entries are sorted and timestamps are 0. The same files therefore yield the same
+//! image, and an engine that already has it needs no second copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -18,7 +18,7 @@ pub(crate) struct ImageName {
     pub(crate) labels: BTreeMap<String, String>,
 }
 
-/// The files of an image as one layer: a tar with an empty `/tmp`.
+/// Packs the files into a layer, which is a tar archive that also has an empty `/tmp`.
 pub(crate) fn layer(files: &Files) -> io::Result<Vec<u8>> {
     let mut tar = tar::Builder::new(Vec::new());
     let mut folders = BTreeSet::new();
@@ -43,7 +43,7 @@ pub(crate) fn layer(files: &Files) -> io::Result<Vec<u8>> {
     tar.into_inner()
 }
 
-/// The whole archive: the layer, and a configuration for each name.
+/// Builds the complete archive from the layer and one image configuration per name.
 pub(crate) fn archive(layer: &[u8], entrypoint: &str, names: &[ImageName]) -> io::Result<Vec<u8>> {
     let digest = hex(layer);
     let layer_file = format!("{digest}/layer.tar");
@@ -109,7 +109,7 @@ fn header(
     Ok(header)
 }
 
-/// This machine's architecture in Docker's words.
+/// Returns Docker's name for the host's architecture.
 fn architecture() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_files_give_the_same_bytes_and_folders_come_first() {
+    fn layer_is_reproducible_with_directories_first() {
         let files = Files::from([
             ("/lib64/ld.so".into(), b"loader".to_vec()),
             ("/app".into(), b"program".to_vec()),

@@ -1,11 +1,11 @@
-//! The command of an image: its program, with its wrappers. A node's arguments follow.
+//! Determines the command of an image, meaning its binary and any wrappers. A node's arguments are appended to it.
 
 use std::path::Path;
 
 use super::APP;
 use crate::error::DockerError;
 
-/// Programs that run another program, which their arguments name. Scripts count as wrappers too.
+/// Init wrappers that run the binary named in their arguments. Shell scripts are treated as wrappers too.
 const WRAPPERS: [&str; 5] = [
     "tini",
     "tini-static",
@@ -15,9 +15,10 @@ const WRAPPERS: [&str; 5] = [
 ];
 const SHELLS: [&str; 4] = ["sh", "bash", "ash", "dash"];
 
-/// The words before a node's own arguments, by the entrypoint and command of the image `name`. As
-/// with `docker run`, a node's arguments stand in place of the command; but the program that a
-/// wrapper is to run stays.
+/// Returns the command that precedes a node's own arguments, given the entrypoint and command of the image `name`.
+///
+/// As with `docker run`, the node's arguments replace the image's command. If the entrypoint is a wrapper, the binary
+/// that it should run is kept.
 pub(super) fn of(
     name: &str,
     entrypoint: &[String],
@@ -43,7 +44,8 @@ fn refused(name: &str, line: &str) -> DockerError {
     }
 }
 
-/// Whether an entrypoint runs a program that it doesn't name: `tini -g --`, `docker-entrypoint.sh`.
+/// Returns whether an entrypoint is a wrapper that still needs a binary to run, such as `tini -g --` or
+/// `docker-entrypoint.sh`.
 fn wraps(entrypoint: &[String]) -> bool {
     let Some((program, options)) = entrypoint.split_first() else {
         return false;
@@ -54,7 +56,7 @@ fn wraps(entrypoint: &[String]) -> bool {
         || is_known && options.iter().all(|word| word.starts_with('-'))
 }
 
-/// The line for a shell, if the command has nothing else: `CMD /app` in a Dockerfile.
+/// Returns the script if the command is in shell form, such as `CMD /app` in a Dockerfile.
 fn shell_line(words: &[String]) -> Option<&str> {
     match words {
         [shell, option, line, ..] if SHELLS.contains(&file_name(shell)) && option == "-c" => {
@@ -86,13 +88,13 @@ mod tests {
     }
 
     #[test]
-    fn a_node_s_arguments_follow_the_program_and_what_wraps_it() {
-        // Neither, and each alone.
+    fn resolves_binary_and_wrappers() {
+        // Entrypoints that are not wrappers, with and without a command.
         assert_eq!(run("", ""), "/app");
         assert_eq!(run("", "/srv/store --port 1"), "/srv/store");
         assert_eq!(run("/srv/store", "--port 1"), "/srv/store");
         assert_eq!(run("/srv/store", "serve"), "/srv/store");
-        // As tini's own page has it, and a variant.
+        // The example from tini's documentation, and a variant.
         assert_eq!(
             run("/tini --", "/srv/store --port 1"),
             "/tini -- /srv/store"
@@ -113,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_of_the_shell_is_refused() {
+    fn rejects_shell_form() {
         let line = ["/bin/sh", "-c", "/app --port 1"].map(str::to_owned);
         for (entrypoint, command) in [
             (&line[..], &[][..]),

@@ -1,4 +1,4 @@
-//! Which image runs which release: the suite's own, made from nothing, or the user's.
+//! Selects the image for each release. Images are either supplied by the user or built from scratch by the suite.
 
 mod archive;
 mod command;
@@ -15,21 +15,20 @@ use crate::engine::{Engine, ImageFacts};
 use crate::error::{DockerError, io};
 use crate::labels::CONTENT;
 
-/// The images of the suite itself: the agents', and one for each release of its own store.
+/// The repository of the suite's own images: one for the agents, and one per release of the reference store.
 const OWN_NAME: &str = "keyquake";
-/// Images of the user's single programs.
+/// The repository of images that are built from a user's static binary.
 const PROGRAM_NAME: &str = "keyquake-program";
-/// The release that an image of the suite is for.
+/// The label that holds the release of one of the suite's images.
 const RELEASE: &str = "keyquake.release";
-/// Images of other builds that got their name longer ago than this, and that no container uses, are
-/// removed.
+/// Unused images from other builds are removed if they were tagged longer ago than this.
 const KEPT: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ImageSource {
-    /// The name of an image that the engine has.
+    /// The name of an image that exists in the engine.
     Named(String),
-    /// A static program, which gets an image of its own.
+    /// A static binary from which an image is built.
     Program(PathBuf),
 }
 
@@ -39,23 +38,23 @@ pub struct ImageSources {
     pub by_release: BTreeMap<String, ImageSource>,
     /// The image for all other releases.
     pub other: Option<ImageSource>,
-    /// Releases of the store inside this executable: they need no image of the user's.
+    /// The releases of the reference store in this executable, which need no image from the user.
     pub built_in: Vec<String>,
 }
 
-/// An image that the engine has.
+/// An image that exists in the engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Image {
     pub name: String,
-    /// `sha256:…`
+    /// The image ID, in the form `sha256:…`.
     pub id: String,
-    /// The image's names in registries; none if it never was in one.
+    /// The registry digests. Empty if the image was never in a registry.
     pub digests: Vec<String>,
-    /// The program to start, with its wrappers. A node's arguments follow.
+    /// The binary to start, including its wrappers. A node's arguments are appended.
     pub command: Vec<String>,
 }
 
-/// All images of a run; the engine has them.
+/// All images of a run. Each of them exists in the engine.
 #[derive(Clone, Debug)]
 pub struct Images {
     by_release: BTreeMap<String, Image>,
@@ -66,7 +65,7 @@ pub struct Images {
 }
 
 impl Images {
-    /// Looks up the user's images and makes those of the suite, unless the engine has them.
+    /// Looks up the user's images, and builds the suite's own images unless the engine already has them.
     pub async fn prepare(engine: &Engine, wanted: &ImageSources) -> Result<Self, DockerError> {
         let mut by_release = BTreeMap::new();
         for (release, source) in &wanted.by_release {
@@ -109,8 +108,7 @@ impl Images {
 }
 
 impl Images {
-    /// Removes the names of the suite's own images, and so the images. Another run makes them
-    /// again.
+    /// Untags and thereby removes the suite's own images. A later run rebuilds them.
     pub async fn forget(&self, engine: &Engine) -> Result<(), DockerError> {
         for (_, tags, content) in engine.images_with(CONTENT).await? {
             for tag in tags.iter().filter(|_| content == self.content) {
@@ -122,13 +120,13 @@ impl Images {
 }
 
 impl Image {
-    /// Removes the image's name, and the image if that was its last name and no container uses it.
+    /// Removes the tag, and also the image if that was its last tag and no container uses it.
     pub async fn forget(&self, engine: &Engine) -> Result<(), DockerError> {
         engine.untag(&self.name).await
     }
 }
 
-/// Finds an image of the user's.
+/// Looks up or builds an image that the user has specified.
 async fn find(engine: &Engine, source: &ImageSource) -> Result<Image, DockerError> {
     match source {
         ImageSource::Named(name) => {
@@ -140,12 +138,12 @@ async fn find(engine: &Engine, source: &ImageSource) -> Result<Image, DockerErro
     }
 }
 
-/// An empty image with one static program in it.
+/// Builds an image that contains only a static binary.
 async fn of_program(engine: &Engine, path: &Path) -> Result<Image, DockerError> {
     let path = path.to_owned();
     let layer = blocking(move || {
         let files = program::static_program(&path)?;
-        archive::layer(&files).map_err(io(|| "make an image".into()))
+        archive::layer(&files).map_err(io(|| "build an image".into()))
     })
     .await?;
     let content = archive::hex(&layer);
@@ -171,7 +169,7 @@ impl SuiteContent {
     async fn read() -> Result<Self, DockerError> {
         blocking(|| {
             let files = program::suite_files()?;
-            let layer = archive::layer(&files).map_err(io(|| "make an image".into()))?;
+            let layer = archive::layer(&files).map_err(io(|| "build an image".into()))?;
             let content = archive::hex(&layer);
             Ok(Self { layer, content })
         })
@@ -197,7 +195,7 @@ impl SuiteContent {
         }
     }
 
-    /// Makes the images that the engine doesn't have yet, and removes those of earlier builds.
+    /// Loads the images that the engine does not have yet, and removes those of earlier builds.
     async fn load(&self, engine: &Engine, releases: &[String]) -> Result<(), DockerError> {
         let all = std::iter::once(None).chain(releases.iter().map(|name| Some(name.as_str())));
         let mut missing = Vec::new();
@@ -219,7 +217,7 @@ impl SuiteContent {
 
     async fn tidy(&self, engine: &Engine) -> Result<(), DockerError> {
         for (_, tags, content) in engine.images_with(CONTENT).await? {
-            // Podman puts `localhost/` before names that have no registry.
+            // Podman prefixes names that have no registry with `localhost/`.
             let ours = tags.iter().any(|tag| {
                 let name = tag.strip_prefix("localhost/").unwrap_or(tag);
                 name.starts_with(&format!("{OWN_NAME}:"))
@@ -227,7 +225,7 @@ impl SuiteContent {
             if !ours || content == self.content {
                 continue;
             }
-            // A suite of another build may be about to use one of these images.
+            // A run of another keyquake build may be about to use one of these images.
             if !engine.containers(CONTENT, &content).await?.is_empty() {
                 continue;
             }
@@ -249,7 +247,7 @@ async fn load(
     names: Vec<ImageName>,
 ) -> Result<(), DockerError> {
     let archive = blocking(move || {
-        archive::archive(&layer, entrypoint, &names).map_err(io(|| "make an image".into()))
+        archive::archive(&layer, entrypoint, &names).map_err(io(|| "build an image".into()))
     })
     .await?;
     engine.load(archive).await
@@ -270,12 +268,12 @@ fn image(name: &str, facts: ImageFacts) -> Result<Image, DockerError> {
     })
 }
 
-/// Enough of a digest for a tag.
+/// Abbreviates a digest for use in a tag.
 fn short(digest: &str) -> &str {
     digest.get(..12).unwrap_or(digest)
 }
 
-/// Big files are read and hashed away from the async threads.
+/// Runs `work` on a blocking thread, so that reading and hashing large files does not stall async tasks.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, DockerError> + Send + 'static,
 ) -> Result<T, DockerError> {

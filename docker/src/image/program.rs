@@ -1,4 +1,4 @@
-//! Programs, and the files that they need to run in an empty image.
+//! Collects binaries and the files that they need to run in an otherwise empty image.
 
 use std::collections::BTreeMap;
 use std::ffi::CStr;
@@ -10,18 +10,17 @@ use crate::error::{DockerError, io};
 
 /// The path of the suite's own executable in its images.
 pub(crate) const OWN: &str = "/keyquake";
-/// The path of a program of the user's; also the default command of an image that names none.
+/// The path of a user's binary. It is also the default command of an image that has none.
 pub(crate) const APP: &str = "/app";
 
-/// Files of an image: absolute path, and content.
+/// The files of an image, mapping each absolute path to its content.
 pub(crate) type Files = BTreeMap<PathBuf, Vec<u8>>;
 
-/// This executable, and the shared libraries that it is running with, at the paths where its
-/// loader looks for them.
+/// Returns this executable and its loaded shared libraries, at the paths where the loader expects them.
 pub(crate) fn suite_files() -> Result<Files, DockerError> {
     let read = |path: &Path| {
         fs::read(path).map_err(io(|| {
-            format!("read {} to put it into an image", path.display())
+            format!("read {} for inclusion in an image", path.display())
         }))
     };
     let executable = std::env::current_exe().map_err(io(|| "find this executable".into()))?;
@@ -42,23 +41,22 @@ pub(crate) fn static_program(path: &Path) -> Result<Files, DockerError> {
     match interpreter(&content) {
         Ok(None) => Ok(Files::from([(PathBuf::from(APP), content)])),
         Ok(Some(loader)) => Err(bad(format!(
-            "it is linked dynamically (its loader is {loader}), and an empty image has no libraries; link it \
-             statically (Go: CGO_ENABLED=0), or build an image of it and pass that with --image"
+            "it is linked dynamically (with loader {loader}), but the image would have no libraries; link it \
+             statically (for Go, set CGO_ENABLED=0), or build an image yourself and pass it with --image"
         ))),
         Err(reason) => Err(bad(reason.to_owned())),
     }
 }
 
-/// The shared objects of this process, by the names that its loader found them under. A static
-/// executable has none.
+/// Returns the paths from which the shared objects of this process were loaded. A static executable has none.
 fn libraries() -> Vec<PathBuf> {
     unsafe extern "C" fn note(
         object: *mut libc::dl_phdr_info,
         _size: usize,
         found: *mut c_void,
     ) -> c_int {
-        // SAFETY: the loader passes a valid object with a C string for its name, and `found`
-        // is what `libraries` gave.
+        // SAFETY: the loader passes a valid object whose name is a C string, and `found` is the pointer that
+        // `libraries` passed in.
         let (name, found) = unsafe {
             let name = (*object).dlpi_name;
             if name.is_null() {
@@ -67,26 +65,26 @@ fn libraries() -> Vec<PathBuf> {
             (CStr::from_ptr(name), &mut *found.cast::<Vec<PathBuf>>())
         };
         let path = PathBuf::from(name.to_string_lossy().into_owned());
-        // The kernel's own object (vdso) has no file.
+        // The vDSO has no file.
         if path.is_absolute() && path.is_file() {
             found.push(path);
         }
         0
     }
     let mut found = Vec::new();
-    // SAFETY: `note` keeps to what this function promises it, and `found` outlives the call.
+    // SAFETY: `note` matches the callback contract, and `found` outlives the call.
     unsafe { libc::dl_iterate_phdr(Some(note), (&raw mut found).cast()) };
     found
 }
 
-/// The loader that an ELF program of 64 bits asks for; `None` for a static one.
+/// Returns the interpreter of a 64-bit ELF binary, or `None` if the binary is static.
 fn interpreter(elf: &[u8]) -> Result<Option<String>, &'static str> {
-    const SHORT: &str = "it is cut short";
+    const SHORT: &str = "the file is truncated";
     if elf.get(..4) != Some(b"\x7fELF") {
-        return Err("it is no program (not an ELF file)");
+        return Err("it is not an ELF file");
     }
     if elf.get(4..6) != Some(&[2, 1]) {
-        return Err("it is not for a 64-bit little-endian machine");
+        return Err("it is not a 64-bit little-endian binary");
     }
     let number = |at: usize, bytes: usize| -> Result<usize, &'static str> {
         let raw = elf.get(at..at.saturating_add(bytes)).ok_or(SHORT)?;
@@ -115,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_program_comes_with_its_loader_if_it_needs_one() {
+    fn suite_files_include_loader() {
         let files = suite_files().unwrap();
         let loader = interpreter(&files[Path::new(OWN)]).unwrap();
         let shown: Vec<_> = files.keys().collect();
@@ -126,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_not_stand_alone_is_refused_with_the_reason() {
+    fn rejects_anything_but_static_binaries() {
         let dir = tempfile::tempdir().unwrap();
         let script = dir.path().join("script");
         fs::write(&script, "#!/bin/sh\n").unwrap();
@@ -134,7 +132,7 @@ mod tests {
         assert!(error.contains("not an ELF file"), "{error}");
         fs::write(&script, b"\x7fELF\x02\x01").unwrap();
         let error = static_program(&script).unwrap_err().to_string();
-        assert!(error.contains("cut short"), "{error}");
+        assert!(error.contains("truncated"), "{error}");
         let error = static_program(Path::new("/bin/sh"))
             .unwrap_err()
             .to_string();

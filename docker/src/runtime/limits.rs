@@ -1,4 +1,4 @@
-//! Limits a node's processor time or memory; a limit outlives the node's container.
+//! Limits a node's CPU time or memory. A limit persists when the node's container is replaced.
 
 use std::sync::{Arc, PoisonError};
 
@@ -8,7 +8,7 @@ use super::{ContainerRuntime, NodeContainer, refused};
 use crate::engine::Limits;
 
 impl ContainerRuntime {
-    /// Returns the limit that the engine has stored then.
+    /// Sets the CPU limit and returns the value that the engine has stored.
     pub(super) async fn set_cores(
         &self,
         node: &str,
@@ -20,13 +20,13 @@ impl ContainerRuntime {
             ..self.limits_of(node)
         };
         let read = self.engine.limit_cores(&container.id, limits).await;
-        let read = read.map_err(refused(node, "limit the processor time of"))?;
+        let read = read.map_err(refused(node, "limit the CPU time of"))?;
         self.keep(node, limits);
         Ok(read)
     }
 
-    /// Returns the limit that the kernel has set then; for a node that is down, the limit for its
-    /// next start.
+    /// Sets the memory limit and returns the value that the kernel has applied. For a node that is down, returns the
+    /// limit for its next start.
     pub(super) async fn set_memory(
         &self,
         node: &str,
@@ -46,9 +46,9 @@ impl ContainerRuntime {
         Ok(self.count(node, &container).await?.memory)
     }
 
-    /// The node's limits, and how often it reached them.
+    /// Returns the node's limits and how often it has hit them.
     pub(super) async fn read_allowance(&self, node: &str) -> Result<Allowance, RuntimeError> {
-        let container = self.last(node, "counted")?;
+        let container = self.last(node, "inspected")?;
         self.count(node, &container).await
     }
 
@@ -58,10 +58,10 @@ impl ContainerRuntime {
         container: &NodeContainer,
     ) -> Result<Allowance, RuntimeError> {
         let counted = self.engine.allowance(&container.id).await;
-        counted.map_err(refused(node, "count what is used by"))
+        counted.map_err(refused(node, "read the resource usage of"))
     }
 
-    /// The container of a node's present or last start.
+    /// Returns the node's current or most recent container.
     fn last(&self, node: &str, done: &'static str) -> Result<Arc<NodeContainer>, RuntimeError> {
         self.container(node).ok_or_else(|| RuntimeError::NotUp {
             node: node.to_owned(),

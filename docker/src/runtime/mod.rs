@@ -1,4 +1,4 @@
-//! Nodes as containers that share the network and the process ids of their pause containers.
+//! Runs each node in a container that shares the network and PID namespaces of its pause container.
 
 mod limits;
 mod node;
@@ -22,8 +22,8 @@ use crate::image::{Image, Images};
 use crate::labels::RunLabels;
 use node::NodeContainer;
 
-/// The lasting part of a node: its network and process ids, held by the pause container, and the
-/// agent in it.
+/// The part of a node that survives restarts: the pause container, which holds the network and PID namespaces, and
+/// the agent in it.
 pub(crate) struct NodeSandbox {
     pub(crate) pause: String,
     pub(crate) agent: Agent,
@@ -33,12 +33,12 @@ pub struct ContainerRuntime {
     engine: Engine,
     images: Images,
     labels: RunLabels,
-    /// The run's folder: containers see it at the same path.
+    /// The run directory, which is mounted at the same path in the containers.
     folder: PathBuf,
     sandboxes: Vec<NodeSandbox>,
     begun: Instant,
     nodes: Mutex<HashMap<String, Arc<NodeContainer>>>,
-    /// By node; the limits stay when its container is replaced.
+    /// The limits of each node, which persist when its container is replaced.
     limits: Mutex<HashMap<String, Limits>>,
 }
 
@@ -71,7 +71,7 @@ impl ContainerRuntime {
         self.nodes().get(node).cloned()
     }
 
-    /// The container and sandbox of a node that is up.
+    /// Returns the container and sandbox of a node that is up.
     fn up(
         &self,
         node: &str,
@@ -103,7 +103,7 @@ impl ContainerRuntime {
         let own = own.map(|(name, value)| format!("{name}={value}"));
         let env = spec.launch.env.iter();
         let env = env.map(|(name, value)| format!("{name}={value}"));
-        // Files that the node writes must be the suite's to read and to remove.
+        // The suite must be able to read and remove the files that the node writes.
         let user = format!("{}:{}", nix::unistd::geteuid(), nix::unistd::getegid());
         ContainerSpec {
             name: self.labels.name(&spec.id),
@@ -120,7 +120,7 @@ impl ContainerRuntime {
         }
     }
 
-    /// A container that is ready to be started: the last one, if its recipe is the same.
+    /// Returns a container that is ready to start. The previous container is reused if its spec is the same.
     async fn ready(&self, spec: &NodeSpec, recipe: &ContainerSpec) -> Result<String, RuntimeError> {
         let refused = |what| refused(&spec.id, what);
         if let Some(last) = self.container(&spec.id) {
@@ -131,11 +131,12 @@ impl ContainerRuntime {
             removed.map_err(refused("replace the container of"))?;
         }
         let made = self.engine.create(recipe).await;
-        made.map_err(refused("make a container for"))
+        made.map_err(refused("create a container for"))
     }
 }
 
-/// The command of a further process of a node. The node's own program is the one that the image starts.
+/// Returns the command of a companion process. If it names the node's own binary, the image's command is used
+/// instead.
 fn beside(words: &[String], spec: &NodeSpec, image: &Image) -> Vec<String> {
     match words.split_first() {
         Some((program, words)) if spec.launch.program.as_os_str() == program.as_str() => {
@@ -145,7 +146,7 @@ fn beside(words: &[String], spec: &NodeSpec, image: &Image) -> Vec<String> {
     }
 }
 
-/// Everything that differs between containers of the same node.
+/// Returns the parts of a spec that can differ between containers of the same node.
 fn fingerprint(recipe: &ContainerSpec) -> Vec<String> {
     let mut parts = vec![recipe.image.clone(), recipe.command.len().to_string()];
     parts.extend_from_slice(&recipe.command);
@@ -172,7 +173,7 @@ fn io(node: &str, what: &'static str) -> impl FnOnce(std::io::Error) -> RuntimeE
 
 #[async_trait]
 impl Runtime for ContainerRuntime {
-    /// All containers of a run share one undo, which was written when its network was made.
+    /// Returns `None` because all containers of a run share one undo entry, written when the network was created.
     fn undo(&self, _: &NodeSpec) -> Option<Undo> {
         None
     }
@@ -200,17 +201,17 @@ impl Runtime for ContainerRuntime {
         let output = self.engine.attach(&id).await;
         let output = output.map_err(refused("read the output of"))?;
         self.engine.start(&id).await.map_err(refused("start"))?;
-        let state = self.engine.state(&id).await.map_err(refused("look at"))?;
+        let state = self.engine.state(&id).await.map_err(refused("inspect"))?;
         log.note(&format!(
             "started {} as pid {}, release {}, in image {} ({})",
             spec.id, state.pid, spec.release, image.name, image.id
         ));
-        // Only after the start is noted, so that the output comes after that line.
+        // Start copying output only now, so that it appears after the start line.
         tokio::spawn(node::listen(output, log.clone()));
         for words in &spec.launch.beside {
             let command = beside(words, spec, image);
             let output = self.engine.start_beside(&id, &command).await;
-            let output = output.map_err(refused("start a process beside"))?;
+            let output = output.map_err(refused("start a companion process for"))?;
             tokio::spawn(node::listen(output, log.clone()));
         }
         let container = Arc::new(NodeContainer::new(id, fingerprint(&recipe), state.pid));
@@ -224,7 +225,7 @@ impl Runtime for ContainerRuntime {
         let done = done_by(signal);
         let (container, sandbox) = self.up(node, done)?;
         if matches!(signal, Signal::SIGSTOP | Signal::SIGCONT) {
-            // The engine would reach the first process only.
+            // The engine would only signal the main process, so use the agent.
             return sandbox
                 .agent
                 .signal(signal)
@@ -238,7 +239,7 @@ impl Runtime for ContainerRuntime {
         if sent.map_err(refused(node, "signal"))? {
             return Ok(());
         }
-        // The container has just ended by itself: say how.
+        // The container has just exited by itself. Wait for its exit status so that the error can include it.
         let limit = Duration::from_secs(EFFECT_SECONDS);
         let _ = tokio::time::timeout(limit, container.end()).await;
         Err(RuntimeError::NotUp {
@@ -249,7 +250,7 @@ impl Runtime for ContainerRuntime {
     }
 
     fn census(&self, node: &str) -> Result<ThreadCensus, RuntimeError> {
-        let (_, sandbox) = self.up(node, "looked at")?;
+        let (_, sandbox) = self.up(node, "inspected")?;
         sandbox
             .agent
             .census()
@@ -257,9 +258,9 @@ impl Runtime for ContainerRuntime {
     }
 
     async fn running(&self, node: &str) -> Result<Running, RuntimeError> {
-        let (container, _) = self.up(node, "looked at")?;
+        let (container, _) = self.up(node, "inspected")?;
         let state = self.engine.state(&container.id).await;
-        let state = state.map_err(refused(node, "look at"))?;
+        let state = state.map_err(refused(node, "inspect"))?;
         Ok(Running::Image(state.image))
     }
 
@@ -283,7 +284,7 @@ impl Runtime for ContainerRuntime {
         node: &str,
         order: ClockOrder,
     ) -> Result<ClockState, RuntimeError> {
-        let (_, sandbox) = self.up(node, "given clocks")?;
+        let (_, sandbox) = self.up(node, "given new clocks")?;
         let ordered = sandbox.agent.order_clocks(order).await;
         ordered.map_err(io(node, "change the clocks of"))
     }

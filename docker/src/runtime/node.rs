@@ -1,4 +1,4 @@
-//! One start of one node's container: its output, and how it ends.
+//! Tracks the output and exit status of a node's container for one start.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -9,25 +9,24 @@ use tokio::sync::watch;
 
 use crate::engine::{ContainerState, Engine, Output};
 
-/// An engine that doesn't answer is asked again after this.
+/// The retry interval for an engine that does not respond.
 const ASK_AGAIN: Duration = Duration::from_millis(200);
-/// How long after the end of a container its engine may still learn that it was short of memory.
+/// How long after a container exits the engine may still learn that it was OOM-killed.
 const OOM_WITHIN: Duration = Duration::from_secs(2);
-/// How often the engine is asked meanwhile.
+/// The interval at which the engine is polled for an OOM kill.
 const OOM_AGAIN: Duration = Duration::from_millis(50);
-/// Engines add this to the number of the signal that ended a container.
+/// Engines report death by a signal as this number plus the signal number.
 const SIGNALLED: i64 = 128;
 const SIGKILL: i32 = nix::sys::signal::Signal::SIGKILL as i32;
 
-/// A container that was started, by id.
+/// A container that has been started.
 pub(super) struct NodeContainer {
     pub(super) id: String,
-    /// The container's fingerprint: another start with the same one needs no new container.
+    /// The container's fingerprint. A restart with the same fingerprint reuses the container.
     pub(super) recipe: Vec<String>,
-    /// The process id on the engine's machine.
+    /// The PID on the engine's host.
     pub(super) pid: u32,
-    /// Whether the suite has sent SIGKILL: then the kernel has not killed the container for want of
-    /// memory.
+    /// Whether the suite has sent SIGKILL, which rules out an OOM kill.
     killed: AtomicBool,
     ended: watch::Sender<Option<Ending>>,
 }
@@ -43,7 +42,7 @@ impl NodeContainer {
         }
     }
 
-    /// Notes that the suite is about to kill the container.
+    /// Records that the suite is about to kill the container.
     pub(super) fn expect_kill(&self) {
         self.killed.store(true, Ordering::Relaxed);
     }
@@ -57,7 +56,7 @@ impl NodeContainer {
         *ended.wait_for(Option::is_some).await.ok()?
     }
 
-    /// Waits for the end, and publishes it. A daemon that goes away and comes back is asked again.
+    /// Waits for the container to exit and publishes its exit status. Keeps retrying if the daemon restarts.
     pub(super) async fn watch(&self, engine: &Engine, log: &NodeLog) {
         let state = loop {
             let waited = engine.wait(&self.id).await;
@@ -79,8 +78,8 @@ impl NodeContainer {
         self.ended.send_replace(Some(ending));
     }
 
-    /// How the container ended after a SIGKILL that the suite has not sent. An engine may learn
-    /// only after the end that memory had run out.
+    /// Determines whether a SIGKILL that the suite did not send was an OOM kill. The engine may only learn that after
+    /// the container has exited.
     async fn look_for_oom(&self, engine: &Engine) -> Ending {
         let deadline = Instant::now() + OOM_WITHIN;
         while Instant::now() < deadline {
@@ -147,18 +146,18 @@ mod tests {
     }
 
     #[test]
-    fn an_engine_s_exit_codes_are_read_as_a_shell_s() {
+    fn decodes_exit_codes_like_a_shell() {
         assert_eq!(ended(0, false), Ending::Code(0));
         assert_eq!(ended(137, false), Ending::Signal(9));
         assert_eq!(ended(137, true), Ending::OutOfMemory);
         assert_eq!(ended(143, false), Ending::Signal(15));
         assert_eq!(ended(255, false), Ending::Code(255));
-        // A child of the node ran out of memory; the node ended by itself.
+        // A child of the node was OOM-killed, but the node exited by itself.
         assert_eq!(ended(3, true), Ending::Code(3));
     }
 
-    /// The ending of a container, with an engine that gives these answers in turn, and the last one
-    /// again and again. Returns the number of requests, too.
+    /// Watches a container on a mock engine that reports `states` in order and then repeats the last one. Returns the
+    /// exit status and the number of inspect requests.
     async fn watched(killed: bool, states: &[&str]) -> (Ending, usize) {
         let mut left: Vec<_> = states
             .iter()
@@ -193,16 +192,16 @@ mod tests {
     const NO_MEMORY: &str = r#"{"Running": false, "ExitCode": 137, "OOMKilled": true}"#;
 
     #[tokio::test]
-    async fn the_kernel_s_reason_may_come_after_the_end() {
+    async fn detects_late_oom_report() {
         let late = watched(false, &[KILLED, KILLED, KILLED, NO_MEMORY]).await;
         assert_eq!(late, (Ending::OutOfMemory, 4));
-        // The suite's own kill needs no other reason.
+        // There is no need to wait for an OOM report after the suite's own kill.
         let ours = watched(true, &[KILLED, NO_MEMORY]).await;
         assert_eq!(ours, (Ending::Signal(9), 1));
     }
 
     #[tokio::test]
-    async fn the_end_of_a_removed_container_is_unknown() {
+    async fn removed_container_has_unknown_exit_status() {
         let running = r#"{"Running": true, "Pid": 7}"#;
         let (ending, _) = watched(false, &[running, ""]).await;
         assert_eq!(ending, Ending::Unknown);
@@ -211,7 +210,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lines_are_put_together_from_pieces() {
+    async fn reassembles_lines_from_chunks() {
         let dir = tempfile::tempdir().unwrap();
         let log = NodeLog::open(dir.path(), "n1", Instant::now()).unwrap();
         let pieces = [

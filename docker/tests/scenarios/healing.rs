@@ -1,4 +1,4 @@
-//! Containers and networks that a killed suite leaves are removed.
+//! Checks that the containers and networks of a killed suite are removed.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -14,7 +14,7 @@ use crate::stage::{Fixture, block_on, open_journal, own, run_in};
 
 const LEFT: &str = "MARKER ";
 
-/// A suite with two nodes that waits to be killed.
+/// Runs a suite with two nodes and waits to be killed.
 pub fn part_suite() {
     block_on(async {
         let fixture = Fixture::new(2, "idle").await;
@@ -44,12 +44,12 @@ pub fn killed_suite() {
     let marker = marker.unwrap();
 
     let alive = heal_in(&folder);
-    assert_eq!(alive.live, ["test1"], "a run that lives is left alone");
+    assert_eq!(alive.live, ["test1"], "a live run must be skipped");
     suite.kill().unwrap();
     suite.wait().unwrap();
     block_on(async {
         let engine = Engine::find().await.unwrap();
-        // Two pauses, two nodes and a network outlive their suite.
+        // Two pause containers, two nodes and a network outlive the suite.
         assert_eq!(engine.of_run(&marker).await.unwrap().len(), 5);
     });
     let report = heal_in(&folder);
@@ -62,15 +62,15 @@ pub fn killed_suite() {
         assert_eq!(left, [] as [String; 0]);
     });
     assert!(!folder.join("agents").exists());
-    assert!(heal_in(&folder).is_empty(), "there is nothing to do again");
+    assert!(heal_in(&folder).is_empty(), "healing again must do nothing");
     fs::remove_dir_all(&folder).unwrap();
 }
 
-/// Containers that are still being made while their dead suite is healed.
+/// Healing also removes containers that are still being created while it runs.
 pub fn late() {
     let dir = tempfile::tempdir().unwrap();
     let journal = open_journal(dir.path());
-    // The same run, as written by a process that has ended.
+    // A copy of the journal with a changed start time makes the same run look dead.
     let dead = dir.path().join("dead/journal");
     fs::create_dir_all(&dead).unwrap();
     block_on(async {
@@ -90,7 +90,7 @@ pub fn late() {
         let folder = dir.path().join("dead");
         let healing = tokio::task::spawn_blocking(move || heal_in(&folder));
         tokio::time::sleep(Duration::from_millis(700)).await;
-        // The start may fail, as its containers are removed meanwhile.
+        // The start may fail because its containers are removed concurrently.
         let _ = containers.start(images, &run).await;
         let report = healing.await.unwrap();
         assert!(report.is_clean(), "{report}");
@@ -113,7 +113,7 @@ pub fn cut_short() {
             let containers = Containers::of(engine.clone(), &run, journal.clone());
             let raise = containers.start(images.clone(), &run);
             let limit = Duration::from_millis(pause_ms);
-            // Dropped in the middle, as on Ctrl-C.
+            // Cancel the start partway through, as Ctrl-C does.
             let _ = tokio::time::timeout(limit, raise).await;
             containers.clear().await.unwrap();
             journal.finish().unwrap();
@@ -124,7 +124,7 @@ pub fn cut_short() {
 }
 
 pub fn no_engine() {
-    // As if written by a process that has ended: with this process id, but another start time.
+    // Make the owner look dead by keeping its PID but changing its start time.
     let dir = tempfile::tempdir().unwrap();
     let journal = open_journal(dir.path());
     let endpoint = format!("unix://{}/none.sock", dir.path().display());
@@ -142,8 +142,8 @@ pub fn no_engine() {
     assert!(!report.is_clean());
     let said = report.dead[0].failed.join("\n");
     assert!(
-        said.contains(&endpoint) && said.contains("no Docker daemon answers"),
+        said.contains(&endpoint) && said.contains("cannot connect to a Docker daemon"),
         "{said}"
     );
-    assert!(path.exists(), "what is not undone stays written down");
+    assert!(path.exists(), "the journal must be kept");
 }

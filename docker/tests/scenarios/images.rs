@@ -1,4 +1,4 @@
-//! Images: by name, of a program, missing, made once.
+//! Tests of looking up, building and caching images.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use keyquake_docker::{DockerError, Engine, ImageSource, ImageSources, Images};
 
 use crate::stage::{Fixture, block_on, own};
 
-/// A static program that exits with this code: the smallest distroless image there is.
+/// Builds a minimal static binary that exits with this code.
 fn exits_with(code: u8) -> Vec<u8> {
     let (machine, code): (u16, Vec<u8>) = match std::env::consts::ARCH {
         // mov edi, CODE; mov eax, 60; syscall
@@ -21,7 +21,7 @@ fn exits_with(code: u8) -> Vec<u8> {
             let rest = *b"\xa8\x0b\x80\xd2\x01\x00\x00\xd4";
             (183, [&load.to_le_bytes(), &rest[..]].concat())
         }
-        other => panic!("write a program for {other}"),
+        other => panic!("no test binary for {other}"),
     };
     const BASE: u64 = 0x40_0000;
     let size = 64 + 56 + code.len() as u64;
@@ -78,7 +78,7 @@ pub fn of_program() {
         fixture.cluster.start(0).await.unwrap();
         let ending = fixture.cluster.wait_exit(0).await.unwrap();
         assert_eq!(ending, Ending::Code(7));
-        // The other release is the other program, in an image of its own.
+        // The other release uses the other binary, which has its own image.
         let mut spec = fixture.cluster.spec(0).await.unwrap();
         spec.release = "eight".into();
         fixture.cluster.restart(0, spec).await.unwrap();
@@ -126,6 +126,6 @@ pub fn once() {
             assert!(first.id.starts_with("sha256:"), "{}", first.id);
         }
         let ids = ["one", "two"].map(|release| first.of(release).unwrap().id.clone());
-        assert_ne!(ids[0], ids[1], "each release has an image of its own");
+        assert_ne!(ids[0], ids[1], "each release must have its own image");
     });
 }

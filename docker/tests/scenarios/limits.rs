@@ -1,4 +1,4 @@
-//! Limits of memory and processor time, and their effects.
+//! Tests of the effects of memory and CPU limits.
 
 use std::time::Duration;
 
@@ -16,11 +16,11 @@ pub fn memory() {
         fixture.start(0).await;
         let read = fixture.runtime.limit_memory("n1", Some(MEMORY)).await;
         assert_eq!(read.unwrap(), Some(MEMORY));
-        // The count of reached limits is gone with the process, which may be at once.
+        // The hit count cannot be checked because it disappears with the process, which may die immediately.
         let ending = fixture.cluster.wait_exit(0).await.unwrap();
         assert_eq!(ending, Ending::OutOfMemory);
         assert!(fixture.log(0).contains("out of memory"));
-        // The limit outlives the container; once lifted, a new one lives longer.
+        // The limit persists across restarts. Once it is lifted, the node survives longer.
         fixture.start(0).await;
         let ending = fixture.cluster.wait_exit(0).await.unwrap();
         assert_eq!(ending, Ending::OutOfMemory);
@@ -63,16 +63,16 @@ pub fn processor() {
     });
 }
 
-/// How far the node counts in a second.
+/// Returns how far the node counts in one second.
 async fn work(fixture: &Fixture) -> u64 {
-    // Processor time that was granted before a change of the limit is used up first.
+    // Wait for the quota that was granted under the previous limit to run out.
     tokio::time::sleep(Duration::from_millis(300)).await;
     let before = count(fixture);
     tokio::time::sleep(Duration::from_secs(1)).await;
     count(fixture) - before
 }
 
-/// The highest number in the node's log: its child counts too, and they are about as far.
+/// Returns the highest number in the node's log. The node's child counts too, at about the same rate.
 fn count(fixture: &Fixture) -> u64 {
     let log = fixture.log(0);
     let said = log.lines().filter_map(|line| line.split_once(" out "));

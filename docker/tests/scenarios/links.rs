@@ -1,4 +1,4 @@
-//! Links: cut and open, measured by datagrams and by TCP.
+//! Cuts and reopens links, and observes the effect with datagrams and TCP.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -16,7 +16,7 @@ pub fn partitions() {
     });
 }
 
-/// Makes every kind of partition between four nodes.
+/// Applies every kind of partition to four nodes.
 async fn on(fixture: Fixture) {
     let cluster = &fixture.cluster;
     let open = Matrix::all_open(4);

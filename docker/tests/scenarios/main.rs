@@ -1,4 +1,4 @@
-//! Containers of a real engine.
+//! Tests against a real container engine.
 
 mod healing;
 mod images;
@@ -15,31 +15,31 @@ use libtest_mimic::Trial;
 type Scenario = (&'static str, fn());
 
 const SCENARIOS: [Scenario; 19] = [
-    ("a_kill_is_seen_and_data_stays", nodes::kill),
-    ("what_is_down_can_not_be_killed_or_paused", nodes::down),
-    ("a_stop_asks_first_and_kills_then", nodes::stop),
-    ("what_runs_beside_a_node_ends_with_it", nodes::beside),
-    ("a_pause_stops_every_thread_of_every_process", nodes::pause),
-    ("a_replaced_image_keeps_data_and_cuts", nodes::replace),
+    ("kill_is_detected_and_keeps_data", nodes::kill),
+    ("cannot_kill_or_pause_stopped_node", nodes::down),
+    ("stop_escalates_to_sigkill", nodes::stop),
+    ("companion_processes_die_with_node", nodes::beside),
+    ("pause_stops_every_thread_of_every_process", nodes::pause),
+    ("image_change_keeps_data_and_cuts", nodes::replace),
     (
-        "every_kind_of_partition_is_seen_and_healed",
+        "partitions_are_applied_and_healed",
         links::partitions,
     ),
-    ("a_cut_survives_a_kill_and_silences_tcp", links::silence),
-    ("a_node_out_of_memory_is_said_to_be", limits::memory),
-    ("less_processor_time_is_less_work", limits::processor),
-    ("as_root::a_node_keeps_its_data_on_its_disk", nodes::on_disk),
-    ("an_image_by_name", images::by_name),
-    ("a_static_program_becomes_an_image", images::of_program),
-    ("images_that_can_not_be_had_are_named", images::wrong),
-    ("images_are_made_once", images::once),
-    ("a_killed_suite_is_healed", healing::killed_suite),
-    ("what_comes_after_its_suite_is_healed_too", healing::late),
+    ("cut_survives_restart_and_spares_clients", links::silence),
+    ("oom_kill_is_reported", limits::memory),
+    ("cpu_limit_slows_node", limits::processor),
+    ("as_root::node_stores_data_on_its_disk", nodes::on_disk),
+    ("uses_image_by_name", images::by_name),
+    ("builds_image_from_static_binary", images::of_program),
+    ("reports_unavailable_images", images::wrong),
+    ("images_are_built_once", images::once),
+    ("heal_removes_containers_of_killed_suite", healing::killed_suite),
+    ("heal_removes_late_containers", healing::late),
     (
-        "a_suite_that_ends_while_it_starts_leaves_nothing",
+        "cancelled_start_leaks_nothing",
         healing::cut_short,
     ),
-    ("without_the_engine_the_journal_stays", healing::no_engine),
+    ("journal_is_kept_without_engine", healing::no_engine),
 ];
 
 fn main() -> ExitCode {

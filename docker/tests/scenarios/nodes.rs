@@ -1,4 +1,4 @@
-//! Starting, killing, stopping, pausing, replacing.
+//! Tests that start, kill, stop, pause and replace nodes.
 
 use std::time::{Duration, Instant};
 
@@ -17,8 +17,8 @@ pub fn kill() {
         assert_eq!(fixture.cluster.status(0), ended);
         let begun = Instant::now();
         fixture.start(0).await;
-        println!("started again in {:?}", begun.elapsed());
-        assert_eq!(fixture.starts(0), 2, "its data is still there");
+        println!("restarted in {:?}", begun.elapsed());
+        assert_eq!(fixture.starts(0), 2, "the data must survive the kill");
         let log = fixture.log(0);
         assert!(log.contains("--- ended by signal 9 (SIGKILL)"), "{log}");
         assert!(log.contains("in image keyquake:one-"), "{log}");
@@ -56,7 +56,7 @@ pub fn stop() {
         assert_eq!(status, NodeStatus::Exited(Ending::Signal(9)));
         assert!(begun.elapsed() >= grace);
 
-        // A process that doesn't handle SIGTERM ends by it: it is not process 1.
+        // A process without a SIGTERM handler is terminated by it, because it is not PID 1.
         let mut spec = fixture.cluster.spec(1).await.unwrap();
         spec.launch.env[0].1 = "idle".into();
         fixture.cluster.restart(1, spec).await.unwrap();
@@ -75,7 +75,7 @@ pub fn beside() {
         fixture.cluster.restart(0, spec).await.unwrap();
         for starts in [2, 4] {
             until("both processes are up", || fixture.starts(0) == starts).await;
-            // Those of the last start have ended with the node.
+            // The processes of the previous start have exited with the node.
             assert_eq!(fixture.cluster.census(0).unwrap().threads, 2);
             let paused = fixture.cluster.pause(0).await.unwrap();
             assert_eq!(paused.stopped, 2);
@@ -93,7 +93,7 @@ pub fn pause() {
         let fixture = Fixture::new(1, "busy").await;
         fixture.cluster.start(0).await.unwrap();
         // The node's four threads, and its child's three.
-        until("all threads are there", || {
+        until("all threads have started", || {
             fixture
                 .cluster
                 .census(0)
@@ -108,7 +108,7 @@ pub fn pause() {
         ));
         tokio::time::sleep(Duration::from_millis(150)).await;
         let later = fixture.cluster.census(0).unwrap();
-        assert_eq!(stopped, later, "none of them has run");
+        assert_eq!(stopped, later, "no thread may have run");
         fixture.cluster.resume(0).await.unwrap();
         until("it runs", || {
             fixture

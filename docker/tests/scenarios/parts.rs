@@ -1,4 +1,4 @@
-//! Roles of this executable inside a container, or as a suite that gets killed.
+//! The roles that this executable plays inside a container, or as a suite that gets killed.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 pub const PART: &str = "KEYQUAKE_TEST_PART";
-/// The node's data folder.
+/// The environment variable that holds the node's data directory.
 pub const DATA: &str = "KEYQUAKE_TEST_DATA";
 /// The port of `sink`.
 pub const PORT: u16 = 7000;
@@ -23,11 +23,11 @@ pub fn play(part: &str) {
         "greedy" => greedy(),
         "sink" => sink(),
         "suite" => crate::healing::part_suite(),
-        other => panic!("there is no part {other}"),
+        other => panic!("unknown part {other}"),
     }
 }
 
-/// Notes its start in its data, and sleeps.
+/// Records the start in the data directory and sleeps.
 fn idle() {
     note("started");
     println!("up");
@@ -37,12 +37,12 @@ fn idle() {
 /// Ignores SIGTERM.
 fn stubborn() {
     use nix::sys::signal::{SigHandler, Signal, signal};
-    // SAFETY: no handler runs.
+    // SAFETY: no handler is installed.
     unsafe { signal(Signal::SIGTERM, SigHandler::SigIgn) }.unwrap();
     idle();
 }
 
-/// Two threads that count as fast as they can, and a child with two more.
+/// Runs two threads that count as fast as they can, and a child process with two more.
 fn busy() {
     if std::env::var_os("KEYQUAKE_TEST_CHILD").is_none() {
         let mut child = Command::new("/keyquake")
@@ -66,7 +66,7 @@ fn busy() {
     }
 }
 
-/// Takes memory for ever, a mebibyte at a time.
+/// Allocates memory forever, 1 MiB at a time.
 fn greedy() {
     println!("up");
     let mut taken: Vec<Vec<u8>> = Vec::new();
@@ -76,7 +76,7 @@ fn greedy() {
     }
 }
 
-/// Accepts connections and logs the bytes that it receives.
+/// Accepts connections and echoes the bytes that it receives.
 fn sink() {
     let listener = TcpListener::bind(("0.0.0.0", PORT)).unwrap();
     println!("up");

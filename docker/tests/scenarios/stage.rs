@@ -1,4 +1,5 @@
-//! A cluster of containers in a separate folder; all of it is removed, even if the test fails.
+//! A test fixture with a cluster of containers in a temporary directory. Everything is removed even if the test
+//! fails.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -47,18 +48,18 @@ impl Drop for Sweeper {
             sockets: self.dir.path().join("agents"),
         };
         let marker = self.marker.clone();
-        // On a separate thread: this one may be inside an async runtime.
+        // Use a separate thread, because this one may be inside an async runtime.
         let swept = std::thread::spawn(move || ContainerUndoer.undo(&marker, &what));
         if let Ok(Some(Err(error))) = swept.join() {
-            eprintln!("left behind: {error}");
+            eprintln!("cleanup failed: {error}");
         }
     }
 }
 
 /// Runs the test harness, and then removes the images of this executable, which no other run can use.
 ///
-/// Under nextest each test is a process of its own, and the others still need the images.
-/// `tests/live.sh` runs the executable once more at the end, without tests.
+/// Under nextest, each test is a separate process and the other tests still need the images. `tests/live.sh`
+/// therefore runs the executable once more at the end, without tests.
 pub fn run(trials: Vec<Trial>) -> ExitCode {
     let arguments = Arguments::from_args();
     let conclusion = libtest_mimic::run(&arguments, trials);
@@ -68,14 +69,14 @@ pub fn run(trials: Vec<Trial>) -> ExitCode {
                 && let Ok(images) = Images::prepare(&engine, &own()).await
                 && let Err(error) = images.forget(&engine).await
             {
-                eprintln!("left behind: {error}");
+                eprintln!("cleanup failed: {error}");
             }
         });
     }
     conclusion.exit_code()
 }
 
-/// Runs to the end on a runtime with two threads.
+/// Runs a future to completion on a runtime with two threads.
 pub fn block_on<T>(work: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
@@ -85,11 +86,11 @@ pub fn block_on<T>(work: impl Future<Output = T>) -> T {
     runtime.block_on(work)
 }
 
-/// Polls until `ready` says so; fails the scenario after a generous while.
+/// Polls until `ready` returns `true`. Fails the scenario after 20 seconds.
 pub async fn until(what: &str, mut ready: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(20);
     while !ready() {
-        assert!(Instant::now() < deadline, "waited in vain until {what}");
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
@@ -112,14 +113,15 @@ pub async fn run_in(dir: &Path, engine: &Engine, nodes: u16) -> RunSpec {
     }
 }
 
-/// Runs of one process must differ by name: their markers name it and the process.
+/// Opens a journal with a unique run name. A marker consists of the run name and the process, so runs in one process
+/// need different names.
 pub fn open_journal(dir: &Path) -> Arc<Journal> {
     static RUNS: AtomicU32 = AtomicU32::new(1);
     let run = format!("test{}", RUNS.fetch_add(1, Ordering::Relaxed));
     Arc::new(Journal::open(&dir.join("journal"), &run).unwrap())
 }
 
-/// A node that plays a part.
+/// Returns the spec of a node that plays the role `part`.
 pub fn spec(dir: &Path, run: &RunSpec, index: u16, part: &str) -> NodeSpec {
     let id = node_name(index);
     let data_dir = dir.join("nodes").join(&id);
@@ -146,7 +148,7 @@ pub fn spec(dir: &Path, run: &RunSpec, index: u16, part: &str) -> NodeSpec {
 }
 
 impl Fixture {
-    /// Nodes that all play one part, not started yet.
+    /// Creates nodes that all play the role `part`, without starting them.
     pub async fn new(nodes: u16, part: &str) -> Self {
         Self::with(nodes, part, &own()).await
     }
@@ -155,12 +157,12 @@ impl Fixture {
         Self::made(nodes, part, wanted, None, Wiring::Plain).await
     }
 
-    /// Like [`Fixture::new`], with a packet switch between the nodes.
+    /// Like [`Fixture::new`], but with a packet switch between the nodes.
     pub async fn switched(nodes: u16, part: &str) -> Self {
         Self::made(nodes, part, &own(), None, Wiring::Switch).await
     }
 
-    /// Like [`Fixture::new`], with a disk of so many bytes for each node.
+    /// Like [`Fixture::new`], but with a disk of `bytes` bytes for each node.
     pub async fn on_disks(nodes: u16, part: &str, bytes: u64) -> Self {
         Self::made(nodes, part, &own(), Some(bytes), Wiring::Plain).await
     }
@@ -223,7 +225,7 @@ impl Fixture {
         }
     }
 
-    /// Stops all nodes; the journal must be empty after that, and the engine without remains.
+    /// Stops all nodes and asserts that nothing is left in the journal or the engine.
     pub async fn end(self) {
         self.cluster.shutdown(Duration::from_secs(1)).await.unwrap();
         self.containers.clear().await.unwrap();
@@ -245,7 +247,7 @@ impl Fixture {
         fs::read_to_string(path).unwrap_or_default()
     }
 
-    /// Starts a node and waits until it says that it is up.
+    /// Starts a node and waits until it logs that it is up.
     pub async fn start(&self, node: u16) {
         let before = self.log(node).matches(" out up").count();
         self.cluster.start(node).await.unwrap();
@@ -259,7 +261,7 @@ impl Fixture {
         .await;
     }
 
-    /// How often a node has begun, by its data.
+    /// Returns how many starts a node has recorded in its data directory.
     pub fn starts(&self, node: u16) -> usize {
         let path = self.path("nodes").join(node_name(node)).join("notes");
         fs::read_to_string(path).unwrap_or_default().lines().count()
