@@ -1,5 +1,4 @@
-//! The file system of the emulated machine: programs with their libraries, as an archive that the kernel unpacks into
-//! memory.
+//! Builds the VM's initramfs, which contains binaries and their libraries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -18,19 +17,19 @@ const FOLDERS: [&str; 7] = ["dev", "modules", "proc", "run", "sys", "tmp", "clus
 const FOLDER: u32 = 0o040_755;
 const FILE: u32 = 0o100_755;
 
-/// What the emulated machine's file system holds.
+/// The contents of the VM's file system.
 pub struct Image {
-    /// By the path in the machine.
+    /// Maps each path in the VM to the host file that provides it.
     files: BTreeMap<PathBuf, PathBuf>,
     modules: Vec<Vec<u8>>,
     kernel: PathBuf,
-    /// A digest of all of it, and of QEMU's version.
+    /// A digest of the entire image and of QEMU's version.
     key: String,
 }
 
 impl Image {
-    /// Packs programs, each with its path in the machine and the digest of its content, and the libraries that they are
-    /// linked with. `tell` learns of what takes time.
+    /// Creates an image from binaries and the libraries that they link to. Each entry of `programs` is the path in
+    /// the VM, the path on the host and a digest of the content. `tell` receives progress messages for slow steps.
     pub fn new(
         cache: &Path,
         programs: &[(PathBuf, PathBuf, String)],
@@ -71,7 +70,7 @@ impl Image {
         })
     }
 
-    /// What is the same only for equal images that the same version of QEMU boots.
+    /// Returns a key that is equal only for identical images and the same QEMU version.
     pub fn key(&self) -> &str {
         &self.key
     }
@@ -80,7 +79,7 @@ impl Image {
         &self.kernel
     }
 
-    /// Writes the archive. It is the same each time.
+    /// Writes the archive. The output is reproducible.
     pub fn write(&self, path: &Path) -> anyhow::Result<()> {
         let write = || -> anyhow::Result<()> {
             let file = io::BufWriter::new(File::create(path)?);
@@ -129,7 +128,7 @@ impl Archive {
         size: u64,
     ) -> anyhow::Result<()> {
         let size = u32::try_from(size).ok();
-        let size = size.with_context(|| format!("{} has over 4 GB", path.display()))?;
+        let size = size.with_context(|| format!("{} is larger than 4 GB", path.display()))?;
         self.entries += 1;
         let name = path.to_string_lossy();
         let entry = newc::Builder::new(&name).ino(self.entries).mode(mode);
@@ -140,29 +139,29 @@ impl Archive {
     }
 }
 
-/// The libraries that a program is linked with; none for a static one.
+/// Returns the shared libraries that a binary links to. A static binary has none.
 pub fn libraries_of(program: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let ldd = Command::new("ldd").env("LC_ALL", "C").arg(program).output();
-    let ldd = ldd.context("failed to start ldd, which names the libraries of a program")?;
+    let ldd = ldd.context("failed to run ldd to list the libraries of a binary")?;
     if !ldd.status.success() {
         let error = String::from_utf8_lossy(&ldd.stderr);
         let is_static = error.contains("not a dynamic executable");
         return match is_static {
             true => Ok(Vec::new()),
-            false => bail!("{} can't be packed: {}", program.display(), error.trim()),
+            false => bail!("cannot add {} to the VM image: {}", program.display(), error.trim()),
         };
     }
     let text = String::from_utf8_lossy(&ldd.stdout);
     let mut libraries = Vec::new();
     for line in text.lines() {
-        // `libm.so.6 => /lib/…/libm.so.6 (0x…)`, or the loader's path alone.
+        // A line is either `libm.so.6 => /lib/…/libm.so.6 (0x…)` or just the path of the loader.
         let path = line.split_once("=>").map_or(line, |(_, path)| path).trim();
         let path = path.split(" (").next().unwrap_or_default();
         match path.starts_with('/') {
             true => libraries.push(PathBuf::from(path)),
             false if path == "not found" => {
                 bail!(
-                    "{} can't be packed: {} is missing on this machine",
+                    "cannot add {} to the VM image because a library is missing on this host: {}",
                     program.display(),
                     line.trim()
                 );
@@ -178,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shell_comes_with_its_loader() {
+    fn libraries_include_libc_and_loader() {
         let libraries = libraries_of(Path::new("/bin/bash")).unwrap();
         let has = |name: &str| {
             let mut names = libraries.iter().filter_map(|path| path.file_name());

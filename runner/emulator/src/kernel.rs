@@ -1,4 +1,4 @@
-//! The kernel of the emulated machine, from the packages of this distribution. It is unpacked, never installed.
+//! Obtains the VM's kernel from the host distribution's packages. The packages are unpacked, never installed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,24 +6,24 @@ use std::process::{Command, Output};
 
 use anyhow::{Context, anyhow, bail, ensure};
 
-/// Packages that depend on the newest kernel, small ones first: of Debian, then of Ubuntu.
+/// Metapackages that depend on the latest kernel. Debian's come before Ubuntu's, each with the smaller kernel first.
 const PACKAGES: [&str; 4] = [
     "linux-image-cloud-amd64",
     "linux-image-amd64",
     "linux-image-kvm",
     "linux-image-virtual",
 ];
-/// Parts of the kernel that nodes need, each after those that it needs itself. One that is missing is built in.
+/// The kernel modules that nodes need, in dependency order. A module that is missing is assumed to be built in.
 const MODULES: [&str; 6] = ["llc", "stp", "bridge", "veth", "fuse", "tun"];
 
 pub struct Kernel {
     pub image: PathBuf,
-    /// In the order in which they are loaded.
+    /// The modules in load order.
     pub modules: Vec<PathBuf>,
 }
 
 impl Kernel {
-    /// The kernel in this folder, which is filled at first; `tell` learns of that.
+    /// Opens the kernel in `folder`, downloading it on first use. `tell` receives a progress message in that case.
     pub fn open(folder: &Path, tell: &dyn Fn(&str)) -> anyhow::Result<Kernel> {
         if !folder.is_dir() {
             unpack(folder, tell)?;
@@ -45,24 +45,24 @@ impl Kernel {
         };
         read().with_context(|| {
             let folder = folder.display();
-            format!("{folder} can't be used as a kernel: remove it, and it will be made again")
+            format!("{folder} does not contain a usable kernel; remove the directory to download the kernel again")
         })
     }
 }
 
 fn is_kernel(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    // Up to Debian 13 it is `boot/vmlinuz-VERSION`, and later `usr/lib/modules/VERSION/vmlinuz`.
+    // The path is `boot/vmlinuz-VERSION` up to Debian 13, and `usr/lib/modules/VERSION/vmlinuz` after that.
     name == "vmlinuz" || name.starts_with("vmlinuz-")
 }
 
-/// A module as the kernel loads it.
+/// Reads a kernel module and decompresses it if needed.
 pub fn read_module(path: &Path) -> anyhow::Result<Vec<u8>> {
     let failed = || format!("failed to read the kernel module {}", path.display());
     let ending = path.extension().unwrap_or_default();
     if ending == "xz" {
         let xz = Command::new("xz").arg("-dc").arg(path).output();
-        let xz = xz.context("failed to start xz, which unpacks a kernel module")?;
+        let xz = xz.context("failed to run xz to decompress a kernel module")?;
         ensure!(xz.status.success(), "{}: {}", failed(), text(&xz.stderr));
         return Ok(xz.stdout);
     }
@@ -73,21 +73,20 @@ pub fn read_module(path: &Path) -> anyhow::Result<Vec<u8>> {
     }
 }
 
-/// Fetches the kernel's package, and unpacks it into this folder, whole or not at all.
+/// Downloads the kernel packages and unpacks them into `folder` atomically.
 fn unpack(folder: &Path, tell: &dyn Fn(&str)) -> anyhow::Result<()> {
-    let parent = folder.parent().context("the cache has no folder")?;
-    fs::create_dir_all(parent).with_context(|| format!("failed to make {}", parent.display()))?;
+    let parent = folder.parent().context("the kernel cache path has no parent directory")?;
+    fs::create_dir_all(parent).with_context(|| format!("failed to create {}", parent.display()))?;
     let temporary = tempfile::tempdir_in(parent)?;
     let missing = || {
-        "the emulated machine needs a Linux kernel, which comes from the packages of Debian or Ubuntu: apt-get can't be \
-         started here"
+        "failed to run apt, which is needed to download a Debian or Ubuntu kernel for the VM"
     };
     let image = PACKAGES
         .iter()
         .find_map(|package| dependency(package, "linux-image-").transpose());
     let image = image.transpose().with_context(missing)?.with_context(|| {
         format!(
-            "apt knows none of the kernel packages {}: run `apt-get update` (as root), then try again",
+            "apt found none of the kernel packages {}; run `apt-get update` as root and try again",
             PACKAGES.join(", ")
         )
     })?;
@@ -95,7 +94,7 @@ fn unpack(folder: &Path, tell: &dyn Fn(&str)) -> anyhow::Result<()> {
         "unpacking the kernel {image} into {}",
         folder.display()
     ));
-    // Ubuntu has the modules in a separate package, and Debian 14 the kernel as well.
+    // Ubuntu ships the modules in a separate package, and Debian 14 does the same for the kernel binary.
     let modules = dependency(&image, "linux-modules-")?;
     let binary = dependency(&image, "linux-binary-")?;
     let packages = Vec::from_iter([Some(image), modules, binary].into_iter().flatten());
@@ -114,7 +113,7 @@ fn unpack(folder: &Path, tell: &dyn Fn(&str)) -> anyhow::Result<()> {
     for package in all_files(temporary.path())? {
         let mut dpkg = Command::new("dpkg-deb");
         let unpacked = dpkg.arg("--extract").arg(&package).arg(&root).output();
-        let unpacked = unpacked.context("failed to start dpkg-deb, which unpacks the kernel")?;
+        let unpacked = unpacked.context("failed to run dpkg-deb to unpack the kernel")?;
         if !unpacked.status.success() {
             bail!(
                 "dpkg-deb could not unpack {}: {}",
@@ -124,13 +123,14 @@ fn unpack(folder: &Path, tell: &dyn Fn(&str)) -> anyhow::Result<()> {
         }
     }
     match fs::rename(&root, folder) {
-        // Another process was faster.
+        // Another process has unpacked the kernel concurrently.
         Err(_) if folder.is_dir() => Ok(()),
-        renamed => renamed.with_context(|| format!("failed to make {}", folder.display())),
+        renamed => renamed.with_context(|| format!("failed to create {}", folder.display())),
     }
 }
 
-/// The package with this beginning that `package` depends on; `None` if there is none, or no such package.
+/// Returns the dependency of `package` whose name starts with `beginning`. Returns `None` if there is none or the
+/// package does not exist.
 fn dependency(package: &str, beginning: &str) -> anyhow::Result<Option<String>> {
     let mut apt = Command::new("apt-cache");
     let Output { stdout, .. } = apt
@@ -144,7 +144,8 @@ fn dependency(package: &str, beginning: &str) -> anyhow::Result<Option<String>> 
     ))
 }
 
-/// Skips dependencies without a version in their name: a transitional package depends on another meta package.
+/// Finds a dependency in the output of `apt-cache depends`. Names without a version are skipped, because a
+/// transitional package depends on another metapackage.
 fn versioned_dependency(listing: &str, prefix: &str) -> Option<String> {
     listing.lines().find_map(|line| {
         let (_, name) = line.split_once("Depends: ")?;
@@ -153,7 +154,7 @@ fn versioned_dependency(listing: &str, prefix: &str) -> Option<String> {
     })
 }
 
-/// All files below a folder, sorted.
+/// Lists all files under a directory recursively, in sorted order.
 fn all_files(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let failed = || format!("failed to read {}", folder.display());
     let (mut files, mut folders) = (Vec::new(), vec![folder.to_owned()]);
@@ -179,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_kernel_is_found_in_both_layouts() {
+    fn finds_kernel_in_both_layouts() {
         for path in ["boot/vmlinuz-6.12.1", "usr/lib/modules/7.2.13/vmlinuz"] {
             let root = tempfile::tempdir().unwrap();
             let image = root.path().join(path);
@@ -190,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_meta_package_is_no_kernel() {
+    fn skips_metapackages() {
         let of =
             |name: &str| versioned_dependency(&format!("x\n  Depends: {name}\n"), "linux-image-");
         assert_eq!(of("linux-image-virtual"), None);

@@ -1,15 +1,15 @@
-//! An emulated machine that repeats its runs byte for byte.
+//! A deterministic VM that reproduces its runs byte for byte.
 //!
-//! QEMU emulates one processor with a clock that counts instructions, and nothing comes in from outside but what lies in the
-//! [`mailbox`] before the machine goes on. So two runs with the same order are the same run.
+//! QEMU emulates one CPU with a clock that counts instructions. The only external input is what the [`mailbox`] holds
+//! before the VM resumes, so two runs with the same input are identical.
 //!
-//! 1. [`Image`] packs this program, the store's programs and their libraries into a file system.
-//! 2. [`Snapshot::open`] boots it once. Its first process is this program again, as [`guest::first_process`]. When that
-//!    is ready it pauses the machine, and the snapshot is taken.
-//! 3. [`Snapshot::run`] lets a copy of the snapshot go on with an [`Order`]: a job, and the seed of its kernel's random
-//!    numbers. The job's results come back by the mailbox.
+//! 1. [`Image`] packs this executable, the store's binaries and their libraries into a file system.
+//! 2. [`Snapshot::open`] boots the image once, with this executable as the init process ([`guest::first_process`]).
+//!    When init is ready, it pauses the VM and the snapshot is taken.
+//! 3. [`Snapshot::run`] resumes a copy of the snapshot with an [`Order`], which holds a job and the seed for the
+//!    kernel's RNG. The job returns its results through the mailbox.
 //!
-//! The crate knows neither stores nor plans: the job is whatever this program makes of it.
+//! This crate knows nothing about stores or plans. The job is opaque data that the executable interprets.
 
 pub mod guest;
 mod image;
@@ -22,7 +22,7 @@ pub use image::{Image, libraries_of};
 pub use mailbox::{Halt, Order};
 pub use snapshot::{Ended, Screen, Snapshot};
 
-/// Where this program lies in the emulated machine.
+/// The path of this executable in the VM.
 pub const PROGRAM: &str = "/bin/keyquake";
-/// The first argument of this program's processes in the emulated machine.
+/// The first argument that this executable receives when it runs in the VM.
 pub const WORD: &str = "emulated";

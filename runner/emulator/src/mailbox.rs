@@ -1,7 +1,7 @@
-//! Memory that the emulated machine shares with this one.
+//! Memory that is shared between the host and the VM.
 //!
-//! The host writes an order before the machine goes on, and nothing afterwards. The guest writes how far it has come,
-//! and the results of its job.
+//! The host writes the job's input before the VM resumes, and nothing afterwards. The guest writes its progress and
+//! the job's results.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -12,12 +12,12 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use memmap2::{Advice, MmapMut, MmapOptions};
 
-/// Where the memory lies in the guest: above all that a machine of this size has.
+/// The guest-physical address of the mailbox, which is above the VM's RAM.
 pub const ADDRESS: u64 = 0x1_4000_0000;
-/// A file with a hole: only the written parts take room.
+/// The size of the mailbox. The file is sparse, so only written parts use disk space.
 pub const BYTES: u64 = 1 << 30;
 
-// Positions of the numbers, of 8 bytes each. The host writes the first ones.
+// Offsets of the 8-byte fields. The host writes the first group.
 const SEED: usize = 0;
 const AT: usize = 8;
 const ACTION: usize = 16;
@@ -31,32 +31,32 @@ const STATE: usize = 2064;
 const RESULT_BYTES: usize = 2072;
 
 const JOB: usize = 4096;
-/// Programs for the shell of [`Halt::Shell`].
+/// The offset of the tools archive for [`Halt::Shell`].
 const TOOLS: usize = 16 << 20;
 const RESULT: usize = 256 << 20;
 
-/// The job has ended, and the result is what it was asked for.
+/// The job has finished, and the result area holds its output.
 const DONE: u64 = 1;
-/// The job has failed, and the result says why.
+/// The job has failed, and the result area holds the error message.
 const FAILED: u64 = 2;
 
-/// What an emulated machine does from its snapshot on.
+/// The input for a VM that resumes from its snapshot.
 #[derive(Clone, Debug)]
 pub struct Order<'a> {
-    /// Everything random in the machine follows from it.
+    /// The seed from which all randomness in the VM is derived.
     pub seed: u64,
-    /// The job, as this program reads it there.
+    /// The serialized job, which this executable reads inside the VM.
     pub job: &'a [u8],
-    /// Where the job halts, and for what.
+    /// The job time at which to halt, and what to do then.
     pub halt: Option<(Duration, Halt<'a>)>,
 }
 
-/// What a machine halts for. It is the same until then, whatever this is.
+/// What to do when a VM halts. The choice does not affect the run up to that point.
 #[derive(Clone, Copy, Debug)]
 pub enum Halt<'a> {
-    /// The machine pauses, and another snapshot is taken.
+    /// Pause the VM and take another snapshot.
     Snapshot,
-    /// All processes stop, and a shell begins with these programs (a tar archive).
+    /// Stop all processes and open a shell with the tools in this tar archive.
     Shell(&'a [u8]),
 }
 
@@ -65,9 +65,9 @@ pub struct Mailbox {
 }
 
 impl Mailbox {
-    /// Makes the file of a machine, with its order.
+    /// Creates the mailbox file for a VM and writes `order` to it.
     pub fn create(path: &Path, order: Option<&Order<'_>>) -> anyhow::Result<Mailbox> {
-        let failed = || format!("failed to make {}", path.display());
+        let failed = || format!("failed to create {}", path.display());
         let file = File::options()
             .read(true)
             .write(true)
@@ -75,7 +75,7 @@ impl Mailbox {
             .open(path);
         let file = file.with_context(failed)?;
         file.set_len(BYTES).with_context(failed)?;
-        // SAFETY: only this process and its emulated machine know the file, and each reads what the other has finished.
+        // SAFETY: only this process and its VM use the file, and each only reads what the other has finished writing.
         let memory = unsafe { MmapMut::map_mut(&file) }.with_context(failed)?;
         let mut mailbox = Mailbox { memory };
         if let Some(order) = order {
@@ -84,19 +84,19 @@ impl Mailbox {
         Ok(mailbox)
     }
 
-    /// The memory as the guest sees it.
+    /// Maps the mailbox from inside the guest.
     pub fn in_guest() -> io::Result<Mailbox> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).custom_flags(libc::O_SYNC);
         let file = options.open("/dev/mem")?;
-        // SAFETY: the kernel uses no memory there.
+        // SAFETY: the kernel does not use this address range.
         let memory = unsafe {
             MmapOptions::new()
                 .offset(ADDRESS)
                 .len(BYTES as usize)
                 .map_mut(&file)
         }?;
-        // Each new process would take 65 ms more, to copy the page table.
+        // Copying the page tables for this mapping would add 65 ms to every fork.
         memory.advise(Advice::DontFork)?;
         Ok(Mailbox { memory })
     }
@@ -104,7 +104,7 @@ impl Mailbox {
     fn write(&mut self, order: &Order<'_>) -> anyhow::Result<()> {
         ensure!(
             order.job.len() <= TOOLS - JOB,
-            "the plan is too long for an emulated machine"
+            "the plan is too large for an exact run"
         );
         self.set(SEED, order.seed);
         self.set(JOB_BYTES, order.job.len() as u64);
@@ -117,7 +117,7 @@ impl Mailbox {
         if let Some(Halt::Shell(tools)) = halt {
             ensure!(
                 tools.len() <= RESULT - TOOLS,
-                "the programs for the shell take over 240 MB"
+                "the tools for the debug shell exceed the limit of 240 MB"
             );
             self.set(ACTION, 1);
             self.set(TOOLS_BYTES, tools.len() as u64);
@@ -126,7 +126,7 @@ impl Mailbox {
         Ok(())
     }
 
-    /// Lets a machine that has halted for a snapshot go on with another seed.
+    /// Sets the new seed with which a VM resumes after halting for a snapshot.
     pub fn go_on_with(&mut self, seed: u64) {
         self.set(NEXT_SEED, seed);
     }
@@ -143,14 +143,14 @@ impl Mailbox {
         &self.memory[JOB..][..self.get(JOB_BYTES) as usize]
     }
 
-    /// The programs for the shell; `None` if the machine halts for a snapshot.
+    /// Returns the tools archive for the shell, or `None` if no shell was requested.
     pub fn tools(&self) -> Option<&[u8]> {
         let tools = &self.memory[TOOLS..][..self.get(TOOLS_BYTES) as usize];
         (self.get(ACTION) == 1).then_some(tools)
     }
 
-    /// Whether the machine has to halt at this time of its clock. Does the same whether it ever halts or not, so that
-    /// all runs with a seed are alike.
+    /// Returns whether the VM has to halt at guest time `now`. The code path is the same whether or not a halt was
+    /// requested, so that all runs with the same seed are identical.
     pub fn is_due(&mut self, now: Duration) -> bool {
         let now = now.as_nanos() as u64;
         let began = self.get(BEGAN);
@@ -159,22 +159,22 @@ impl Mailbox {
         elapsed >= self.get(AT)
     }
 
-    /// The machine goes on after it has halted.
+    /// Clears the halt time, so that the VM does not halt again.
     pub fn forget_halt(&mut self) {
         self.set(AT, u64::MAX);
     }
 
-    /// The job's time zero, on the guest's clock.
+    /// Records the start time of the job on the guest's clock.
     pub fn set_began(&mut self, now: Duration) {
         self.set(BEGAN, now.as_nanos() as u64);
     }
 
-    /// How far the job has come.
+    /// Returns the guest time since the start of the job.
     pub fn elapsed(&self) -> Duration {
         Duration::from_nanos(self.get(ELAPSED))
     }
 
-    /// Where the job's result is written.
+    /// Returns a writer for the job's result.
     pub fn result_writer(&mut self) -> ResultWriter<'_> {
         ResultWriter {
             memory: &mut self.memory[RESULT..],
@@ -182,13 +182,13 @@ impl Mailbox {
         }
     }
 
-    /// Ends the job: its result has `bytes`, and says what went wrong if it `failed`.
+    /// Marks the job as finished, with a result of `bytes` bytes. If `failed` is set, the result is an error message.
     pub fn finish(&mut self, bytes: usize, failed: bool) {
         self.set(RESULT_BYTES, bytes as u64);
         self.set(STATE, if failed { FAILED } else { DONE });
     }
 
-    /// The result, or why there is none; `None` if the job did not come to its end.
+    /// Returns the job's result or error message, or `None` if the job did not finish.
     pub fn result(&self) -> Option<Result<&[u8], String>> {
         let bytes = &self.memory[RESULT..][..self.get(RESULT_BYTES) as usize];
         match self.get(STATE) {
@@ -199,12 +199,13 @@ impl Mailbox {
     }
 
     fn get(&self, at: usize) -> u64 {
-        // SAFETY: within the memory, and aligned. The other side may write it at any time.
+        // SAFETY: the offset is in bounds and aligned. The access is volatile because the other side can write at any
+        // time.
         unsafe { self.memory.as_ptr().add(at).cast::<u64>().read_volatile() }
     }
 
     fn set(&mut self, at: usize, value: u64) {
-        // SAFETY: as above.
+        // SAFETY: the offset is in bounds and aligned.
         unsafe {
             let place = self.memory.as_mut_ptr().add(at);
             place.cast::<u64>().write_volatile(value);
@@ -212,7 +213,7 @@ impl Mailbox {
     }
 }
 
-/// Writes into the mailbox.
+/// Writes the job's result into the mailbox.
 pub struct ResultWriter<'a> {
     memory: &'a mut [u8],
     pub written: usize,
@@ -222,7 +223,7 @@ impl Write for ResultWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let room = self.memory.get_mut(self.written..);
         let room = room.filter(|room| room.len() >= bytes.len());
-        let room = room.ok_or_else(|| io::Error::other("the run takes over 768 MB"))?;
+        let room = room.ok_or_else(|| io::Error::other("the results of the run exceed the limit of 768 MB"))?;
         room[..bytes.len()].copy_from_slice(bytes);
         self.written += bytes.len();
         Ok(bytes.len())
@@ -238,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_order_and_its_result_go_through_the_memory() {
+    fn round_trips_input_and_result() {
         let folder = tempfile::tempdir().unwrap();
         let order = Order {
             seed: 17,
@@ -250,7 +251,7 @@ mod tests {
         assert_eq!((mailbox.seed(), mailbox.job()), (17, &b"a plan"[..]));
         assert_eq!(mailbox.tools(), Some(&b"tools"[..]));
         let second = Duration::from_secs(1);
-        assert!(!mailbox.is_due(100 * second), "the job has not begun");
+        assert!(!mailbox.is_due(100 * second), "the job has not started");
         mailbox.set_began(10 * second);
         assert!(!mailbox.is_due(11 * second) && mailbox.elapsed() == second);
         assert!(mailbox.is_due(12 * second));
@@ -267,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_without_an_order_to_halt_goes_on() {
+    fn never_halts_without_halt_time() {
         let folder = tempfile::tempdir().unwrap();
         let order = Order {
             seed: 1,

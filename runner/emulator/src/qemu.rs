@@ -1,4 +1,4 @@
-//! QEMU: its command line, and the protocol that it is controlled by.
+//! Starts QEMU and controls it over QMP.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, ErrorKind, Read, Seek, Write};
@@ -20,28 +20,29 @@ use serde_json::{Value, json};
 use super::mailbox::{ADDRESS, BYTES};
 
 const PROGRAM: &str = "qemu-system-x86_64";
-/// Only the parts that the machine uses take room.
+/// The size of the VM's RAM. Only the parts that the VM touches use space on the host.
 pub const MEMORY: u64 = 3 << 30;
-/// Writing to this port tells QEMU of a panic, and it pauses the machine.
+/// The pvpanic port. Writing to it reports a panic, which makes QEMU pause the VM.
 pub const PAUSE_PORT: u16 = 0x505;
-/// How often an emulated machine is looked at.
+/// The interval at which a VM is polled.
 const LOOK: Duration = Duration::from_millis(20);
-/// A machine is stuck if its clock stands still for this long.
+/// A VM is considered stuck if its clock does not advance for this long.
 const STANDSTILL: Duration = Duration::from_secs(60);
-/// Lines of the console in an error.
+/// The number of console lines to include in an error.
 const LAST_LINES: usize = 8;
 
-/// What QEMU says of its version; an error if it is not installed.
+/// Returns QEMU's version string. Fails if QEMU is not installed.
 pub fn version() -> anyhow::Result<String> {
     ensure!(
         cfg!(target_arch = "x86_64"),
-        "emulated machines run programs for x86-64 only, and this is {}",
+        "exact runs require x86-64, but this host is {}",
         std::env::consts::ARCH
     );
     let output = Command::new(PROGRAM).arg("--version").output();
     let output = output.map_err(|error| match error.kind() {
         ErrorKind::NotFound => anyhow!(
-            "{PROGRAM} is missing, which emulates the machine; on Debian and Ubuntu: apt-get install qemu-system-x86"
+            "{PROGRAM} not found, but exact runs require it; on Debian and Ubuntu, run `apt-get install \
+             qemu-system-x86`"
         ),
         _ => anyhow!("failed to start {PROGRAM}: {error}"),
     })?;
@@ -49,19 +50,19 @@ pub fn version() -> anyhow::Result<String> {
     Ok(text.lines().next().unwrap_or_default().to_owned())
 }
 
-/// How the guest's memory is held.
+/// How the guest's memory file is mapped.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Memory {
-    /// What the guest changes is written to the file.
+    /// The guest's changes are written to the file.
     Written,
-    /// What the guest changes is its own, and the file stays.
+    /// The mapping is copy-on-write, so the file is not modified.
     Copied,
 }
 
-/// The files of a machine.
+/// The files of a VM.
 pub struct Files<'a> {
     pub memory: (&'a Path, Memory),
-    /// The folder of mailbox and console.
+    /// The directory that holds the mailbox and the console log.
     pub folder: &'a Path,
 }
 
@@ -91,33 +92,34 @@ fn scheduling_delay(process: u32, thread: u64) -> Option<Duration> {
     ))
 }
 
-/// A running machine. It ends with this value.
+/// A running VM. Dropping it kills QEMU.
 pub struct Qemu {
     child: Child,
-    /// Its orders and their answers.
+    /// The QMP connection.
     control: BufReader<UnixStream>,
-    /// What has come of the next line.
+    /// The part of the next line that has been received so far.
     line: String,
-    /// Whether the guest has paused the machine.
+    /// Whether the guest has paused the VM.
     is_paused: bool,
     texts: Texts,
-    /// The thread that emulates the CPU, once the machine runs.
+    /// The ID of the thread that emulates the CPU, once the VM is running.
     cpu_thread: Option<u64>,
 }
 
-/// What the machine and QEMU write.
+/// The guest's console log and QEMU's stderr.
 struct Texts([File; 2]);
 
 impl Qemu {
-    /// Starts a machine with these further arguments. `terminal` gives its second serial line this process's terminal.
+    /// Starts a VM with the extra QEMU arguments `more`. If `terminal` is set, the second serial port is connected to
+    /// this process's terminal.
     pub fn start(files: &Files<'_>, more: &[&str], terminal: bool) -> anyhow::Result<Qemu> {
         let (memory, kind) = files.memory;
         let mut command = Command::new(PROGRAM);
-        // The clock counts instructions: 2 ns each. Time in which all processes wait is skipped.
+        // The clock advances by 2 ns per instruction, and idle time is skipped.
         command.args(["-accel", "tcg,thread=single"]);
         command.args(["-icount", "shift=1,sleep=off"]);
         command.args(["-rtc", "base=2026-01-01,clock=vm", "-seed", "1"]);
-        // No random numbers of the processor's own, and nothing that only slows the emulation.
+        // Disable the hardware RNG, and features that only slow down emulation.
         let model = "max,-rdrand,-rdseed,-smap,-smep,-erms";
         command.args(["-cpu", model, "-smp", "1"]);
         command.args(["-nodefaults", "-no-user-config", "-display", "none"]);
@@ -127,7 +129,7 @@ impl Qemu {
         command.args(["-m", &format!("{megabytes}M,slots=1,maxmem=8G")]);
         command.args(["-machine", "pc,nvdimm=on,memory-backend=memory"]);
         let backend = |id: &str, path: &Path, size: u64, share: &str| {
-            // A comma in a value is written twice.
+            // QEMU escapes a comma in a value by doubling it.
             let path = path.display().to_string().replace(',', ",,");
             format!("memory-backend-file,id={id},size={size},mem-path={path},share={share}")
         };
@@ -168,14 +170,14 @@ impl Qemu {
             sched_setaffinity(Pid::from_raw(0), &processor)?;
             Ok(())
         };
-        // SAFETY: only system calls, which allocate nothing.
+        // SAFETY: the closure only makes system calls and does not allocate.
         unsafe { command.pre_exec(prepare) };
         let mut child = command.spawn().context("failed to start QEMU")?;
         let control = loop {
             match UnixStream::connect(files.socket()) {
                 Ok(stream) => break stream,
                 Err(_) if child.try_wait()?.is_none() => sleep(LOOK),
-                Err(_) => bail!("QEMU ended at once: {}", texts.last_lines()),
+                Err(_) => bail!("QEMU exited during startup: {}", texts.last_lines()),
             }
         };
         let mut qemu = Qemu {
@@ -188,7 +190,8 @@ impl Qemu {
         };
         qemu.control.get_ref().set_read_timeout(Some(LOOK))?;
         qemu.order("qmp_capabilities", &json!({}))?;
-        // QEMU answers once it has opened them all. So nothing is left behind whatever kills it.
+        // QEMU responds only after it has opened all its files. Unlinking them now leaves nothing to clean up,
+        // however QEMU is killed.
         for file in [
             files.mailbox(),
             files.console(),
@@ -197,16 +200,16 @@ impl Qemu {
         ] {
             fs::remove_file(file)?;
         }
-        // It is in use still if the machine's memory lies there.
+        // This fails if the directory also holds the VM's memory file.
         let _ = fs::remove_dir(files.folder);
-        // The memory is in its file already.
+        // Snapshots can skip the memory because it is already in a file.
         let capabilities = json!([{ "capability": "x-ignore-shared", "state": true }]);
         let capabilities = json!({ "capabilities": capabilities });
         qemu.order("migrate-set-capabilities", &capabilities)?;
         Ok(qemu)
     }
 
-    /// Gives an order, and waits for the answer.
+    /// Sends a QMP command and waits for the response.
     pub fn order(&mut self, name: &str, arguments: &Value) -> anyhow::Result<Value> {
         let order = format!("{}\n", json!({ "execute": name, "arguments": arguments }));
         let mut answer = || -> anyhow::Result<Value> {
@@ -224,15 +227,15 @@ impl Qemu {
             }
         };
         let answer = answer();
-        answer.with_context(|| format!("QEMU refused {name}: {}", self.texts.last_lines()))
+        answer.with_context(|| format!("QEMU command {name} failed: {}", self.texts.last_lines()))
     }
 
-    /// The next answer or event; `None` if none comes for a while.
+    /// Reads the next response or event. Returns `None` if the read times out.
     fn message(&mut self) -> anyhow::Result<Option<Value>> {
         match self.control.read_line(&mut self.line) {
-            Ok(0) => bail!("it has ended"),
+            Ok(0) => bail!("QEMU has exited"),
             Ok(_) => {}
-            // What has come of the line is kept.
+            // The partial line stays in `self.line` for the next call.
             Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(None),
             Err(error) => return Err(error.into()),
         }
@@ -241,8 +244,8 @@ impl Qemu {
         Ok(Some(message))
     }
 
-    /// Waits until the guest pauses the machine (true) or turns it off. `keep_on` is asked many times a second whether
-    /// to wait any longer. QEMU is not asked anything: that would disturb the machine.
+    /// Waits until the guest pauses the VM (`true`) or powers it off (`false`). `keep_on` is called many times per
+    /// second and can cancel the wait. No commands are sent to QEMU, because they would perturb the run.
     pub fn wait(&mut self, keep_on: &mut dyn FnMut() -> bool) -> anyhow::Result<bool> {
         loop {
             if std::mem::take(&mut self.is_paused) {
@@ -253,17 +256,17 @@ impl Qemu {
                 ensure!(status.success(), "QEMU failed ({status}): {error}");
                 return Ok(false);
             }
-            ensure!(keep_on(), "the emulated machine was stopped");
-            // An error if it is just ending.
+            ensure!(keep_on(), "the VM was stopped");
+            // Reading fails while QEMU is exiting.
             if self.message().is_err() {
                 sleep(LOOK);
             }
         }
     }
 
-    /// Like [`Qemu::wait`] for a machine that runs a job. `watch` receives the job's time, which `clock` reads.
+    /// Like [`Qemu::wait`], but for a VM that runs a job. `watch` receives the job's time, which `clock` reads.
     ///
-    /// Fails if that time stands still, but not while QEMU only waits for a CPU of a busy host.
+    /// Fails if that time stops advancing, unless QEMU is only waiting for a CPU on a busy host.
     pub fn wait_for_job(
         &mut self,
         clock: &dyn Fn() -> Duration,
@@ -289,54 +292,54 @@ impl Qemu {
         let time = last.0.as_secs_f64();
         ensure!(
             !is_stuck,
-            "the emulated machine is stuck: its clock has stopped at {time:.1} s"
+            "the VM is stuck: its clock stopped at {time:.1} s"
         );
         result
     }
 
-    /// Stores all but the memory in this file, and ends the machine.
+    /// Saves the VM's state, except for its memory, to a file and terminates the VM.
     pub fn save(mut self, state: &Path) -> anyhow::Result<()> {
-        let failed = || format!("failed to store a snapshot in {}", state.display());
+        let failed = || format!("failed to save a snapshot to {}", state.display());
         let to = format!("exec:cat > {}", quoted(state)?);
         self.order("migrate", &json!({ "uri": to }))?;
         self.moved().with_context(failed)?;
         Ok(())
     }
 
-    /// Goes on from a stored state.
+    /// Loads a saved state and resumes the VM.
     pub fn load(&mut self, state: &Path) -> anyhow::Result<()> {
         let failed = || format!("failed to read the snapshot {}", state.display());
         let from = format!("exec:cat {}", quoted(state)?);
         self.order("migrate-incoming", &json!({ "uri": from }))?;
         self.moved().with_context(failed)?;
-        // A machine that goes on before its snapshot is read is paused again.
+        // A VM that is resumed before its state has been loaded would be paused again.
         while self.order("query-status", &json!({}))?["status"] == "inmigrate" {
             sleep(Duration::from_millis(1));
         }
         self.go_on()
     }
 
-    /// Lets the machine run.
+    /// Starts or resumes the VM.
     pub fn go_on(&mut self) -> anyhow::Result<()> {
         self.yield_to_timers()?;
         self.order("cont", &json!({}))?;
         Ok(())
     }
 
-    /// Lets QEMU's thread for timers run as soon as it wants to; see [`processor`].
+    /// Prioritizes QEMU's timer thread over its CPU thread. See [`processor`].
     fn yield_to_timers(&mut self) -> anyhow::Result<()> {
         let processors = self.order("query-cpus-fast", &json!({}))?;
         let thread = processors[0]["thread-id"]
             .as_u64()
-            .context("QEMU names no thread")?;
+            .context("QEMU did not report its CPU thread")?;
         self.cpu_thread = Some(thread);
-        // SAFETY: plain numbers.
+        // SAFETY: the call takes no pointers.
         let set = unsafe { libc::setpriority(libc::PRIO_PROCESS, thread as u32, 19) };
-        Errno::result(set).context("failed to set the priority of a thread of QEMU")?;
-        // Only root may do more: without it, the first thread still comes late now and then.
+        Errno::result(set).context("failed to set the priority of QEMU's CPU thread")?;
+        // Real-time priority requires root. Without it, the timer thread occasionally still runs late.
         let first = self.child.id() as libc::pid_t;
         let priority = libc::sched_param { sched_priority: 1 };
-        // SAFETY: the kernel only reads the number.
+        // SAFETY: the kernel only reads the priority.
         let _ = unsafe { libc::sched_setscheduler(first, libc::SCHED_FIFO, &priority) };
         Ok(())
     }
@@ -346,13 +349,13 @@ impl Qemu {
             let state = self.order("query-migrate", &json!({}))?;
             match state["status"].as_str() {
                 Some("completed") => return Ok(()),
-                Some("failed" | "cancelled") => bail!("QEMU gave up: {}", self.texts.last_lines()),
+                Some("failed" | "cancelled") => bail!("the QEMU migration failed: {}", self.texts.last_lines()),
                 _ => sleep(Duration::from_millis(2)),
             }
         }
     }
 
-    /// The last lines that the machine and QEMU have written.
+    /// Returns the last lines of output from the guest and QEMU.
     pub fn last_lines(&self) -> String {
         self.texts.last_lines()
     }
@@ -360,7 +363,7 @@ impl Qemu {
 
 impl Drop for Qemu {
     fn drop(&mut self) {
-        // Errors mean that it has ended.
+        // Errors mean that QEMU has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -370,7 +373,7 @@ impl Texts {
     fn last_lines(&self) -> String {
         let mut text = Vec::new();
         for file in &self.0 {
-            // What can't be read is left out of the error that it would explain.
+            // Ignore read errors, since this output only adds context to another error.
             let mut file = file;
             let _ = file.rewind().and_then(|()| file.read_to_end(&mut text));
         }
@@ -381,14 +384,16 @@ impl Texts {
             .collect();
         let last = &lines[lines.len().saturating_sub(LAST_LINES)..];
         match last {
-            [] => "it wrote nothing".to_owned(),
-            last => format!("it wrote\n  {}", last.join("\n  ")),
+            [] => "no output".to_owned(),
+            last => format!("last output:\n  {}", last.join("\n  ")),
         }
     }
 }
 
-/// The processor for the next machine. QEMU's thread for timers and the one that emulates the processor share it: the first
-/// may move the guest's clock on only while the second waits, and looks at it without a lock.
+/// Picks the host CPU to pin the next VM to.
+///
+/// QEMU's timer thread and CPU thread must share one host CPU. The timer thread may advance the guest's clock only
+/// while the CPU thread is idle, and it checks that without a lock.
 fn processor() -> anyhow::Result<CpuSet> {
     static STARTED: AtomicUsize = AtomicUsize::new(0);
     let allowed = sched_getaffinity(Pid::from_raw(0))?;
@@ -400,8 +405,8 @@ fn processor() -> anyhow::Result<CpuSet> {
     Ok(processor)
 }
 
-/// A path as a shell reads it.
+/// Quotes a path for the shell.
 fn quoted(path: &Path) -> anyhow::Result<String> {
-    let text = path.to_str().context("the cache's path is no UTF-8")?;
+    let text = path.to_str().context("the cache path is not valid UTF-8")?;
     Ok(format!("'{}'", text.replace('\'', r"'\''")))
 }

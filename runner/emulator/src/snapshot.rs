@@ -1,4 +1,4 @@
-//! Snapshots of an emulated machine, and runs that go on from them.
+//! Takes snapshots of a VM and resumes runs from them.
 
 use std::fs::{self, File};
 use std::os::fd::AsRawFd;
@@ -15,47 +15,50 @@ use super::mailbox::{Halt, Mailbox, Order};
 use super::qemu::{Files, MEMORY, Memory, Qemu};
 use super::{PROGRAM, WORD};
 
-/// Snapshots that are kept, newest first. Each takes some 400 MB.
+/// The number of most recently used snapshots to keep. Each takes about 400 MB.
 const KEPT: usize = 4;
 
-/// The beginning of the name of a snapshot that is being made.
+/// The name prefix of a snapshot that is still being created.
 const UNFINISHED: &str = ".new-";
 
-/// A machine at one moment: its memory, and all else.
+/// The memory and device state of a VM at one point in time.
 pub struct Snapshot {
     memory: PathBuf,
-    /// All but the memory.
+    /// The file with all state except the memory.
     state: PathBuf,
     key: String,
-    /// The files, if they have no names any more: nothing is left behind then, whatever kills this process.
+    /// Handles to the files if they are unlinked. Unlinking ensures that nothing is leaked, however this process is
+    /// killed.
     _unnamed: Vec<File>,
 }
 
-/// The end of a run in an emulated machine.
+/// A finished run in a VM.
 pub struct Ended {
     mailbox: Mailbox,
 }
 
 impl Ended {
-    /// The job's result; an error if it has failed.
+    /// Returns the job's result, or an error if the job failed.
     pub fn result(&self) -> anyhow::Result<&[u8]> {
         let result = self.mailbox.result();
-        let result = result.context("the machine ended before its job did")?;
+        let result = result.context("the VM shut down before its job finished")?;
         result.map_err(|error| anyhow!(error))
     }
 }
 
-/// What a person sees of a machine.
+/// Where the VM's interactive output goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Screen {
     None,
-    /// The terminal of this process, for the shell.
+    /// This process's terminal, for the debug shell.
     Terminal,
 }
 
 impl Snapshot {
-    /// The snapshot of a machine with this image, taken when it was ready for its job. It is made, if the cache does
-    /// not have it; `tell` learns of that. `keep_on` is asked many times a second whether to wait any longer.
+    /// Returns the snapshot of a VM with this image, taken when it was ready for its job.
+    ///
+    /// If the snapshot is not cached, it is created and `tell` receives a progress message. `keep_on` is called many
+    /// times per second and can cancel the wait.
     pub fn open(
         cache: &Path,
         image: &Image,
@@ -65,9 +68,9 @@ impl Snapshot {
         let key = image.key().to_owned();
         let machines = cache.join("machines");
         let folder = machines.join(&key);
-        let failed = || format!("failed to make {}", machines.display());
+        let failed = || format!("failed to create {}", machines.display());
         fs::create_dir_all(&machines).with_context(failed)?;
-        // Others wait, in place of making the same.
+        // Other processes wait for this lock instead of creating the same snapshot.
         let lock = File::create(machines.join("lock")).with_context(failed)?;
         let lock = Flock::lock(lock, FlockArg::LockExclusive);
         let _lock = lock
@@ -80,13 +83,13 @@ impl Snapshot {
             _unnamed: Vec::new(),
         };
         if folder.is_dir() {
-            // The newest ones are kept.
+            // Update the modification time, because the most recently used snapshots are kept.
             let used = File::open(&folder)?.set_modified(std::time::SystemTime::now());
-            used.with_context(|| format!("failed to use {}", folder.display()))?;
+            used.with_context(|| format!("failed to update the modification time of {}", folder.display()))?;
             return Ok(snapshot);
         }
         tell(&format!(
-            "booting the emulated machine, which is then kept in {}",
+            "booting the VM and caching its snapshot in {}",
             folder.display()
         ));
         remove_unfinished(&machines)?;
@@ -97,8 +100,8 @@ impl Snapshot {
         let archive = new.path().join("archive");
         image.write(&archive)?;
         let kernel = image.kernel().display().to_string();
-        // `nokaslr`: the kernel's place in memory would be random. `norandmaps`: a program's code lies at the same address in
-        // all processes, so that QEMU translates it once.
+        // `nokaslr` keeps the kernel's address from being random. `norandmaps` puts a binary's code at the same
+        // address in every process, so that QEMU translates it only once.
         let command_line = format!(
             "console=ttyS0 nokaslr norandmaps quiet panic=-1 mitigations=off clocksource=tsc tsc=reliable rdinit={PROGRAM} -- {WORD}"
         );
@@ -121,7 +124,7 @@ impl Snapshot {
         machine.go_on()?;
         ensure!(
             machine.wait(keep_on)?,
-            "the emulated machine did not boot; {}",
+            "the VM failed to boot; {}",
             machine.last_lines()
         );
         machine.save(&new.path().join("state"))?;
@@ -131,13 +134,13 @@ impl Snapshot {
         Ok(snapshot)
     }
 
-    /// The same only for machines that make the same run of a seed.
+    /// Returns a key that is equal only for VMs that produce the same run for a given seed.
     pub fn key(&self) -> &str {
         &self.key
     }
 
-    /// Runs a copy of the machine to its end. `watch` learns many times a second how far the job has come, and ends the
-    /// machine by saying false.
+    /// Runs a copy of the VM to completion. `watch` receives the job's elapsed time many times per second, and can
+    /// return `false` to stop the VM.
     pub fn run(
         &self,
         order: &Order<'_>,
@@ -166,14 +169,14 @@ impl Snapshot {
         let is_paused = machine.wait_for_job(&|| mailbox.elapsed(), watch)?;
         if is_paused || (screen == Screen::None && mailbox.result().is_none()) {
             bail!(
-                "the emulated machine came to no end; {}",
+                "the VM stopped without finishing its job; {}",
                 machine.last_lines()
             );
         }
         Ok(Ended { mailbox })
     }
 
-    /// Runs a copy of the machine up to a moment of its job, and takes another snapshot there.
+    /// Runs a copy of the VM until job time `at` and takes another snapshot there.
     pub fn later(
         &self,
         order: &Order<'_>,
@@ -197,7 +200,7 @@ impl Snapshot {
         machine.load(&self.state)?;
         ensure!(
             machine.wait_for_job(&|| mailbox.elapsed(), watch)?,
-            "the run ended before {}.{:03} s",
+            "the run finished before {}.{:03} s",
             at.as_secs(),
             at.subsec_millis()
         );
@@ -216,7 +219,7 @@ impl Snapshot {
         })
     }
 
-    /// Goes on from a snapshot of [`Snapshot::later`], with another seed.
+    /// Resumes a snapshot from [`Snapshot::later`] with a different seed.
     pub fn branch(
         &self,
         order: &Order<'_>,
@@ -230,14 +233,14 @@ impl Snapshot {
     }
 }
 
-/// A folder that is gone with the end of the scope.
+/// Creates a temporary directory that is removed on drop.
 fn tempdir() -> anyhow::Result<TempDir> {
-    tempfile::tempdir().context("failed to make a temporary folder")
+    tempfile::tempdir().context("failed to create a temporary directory")
 }
 
-/// Removes snapshots that a killed process was making. The caller has the lock.
+/// Removes incomplete snapshots that a killed process has left. The caller must hold the lock.
 fn remove_unfinished(machines: &Path) -> anyhow::Result<()> {
-    let failed = || format!("failed to clear {}", machines.display());
+    let failed = || format!("failed to clean up {}", machines.display());
     for entry in fs::read_dir(machines).with_context(failed)? {
         let entry = entry.with_context(failed)?;
         if entry.file_name().to_string_lossy().starts_with(UNFINISHED) {
@@ -247,9 +250,9 @@ fn remove_unfinished(machines: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Removes all snapshots but the newest ones. Machines that run from one of them go on.
+/// Removes all but the most recently used snapshots. VMs that are running from a removed snapshot are unaffected.
 fn remove_old(machines: &Path) -> anyhow::Result<()> {
-    let failed = || format!("failed to clear {}", machines.display());
+    let failed = || format!("failed to clean up {}", machines.display());
     let mut all = Vec::new();
     for entry in fs::read_dir(machines).with_context(failed)? {
         let data = entry.as_ref().map(|entry| entry.metadata());
@@ -264,7 +267,7 @@ fn remove_old(machines: &Path) -> anyhow::Result<()> {
     old.try_for_each(|(_, path)| fs::remove_dir_all(path).with_context(failed))
 }
 
-/// Copies a file without its holes.
+/// Copies a file and keeps it sparse.
 fn copy_with_holes(from: &Path, to: &Path) -> anyhow::Result<()> {
     let mut copy = Command::new("cp");
     copy.args(["--sparse=always", "--reflink=auto"]);
@@ -273,7 +276,7 @@ fn copy_with_holes(from: &Path, to: &Path) -> anyhow::Result<()> {
     let error = String::from_utf8_lossy(&copy.stderr);
     ensure!(
         copy.status.success(),
-        "failed to copy the machine's memory: {}",
+        "failed to copy the VM's memory: {}",
         error.trim()
     );
     Ok(())

@@ -1,4 +1,4 @@
-//! The connections of a process, with what waits in them.
+//! Lists the TCP connections of a process, including their unread data.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -8,7 +8,7 @@ use std::{fs, io};
 use anyhow::Context;
 use nix::errno::Errno;
 
-/// Bytes that are read of what waits, at most.
+/// The maximum number of unread bytes to peek at.
 const READ: usize = 1 << 16;
 
 /// A TCP connection of a process.
@@ -16,23 +16,23 @@ const READ: usize = 1 << 16;
 pub struct GuestConnection {
     pub own: SocketAddrV4,
     pub other: SocketAddrV4,
-    /// Bytes that the other side has not acknowledged.
+    /// The number of sent bytes that the peer has not acknowledged.
     pub unacknowledged: u64,
-    /// Bytes that have arrived, and which the process has not read.
+    /// The number of received bytes that the process has not read.
     pub unread: u64,
-    /// The first of them.
+    /// The start of the unread data.
     pub next: Vec<u8>,
 }
 
-/// All TCP connections of a process. What waits in them stays there.
+/// Returns all TCP connections of a process without consuming their unread data.
 pub fn connections(process: u32) -> anyhow::Result<Vec<GuestConnection>> {
     let failed = || format!("failed to read the connections of process {process}");
     let mut sockets = sockets(process).with_context(failed)?;
     let mut connections = Vec::new();
-    // Threads can be in networks of their own.
+    // Each thread can be in a different network namespace.
     for thread in fs::read_dir(format!("/proc/{process}/task")).with_context(failed)? {
         let table = thread.with_context(failed)?.path().join("net/tcp");
-        // The thread may just have ended.
+        // The thread may have just exited.
         let table = fs::read_to_string(table).unwrap_or_default();
         for (socket, mut connection) in table.lines().skip(1).filter_map(parse) {
             let Some(number) = sockets.remove(&socket) else {
@@ -47,13 +47,13 @@ pub fn connections(process: u32) -> anyhow::Result<Vec<GuestConnection>> {
     Ok(connections)
 }
 
-/// The descriptors of a process's sockets, by the names that the kernel gives these.
+/// Returns the socket descriptors of a process, keyed by socket inode.
 fn sockets(process: u32) -> io::Result<BTreeMap<String, i32>> {
     let mut sockets = BTreeMap::new();
     for entry in fs::read_dir(format!("/proc/{process}/fd"))? {
         let entry = entry?;
         let number = entry.file_name().to_string_lossy().parse();
-        // It may just have been closed.
+        // The descriptor may have just been closed.
         let file = fs::read_link(entry.path()).unwrap_or_default();
         let file = file.to_string_lossy();
         let socket = file.strip_prefix("socket:[");
@@ -64,7 +64,8 @@ fn sockets(process: u32) -> io::Result<BTreeMap<String, i32>> {
     Ok(sockets)
 }
 
-/// A line of `/proc/PID/net/tcp`, with the name of its socket; `None` if it is no connection.
+/// Parses a line of `/proc/PID/net/tcp` into the socket inode and the connection. Returns `None` for listening
+/// sockets and malformed lines.
 fn parse(line: &str) -> Option<(String, GuestConnection)> {
     const LISTENS: &str = "0A";
     let words: Vec<&str> = line.split_whitespace().collect();
@@ -91,21 +92,21 @@ fn parse(line: &str) -> Option<(String, GuestConnection)> {
     })
 }
 
-/// Reads what waits in another process's socket, and leaves it there.
+/// Reads the unread data in another process's socket without consuming it.
 fn peek(process: u32, number: i32) -> io::Result<Vec<u8>> {
     let open = |result: libc::c_long| -> io::Result<OwnedFd> {
         let number = Errno::result(result)?;
-        // SAFETY: the kernel has just made it for this process.
+        // SAFETY: the kernel has just created the descriptor for this process.
         Ok(unsafe { OwnedFd::from_raw_fd(number as i32) })
     };
-    // SAFETY: plain numbers.
+    // SAFETY: the call takes no pointers.
     let process = open(unsafe { libc::syscall(libc::SYS_pidfd_open, process, 0) })?;
-    // SAFETY: plain numbers.
+    // SAFETY: the call takes no pointers.
     let socket = unsafe { libc::syscall(libc::SYS_pidfd_getfd, process.as_raw_fd(), number, 0) };
     let socket = open(socket)?;
     let mut bytes = vec![0; READ];
     let flags = libc::MSG_PEEK | libc::MSG_DONTWAIT;
-    // SAFETY: the kernel writes within the bytes.
+    // SAFETY: the kernel writes at most `READ` bytes, which is the size of the buffer.
     let read = unsafe { libc::recv(socket.as_raw_fd(), bytes.as_mut_ptr().cast(), READ, flags) };
     bytes.truncate(Errno::result(read)? as usize);
     Ok(bytes)
@@ -119,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_waits_in_a_connection_is_seen_and_stays() {
+    fn peeks_unread_data_without_consuming_it() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let mut sender = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (mut receiver, _) = listener.accept().unwrap();

@@ -1,4 +1,4 @@
-//! The process that does the machine's work.
+//! The guest process that runs the job.
 
 use std::io::{self, Read, Write};
 
@@ -7,13 +7,13 @@ use anyhow::Context;
 use super::{now, scheduling};
 use crate::mailbox::Mailbox;
 
-/// A job with its order.
+/// A job that has received its input from the host.
 pub struct GuestJob {
     mailbox: Mailbox,
 }
 
 impl GuestJob {
-    /// Says that this process is ready, and waits for the order.
+    /// Signals that this process is ready and waits for the job's input.
     pub fn receive() -> anyhow::Result<GuestJob> {
         let mailbox = Mailbox::in_guest().context("failed to find the mailbox")?;
         io::stdout().write_all(&[0])?;
@@ -23,18 +23,18 @@ impl GuestJob {
         Ok(GuestJob { mailbox })
     }
 
-    /// The job as the host wrote it.
+    /// Returns the job's input as the host wrote it.
     pub fn order(&self) -> &[u8] {
         self.mailbox.job()
     }
 
-    /// Makes this the job's time zero.
+    /// Starts the job's clock at the current time.
     pub fn begin(&mut self) -> anyhow::Result<()> {
         self.mailbox.set_began(now()?);
         Ok(())
     }
 
-    /// Ends the job with the result that is written here, or else with the error.
+    /// Finishes the job with the result that `write` produces, or with its error.
     pub fn finish(
         mut self,
         write: impl FnOnce(&mut dyn Write) -> anyhow::Result<()>,

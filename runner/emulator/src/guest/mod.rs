@@ -1,7 +1,7 @@
-//! This program inside the emulated machine.
+//! The code that runs inside the VM.
 //!
-//! Its first process sets the machine up and starts the [`GuestJob`], a process of its own. Once that is ready, the machine
-//! pauses for the snapshot. All that comes after depends on the order in the mailbox alone.
+//! The init process sets up the VM and starts the [`GuestJob`] as a separate process. Once the job is ready, the VM
+//! pauses for the snapshot. Everything after that depends only on the contents of the mailbox.
 
 mod connections;
 mod job;
@@ -25,18 +25,18 @@ pub use shell::START_FILE;
 use super::mailbox::Mailbox;
 use super::{PROGRAM, WORD};
 
-/// How often the first process looks whether the job has to halt.
+/// How often the init process checks whether the job has to halt.
 const TICK: Duration = Duration::from_millis(10);
-/// Ticks after a snapshot in which another seed disturbs the machine.
+/// The number of ticks after a snapshot during which a new seed perturbs the VM.
 const DISTURBED: u32 = 20;
 
-/// Runs the machine, and turns it off at the end.
+/// Runs as the VM's init process, and powers the VM off at the end.
 pub fn first_process() -> ExitCode {
     if let Err(error) = run() {
         eprintln!("{error:#}");
     }
     let Err(error) = reboot(RebootMode::RB_POWER_OFF);
-    eprintln!("failed to turn the machine off: {error}");
+    eprintln!("failed to power off the VM: {error}");
     ExitCode::FAILURE
 }
 
@@ -51,15 +51,15 @@ fn run() -> anyhow::Result<()> {
         .spawn()
         .context("failed to start the job")?;
     let ready = job.stdout.as_mut().map(|from| from.read_exact(&mut [0]));
-    ready.context("the job has no output")??;
+    ready.context("the job has no stdout")??;
     pause()?;
     random::add(mailbox.seed())?;
     let begin = job.stdin.as_mut().map(|to| to.write_all(&[0]));
-    begin.context("the job has no input")??;
+    begin.context("the job has no stdin")??;
     watch(&mut mailbox, &mut job)
 }
 
-/// Looks in the same rhythm in all runs whether the machine has to halt, until the job ends.
+/// Checks whether the VM has to halt until the job exits. The checks happen at the same times in every run.
 fn watch(mailbox: &mut Mailbox, job: &mut Child) -> anyhow::Result<()> {
     setup::run_before_all_others()?;
     let mut next = now()?;
@@ -93,19 +93,19 @@ fn now() -> anyhow::Result<Duration> {
     Ok(clock_gettime(ClockId::CLOCK_MONOTONIC)?.into())
 }
 
-/// Pauses the machine until the host lets it, or a copy of it, go on.
+/// Pauses the VM until the host resumes it or a copy of it.
 fn pause() -> anyhow::Result<()> {
     #[cfg(target_arch = "x86_64")]
     {
         use super::qemu::PAUSE_PORT;
 
-        // SAFETY: plain numbers.
+        // SAFETY: the call takes no pointers.
         let allowed = unsafe { libc::ioperm(PAUSE_PORT.into(), 1, 1) };
         anyhow::ensure!(
             allowed == 0,
-            "failed to reach the port that pauses the machine"
+            "failed to get access to the I/O port that pauses the VM"
         );
-        // SAFETY: the port exists for this alone.
+        // SAFETY: the port has no other purpose.
         unsafe { std::arch::asm!("out dx, al", in("dx") PAUSE_PORT, in("al") 1_u8) };
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Everything random in the emulated machine comes from seeds.
+//! Derives all randomness in the VM from seeds.
 
 use std::fs::File;
 use std::io::Read;
@@ -10,10 +10,10 @@ use nix::{ioctl_none, ioctl_write_ptr};
 
 use super::now;
 
-/// Microseconds of a disturbance, at most.
+/// The maximum length of a perturbation, in microseconds.
 const LONGEST: u32 = 4_000;
 
-/// Random bytes for the kernel, with the number of bits that they count for.
+/// The argument of `RNDADDENTROPY`: random bytes and the number of entropy bits to credit.
 #[repr(C)]
 struct Entropy {
     bits: i32,
@@ -24,24 +24,24 @@ struct Entropy {
 ioctl_write_ptr!(add_entropy, b'R', 0x03, [i32; 2]);
 ioctl_none!(reseed, b'R', 0x07);
 
-/// Makes the kernel's random numbers follow from this seed, and all that it was given before.
+/// Reseeds the kernel's RNG, so that its output depends on this seed and all earlier input.
 pub fn add(seed: u64) -> anyhow::Result<()> {
-    let failed = "failed to give the kernel a seed";
+    let failed = "failed to seed the kernel's RNG";
     let random = File::open("/dev/urandom").context(failed)?;
     let entropy = Entropy {
         bits: 512,
         bytes: 64,
         content: [seed; 8],
     };
-    // SAFETY: the kernel reads the bytes behind the two numbers, too.
+    // SAFETY: the kernel also reads the `bytes` bytes after the two integers, and the struct contains them.
     unsafe { add_entropy(random.as_raw_fd(), (&raw const entropy).cast()) }.context(failed)?;
-    // SAFETY: takes no argument.
+    // SAFETY: the ioctl takes no argument.
     unsafe { reseed(random.as_raw_fd()) }.context(failed)?;
     Ok(())
 }
 
-/// Holds up all other processes for a random time, which follows from the last seed. Programs have drawn their random
-/// numbers before, and would go on as without another one.
+/// Stalls all other processes for a random time that depends on the latest seed. Processes have already seeded their
+/// own RNGs, so a new kernel seed alone would not change their behavior.
 pub fn disturb() -> anyhow::Result<()> {
     let mut random = [0; 4];
     File::open("/dev/urandom")?.read_exact(&mut random)?;

@@ -1,4 +1,4 @@
-//! What a machine needs before programs can run in it.
+//! Prepares the VM for running processes.
 
 use std::fs::{self, File};
 
@@ -30,7 +30,7 @@ pub fn set_up() -> anyhow::Result<()> {
         );
         mounted.with_context(|| format!("failed to mount {folder}"))?;
     }
-    // The kernel found no console when it started this process.
+    // The kernel had no console to open when it started this process.
     let console = File::options()
         .read(true)
         .write(true)
@@ -46,7 +46,7 @@ pub fn set_up() -> anyhow::Result<()> {
         loaded.with_context(|| format!("failed to load {}", module.path().display()))?;
     }
     setrlimit(Resource::RLIMIT_NOFILE, OPEN_FILES, OPEN_FILES)?;
-    // SAFETY: no other thread runs.
+    // SAFETY: no other thread is running.
     unsafe {
         std::env::set_var("PATH", "/bin:/usr/bin:/sbin:/usr/sbin");
         std::env::set_var("HOME", "/tmp");
@@ -55,10 +55,10 @@ pub fn set_up() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Lets this process run as soon as it wants to.
+/// Gives this process real-time priority, so that it preempts all others.
 pub fn run_before_all_others() -> anyhow::Result<()> {
     let priority = libc::sched_param { sched_priority: 50 };
-    // SAFETY: the kernel only reads the number.
+    // SAFETY: the kernel only reads the priority.
     let set = unsafe { libc::sched_setscheduler(0, libc::SCHED_FIFO, &priority) };
     nix::errno::Errno::result(set).context("failed to raise the priority")?;
     Ok(())

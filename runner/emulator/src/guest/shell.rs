@@ -1,4 +1,4 @@
-//! A shell beside processes that stand still.
+//! Opens a debug shell while all other processes are stopped.
 
 use std::fs::{self, File};
 use std::io;
@@ -10,17 +10,17 @@ use anyhow::Context;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, setsid};
 
-/// The second serial line, which the host shows on its terminal.
+/// The second serial port, which the host connects to its terminal.
 const TERMINAL: &str = "/dev/ttyS1";
-/// Run by the shell when it begins.
+/// The script that the shell runs at startup.
 pub const START_FILE: &str = "/etc/keyquake-shell";
 
-/// Stops all other processes, unpacks these programs, and waits until the user leaves the shell. `job` is the process that
-/// may serve disks.
+/// Stops all other processes, unpacks the `tools` archive, and runs a shell until the user exits it. `job` is the
+/// process that may be serving FUSE disks.
 pub fn open(job: u32, tools: &[u8]) -> anyhow::Result<()> {
     copy_served_disks(job)?;
     kill(Pid::from_raw(-1), Signal::SIGSTOP).context("failed to stop the processes")?;
-    // Programs of the run that lie at the same place stay.
+    // Do not overwrite binaries of the run that have the same path.
     let mut archive = tar::Archive::new(tools);
     archive.set_overwrite(false);
     for entry in archive.entries()? {
@@ -45,18 +45,18 @@ pub fn open(job: u32, tools: &[u8]) -> anyhow::Result<()> {
         .stderr(terminal);
     let own_session = || {
         setsid()?;
-        // SAFETY: takes plain numbers; standard input is the terminal.
+        // SAFETY: the call takes no pointers, and standard input is the terminal.
         let taken = unsafe { libc::ioctl(0, libc::TIOCSCTTY, 0) };
         nix::errno::Errno::result(taken)?;
         Ok(())
     };
-    // SAFETY: only system calls, which allocate nothing.
+    // SAFETY: the closure only makes system calls and does not allocate.
     unsafe { shell.pre_exec(own_session) };
     shell.status().context("failed to start the shell")?;
     Ok(())
 }
 
-/// Copies disks that the job serves to the nodes, which can't be read once it stands still.
+/// Copies the FUSE disks that the job serves to the nodes, since they are unreadable once the job is stopped.
 fn copy_served_disks(job: u32) -> anyhow::Result<()> {
     let mounts = fs::read_to_string(format!("/proc/{job}/mounts"))?;
     let served = mounts.lines().filter_map(|line| {
@@ -68,14 +68,14 @@ fn copy_served_disks(job: u32) -> anyhow::Result<()> {
     if served.is_empty() {
         return Ok(());
     }
-    // The nodes must not change them meanwhile.
+    // Stop the nodes so that they cannot modify the disks during the copy.
     for process in fs::read_dir("/proc")? {
         let number = process?.file_name().to_string_lossy().parse::<i32>();
         if let Ok(number) = number
             && number != 1
             && number != job as i32
         {
-            // It may just have ended.
+            // The process may have just exited.
             let _ = kill(Pid::from_raw(number), Signal::SIGSTOP);
         }
     }
