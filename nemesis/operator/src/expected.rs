@@ -1,4 +1,5 @@
-//! The outcomes that the steps of a plan must have, by the model alone. Plans with other outcomes test other things.
+//! Computes the outcomes that the model expects of a plan's steps. Plans with different outcomes test different
+//! behavior.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -10,8 +11,8 @@ use crate::draw::InitialCluster;
 use crate::request::{CallRequest, Member, Roll};
 use crate::steps::{MEMBER, ROLL, TRANSFER, transferred_group};
 
-/// Each kind of step with its outcome, such as `start: refused ErrKEKMismatch`, and the phase of encryption unless it is
-/// refused. Faults between the steps are left out, so a run can have other outcomes.
+/// Returns each kind of step with its expected outcome, such as `start: refused ErrKEKMismatch`. The encryption phase
+/// is appended unless the step is rejected. Faults between the steps are ignored, so a run can have other outcomes.
 pub fn expected_outcomes(
     schedule: &[PlannedFault],
     beginning: &InitialCluster,
@@ -30,8 +31,8 @@ pub fn expected_outcomes(
     all
 }
 
-/// The expected outcomes of a step and of members; empty if any outcome is allowed. There are few enough different ones
-/// to try each often.
+/// Returns the expected outcomes of a step and of the members that it affects, or nothing if any outcome is allowed.
+/// The set of possible values is small enough to test each one often.
 pub(crate) fn outcomes(model: &Model, step: &Step) -> Vec<String> {
     let expected = model.expect(step);
     let outcome = expected.outcomes.first();
@@ -57,7 +58,7 @@ pub(crate) fn outcomes(model: &Model, step: &Step) -> Vec<String> {
     all
 }
 
-/// `None` for a step without an expected outcome.
+/// Returns the label of a step, or `None` if the step has no expected outcome.
 fn name(model: &Model, step: &Step) -> Option<String> {
     Some(match step {
         Step::Call { call, .. } => call.to_string(),
@@ -85,7 +86,8 @@ struct Walk {
 }
 
 impl Walk {
-    /// The steps of an entry; none for a fault, or if the model does not know the release.
+    /// Returns the model steps of an entry. There are none for a fault, or for a release that the model does not
+    /// know.
     fn steps(&mut self, planned: &PlannedFault, beginning: &InitialCluster) -> Vec<Step> {
         let nodes = match &planned.target {
             Target::All => self.model.members(),
@@ -114,7 +116,7 @@ impl Walk {
             };
             return nodes.iter().filter_map(start).collect();
         }
-        debug_assert_eq!(planned.kind, &MEMBER, "only these start nodes");
+        debug_assert_eq!(planned.kind, &MEMBER, "only `roll` and `member` start nodes");
         let change = Member::of(planned).zip(nodes.first());
         let change = change.and_then(|(member, &node)| {
             Some(Step::Member {
@@ -173,7 +175,7 @@ mod tests {
     use crate::plan_tests::parse;
 
     #[test]
-    fn a_member_without_keys_halts_and_a_damaged_file_is_refused() {
+    fn predicts_halt_without_keys_and_refusal_on_damaged_sidecar() {
         let schedule = parse(
             "faults = [\n\
                { at = \"1s\", fault = \"transfer\", target = \"n2\" },\n\

@@ -1,4 +1,4 @@
-//! Keeps the leaders of several Raft groups on the nodes that are to lead them.
+//! Keeps the leaders of several Raft groups on their intended nodes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::operator::{RaftGroups, leader_in};
 
-/// How long a group keeps a leader that a step has given it.
+/// How long a group keeps a leader that a `transfer` step chose.
 const MOVED_FOR: Duration = Duration::from_secs(3);
-/// How long a group is left alone after a transfer has failed: a leader takes no writes while it tries.
+/// The backoff after a failed transfer. A leader accepts no writes while it attempts a transfer.
 const FAILED_FOR: Duration = Duration::from_secs(5);
 
 /// Where the leaders of the groups are kept.
@@ -22,7 +22,7 @@ pub enum Leaders {
     /// On the node that leads group 1.
     #[default]
     Together,
-    /// Each on the node behind the leader of the group before.
+    /// Each on the node after the previous group's leader.
     Apart,
 }
 
@@ -35,29 +35,30 @@ impl fmt::Display for Leaders {
     }
 }
 
-/// What a round of [`LeaderKeeper::place`] has seen.
+/// The leader placement observed by one round of [`LeaderKeeper::place`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Placement {
-    /// Whether every group had the leader that it is to have.
+    /// Whether every group had its intended leader.
     pub is_right: bool,
     /// Whether two groups had different leaders.
     pub is_apart: bool,
 }
 
-/// Brings the leaders of further groups to their nodes, as an operator's controller would. Group 1 elects as it likes.
+/// Moves the leaders of groups 2 and up to their intended nodes, as an operator's controller would. Group 1 elects
+/// its leader freely.
 #[derive(Default)]
 pub struct LeaderKeeper {
-    /// By group: until when it is left alone.
+    /// For each group, the time until which its leader is not moved.
     left_alone: Mutex<BTreeMap<u16, Instant>>,
 }
 
 impl LeaderKeeper {
-    /// Notes that a step moves the leader of a group.
+    /// Records that a step is moving the leader of a group.
     pub fn note_moved(&self, group: u16) {
         self.left_alone().insert(group, Instant::now() + MOVED_FOR);
     }
 
-    /// Looks at the leaders of so many groups, and asks those that are on another node to hand over.
+    /// Queries the leaders of `groups` groups, and requests a transfer from each leader that is on the wrong node.
     pub async fn place(&self, store: &dyn RaftGroups, groups: u16, wanted: Leaders) -> Placement {
         let views = join_all((1..=groups).map(|group| store.views(group))).await;
         let leaders = Vec::from_iter(views.iter().map(|views| leader_in(views)));
@@ -102,9 +103,9 @@ mod tests {
     use super::*;
     use crate::operator::{Answer, GroupView};
 
-    /// Three nodes in which the first leads group 1, and the second group 2.
+    /// A store of three nodes, in which the first node leads group 1 and the second leads group 2.
     struct Store {
-        /// The term in which the first node sees group 2.
+        /// The first node's term in group 2.
         term: u64,
         hands_over: bool,
         asked: Mutex<Vec<(u16, u16, u16)>>,
@@ -135,7 +136,7 @@ mod tests {
         }
     }
 
-    /// The transfers that two rounds ask for.
+    /// Returns the transfers requested in two rounds.
     async fn asked(
         keeper: LeaderKeeper,
         wanted: Leaders,
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_leader_is_moved_only_where_that_can_work() {
+    async fn transfers_leadership_only_when_it_can_succeed() {
         let (new, together) = (LeaderKeeper::default, Leaders::Together);
         assert_eq!(asked(new(), together, 2, true).await, [(2, 1, 0); 2]);
         assert_eq!(asked(new(), together, 2, false).await, [(2, 1, 0)]);

@@ -1,12 +1,13 @@
-//! The steps of an operator in a run, and the outcomes that they must have.
+//! Operator steps and their expected outcomes.
 //!
-//! A store that can be operated implements [`Operator`]. The steps of a plan (`roll`, `admin`,
-//! `member`, `transfer`, `split`, `save`) are faults like those of the nemesis, in files of their own in
-//! `steps/`; [`CATALOGUE`] lists all that a plan can name. [`Rollout`] asks the model of the rollout for the outcomes that
-//! each step and each start of a node may have, and [`Supervision`] compares them with the outcome that was seen.
-//! [`draw`](draw()) draws whole schedules by walking the model.
+//! A store that supports operator steps implements [`Operator`]. The steps of a plan (`roll`, `admin`, `member`,
+//! `transfer`, `split`, `save`) use the same interface as the nemesis's faults, and each has a file in `steps/`.
+//! [`CATALOGUE`] lists everything that a plan can name. [`Rollout`] queries the rollout model for the allowed
+//! outcomes of each step and each node start, and [`Supervision`] compares them with the observed outcome.
+//! [`draw`](draw()) generates schedules by walking the model.
 //!
-//! A store that a file describes implements [`Maintenance`], and has the steps `rotate-key`, `task` and `member`.
+//! A store defined by a store file implements [`Maintenance`] instead, and supports the steps `rotate-key`, `task`
+//! and `member`.
 
 #![allow(missing_docs)]
 

@@ -1,4 +1,4 @@
-//! The interface of a store on which an operator's steps can be carried out.
+//! The interface that a store implements to support operator steps.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -10,22 +10,22 @@ use keyquake_rollout::{MemberChange, Outcome, Setup, Tamper};
 
 use crate::request::{CallRequest, Roll};
 
-/// The answer to an operator's call or change.
+/// The response to an admin call, a membership change or a leadership transfer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// As the model spells it: accepted, refused with its name, failed, indeterminate; or `halts`, when
-    /// it was committed and halts every replica that applies it.
+    /// The outcome in the model's terms: accepted, refused (with the error name), failed or indeterminate. It is
+    /// `halts` if the request was committed and halts every replica that applies it.
     pub outcome: Outcome,
-    /// The log index in the answer, if it has one.
+    /// The log index in the response, if there is one.
     pub index: Option<u64>,
     /// For a step with two requests, the index in the first response. `index` is then the greater one.
     pub first_index: Option<u64>,
-    /// A sentence for the record.
+    /// A description for the history.
     pub evidence: String,
 }
 
 impl Answer {
-    /// The store has certainly done nothing.
+    /// Returns a response for a request that definitely had no effect.
     pub fn failed(evidence: String) -> Self {
         Self {
             outcome: Outcome::Failed,
@@ -36,16 +36,16 @@ impl Answer {
     }
 }
 
-/// The keys and phases that a node shows.
+/// The keys and encryption phases that a node reports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyState {
-    /// The active storage key; 0 is none.
+    /// The ID of the active storage key, or 0 if there is none.
     pub storage_key: u32,
-    /// The active raft key; 0 is none.
+    /// The ID of the active raft key, or 0 if there is none.
     pub raft_key: u32,
     /// Whether values are encrypted (phase 1).
     pub storage_cutover: bool,
-    /// The index of the raft cutover (phase 2); 0 is none.
+    /// The log index of the raft cutover (phase 2), or 0 if there is none.
     pub raft_cutover: u64,
 }
 
@@ -61,108 +61,108 @@ impl fmt::Display for KeyState {
     }
 }
 
-/// The files that a run's keys need.
+/// The paths of a run's key files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyPaths {
-    /// The key that wraps all others.
+    /// The key encryption key (KEK), which wraps all other keys.
     pub kek: PathBuf,
-    /// The sidecar of each node, by position; each lies in a folder of its own.
+    /// The sidecar of each node, by node index. Each sidecar has its own directory.
     pub of_nodes: Vec<PathBuf>,
 }
 
-/// Why a process ended by itself.
+/// The reason why a process exited or halted on its own.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExitReason {
-    /// The error's name, if the process gave one (`ErrKEKMismatch`).
+    /// The name of the error, such as `ErrKEKMismatch`, if the process logged one.
     pub name: Option<String>,
-    /// Whether the process halted at an entry, rather than refused to start.
+    /// Whether the process halted at a log entry, as opposed to refusing to start.
     pub halted: bool,
-    /// The log index that it halted at, if it named one.
+    /// The log index at which the process halted, if it logged one.
     pub index: Option<u64>,
-    /// Whether `index` is that of a snapshot, with a state that the process can't take over.
+    /// Whether `index` refers to a snapshot that the process cannot install.
     pub snapshot: bool,
-    /// Whether the process crashed (a panic, a flag that it does not know) rather than gave a reason.
+    /// Whether the process crashed, for example with a panic or an unknown flag, instead of reporting a reason.
     pub crashed: bool,
-    /// The line of the log with the reason.
+    /// The log line that contains the reason.
     pub line: String,
 }
 
-/// The content of a node's disk at a time when the node was down. How a store's disk is read is not known here.
+/// The contents of a node's disk, captured while the node was down. Each store implements how its disk is read.
 pub trait DiskState: Send + Sync {
-    /// The difference to the disk as it is now; `Ok(None)` if there is none. Files that a storage engine rewrites when it
-    /// is opened don't count. The error names what could not be read.
+    /// Describes how the disk has changed since, or returns `Ok(None)` if it has not. Files that a storage engine
+    /// rewrites on open are ignored. The error names what could not be read.
     fn changed(&self) -> Result<Option<String>, String>;
 
-    /// The content in words, for the record.
+    /// Describes the contents for the history.
     fn describe(&self) -> String;
 }
 
-/// Carries out an operator's steps on a store. A refusal of the store is an [`Outcome`], not an error; an error says why a
-/// step could not even be tried.
+/// Runs operator steps on a store. A rejection by the store is an [`Outcome`], not an error. An error means that the
+/// step could not be attempted.
 #[async_trait]
 pub trait Operator: Send + Sync {
-    /// Makes a call on a node, or on the leader; then it may look for the leader again as long as
-    /// it is certain that nothing was done. Calls that must be refused are sent as well. `flight`
-    /// is told whenever the request leaves, and whenever its answer is there.
+    /// Sends a call to the node `at`, or to the leader if `at` is `None`. A call to the leader may be retried on a
+    /// new leader as long as it definitely had no effect. Calls that must be rejected are sent too. `flight` is
+    /// notified of every request and response.
     async fn call(&self, request: &CallRequest, at: Option<u16>, flight: &InFlight) -> Answer;
 
-    /// Waits a moment until the nodes show in their own key state what was accepted at this
-    /// index; an error if not even a majority of `of` does.
+    /// Waits briefly until the nodes' own key state reflects the call that was accepted at this index. Fails unless a
+    /// majority of `of` gets there.
     async fn applied(&self, index: u64, of: &[u16]) -> Result<String, String>;
 
-    /// How far a node has applied its log; `Err` if it gives no answer soon.
+    /// Returns how far a node has applied its log. Fails if the node does not respond promptly.
     async fn progress(&self, node: u16) -> Result<Progress, String>;
 
-    /// A node's answer to a question of the [`CATALOGUE`](crate::CATALOGUE); `Err` if the node does not answer. "No keys"
-    /// and "unknown question" are answers.
+    /// Sends a query from the [`CATALOGUE`](crate::CATALOGUE) to a node. Fails if the node does not respond. "No
+    /// keys" and "unknown query" count as responses.
     async fn answer(&self, node: u16, question: &str) -> Result<String, String>;
 
-    /// The keys that a node shows; `None` if it does not answer, or has none.
+    /// Returns the keys that a node reports, or `None` if it does not respond or has no keys.
     async fn keys(&self, node: u16) -> Option<KeyState>;
 
-    /// The setup of a node, read from its flags.
+    /// Derives the setup of a node from its flags.
     fn setup(&self, node: &NodeSpec) -> Result<Setup, String>;
 
-    /// The node's spec after the roll.
+    /// Returns the node's spec after the roll.
     fn rolled(&self, node: &NodeSpec, roll: &Roll) -> Result<NodeSpec, String>;
 
-    /// Makes the files that a rolled node will look for, such as another KEK.
+    /// Creates the files that a rolled node needs, such as a different KEK.
     fn provide_files(&self, node: &NodeSpec, roll: &Roll) -> Result<(), String>;
 
-    /// Asks the node whether it has the flags and release of the roll; returns its answer.
+    /// Checks that the node reports the flags and release of the roll, and returns its response.
     async fn check_rolled(&self, node: &NodeSpec, roll: &Roll) -> Result<String, String>;
 
-    /// Whether nodes name their release, so that [`Releases`] need not be asked.
+    /// Checks whether nodes report their own release, in which case [`Releases`] is not needed.
     fn names_release(&self) -> bool;
 
-    /// The spec with which a node joins a running cluster by this change. The error says why this store can't do that.
+    /// Returns the spec with which a node joins a running cluster. Fails if the store does not support this change.
     fn joining(&self, node: &NodeSpec, change: MemberChange) -> Result<NodeSpec, String>;
 
-    /// Whether a newcomer that is to get a vote by this change is added as a learner, and promoted once it has caught up.
+    /// Checks whether this change adds a new voter as a learner first, and promotes it once it has caught up.
     fn joins_as_learner(&self, node: &NodeSpec, change: MemberChange) -> bool;
 
-    /// The spec of a node once it is a member, without the flags for joining.
+    /// Returns the spec of a node that has become a member, without the flags for joining.
     fn joined(&self, node: &NodeSpec) -> NodeSpec;
 
-    /// Asks the leader for a change of the membership, and waits until it is in force.
+    /// Requests a membership change from the leader and waits until it takes effect.
     async fn member(&self, change: MemberChange, node: &NodeSpec) -> Answer;
 
-    /// Whether the node's id shares 16 bits with another's in this cluster.
+    /// Checks whether the node's 16-bit ID collides with that of another node in this cluster.
     fn collides(&self, node: &NodeSpec) -> bool;
 
-    /// Hands the leadership to a node, and waits until it leads.
+    /// Transfers leadership to a node and waits until it leads.
     async fn transfer(&self, to: u16) -> Answer;
 
-    /// The Raft groups, of a store that can have several.
+    /// Returns the Raft groups, if the store supports more than one.
     fn groups(&self) -> Option<&dyn RaftGroups> {
         None
     }
 
-    /// Keeps a copy of the data and sidecar of a node that is down.
+    /// Saves a copy of the data and sidecar of a node that is down.
     fn save(&self, node: &NodeSpec) -> Result<String, String>;
 
-    /// Changes the files of a node that is down, in this order; gives what was done to which file.
-    /// `from` is the node that a clone is copied from.
+    /// Modifies the files of a node that is down, in the given order, and describes each modification. `from` is the
+    /// node that a clone is copied from.
     fn tamper(
         &self,
         node: &NodeSpec,
@@ -170,27 +170,28 @@ pub trait Operator: Send + Sync {
         from: Option<u16>,
     ) -> Result<Vec<String>, String>;
 
-    /// The files of a stopped node that a refused start must leave alone: the folder of its sidecar byte for byte, the log,
-    /// the registry and the values by their content.
+    /// Captures the files of a stopped node that a refused start must not change. The sidecar's directory is compared
+    /// byte for byte. The log, the registry and the values are compared by content.
     fn disk_state(&self, node: &NodeSpec) -> Result<Box<dyn DiskState>, String>;
 
-    /// Why a node's last process ended by itself, from its log since byte `from`; `None` if the log gives no reason.
+    /// Returns why a node's last process exited, based on its log from byte `from` onwards. Returns `None` if the log
+    /// gives no reason.
     fn exit_reason(&self, node: &NodeSpec, from: u64) -> Option<ExitReason>;
 
-    /// The log index up to which a node's last process found its state applied, from its log since byte `from`: the process
-    /// applies later entries again. `None` if the log does not tell.
+    /// Returns the applied index from which a node's last process resumed, based on its log from byte `from` onwards.
+    /// The process reapplies all later entries. Returns `None` if the log does not contain the index.
     fn resumed_at(&self, node: &NodeSpec, from: u64) -> Option<u64>;
 
     /// Returns why the process that logged these lines halted or exited. A halted process may still run.
     fn reason_in(&self, lines: &[String]) -> Option<ExitReason>;
 
-    /// Makes the files that keys need, before any node is started.
+    /// Creates the key files. This runs before any node is started.
     fn make_keys(&self) -> Result<KeyPaths, String>;
 
-    /// The keys and the epoch in a node's sidecar; `None` if it can't be read.
+    /// Reads the keys and the epoch from a node's sidecar, or returns `None` if it is unreadable.
     fn read_keys(&self, file: &Path) -> Option<(KeyState, u16)>;
 
-    /// The bytes of a node's answers about its keys, by the name of the question. The audit searches them for secrets.
+    /// Returns a node's raw responses to queries about its keys, by query name. The audit searches them for secrets.
     async fn raw_answers(&self, node: u16) -> Vec<(&'static str, Vec<u8>)>;
 }
 
@@ -205,25 +206,26 @@ pub struct GroupView {
 /// The Raft groups of a cluster, numbered from 1. Every node is in all of them.
 #[async_trait]
 pub trait RaftGroups: Send + Sync {
-    /// The view of each node; `None` for one that does not answer at once.
+    /// Returns each node's view of a group, with `None` for a node that does not respond promptly.
     async fn views(&self, group: u16) -> Vec<Option<GroupView>>;
 
-    /// Hands the leadership of a group to a node, and waits until it leads.
+    /// Transfers the leadership of a group to a node and waits until it leads.
     async fn transfer(&self, group: u16, to: u16) -> Answer;
 
-    /// Asks the leader once to hand over; whether it has done so.
+    /// Sends one transfer request to the leader, and returns whether the transfer succeeded.
     async fn ask_to_transfer(&self, group: u16, from: u16, to: u16) -> bool;
 
-    /// Splits the range that has this key, so that one begins with it. Gives what the store's catalog shows then.
+    /// Splits the range that contains this key, so that a new range starts at the key. Returns the resulting state of
+    /// the store's catalog.
     async fn split(&self, key: &str) -> Result<String, String>;
 
-    /// The node that says it leads a group.
+    /// Returns the node that claims to lead a group.
     async fn leader(&self, group: u16) -> Option<u16> {
         leader_in(&self.views(group).await).map(|(node, _)| node)
     }
 }
 
-/// The leader with its term; the highest term wins.
+/// Returns the leader and its term. If several nodes claim to lead, the highest term wins.
 pub(crate) fn leader_in(views: &[Option<GroupView>]) -> Option<(u16, u64)> {
     let views = (0..)
         .zip(views)
@@ -233,9 +235,9 @@ pub(crate) fn leader_in(views: &[Option<GroupView>]) -> Option<(u16, u64)> {
     terms.max_by_key(|(_, term)| *term)
 }
 
-/// Knows the program of each release, for nodes that don't name their release.
+/// Identifies the binary of each release, for nodes that don't report their release.
 #[async_trait]
 pub trait Releases: Send + Sync {
-    /// Checks that a node runs the program of its release.
+    /// Checks that a node is running the binary of its release.
     async fn check(&self, node: &NodeSpec) -> Result<String, String>;
 }

@@ -1,4 +1,4 @@
-//! Steps and triggers of plans read, written, and refused.
+//! Tests for parsing, serializing and validating steps and triggers.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::*;
 
-/// A plan that has nothing but faults.
+/// A plan that contains only faults.
 #[derive(Serialize, Deserialize)]
 struct Plan {
     #[serde(default, deserialize_with = "faults")]
@@ -49,7 +49,7 @@ target = "all"
 "#;
 
 #[test]
-fn hand_written_steps_are_read_and_written_alike() {
+fn steps_round_trip() {
     let schedule = parse(BY_HAND).unwrap();
     let roll = Roll {
         release: Some("6b".to_owned()),
@@ -77,11 +77,11 @@ fn hand_written_steps_are_read_and_written_alike() {
 }
 
 #[test]
-fn steps_that_make_no_sense_are_refused() {
+fn rejects_invalid_steps() {
     let cases = [
         (
             "fault = \"roll\"\ntarget = \"n1\"",
-            "`roll` changes nothing: give `release`",
+            "`roll` changes nothing; set `release`",
         ),
         (
             "fault = \"roll\"\nrelease = \"6b\"",
@@ -89,11 +89,11 @@ fn steps_that_make_no_sense_are_refused() {
         ),
         (
             "fault = \"roll\"\ntarget = \"n1\"\nrelease = \"6b\"\nfor = \"1s\"",
-            "`roll` stays, so it can't have `for`",
+            "`roll` is a step and is never healed, so it does not take `for`",
         ),
         (
             "fault = \"roll\"\ntarget = [\"n1 -> n2\"]\nrelease = \"6b\"",
-            "`roll` is aimed at",
+            "the target of `roll` must be",
         ),
         (
             "fault = \"roll\"\ntarget = \"n1\"\nencryption = \"maybe\"",
@@ -102,15 +102,15 @@ fn steps_that_make_no_sense_are_refused() {
         ("fault = \"admin\"", "missing field `call`"),
         (
             "fault = \"admin\"\ncall = \"rotate\"",
-            "there is no call `rotate`; there are bootstrap, enable-storage-envelope",
+            "unknown call `rotate`; expected one of bootstrap, enable-storage-envelope",
         ),
         (
             "fault = \"admin\"\ncall = \"bootstrap\"\ntarget = [\"n2\", \"n3\"]",
-            "`admin` is aimed at \"leader\" (which may be left out), \"follower\" or one node",
+            "the target of `admin` must be \"leader\" (the default), \"follower\" or one node",
         ),
         (
             "fault = \"admin\"\ncall = \"bootstrap\"\nepoch = 3",
-            "`bootstrap` has no `epoch`",
+            "`bootstrap` does not take `epoch`",
         ),
         (
             "fault = \"admin\"\ncall = \"bootstrap\"\nsend = \"thrice\"",
@@ -118,7 +118,7 @@ fn steps_that_make_no_sense_are_refused() {
         ),
         (
             "fault = \"admin\"\ncall = \"bootstrap\"\nexpect = \"declined\"",
-            "`declined` is no outcome; there are accepted, refused",
+            "unknown outcome `declined`; expected one of accepted, refused",
         ),
         (
             "fault = \"roll\"\ntarget = \"n1\"\ntamper = [\"sidecar-eaten\"]",
@@ -126,23 +126,23 @@ fn steps_that_make_no_sense_are_refused() {
         ),
         (
             "fault = \"member\"\ntarget = \"n4\"",
-            "missing field `change`: what `member` does, one of add-learner",
+            "missing field `change`: `member` needs one of add-learner",
         ),
         (
             "fault = \"member\"\ntarget = \"n4\"\nchange = \"promote\"\nkek = \"foreign\"",
-            "`promote` starts no node",
+            "`promote` does not start a node",
         ),
         (
             "fault = \"transfer\"\ntarget = \"leader\"",
-            "`transfer` is aimed at \"follower\" or one node",
+            "the target of `transfer` must be \"follower\" or one node",
         ),
         (
             "fault = \"kill\"\ntarget = \"n1\"\nfor = \"1s\"\nexpect = \"serves\"",
-            "`kill` has no `expect`",
+            "`kill` does not take `expect`",
         ),
         (
             "fault = \"kill\"\ntarget = \"n1\"\nfor = \"1s\"\ncall = \"bootstrap\"",
-            "`kill` has no `call`",
+            "`kill` does not take `call`",
         ),
         ("fault = \"kill\"\ntarget = \"n1\"", "missing field `for`"),
     ];
@@ -151,7 +151,7 @@ fn steps_that_make_no_sense_are_refused() {
         let error = error.unwrap_err().to_string();
         assert!(
             error.contains("line ") && error.contains(reason),
-            "{error}\nmust name a line and {reason}"
+            "{error}\nmust contain a line number and {reason}"
         );
     }
 }
@@ -165,7 +165,7 @@ faults = [
 "#;
 
 #[test]
-fn a_fault_hits_the_call_before_it() {
+fn during_trigger_refers_to_preceding_call() {
     let schedule = parse(ONE_LINE_EACH).unwrap();
     let when = schedule[1].when.as_ref().unwrap();
     assert_eq!(when.trigger, Trigger::During("rotate-storage"));
@@ -187,7 +187,7 @@ faults = [
 "#;
 
 #[test]
-fn every_moment_is_read_and_written_alike() {
+fn triggers_round_trip() {
     let schedule = parse(MOMENTS).unwrap();
     let moments: Vec<_> = schedule
         .iter()
@@ -224,33 +224,33 @@ fn every_moment_is_read_and_written_alike() {
     );
     let written = to_toml(&schedule);
     assert_eq!(parse(&written).unwrap(), schedule, "{written}");
-    // The last moment may come 15 s after its group began, and the pause is held for 1 s then.
+    // The last trigger may fire 15 s after its group starts, and the pause then lasts 1 s.
     assert_eq!(validate(&schedule, 3, 0).unwrap(), Duration::from_secs(28));
-    // Calls that something may hit, the second one among them: the first is in its group.
+    // The calls that may be hit. They include the second `rotate-storage`, because the first is in the same group.
     let struck = (0..schedule.len()).map(|number| may_be_hit(&schedule, number));
     let struck: Vec<_> = struck.collect();
     assert_eq!(struck, [false, true, true, false, true, false]);
 }
 
-/// The schedule with a piece of its text replaced.
+/// Returns the schedule with part of its text replaced.
 fn with(schedule: &str, from: &str, to: &str) -> String {
     assert!(schedule.contains(from));
     schedule.replacen(from, to, 1)
 }
 
 #[test]
-fn moments_that_make_no_sense_are_refused_with_their_line() {
+fn rejects_invalid_triggers_with_line_number() {
     let during = "{ during = \"rotate-storage\" }";
     let cases = [
         (
             "when = {",
             "at = \"3s\", when = {",
-            "`kill` begins `at` a time or `when` something happens, not both",
+            "`kill` takes either `at` or `when`, not both",
         ),
         (
             "when = { during = \"rotate-storage\" }, ",
             "",
-            "`after` of `kill` counts from its `when`, and there is none",
+            "`after` of `kill` is a delay after a trigger, so it requires `when`",
         ),
         (
             "after = \"5ms\", for",
@@ -260,39 +260,39 @@ fn moments_that_make_no_sense_are_refused_with_their_line() {
         (
             "after = \"5ms\"",
             "within = \"5ms\"",
-            "`during` waits until `rotate-storage` is answered, so it can't have `within`",
+            "`during` waits until `rotate-storage` returns, so it does not take `within`",
         ),
         (
             "at = \"2s\"",
             "at = \"2s\", within = \"1s\"",
-            "`within` of `admin` says how long its `when` is waited for",
+            "`within` of `admin` is the timeout of a trigger, so it requires `when`",
         ),
         (
             during,
             "{ during = \"rotate\" }",
-            "there is no call `rotate`; there are bootstrap",
+            "unknown call `rotate`; expected one of bootstrap",
         ),
         (
             during,
             "{ }",
-            "`when` says one thing: `during` or `between` (a call)",
+            "`when` needs exactly one of `during` or `between` (a call)",
         ),
         (
             during,
             "{ operations = 3, log = \"x\" }",
-            "`when` says one thing",
+            "`when` needs exactly one",
         ),
-        (during, "{ operations = 0 }", "`operations` counts from 1"),
+        (during, "{ operations = 0 }", "`operations` must be at least 1"),
         (
             during,
             "{ operations = 3, node = \"n1\" }",
-            "only `log`, `answer` and `file` of `when` are of a `node`",
+            "`node` in `when` only applies to `log`, `answer` and `file`",
         ),
-        (during, "{ log = \"\" }", "`log` needs a text"),
+        (during, "{ log = \"\" }", "`log` must not be empty"),
         (
             during,
             "{ log = \"x\", node = \"one\" }",
-            "`one` is no node",
+            "`one` is not a node name",
         ),
         (
             during,
@@ -302,7 +302,7 @@ fn moments_that_make_no_sense_are_refused_with_their_line() {
         (
             during,
             "{ between = \"resync\" }",
-            "no member shows in its keys that `resync` was done",
+            "`between` cannot be used with `resync`",
         ),
     ];
     for (from, to, reason) in cases {
@@ -311,29 +311,32 @@ fn moments_that_make_no_sense_are_refused_with_their_line() {
             .to_string();
         assert!(
             error.contains("line ") && error.contains(reason),
-            "{error}\nmust name a line and {reason}"
+            "{error}\nmust contain a line number and {reason}"
         );
     }
 }
 
 #[test]
-fn moments_that_can_not_come_are_refused() {
-    let behind = "so it has to stand behind the `admin` that makes this call, with nothing `at` a time between them";
+fn rejects_triggers_that_cannot_fire() {
+    let behind = "so it must follow the `admin` step that sends this call, with no `at` entry in between";
     let cases = [
         (
             with(ONE_LINE_EACH, "during = \"rotate-storage\"", "during = \"rotate-raft\""),
             3,
-            format!("fault 2 of the schedule (`kill` 5ms after rotate-raft was sent) can't be: it is to hit `rotate-raft`, {behind}"),
+            format!("fault 2 of the schedule (`kill` 5ms after rotate-raft was sent) is invalid: its trigger refers to \
+                 `rotate-raft`, {behind}"),
         ),
         (
             with(MOMENTS, "node = \"n2\"", "node = \"n4\""),
             3,
-            "fault 2 of the schedule (`admin` 1s after the log of n4 said \"serving \\\"all\\\"\") can't be: there is no n4".to_owned(),
+            "fault 2 of the schedule (`admin` 1s after n4 logged \"serving \\\"all\\\"\") is invalid: there is no \
+             n4".to_owned(),
         ),
         (
             with(ONE_LINE_EACH, "during", "between"),
             1,
-            "fault 2 of the schedule (`kill` 5ms after the first member showed rotate-storage) can't be: `between` needs two nodes".to_owned(),
+            "fault 2 of the schedule (`kill` 5ms after the first member applied rotate-storage) is invalid: \
+             `between` needs at least two nodes".to_owned(),
         ),
     ];
     for (text, nodes, reason) in cases {
@@ -345,7 +348,7 @@ fn moments_that_can_not_come_are_refused() {
 }
 
 #[test]
-fn several_faults_hit_one_call_unless_they_are_in_each_others_way() {
+fn several_faults_can_hit_one_call_unless_they_conflict() {
     let second = |target: &str| {
         let line = format!(
             "\n  {{ when = {{ during = \"rotate-storage\" }}, for = \"1s\", fault = \"pause\", target = \"{target}\" }},\n  {{ at = \"5s\""
@@ -357,7 +360,7 @@ fn several_faults_hit_one_call_unless_they_are_in_each_others_way() {
     second("n2").unwrap();
     let error = second("n1").unwrap_err().to_string();
     assert!(
-        error.contains("n1 is held until 4s 5ms by fault 2 (`kill`)"),
+        error.contains("n1 is in use until 4s 5ms by fault 2 (`kill`)"),
         "{error}"
     );
 }

@@ -1,4 +1,4 @@
-//! The fields of steps in a plan, beside those that all faults have.
+//! The plan fields of steps, in addition to the fields that all faults have.
 
 use std::fmt;
 
@@ -8,50 +8,50 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use toml::Table;
 
-/// The changes that a roll makes to a node. Fields that are not given stay as they are.
+/// The changes that a roll makes to a node. Anything that is not set stays unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roll {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<String>,
-    /// Changes of its encryption flags.
+    /// Changes to the node's encryption flags.
     #[serde(flatten)]
     pub flags: FlagChange,
-    /// Changes of its files while it is down, in this order.
+    /// Modifications to the node's files, applied in this order while it is down.
     #[serde(default, rename = "tamper", skip_serializing_if = "Vec::is_empty")]
     pub tampers: Vec<Tamper>,
 }
 
-/// A call of the encryption administration.
+/// A call to the store's encryption admin API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CallRequest {
     pub call: Call,
     /// Whether to send a new request or an earlier one, and how often.
     #[serde(default, skip_serializing_if = "is_once")]
     pub send: Send,
-    /// How long the client waits for the answer; `None` is the operator's usual patience.
+    /// How long the client waits for the response. `None` uses the operator's default timeout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline: Option<Seconds>,
-    /// The epoch to send in place of the node's own.
+    /// The epoch to send instead of the node's own.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub epoch: Option<EpochChoice>,
-    /// An error that the request is to have.
+    /// A deliberate error to put in the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mistake: Option<Mistake>,
 }
 
-/// How nodes are saved.
+/// The options of a `save` step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Save {
-    /// Whether they are copied while they run.
+    /// Whether nodes are copied without stopping them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub live: bool,
 }
 
-/// A change of the membership, and the flags and release of a newcomer.
+/// A membership change, with the flags and release of a joining node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     pub change: MemberChange,
-    /// The newcomer.
+    /// The flags and release of the joining node.
     #[serde(flatten)]
     pub roll: Roll,
 }
@@ -60,7 +60,7 @@ fn is_once(send: &Send) -> bool {
     *send == Send::Once
 }
 
-/// An entry of a schedule that is this step, at a time in milliseconds.
+/// Returns the schedule entry for a step that starts at `at` milliseconds and has the fields in `says`.
 pub fn planned(
     at: u64,
     kind: &'static FaultKind,
@@ -68,13 +68,13 @@ pub fn planned(
     says: &impl Serialize,
 ) -> PlannedFault {
     PlannedFault {
-        // Only names, numbers and lists of names are written, and these can always be.
+        // The fields are only names, numbers and lists of names, so serialization cannot fail.
         details: Table::try_from(says).unwrap_or_default(),
         ..PlannedFault::held(at, 0, kind, target)
     }
 }
 
-/// Reads the fields of a step.
+/// Parses the fields of a step.
 pub(crate) fn read<T: DeserializeOwned>(details: &Table) -> Result<T, String> {
     let read = details.clone().try_into();
     read.map_err(|error| error.message().to_owned())
@@ -85,7 +85,7 @@ impl Roll {
         let roll: Roll = read(details)?;
         match roll == Roll::default() {
             true => Err(
-                "`roll` changes nothing: give `release`, `encryption` (\"on\" or \"off\") or another flag, or `tamper`"
+                "`roll` changes nothing; set `release`, `encryption` (\"on\" or \"off\"), another flag, or `tamper`"
                     .to_owned(),
             ),
             false => Ok(roll.to_string()),
@@ -94,7 +94,7 @@ impl Roll {
 }
 
 impl CallRequest {
-    /// A request of its own, with the usual patience.
+    /// Returns a new request that is sent once, with the default timeout.
     pub const fn once(call: Call) -> Self {
         Self {
             call,
@@ -111,7 +111,7 @@ impl CallRequest {
         let call = request.call;
         if request.epoch.is_some() && matches!(call, Call::Bootstrap | Call::Resync) {
             return Err(format!(
-                "`{call}` has no `epoch`; the other calls name that of their node"
+                "`{call}` does not take `epoch`; only the other calls send their node's epoch"
             ));
         }
         if let Some(mistake) = request.mistake
@@ -121,7 +121,7 @@ impl CallRequest {
             fitting.retain(|call| mistake.fits(*call));
             let fitting: Vec<_> = fitting.into_iter().map(Call::as_str).collect();
             return Err(format!(
-                "`{request}` can't have the mistake `{mistake}`; new requests of {} can",
+                "the mistake `{mistake}` does not apply to `{request}`; it only applies to new requests of {}",
                 fitting.join(", ")
             ));
         }
@@ -129,7 +129,7 @@ impl CallRequest {
             .deadline
             .is_some_and(|deadline| deadline.0.is_zero())
         {
-            return Err(format!("`{call}` needs some time (`deadline`)"));
+            return Err(format!("the `deadline` of `{call}` must be greater than zero"));
         }
         Ok(request.to_string())
     }
@@ -149,7 +149,7 @@ impl Member {
         let Member { change, roll } = read(details)?;
         if !change.adds() && roll != Roll::default() {
             return Err(format!(
-                "`{change}` starts no node, so it can't have a release or flags"
+                "`{change}` does not start a node, so it does not take a release or flags"
             ));
         }
         let roll = roll.to_string();
@@ -157,12 +157,12 @@ impl Member {
     }
 }
 
-/// Refuses a step without its main field.
+/// Rejects a step that is missing its main field.
 fn require(details: &Table, field: &str, step: &str, known: &[&str]) -> Result<(), String> {
     match details.contains_key(field) {
         true => Ok(()),
         false => Err(format!(
-            "missing field `{field}`: what {step} does, one of {}",
+            "missing field `{field}`: {step} needs one of {}",
             known.join(", ")
         )),
     }

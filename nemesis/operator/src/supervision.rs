@@ -1,5 +1,5 @@
-//! Looks after the nodes of a store that has an operator: each start is judged by the rules of the
-//! rollout, and steps are made here.
+//! Supervises the nodes of a store that has an operator. Checks each start against the rollout rules, and creates the
+//! steps.
 
 use async_trait::async_trait;
 use keyquake_nemesis::{Context, Fault, InFlight, PlannedFault, Supervisor};
@@ -30,7 +30,7 @@ impl Supervisor for Supervision<'_> {
         let started = start.perform(&self.at(context)).await?;
         match started.outcome {
             Outcome::Serves => Ok(started.evidence),
-            // The refusal or halt is judged as an outcome of its own.
+            // The refusal or halt is checked as a separate outcome.
             Outcome::Refused(_) | Outcome::Halts(_) if started.judged => Ok(started.evidence),
             _ => Err(started.evidence),
         }

@@ -1,4 +1,4 @@
-//! What holds of every schedule with an operator, over many seeds and beginnings.
+//! Tests properties of generated operator schedules over many seeds and initial clusters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -14,7 +14,7 @@ use keyquake_operator::{
 };
 use serde::{Deserialize, Deserializer, Serialize, de::DeserializeSeed};
 
-/// A plan that has nothing but faults.
+/// A plan that contains only faults.
 #[derive(Serialize, Deserialize)]
 struct Plan {
     #[serde(default, deserialize_with = "faults")]
@@ -34,7 +34,7 @@ fn to_toml(schedule: &[PlannedFault]) -> String {
     toml::to_string(&Plan { faults }).unwrap()
 }
 
-/// More than the 16 bits of an epoch.
+/// An epoch that does not fit in 16 bits.
 const WIDE_EPOCH: u32 = 70_000;
 const SHORT: Duration = Duration::from_secs(29);
 const LONG: Duration = Duration::from_secs(90);
@@ -60,7 +60,7 @@ fn beginning(setups: Vec<Setup>, calls: &[Call]) -> InitialCluster {
     }
 }
 
-/// Clusters at every stage, and a mixed one.
+/// Returns clusters at every stage, and one with mixed releases.
 fn beginnings() -> Vec<InitialCluster> {
     use Call::{Bootstrap, EnableRaftEnvelope, EnableStorageEnvelope};
     let mixed = vec![
@@ -89,7 +89,7 @@ fn beginnings() -> Vec<InitialCluster> {
 
 type Drawn = (u64, InitialCluster, Vec<PlannedFault>);
 
-/// Drawing takes most of the tests' time.
+/// Schedules shared between tests, because generating them takes most of the test time.
 static SHORT_ONES: LazyLock<Vec<Drawn>> = LazyLock::new(|| schedules(60, SHORT).collect());
 
 fn schedules(seeds: u64, long: Duration) -> impl Iterator<Item = Drawn> {
@@ -103,19 +103,19 @@ fn schedules(seeds: u64, long: Duration) -> impl Iterator<Item = Drawn> {
 }
 
 #[test]
-fn one_seed_gives_one_schedule_for_ever() {
+fn schedule_of_a_seed_is_stable() {
     let mut begin = beginning(vec![Setup::bare(Release::R6F); 3], &[]);
     begin.snapshot_every = None;
     let drawn = to_toml(&draw(1, Duration::from_secs(60), &KINDS, &begin));
     assert_eq!(
         drawn,
         include_str!("operator-from-seed-1.toml"),
-        "stored plans stay, but seeds mean other schedules now"
+        "stored plans still work, but seeds now generate different schedules"
     );
 }
 
 #[test]
-fn schedules_can_be_carried_out_and_written_down() {
+fn schedules_are_valid_and_round_trip() {
     for (seed, begin, schedule) in SHORT_ONES.iter() {
         let nodes = begin.setups.len() as u16;
         let told = || format!("seed {seed}: {}", to_toml(schedule));
@@ -128,7 +128,7 @@ fn schedules_can_be_carried_out_and_written_down() {
 }
 
 #[test]
-fn what_stands_over_a_node_names_it_and_what_hits_a_call_comes_at_once() {
+fn spanning_faults_name_their_node_and_triggered_faults_have_no_delay() {
     for (_, _, schedule) in SHORT_ONES.iter() {
         for planned in schedule {
             assert!(planned.when.is_none() || planned.at.is_zero());
@@ -145,7 +145,7 @@ fn what_stands_over_a_node_names_it_and_what_hits_a_call_comes_at_once() {
     }
 }
 
-/// What an entry is, in a word or two.
+/// Returns a short label for an entry.
 fn word(planned: &PlannedFault) -> String {
     if let Some(request) = CallRequest::of(planned) {
         return format!("{} {}", request.call, request.send);
@@ -161,7 +161,7 @@ fn word(planned: &PlannedFault) -> String {
 }
 
 #[test]
-fn every_kind_of_step_comes_and_none_that_destroys() {
+fn generates_every_kind_of_step_except_destructive_ones() {
     let mut seen = BTreeMap::<String, u32>::new();
     let mut flags = BTreeSet::new();
     let mut careless = BTreeSet::new();
@@ -265,7 +265,7 @@ fn every_kind_of_step_comes_and_none_that_destroys() {
     }
 }
 
-/// Whether a schedule goes on with all nodes rolled back, other keys, and all rolled on again.
+/// Checks whether a schedule starts with a downgrade of all nodes, a key rotation, and an upgrade of all nodes.
 fn is_rolled_back_and_on(schedule: &[PlannedFault]) -> bool {
     let release = |at: usize| {
         let planned = schedule
@@ -283,7 +283,7 @@ fn is_rolled_back_and_on(schedule: &[PlannedFault]) -> bool {
 }
 
 #[test]
-fn what_may_halt_a_store_for_good_comes_last() {
+fn calls_that_may_halt_the_store_come_last() {
     let mut second = 0;
     for (_, begin, schedule) in SHORT_ONES.iter() {
         let bootstrapped = begin.calls.contains(&Call::Bootstrap);
@@ -305,7 +305,7 @@ fn what_may_halt_a_store_for_good_comes_last() {
 }
 
 #[test]
-fn calls_can_be_left_out() {
+fn omits_excluded_calls() {
     let without = [Call::RotateRaft, Call::RegisterWriter];
     for mut begin in beginnings() {
         begin.without = without.to_vec();

@@ -1,4 +1,4 @@
-//! Calls of the administration: which node gets them, how long they may take, and what hits them.
+//! Generates admin calls: the node that receives a call, its deadline, and the faults that hit it in flight.
 
 use keyquake_nemesis::draw::CALM;
 use keyquake_nemesis::{Isolation, Target};
@@ -8,26 +8,26 @@ use super::forecast::{StepEnd, after, after_lost, all_up, all_would_serve, forec
 use super::step_kind::Kind;
 use super::{CALL, START, ScheduleBuilder, TRANSFER, entry};
 
-/// How long a fault is held that hits a call in flight.
+/// The range of durations, in milliseconds, of a fault that hits a call in flight.
 const HIT_HOLD: (u64, u64) = (800, 2_000);
-/// Deadlines that may be too short, in milliseconds.
+/// Deadlines, in milliseconds, that may expire before the response arrives.
 const DEADLINES: [u64; 4] = [20, 50, 100, 300];
-/// The deadline of a call while a fault is in force, as the old leader may never answer.
+/// The deadline, in milliseconds, of a call during a fault. The old leader may never respond.
 const PATIENCE: u64 = 2_000;
-/// An epoch of more than 16 bits.
+/// An epoch that does not fit in 16 bits.
 pub(super) const WIDE_EPOCH: u32 = 70_000;
-/// How many calls go to the leader for each that goes to a follower.
+/// One in this many calls is sent to a follower instead of the leader.
 const ASIDE: u64 = 12;
 
 impl ScheduleBuilder<'_> {
-    /// The voters that can take a call.
+    /// Returns the voters that can receive a call.
     pub(super) fn call_targets(&self, away: &[u16]) -> Vec<u16> {
         let voters = self.model.voters().into_iter();
         let up = voters.filter(|node| self.model.is_up(*node) && !away.contains(node));
         up.collect()
     }
 
-    /// As [`ScheduleBuilder::take`], for a call.
+    /// Like [`ScheduleBuilder::take`], but for a call.
     pub(super) fn take_call(&mut self, kind: Kind, step: &Step, away: &[u16]) -> bool {
         let calm = away.is_empty();
         let Step::Call { call, send, .. } = *step else {
@@ -43,7 +43,7 @@ impl ScheduleBuilder<'_> {
         if call_targets.is_empty() || !call_targets.iter().all(may) {
             return false;
         }
-        // If the outcome depends on the leader, the plan chooses one.
+        // If the outcome depends on which node leads, the plan transfers leadership to a known node first.
         let one = ends.iter().any(|end| *end != ends[0]);
         if one && !(calm && all_up(&self.model)) {
             return false;
@@ -79,7 +79,7 @@ impl ScheduleBuilder<'_> {
         self.call(&step, target, short)
     }
 
-    /// Now and then an epoch of more than 16 bits.
+    /// Gives half of the `register-writer` calls an epoch that does not fit in 16 bits.
     fn with_random_epoch(&mut self, mut step: Step) -> Step {
         if let Step::Call {
             call: Call::RegisterWriter,
@@ -94,7 +94,7 @@ impl ScheduleBuilder<'_> {
         step
     }
 
-    /// Hands the leadership to a node.
+    /// Adds a leadership transfer to this node. Returns false if there is no time for the transfer and a call.
     pub(super) fn transfer_to(&mut self, to: u16) -> bool {
         let step = Step::Transfer { to };
         let entry = entry::step(self.at, &self.model, &step);
@@ -107,7 +107,7 @@ impl ScheduleBuilder<'_> {
         true
     }
 
-    /// A call on its own, with a deadline that may be too short, or without.
+    /// Adds a call that no fault hits. With `short`, the call gets a deadline that may expire before the response.
     pub(super) fn call(&mut self, step: &Step, target: Target, short: bool) -> bool {
         if self.at + CALL > self.end {
             return false;
@@ -128,7 +128,7 @@ impl ScheduleBuilder<'_> {
         true
     }
 
-    /// A call to a node that does not lead.
+    /// Adds a call to a follower, if the follower must reject it.
     fn call_aside(&mut self, step: &Step) -> bool {
         let mut aside = step.clone();
         if let Step::Call { leads, .. } = &mut aside {
@@ -138,7 +138,7 @@ impl ScheduleBuilder<'_> {
         refused && self.call(&aside, Target::Follower, false)
     }
 
-    /// A call while a node is away, if its outcome is certain all the same.
+    /// Adds a call while a node is down or isolated, if the outcome is still predictable.
     fn call_while_away(&mut self, step: &Step, target: Target, end: StepEnd, away: u16) -> bool {
         let next = match end {
             StepEnd::Done => self.lost(step),
@@ -158,8 +158,7 @@ impl ScheduleBuilder<'_> {
         true
     }
 
-    /// A call that is hit in flight: the leader is killed, paused or cut off before it can have
-    /// answered.
+    /// Adds a call that is hit in flight: the leader is killed, paused or isolated before it can respond.
     fn hit(&mut self, step: &Step) -> bool {
         let Step::Call { call, .. } = *step else {
             return false;
@@ -190,7 +189,8 @@ impl ScheduleBuilder<'_> {
         true
     }
 
-    /// The model once an answer may be lost. For a rotation both courses allow the same steps, so it counts as done.
+    /// Returns the model after a call whose response may be lost. A rotation counts as applied, because the same
+    /// steps are allowed afterwards whether or not it was.
     fn lost(&self, step: &Step) -> Option<Model> {
         let lost = after_lost(&self.model, step)?;
         match step {

@@ -1,4 +1,4 @@
-//! A step of the model as an entry of a plan.
+//! Converts model steps into plan entries.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use toml::Table;
 use crate::request::{CallRequest, Member, Roll, Save, planned};
 use crate::steps::{ADMIN, MEMBER, ROLL, SAVE, TRANSFER};
 
-/// A fault that hits the leader as soon as a call was sent; later the call may be over.
+/// Returns a fault that hits the leader as soon as a call is sent. With any delay, the call could complete first.
 pub(super) fn fault_during(call: Call, hold: u64, kind: &'static FaultKind) -> PlannedFault {
     PlannedFault {
         when: Some(When {
@@ -46,7 +46,7 @@ pub(super) fn call(
     Some(planned(at, &ADMIN, target, &request))
 }
 
-/// Nodes rolled to one release, one after another.
+/// Returns a step that rolls the target nodes to a release, one at a time.
 pub(super) fn roll_to(
     at: u64,
     target: Target,
@@ -64,7 +64,7 @@ pub(super) fn roll_to(
     planned(at, &ROLL, target, &roll)
 }
 
-/// Any other step than a call; `None` if plans have none for it.
+/// Returns the entry for any step except a call, or `None` if a plan cannot express the step.
 pub(super) fn step(at: u64, model: &Model, step: &Step) -> Option<PlannedFault> {
     let one = |node: &u16| Target::Nodes(vec![*node]);
     Some(match step {
@@ -106,13 +106,13 @@ pub(super) fn step(at: u64, model: &Model, step: &Step) -> Option<PlannedFault> 
     })
 }
 
-/// Release and flags of a newcomer, in full.
+/// Returns the complete release and flags of a joining node.
 fn newcomer(change: MemberChange, setup: &Setup) -> Roll {
     let encryption = match setup.enabled {
         true => Switch::On,
         false => Switch::Off,
     };
-    // Only a former member can have the flag.
+    // Only a former member can still have `rotate-on-startup` set.
     let rotates = change == MemberChange::Replace && setup.release >= Release::R6F;
     Roll {
         release: Some(setup.release.to_string()),
@@ -125,7 +125,7 @@ fn newcomer(change: MemberChange, setup: &Setup) -> Roll {
     }
 }
 
-/// The change of flags from one setup to another, in one word if possible.
+/// Returns the flag changes between two setups, using the `encryption` shorthand where possible.
 pub(super) fn change(before: &Setup, after: &Setup) -> FlagChange {
     let switch = |on| match on {
         true => Switch::On,

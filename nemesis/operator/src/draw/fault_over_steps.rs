@@ -1,4 +1,4 @@
-//! Faults that last over several steps: a node is away, and the operator goes on.
+//! Generates faults that span several steps: the operator keeps working while one node is down or isolated.
 
 use keyquake_nemesis::{FaultKind, Isolation, PlannedFault, Target, Until};
 use keyquake_rollout::Step;
@@ -6,15 +6,16 @@ use keyquake_rollout::Step;
 use super::forecast::{after, after_down, start_step, would_serve};
 use super::{CALL, GAP, SHORT_LOG, ScheduleBuilder, TRANSFER};
 
-/// Time between the fault's beginning and the first step, and between the last step and the fault's end.
+/// The time between the start of the fault and the first step, and between the last step and the end of the fault.
 const LEAD: u64 = 400;
-/// How long a node is kept away: for two or three steps.
+/// The range of fault durations, long enough for two or three steps.
 const HOLD: (u64, u64) = (2_000, 4_500);
-/// How long a node is kept away at most until the others have cut their logs.
+/// The range of maximum durations of a fault that lasts until the other nodes have compacted their logs.
 const UNTIL_SNAPSHOT: (u64, u64) = (5_000, 8_000);
 
 impl ScheduleBuilder<'_> {
-    /// Holds the fault on one node, and takes steps that don't need the node; false if there are none.
+    /// Adds a fault on one node and, during the fault, steps that don't need that node. Returns false if this is not
+    /// possible now.
     pub(super) fn fault_over_steps(&mut self, kind: &'static FaultKind) -> bool {
         let mut voters = self.model.voters();
         let enough = voters.len() > 2;
@@ -48,7 +49,7 @@ impl ScheduleBuilder<'_> {
         }
         self.at += LEAD;
         while self.at + CALL <= steps_over && self.step(&[node]) {}
-        // The next step waits until the node is back.
+        // The next step waits until the node has recovered.
         self.at = self.at.max(over) + self.dice.between(GAP);
         if ends && let Some(setup) = self.model.setup(node) {
             let mut back: Step = start_step(&self.model, node, setup);

@@ -1,20 +1,20 @@
-//! The end of a step, by the model. Only steps with a certain end are drawn, so that the plan always knows which nodes
-//! are up.
+//! Predicts the result of a step with the model. Only steps with a certain result are generated, so the plan always
+//! knows which nodes are up.
 
 use std::collections::BTreeMap;
 
 use keyquake_rollout::{Model, Observation, Outcome, Setup, Step};
 
-/// How a step ends.
+/// The predicted result of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StepEnd {
-    /// A start serves; a call, or a change of members, is accepted.
+    /// The started node serves, or the call or membership change is accepted.
     Done,
-    /// A start is refused or halts; a call, or a change of members, is refused.
+    /// The node refuses to start or halts, or the call or membership change is rejected.
     Refused,
 }
 
-/// How a step ends; `None` if that is uncertain.
+/// Predicts the result of a step, or returns `None` if the result is uncertain.
 pub(super) fn forecast(model: &Model, step: &Step) -> Option<StepEnd> {
     let expected = model.expect(step);
     let outcomes = expected.outcomes.as_slice();
@@ -24,7 +24,7 @@ pub(super) fn forecast(model: &Model, step: &Step) -> Option<StepEnd> {
             Some(StepEnd::Done)
         }
         Step::Start { .. } => outcomes.iter().all(refused).then_some(StepEnd::Refused),
-        // Leadership may always move, and passing refusals may always come.
+        // Only the first outcome counts, because a leader change or a transient rejection is always possible.
         Step::Call { .. } => end_of(outcomes.first()?),
         Step::Member { .. } => {
             let open = |o: &Outcome| matches!(o, Outcome::Refused(None) | Outcome::Halts(_));
@@ -45,15 +45,15 @@ fn end_of(outcome: &Outcome) -> Option<StepEnd> {
     }
 }
 
-/// The model after the step's first outcome; `None` if a node might end at any moment then, as a fault needs a node that
-/// is up.
+/// Returns the model after the step's first allowed outcome. Returns `None` if a node could then halt at any time,
+/// because a later fault needs a node that is up.
 pub(super) fn after(model: &Model, step: &Step) -> Option<Model> {
     let mut next = model.clone();
     next.assume(step);
     none_may_halt(&next).then_some(next)
 }
 
-/// The model once the answer to a call was lost, so that its effect is unknown.
+/// Returns the model after a call whose response was lost, so that its effect is unknown.
 pub(super) fn after_lost(model: &Model, step: &Step) -> Option<Model> {
     let expected = model.expect(step);
     if !expected.members.is_empty() || !expected.allows(&Outcome::Indeterminate) {
@@ -68,7 +68,7 @@ pub(super) fn after_lost(model: &Model, step: &Step) -> Option<Model> {
     none_may_halt(&next).then_some(next)
 }
 
-/// The model once a fault has ended a node.
+/// Returns the model after a fault has terminated a node.
 pub(super) fn after_down(model: &Model, node: u16) -> Model {
     let mut next = model.clone();
     let seen = Observation {
@@ -89,19 +89,19 @@ pub(super) fn start_step(model: &Model, node: u16, setup: Setup) -> Step {
     }
 }
 
-/// Whether no node that is up may end at any moment.
+/// Checks that no running node is allowed to halt spontaneously.
 fn none_may_halt(model: &Model) -> bool {
     let members = model.members();
     let mut up = members.into_iter().filter(|node| model.is_up(*node));
     up.all(|node| !model.may_halt(node))
 }
 
-/// Whether every member is up.
+/// Checks whether every member is up.
 pub(super) fn all_up(model: &Model) -> bool {
     model.members().into_iter().all(|node| model.is_up(node))
 }
 
-/// Whether every member would serve again after a restart.
+/// Checks whether every member would serve again after a restart.
 pub(super) fn all_would_serve(model: &Model) -> bool {
     model
         .members()
@@ -109,7 +109,7 @@ pub(super) fn all_would_serve(model: &Model) -> bool {
         .all(|node| would_serve(model, node))
 }
 
-/// Whether a member would serve again after a restart.
+/// Checks whether a member would serve again after a restart.
 pub(super) fn would_serve(model: &Model, node: u16) -> bool {
     let Some(setup) = model.setup(node) else {
         return false;

@@ -1,5 +1,5 @@
-//! The last step of half of all schedules: a call that must be refused, or that must change nothing. A store that proposes
-//! it unchecked may halt for good, so no other step comes after it.
+//! Generates the last step of half of all schedules: a call that must be rejected or have no effect. A store that
+//! proposes such a call without validating it may halt permanently, so no other step follows.
 
 use keyquake_nemesis::Target;
 use keyquake_rollout::{Call, EpochChoice, Mistake, Send, Step};
@@ -37,8 +37,8 @@ impl ScheduleBuilder<'_> {
         }
     }
 
-    /// Puts the call into the plan if it changes nothing in a correct store. If that depends on the leader, the plan chooses
-    /// one.
+    /// Adds the call to the plan if it has no effect on a correct store. If that depends on which node leads, the
+    /// plan transfers leadership to a suitable node first.
     fn take_last(&mut self, step: &Step) -> bool {
         let all = self.call_targets(&[]);
         let mut fitting = all.clone();
@@ -67,7 +67,7 @@ impl ScheduleBuilder<'_> {
         fits && self.model.may_be_drawn(step)
     }
 
-    /// Requests of keys and epochs that were sent before, and a second bootstrap.
+    /// Returns the calls that resend earlier keys or epochs, and a second bootstrap.
     fn repeated(&self) -> Vec<Step> {
         let mut steps = self.candidates(&[]);
         steps.retain(|step| match step {
@@ -129,7 +129,7 @@ impl ScheduleBuilder<'_> {
     }
 }
 
-/// Whether the request is an older one than the last of its kind.
+/// Checks whether the step resends a request that is older than the latest one of its kind.
 fn is_older(step: &Step) -> bool {
     matches!(
         step,

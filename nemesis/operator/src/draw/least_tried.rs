@@ -1,4 +1,4 @@
-//! Steps with outcomes that were seldom tried, which random steps alone would take long to reach.
+//! Prefers steps with rarely tested outcomes, which purely random steps would take a long time to reach.
 
 use keyquake_rollout::Step;
 
@@ -6,12 +6,12 @@ use super::ScheduleBuilder;
 use super::step_kind::Kind;
 use crate::expected::outcomes;
 
-/// How many of these steps are tried before a random one is taken.
+/// The number of least-tried steps to attempt before falling back to a random step.
 const TRIES: usize = 8;
 
 impl ScheduleBuilder<'_> {
-    /// In half of all cases, takes the step with the outcome that was tried least; false if none fits, or if nothing is known
-    /// of other schedules.
+    /// Adds the step with the least-tried outcome, half of the time. Returns false if no step was added, which
+    /// includes the case that there are no counts from other schedules.
     pub(super) fn take_least_tried(&mut self, steps: &[(Kind, Step)], away: &[u16]) -> bool {
         if self.tried.is_empty() || !self.dice.once_in(2) {
             return false;
@@ -28,7 +28,7 @@ impl ScheduleBuilder<'_> {
         })
     }
 
-    /// The steps with an expected outcome, least tried first.
+    /// Returns the steps that have an expected outcome, least tried first.
     pub(super) fn least_tried_first<T: Clone>(
         &mut self,
         steps: &[T],

@@ -1,8 +1,9 @@
-//! Drawing a schedule with an operator: steps from a walk through the model of the rollout, and faults between steps, over
-//! several steps, or while a call is in flight.
+//! Generates a schedule with operator steps. The steps come from a random walk through the rollout model. Faults are
+//! injected between steps, across several steps, or while a call is in flight.
 //!
-//! The model assumes the first outcome of each step, so that the next one fits; the run judges the real outcomes. Times
-//! leave room for steps on a machine of two cores; a step that takes longer delays the next ones.
+//! The generator assumes that each step has its first allowed outcome, and chooses the next step accordingly. The run
+//! checks the real outcomes. The timing allows for a host with two cores, and a step that takes longer delays the
+//! following ones.
 
 mod calls;
 mod entry;
@@ -26,53 +27,54 @@ use forecast::{after, after_down, all_up, all_would_serve, forecast};
 use sequences::Sequence;
 use step_kind::{DURING_FAULT, Kind, WEIGHTS, kind};
 
-/// Time of the first step.
+/// The range of start times of the first step. All times in this module are in milliseconds.
 const FIRST_AT: (u64, u64) = (1_200, 1_800);
-/// Time between the end of a step and the next one.
+/// The range of delays between the end of one step and the start of the next.
 const GAP: (u64, u64) = (100, 600);
-/// Number of steps between two faults; further steps are taken while a fault is in force.
+/// The number of steps between two faults, not counting the steps during a fault.
 const STEPS: (u64, u64) = (0, 2);
-/// Time that steps take, with some reserve.
+/// The time reserved for each kind of step, including a margin.
 const CALL: u64 = 900;
 const START: u64 = 1_300;
 const TRANSFER: u64 = 900;
 const SAVE: u64 = 1_500;
 const MEMBER: u64 = 1_800;
 const REPLACE: u64 = 3_000;
-/// With snapshots at most this many entries apart, logs are soon cut behind a node that is away.
+/// With a snapshot interval of at most this many entries, the log is soon compacted past a node that is down or
+/// isolated.
 const SHORT_LOG: u64 = 500;
-/// Time until the next try when no step is possible.
+/// The delay before the next attempt when no step is possible.
 const LOOK_AGAIN: u64 = 500;
 
-/// The cluster that a schedule begins with.
+/// The state of the cluster at the start of a schedule.
 #[derive(Clone, Debug)]
 pub struct InitialCluster {
-    /// Its members, all voters, by position.
+    /// The setup of each member, by node index. All members are voters.
     pub setups: Vec<Setup>,
-    /// Number of nodes that can be added.
+    /// The number of spare nodes that can be added.
     pub spares: u16,
-    /// Whether the first spare shares the 16 bits of its id with a member.
+    /// Whether the 16-bit ID of the first spare collides with that of a member.
     pub collides: bool,
-    /// The calls that the cluster has accepted before.
+    /// The calls that the cluster has already accepted.
     pub calls: Vec<Call>,
     /// The releases that nodes can be rolled to.
     pub releases: Vec<Release>,
-    /// The first release that a member can be replaced on: earlier ones have no flag to join a cluster.
+    /// The first release on which a member can be replaced. Earlier releases have no flag for joining a cluster.
     pub replaces_since: Release,
-    /// Whether a release refuses to start on a disk that is past a cutover which it does not know, so that the disk stays as
-    /// it is.
+    /// Whether a release refuses to start on a disk that is past a cutover it does not support, leaving the disk
+    /// unchanged.
     pub refuses_downgrades: bool,
-    /// After how many entries a node takes a snapshot, if that was chosen.
+    /// The number of entries between snapshots, if the plan sets it.
     pub snapshot_every: Option<u64>,
-    /// Calls that are not made.
+    /// The calls to omit from the schedule.
     pub without: Vec<Call>,
-    /// How often each of the [`expected_outcomes`](crate::expected_outcomes) was tried. Half of the steps are those tried
-    /// least; if the map is empty, all are random.
+    /// How often each of the [`expected_outcomes`](crate::expected_outcomes) has been tried. Half of the steps are
+    /// chosen for their rarely tried outcomes. If the map is empty, all steps are random.
     pub tried: BTreeMap<String, u32>,
 }
 
 impl InitialCluster {
-    /// The cluster as the model knows it.
+    /// Returns the rollout model of this cluster.
     pub(crate) fn model(&self) -> Model {
         let mut model = Model::new(&self.setups, self.spares);
         for call in &self.calls {
@@ -82,9 +84,10 @@ impl InitialCluster {
     }
 }
 
-/// Draws the schedule of a run that lasts `duration`: an operator's steps, and faults. `named` has the kinds of fault
-/// behind each name that was asked for; one kind of each is in the schedule, if there is time. No step destroys a cluster,
-/// and by the rules of the rollout a majority is up at every moment.
+/// Generates a schedule of operator steps and faults for a run that lasts `duration`.
+///
+/// `named` lists the fault kinds that each requested name stands for. If time allows, the schedule includes one kind
+/// for each name. No step destroys the cluster, and a majority is always up according to the rollout rules.
 pub fn draw(
     seed: u64,
     duration: Duration,
@@ -116,7 +119,7 @@ pub fn draw(
     drawing.drawn()
 }
 
-/// A call to the leader, as the model has it.
+/// Returns the model step for a call to the leader.
 fn leader_call(call: Call, send: Send, at: u16, unreachable: &[u16]) -> Step {
     let mut step = Step::call(call, at);
     if let Step::Call {
@@ -132,22 +135,23 @@ fn leader_call(call: Call, send: Send, at: u16, unreachable: &[u16]) -> Step {
     step
 }
 
-/// A schedule that is being drawn.
+/// A schedule under construction.
 #[derive(Clone)]
 struct ScheduleBuilder<'a> {
     dice: Dice,
     model: Model,
-    /// How many nodes were members from the beginning.
+    /// The number of initial members.
     born: u16,
     beginning: &'a InitialCluster,
-    /// The sequence of steps that is yet to be taken, and its earliest time.
+    /// The step sequence that is still to be added, and the earliest time at which it may start.
     aim: Option<Sequence>,
     aim_from: u64,
     /// Spares that were added.
     joined: BTreeSet<u16>,
-    /// Members with files that were changed.
+    /// Members whose files were modified.
     tampered: BTreeSet<u16>,
-    /// The faults by the names that were asked for, all of them in one list, and those left in this round.
+    /// The fault kinds for each requested name. `kinds` is the flattened list, and `round` has the kinds that are
+    /// still unused in the current round.
     named: Vec<Vec<&'static FaultKind>>,
     kinds: Vec<&'static FaultKind>,
     round: Vec<&'static FaultKind>,
@@ -155,7 +159,7 @@ struct ScheduleBuilder<'a> {
     at: u64,
     end: u64,
     schedule: Vec<PlannedFault>,
-    /// How often each outcome was tried, this schedule included.
+    /// How often each outcome has been tried, including in this schedule.
     tried: BTreeMap<String, u32>,
 }
 
@@ -167,7 +171,7 @@ impl ScheduleBuilder<'_> {
             self.end = end.saturating_sub(TRANSFER + CALL + 2 * GAP.1);
         }
         let mut steps = self.steps();
-        // At the end there must be time to start the nodes that are down.
+        // Reserve time at the end to restart the nodes that are down.
         while self.at + START + repair_time(&self.model) <= self.end {
             if self.at >= self.aim_from && self.sequence() {
                 continue;
@@ -196,9 +200,9 @@ impl ScheduleBuilder<'_> {
         STEPS.0 + self.dice.below(STEPS.1 - STEPS.0 + 1)
     }
 
-    /// Adds a fault; false if none is possible now.
+    /// Adds a fault. Returns false if no fault is possible now.
     fn fault(&mut self) -> bool {
-        // A second node down could be one too many.
+        // If a node is already down, taking down another could cost the quorum.
         if self.kinds.is_empty() || !all_up(&self.model) || self.at + HOLD.0 > self.end {
             return false;
         }
@@ -219,13 +223,14 @@ impl ScheduleBuilder<'_> {
         true
     }
 
-    /// Adds a step; false if none is possible. While nodes are `away`, only some kinds are.
+    /// Adds a step. Returns false if no step is possible. While nodes are `away` (down or isolated), only some kinds
+    /// of step are allowed.
     fn step(&mut self, away: &[u16]) -> bool {
         let all = WEIGHTS.map(|(kind, _)| kind);
         self.step_of(if away.is_empty() { &all } else { &DURING_FAULT }, away)
     }
 
-    /// Adds a step of these kinds.
+    /// Adds a step of one of the `allowed` kinds.
     fn step_of(&mut self, allowed: &[Kind], away: &[u16]) -> bool {
         let (mut steps, mut kinds) = (Vec::new(), BTreeSet::new());
         for step in self.candidates(away) {
@@ -245,7 +250,7 @@ impl ScheduleBuilder<'_> {
             let whole = [Kind::RollAll, Kind::RollBack].into_iter();
             kinds.extend(whole.filter(|kind| allowed.contains(kind)));
         }
-        // The kind is drawn before the step, as there are many more ways to start a node than to make keys.
+        // Choose the kind before the step, because there are many more ways to start a node than to create keys.
         while !kinds.is_empty() {
             let weights = WEIGHTS.map(|(kind, weight)| match kinds.contains(&kind) {
                 true => weight * self.urgency(kind),
@@ -279,7 +284,8 @@ impl ScheduleBuilder<'_> {
         false
     }
 
-    /// A factor for the weight of a kind: without keys there is little to test, so steps that lead to keys come first.
+    /// Returns a multiplier for the weight of a kind. There is little to test without keys, so steps that prepare the
+    /// bootstrap are preferred.
     fn urgency(&self, kind: Kind) -> u64 {
         match kind {
             Kind::RollAll | Kind::Flags if !self.model.is_bootstrapped() => 4,
@@ -291,8 +297,8 @@ impl ScheduleBuilder<'_> {
         let mut steps = self.model.candidates();
         let known = |setup: &Setup| self.beginning.releases.contains(&setup.release);
         let voters = self.model.voters().len();
-        // After a bootstrap with a lost answer, the same request is sent again first, as other steps depend on whether
-        // there are keys.
+        // If the response to a bootstrap was lost, resend the same request first, because other steps depend on
+        // whether keys exist.
         let is_open = self.model.may_be_bootstrapped() && !self.model.is_bootstrapped();
         steps.retain_mut(|step| match step {
             Step::Start { node, .. } if is_open && self.model.is_up(*node) => false,
@@ -341,25 +347,28 @@ impl ScheduleBuilder<'_> {
         steps
     }
 
-    /// Whether a node joins that was a member before. Such a node gets an empty disk, and its vote once it has caught up.
+    /// Checks whether the change adds a former member. Such a node gets an empty disk, and becomes a voter once it
+    /// has caught up.
     fn comes_back(&self, change: MemberChange, node: u16) -> bool {
         change.adds() && (node < self.born || self.joined.contains(&node))
     }
 
-    /// Whether a member's files may be tampered with: to judge the disks, one member needs the files that the store wrote.
+    /// Checks whether a member's files may be tampered with. The disk audit needs at least one member whose files are
+    /// as the store wrote them.
     fn may_tamper(&self, node: u16, tampers: &[Tamper]) -> bool {
         let changes = tampers.iter().any(|tamper| *tamper != Tamper::Undone);
         let mut others = (0..self.born).filter(|other| *other != node);
         !changes || others.any(|other| !self.tampered.contains(&other))
     }
 
-    /// Puts a step into the plan; false if a closer look finds that it does not fit.
+    /// Adds a step to the plan. Returns false if the step turns out not to fit.
     fn take(&mut self, kind: Kind, step: &Step, away: &[u16]) -> bool {
         if matches!(step, Step::Call { .. }) {
             return self.take_call(kind, step, away);
         }
         let room = duration_of(step);
-        // The model counts a node that is cut off or paused as up; the other nodes can't reach it.
+        // The model counts an isolated or paused node as up. Treat it as down here, because the other nodes can't
+        // reach it.
         let mut there = self.model.clone();
         for node in away {
             there = after_down(&there, *node);
@@ -394,7 +403,7 @@ impl ScheduleBuilder<'_> {
         true
     }
 
-    /// Starts a node that is down so that it serves.
+    /// Adds a step that restarts a node that is down, with a setup that lets it serve.
     fn repair(&mut self) -> bool {
         let steps = self.candidates(&[]).into_iter();
         let of_kind = steps.filter(|step| {
@@ -417,14 +426,15 @@ impl ScheduleBuilder<'_> {
     }
 }
 
-/// The time that it takes to start all nodes that are down.
+/// Returns the time needed to start all nodes that are down.
 fn repair_time(model: &Model) -> u64 {
     let members = model.members().into_iter();
     let down = members.filter(|node| !model.is_up(*node)).count();
     down as u64 * (START + GAP.1)
 }
 
-/// Whether a call is sent once and correctly. Only such a call can be hit in flight, so it must not be too rare.
+/// Checks whether a call is sent once and is well-formed. Only such calls can be hit in flight, so they must not be
+/// too rare.
 fn is_plain(step: &Step) -> bool {
     matches!(
         step,

@@ -1,5 +1,5 @@
-//! The next fault. Each name that was asked for gets a fault before the time is over, as a run without one of them proves
-//! nothing about it.
+//! Chooses the next fault. Every requested fault name is scheduled before time runs out, because a run proves nothing
+//! about a fault that it never injects.
 
 use keyquake_nemesis::FaultKind;
 use keyquake_nemesis::draw::{CALM, HOLD};
@@ -8,7 +8,7 @@ use super::ScheduleBuilder;
 use super::forecast::all_would_serve;
 
 impl ScheduleBuilder<'_> {
-    /// For each name without a fault in the schedule, the faults that it stands for.
+    /// Returns the fault kinds of each requested name that is not in the schedule yet.
     fn missing(&self) -> Vec<&[&'static FaultKind]> {
         let is_there =
             |kind: &&'static FaultKind| self.schedule.iter().any(|planned| planned.kind == *kind);
@@ -17,20 +17,21 @@ impl ScheduleBuilder<'_> {
         missing.collect()
     }
 
-    /// The time that the missing faults need.
+    /// Returns the time needed for the missing faults.
     pub(super) fn time_for_missing(&self) -> u64 {
         self.missing().len() as u64 * (HOLD.1 + CALM.1)
     }
 
-    /// Whether the missing faults need all the time that is left.
+    /// Checks whether the missing faults need all the remaining time.
     pub(super) fn is_late(&self) -> bool {
         let missing = self.time_for_missing();
         missing > 0 && self.at + missing >= self.end
     }
 
-    /// A missing fault, or else the next of the round; `None` if it is not possible now.
+    /// Returns a missing fault if there is one, and otherwise the next fault of the round. Returns `None` if no such
+    /// fault is possible now.
     pub(super) fn next_fault(&mut self) -> Option<&'static FaultKind> {
-        // A node that would not serve again can't be ended.
+        // Don't terminate a node that would not serve after a restart.
         let may_end = all_would_serve(&self.model);
         let missing = self.missing().concat();
         if !missing.is_empty() {

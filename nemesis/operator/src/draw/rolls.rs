@@ -1,5 +1,5 @@
-//! All members rolled, or all but one, one after another: on to a later release, to the flags of
-//! encryption, or back and on again with a change of keys between.
+//! Generates rolling restarts of all members, or all but one. A roll upgrades the nodes, enables their encryption
+//! flags, or downgrades and upgrades them again with a key rotation in between.
 
 use keyquake_nemesis::Target;
 use keyquake_rollout::{Model, Release, Setup, Switch};
@@ -8,13 +8,13 @@ use super::forecast::{StepEnd, after, forecast, start_step};
 use super::step_kind::Kind;
 use super::{CALL, GAP, START, ScheduleBuilder, entry};
 
-/// How far one roll goes at most.
+/// The number of next releases from which a roll chooses.
 const AHEAD: usize = 3;
-/// One in this many rolls leaves a node out.
+/// One in this many rolls skips a node.
 const FORGETS: u64 = 2;
 
 impl ScheduleBuilder<'_> {
-    /// Rolls all members on; false if there is no later release, or no time.
+    /// Adds a rolling upgrade of the members. Returns false if there is no later release or not enough time.
     pub(super) fn roll_all(&mut self) -> bool {
         let members = self.model.members();
         let room = START * members.len() as u64;
@@ -30,7 +30,7 @@ impl ScheduleBuilder<'_> {
             _ => Some(Switch::On),
         };
         let forgets = self.dice.once_in(FORGETS) && members.len() > 2;
-        // The node with the oldest release is left out, as if it were forgotten again.
+        // Skip the node with the oldest release, as if the operator kept overlooking the same node.
         let oldest = |node: &u16| self.model.setup(*node).map(|setup| setup.release);
         let forgotten = members
             .iter()
@@ -54,8 +54,8 @@ impl ScheduleBuilder<'_> {
         true
     }
 
-    /// Rolls all members back to an earlier release, rotates a key, and rolls them on again; false if no earlier release fits,
-    /// or there is no time.
+    /// Downgrades all members, rotates a key, and upgrades them again. Returns false if no earlier release is
+    /// suitable or there is not enough time.
     pub(super) fn roll_back(&mut self) -> bool {
         let members = self.model.members();
         let setups = members.iter().filter_map(|node| self.model.setup(*node));
@@ -71,7 +71,7 @@ impl ScheduleBuilder<'_> {
         let earlier = earlier.filter(|release| *release < oldest);
         let earlier = earlier.filter_map(|release| {
             let rolled = all_rolled(&self.model, release)?;
-            // The way forward must be open as well.
+            // The upgrade back to the newest release must be possible too.
             all_rolled(&rolled, newest).map(|_| (release, rolled))
         });
         let mut earlier: Vec<_> = earlier.collect();
@@ -88,7 +88,7 @@ impl ScheduleBuilder<'_> {
         true
     }
 
-    /// A release that is no downgrade for any member, and changes at least one.
+    /// Picks a release that downgrades no member and changes at least one.
     fn next_release(&mut self, members: &[u16]) -> Option<Release> {
         let now = members.iter().filter_map(|node| self.model.setup(*node));
         let now: Vec<_> = now.map(|setup| setup.release).collect();
@@ -107,12 +107,13 @@ impl ScheduleBuilder<'_> {
     }
 }
 
-/// The model once all members run a release.
+/// Returns the model after all members have been rolled to a release.
 fn all_rolled(model: &Model, release: Release) -> Option<Model> {
     rolled_model(model, &model.members(), release, None)
 }
 
-/// The model once these nodes run a release, if each surely serves and the roll changes at least one.
+/// Returns the model after these nodes have been rolled to a release, if each is certain to serve and at least one of
+/// them changes.
 fn rolled_model(
     model: &Model,
     nodes: &[u16],
@@ -130,7 +131,7 @@ fn rolled_model(
     (!same).then_some(rolled)
 }
 
-/// A node's setup after the roll.
+/// Returns a node's setup after the roll.
 fn rolled_setup(before: &Setup, release: Release, encryption: Option<Switch>) -> Setup {
     let (enabled, kek, sidecar) = match encryption {
         Some(_) => {
@@ -148,7 +149,7 @@ fn rolled_setup(before: &Setup, release: Release, encryption: Option<Switch>) ->
     }
 }
 
-/// The model after a node's start with this setup, if it surely serves.
+/// Returns the model after a node starts with this setup, if the node is certain to serve.
 fn serves(model: &Model, node: u16, setup: Setup) -> Option<Model> {
     let step = start_step(model, node, setup);
     let certain = forecast(model, &step) == Some(StepEnd::Done) && model.may_be_drawn(&step);

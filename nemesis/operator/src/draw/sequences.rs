@@ -1,5 +1,5 @@
-//! Sequences of steps that random steps alone seldom take: members that come back, and old files. Each seed aims at one of
-//! them.
+//! Generates step sequences that rarely occur by chance, such as rejoining members and restoring old files. Each seed
+//! attempts one sequence.
 
 use keyquake_rollout::{KekFile, MemberChange, Outcome, Setup, Step, Tamper};
 
@@ -9,14 +9,15 @@ use super::{START, ScheduleBuilder, entry, repair_time};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sequence {
-    /// A spare is removed from the cluster, and joins again.
+    /// A spare is removed from the cluster and rejoins it.
     Return,
-    /// A spare joins as a learner and gets its vote, then another member is removed. That one comes back, too, as clients
-    /// talk to it.
+    /// A spare joins as a learner and is promoted, and then another member is removed. The removed member rejoins,
+    /// because clients connect to it.
     Replacement,
-    /// A member is started on a release that does not know a cutover, refuses, and goes on as before.
+    /// A member is downgraded to a release that does not support a cutover, refuses to start, and returns to its
+    /// previous release.
     Downgrade,
-    /// A member gets an older sidecar while a later rotation is still to be applied.
+    /// A member gets an older sidecar while it has yet to apply a later rotation.
     OlderSidecar,
 }
 
@@ -28,8 +29,8 @@ const ALL: [Sequence; 4] = [
 ];
 
 impl Sequence {
-    /// The sequence of a seed. The plan's other choices take turns by the same digits of the seed, so the sum of these keeps
-    /// the sequence independent of each choice.
+    /// Returns the sequence for a seed. Other plan choices cycle through the same base-4 digits of the seed. Using
+    /// the sum of the digits keeps the sequence independent of each of those choices.
     pub(super) fn of(seed: u64) -> Self {
         let digits = [seed % 4, seed / 4 % 4, seed / 16 % 4];
         ALL[(digits.iter().sum::<u64>() % 4) as usize]
@@ -37,7 +38,7 @@ impl Sequence {
 }
 
 impl ScheduleBuilder<'_> {
-    /// Takes the steps of the sequence that the seed aims at; false if not all of them are possible now.
+    /// Adds the steps of the seed's sequence. Returns false, and adds nothing, unless all of them are possible now.
     pub(super) fn sequence(&mut self) -> bool {
         let Some(sequence) = self.aim.filter(|_| all_up(&self.model)) else {
             return false;
@@ -114,7 +115,8 @@ impl ScheduleBuilder<'_> {
         self.starts(node, setup, &[], StepEnd::Done)
     }
 
-    /// Whether a start on this release may come to anything, and a guard may refuse it by name.
+    /// Checks whether the model allows any outcome for this start, and a startup guard may reject it with a named
+    /// error.
     fn is_below_cutover(&self, step: &Step) -> bool {
         let outcomes = self.model.expect(step).outcomes;
         let has_name = |outcome: &Outcome| matches!(outcome, Outcome::Refused(Some(_)));
@@ -134,13 +136,14 @@ impl ScheduleBuilder<'_> {
             return false;
         }
         if self.dice.once_in(2) {
-            // The node has applied the first rotation, which the older sidecar lacks, and not the second one.
+            // The node has applied the first rotation, which is missing from the older sidecar, but not the second.
             return self.rotates()
                 && self.starts(node, setup, &older, StepEnd::Refused)
                 && self.rotates()
                 && self.starts(node, setup, &[Tamper::Undone], StepEnd::Done);
         }
-        // The older sidecar has all that the node has applied. The refused start only keeps the node down.
+        // The older sidecar covers everything that the node has applied. The failed start only serves to keep the
+        // node down.
         let foreign = Setup {
             kek: KekFile::Foreign,
             ..setup
@@ -150,7 +153,7 @@ impl ScheduleBuilder<'_> {
             && self.starts(node, setup, &older, StepEnd::Done)
     }
 
-    /// Takes a change of members, if it is surely accepted.
+    /// Adds a membership change, if it is certain to be accepted.
     fn change(&mut self, change: MemberChange, node: u16) -> bool {
         let mut steps = self.candidates(&[]);
         steps.retain(|step| match step {
@@ -169,7 +172,7 @@ impl ScheduleBuilder<'_> {
         false
     }
 
-    /// Takes a start that surely has this end.
+    /// Adds a start, if it is certain to have the result `end`.
     fn starts(&mut self, node: u16, setup: Setup, changes: &[Tamper], end: StepEnd) -> bool {
         let mut step = start_step(&self.model, node, setup);
         if let Step::Start { tampers, .. } = &mut step {
@@ -178,7 +181,7 @@ impl ScheduleBuilder<'_> {
         forecast(&self.model, &step) == Some(end) && self.take(Kind::Restart, &step, &[])
     }
 
-    /// Takes the rotation of a key, if there is one.
+    /// Adds a key rotation, if there is a key to rotate.
     fn rotates(&mut self) -> bool {
         self.step_of(&[Kind::Rotation], &[])
     }

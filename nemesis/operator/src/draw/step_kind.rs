@@ -1,5 +1,5 @@
-//! The kinds of steps, and how often each is drawn, so that clusters get keys, phases and later releases, with steps between
-//! that must be refused.
+//! The kinds of steps and their weights. The weights move a cluster towards keys, encryption phases and later
+//! releases, interspersed with steps that must be rejected.
 
 use keyquake_rollout::{Call, MemberChange, Model, Outcome, Send, Step, Tamper};
 
@@ -7,35 +7,35 @@ use super::forecast::{StepEnd, all_up};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
-    /// A node that is down comes back.
+    /// A node that is down is restarted and serves.
     Repair,
     /// A node that is down is started, and must not serve.
     RefusedStart,
-    /// All members are rolled on.
+    /// All members are upgraded.
     RollAll,
-    /// All members are rolled back, and on again once keys have changed.
+    /// All members are downgraded, and upgraded again after a key rotation.
     RollBack,
     /// One node is started on a later release.
     Upgrade,
     /// One node is started on an earlier release.
     Downgrade,
-    /// One node is restarted as it was.
+    /// One node is restarted with the same setup.
     Restart,
-    /// One node gets other flags, and serves.
+    /// One node is restarted with different flags, and serves.
     Flags,
-    /// One node gets flags that it must not start with.
+    /// One node gets flags with which it must refuse to start.
     RefusedFlags,
-    /// One node gets files that it must not start with.
+    /// One node gets files with which it must refuse to start.
     TamperedFiles,
-    /// One node gets a sidecar that was saved before.
+    /// One node gets a previously saved sidecar.
     OlderSidecar,
     /// The disk of one node is saved.
     Save,
     /// Leadership is transferred.
     Transfer,
-    /// Keys are made, or a phase is turned on.
+    /// Keys are created, or an encryption phase is enabled.
     Progress,
-    /// Keys are made, and a member that can't have them halts.
+    /// Keys are created, and a member that cannot use them halts.
     Halt,
     /// A key is rotated.
     Rotation,
@@ -43,11 +43,11 @@ pub(super) enum Kind {
     RepeatedCall,
     /// The last request of a call is sent again.
     LateCall,
-    /// A call or a newcomer must be refused.
+    /// A call or a joining node must be rejected.
     Refused,
     /// A spare is added.
     Join,
-    /// A learner gets its vote.
+    /// A learner is promoted to a voter.
     Promote,
     /// A spare is removed again.
     Leave,
@@ -55,7 +55,7 @@ pub(super) enum Kind {
     Replace,
 }
 
-/// The weight of each kind among those that are possible.
+/// The relative weight of each kind among those that are possible.
 pub(super) const WEIGHTS: [(Kind, u64); 23] = [
     (Kind::Repair, 40),
     (Kind::RefusedStart, 5),
@@ -82,7 +82,7 @@ pub(super) const WEIGHTS: [(Kind, u64); 23] = [
     (Kind::Replace, 2),
 ];
 
-/// Kinds that are possible while a fault keeps a node away.
+/// The kinds that are allowed while a fault keeps a node down or isolated.
 pub(super) const DURING_FAULT: [Kind; 8] = [
     Kind::Progress,
     Kind::Rotation,
@@ -94,8 +94,8 @@ pub(super) const DURING_FAULT: [Kind; 8] = [
     Kind::Flags,
 ];
 
-/// The kind of a step with this end; `None` if schedules have no such step. The first `born` nodes were members from the
-/// beginning and stay, as clients talk to them.
+/// Classifies a step with this predicted result, or returns `None` if schedules never include such a step. The
+/// initial members (the first `born` nodes) are never removed, because clients connect to them.
 pub(super) fn kind(model: &Model, step: &Step, end: StepEnd, born: u16) -> Option<Kind> {
     Some(match step {
         Step::Start {
@@ -143,7 +143,7 @@ fn call_kind(model: &Model, step: &Step, (call, send): (Call, Send), end: StepEn
         Call::Bootstrap | Call::RotateStorage | Call::RotateRaft => false,
         Call::RegisterWriter | Call::Resync => true,
     };
-    // By the rules phase 1 bootstraps first, but the call brings no keys for that.
+    // By the rules, phase 1 bootstraps first if necessary, but the call carries no keys for that.
     if call == Call::EnableStorageEnvelope && end == StepEnd::Done && !model.is_bootstrapped() {
         return None;
     }
@@ -151,7 +151,7 @@ fn call_kind(model: &Model, step: &Step, (call, send): (Call, Send), end: StepEn
     if call == Call::Bootstrap && end == StepEnd::Done {
         let known = model.is_bootstrapped();
         return match (model.may_be_bootstrapped(), send) {
-            // After a lost answer the same request is sent again; other keys would be a second bootstrap.
+            // After a lost response, resend the same request. New keys would be a second bootstrap.
             (true, Send::Late) if !known => Some(Kind::Progress),
             (false, Send::Once) if halts_members(model, step) => Some(Kind::Halt),
             (false, Send::Once | Send::Twice) => Some(Kind::Progress),
@@ -159,10 +159,10 @@ fn call_kind(model: &Model, step: &Step, (call, send): (Call, Send), end: StepEn
         };
     }
     Some(match end {
-        // A store that accepts a second bootstrap may halt for good, so only the last call tries it.
+        // A store that accepts a second bootstrap may halt permanently, so only the last call tries it.
         StepEnd::Refused if call == Call::Bootstrap && model.may_be_bootstrapped() => return None,
         StepEnd::Refused => Kind::Refused,
-        // An old key or epoch may halt a store for good, so only the last call sends one.
+        // An old key or epoch may halt a store permanently, so only the last call sends one.
         StepEnd::Done if send.is_earlier() && (rotation || call == Call::RegisterWriter) => {
             return None;
         }
@@ -173,7 +173,7 @@ fn call_kind(model: &Model, step: &Step, (call, send): (Call, Send), end: StepEn
     })
 }
 
-/// Whether members end by it.
+/// Checks whether accepting the step makes members halt.
 fn halts_members(model: &Model, step: &Step) -> bool {
     let expected = model.expect(step);
     !expected.consequences(&Outcome::Accepted).members.is_empty()

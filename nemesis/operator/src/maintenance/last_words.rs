@@ -1,5 +1,5 @@
-//! The line of a node's log that says why its last process ended. The store may be any, so the line is found by words that
-//! all of them use.
+//! Finds the log line that explains why a node's last process exited. This must work for any store, so it searches
+//! for common keywords.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -9,13 +9,14 @@ use std::time::Duration;
 use keyquake_cluster::{Ending, NodeSpec};
 use keyquake_nemesis::Context;
 
-/// Only the end of a long log is read.
+/// The maximum number of bytes to read from the end of a log.
 const READ_BYTES_MAX: u64 = 1 << 20;
-/// The last lines of a process may reach its log this long after its end.
+/// How long after its exit a process's last output may reach the log.
 const ARRIVE_WITHIN: Duration = Duration::from_millis(300);
-/// Before the suite's own note of a start.
+/// The marker that keyquake writes to the log when it starts a process.
 const STARTED: &str = " --- started ";
-/// Words of the lines before an end, the most telling first. What follows a panic only says where it was.
+/// Keywords that mark the reason for an exit, most informative first. The lines after a panic are only its stack
+/// trace.
 const ENDINGS: [&[&str]; 3] = [
     &["panic", "exception in thread"],
     &["fatal", "[ftl]"],
@@ -28,13 +29,13 @@ pub(super) async fn of_node(context: &Context<'_>, node: u16) -> Option<String> 
     last_words(&spec)
 }
 
-/// The line of a node's log that says why its last process ended.
+/// Returns the log line that explains why a node's last process exited.
 pub fn last_words(node: &NodeSpec) -> Option<String> {
     let log = end_of(&node.log_dir.join(format!("{}.log", node.id))).ok()?;
     last_words_in(&log).map(str::to_owned)
 }
 
-/// Returns the log of the last process that ended in this way, from keyquake's note of its start.
+/// Returns the log of the last process that exited with this status, starting at keyquake's start marker.
 ///
 /// A crash loop may start the next process before the exit of this one is noticed.
 pub fn log_until(node: &NodeSpec, ending: Ending) -> Option<String> {
@@ -44,7 +45,7 @@ pub fn log_until(node: &NodeSpec, ending: Ending) -> Option<String> {
 
 fn process_with<'a>(log: &'a str, note: &str) -> Option<&'a str> {
     let exit = log.rfind(note)?;
-    // The last output may arrive after the note.
+    // The last output may arrive after the exit marker.
     let end = log[exit..]
         .find(STARTED)
         .map_or(log.len(), |next| exit + next);
@@ -60,10 +61,11 @@ fn end_of(log: &Path) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// The first panic of the process that was started last, else its last error, else its last line.
+/// Returns the first panic of the most recently started process. Falls back to its last error, and then to its last
+/// line.
 pub fn last_words_in(log: &str) -> Option<&str> {
     let (_, of_last) = log.rsplit_once(STARTED)?;
-    // The first line is the rest of the suite's note.
+    // The first line is the rest of the start marker.
     let lines: Vec<&str> = of_last.lines().skip(1).filter_map(said).collect();
     let has = |line: &str, words: &[&str]| {
         let line = line.to_lowercase();
@@ -76,7 +78,7 @@ pub fn last_words_in(log: &str) -> Option<&str> {
     found.or(lines.last()).copied()
 }
 
-/// The output of the node in a line of its log, behind the time and the name of the stream.
+/// Returns the node's own output in a log line, without the timestamp and the stream name.
 fn said(line: &str) -> Option<&str> {
     let (_seconds, line) = line.trim_start().split_once(' ')?;
     let (stream, said) = line.split_once(' ')?;
@@ -96,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn the_line_that_tells_most_is_found() {
+    fn finds_most_informative_line() {
         let log = |lines: &[&str]| {
             let before = "  1.0 err panic: before\n  2.0 --- started n1 as pid 9, release a\n";
             let lines = lines.iter().map(|line| format!("  2.1 err {line}\n"));

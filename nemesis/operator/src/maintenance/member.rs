@@ -1,4 +1,5 @@
-//! `member` on a store that a file describes: the leader is asked for the change, and a node that joins has to serve.
+//! The `member` step for a store defined by a store file. The change is requested from the leader, and a joining node
+//! must serve.
 
 use std::time::{Duration, Instant};
 
@@ -17,17 +18,17 @@ use crate::operator::Answer;
 use crate::request::{Member, Roll};
 use crate::rollout::{Expect, Rollout};
 
-/// How long a change is asked for again: there may be no leader, or another change may be under way.
+/// How long a change is retried. There may be no leader, or another change may be in progress.
 const ASK_WITHIN: Duration = Duration::from_secs(20);
 const ASK_AGAIN: Duration = Duration::from_millis(200);
 
-/// Changes the members of a store that a file describes.
+/// Changes the membership of a store defined by a store file.
 #[async_trait]
 pub trait MemberRequests: Send + Sync {
-    /// Whether the store can be asked for this change. `replace` consists of others.
+    /// Checks whether the store has a request for this change. `replace` is composed of other changes.
     fn has(&self, change: MemberChange) -> bool;
 
-    /// Asks the leader for a change, once. The error: why it may not have been made.
+    /// Sends one request for a change to the leader. After an error, the change may or may not have been applied.
     async fn request(
         &self,
         change: MemberChange,
@@ -35,29 +36,31 @@ pub trait MemberRequests: Send + Sync {
         leader: &NodeSpec,
     ) -> Result<(), String>;
 
-    /// Whether a node belongs to the members, with a vote or without. `asked` is the leader, or another member, which may
-    /// learn of it later.
+    /// Checks whether a node is a voter or a learner, according to `asked`. That is the leader, or another member,
+    /// whose view may lag.
     async fn is_member(&self, node: &NodeSpec, asked: &NodeSpec) -> Result<bool, String>;
 
-    /// The spec with which a node joins. The members are given by position, and it is one of them.
+    /// Returns the spec with which a node joins. `members` has the indexes of all members, including the joining
+    /// node.
     fn joining(&self, node: &NodeSpec, members: &[u16]) -> Result<NodeSpec, String>;
 
     /// Removes all files of a node that is down.
     fn wipe(&self, node: &NodeSpec) -> Result<(), String>;
 }
 
-/// Refuses a change that the store can't be asked for.
+/// Rejects a change that the store does not support.
 pub(super) fn check(
     step: &PlannedFault,
     members: Option<&dyn MemberRequests>,
 ) -> Result<(), String> {
     let members = members.ok_or(
-        "this store has no `member`: the file that describes it says nothing of changes of members ([members])",
+        "this store does not support `member`: its store file has no [members] section",
     )?;
-    let Member { change, roll } = Member::of(step).ok_or("it does not say what to change")?;
+    let Member { change, roll } = Member::of(step).ok_or("the step does not specify a valid `change`")?;
     if roll != Roll::default() || !Expect::of(step).is_empty() {
         return Err(format!(
-            "`{change}` has no further fields on a store that a file describes: name a node's release in [cluster.releases]"
+            "`{change}` takes no other fields on a store defined by a store file; set the node's release in \
+             [cluster.releases]"
         ));
     }
     let has = |needed: &[MemberChange]| needed.iter().all(|one| members.has(*one));
@@ -70,12 +73,12 @@ pub(super) fn check(
     match is_known {
         true => Ok(()),
         false => Err(format!(
-            "the store's file does not say how to `{change}`: add the requests for it to [members]"
+            "the store file does not define `{change}`; add its requests to [members]"
         )),
     }
 }
 
-/// A newcomer may get its vote once it has caught up, so that the others never wait for it.
+/// Adds a voter by letting it catch up as a learner first, so that the other members never wait for it.
 const AS_LEARNER: [MemberChange; 2] = [MemberChange::AddLearner, MemberChange::Promote];
 
 struct ChangeMembers<'a> {
@@ -92,16 +95,16 @@ pub(super) fn make<'a>(
     nodes: &[u16],
 ) -> Result<Box<dyn Fault + 'a>, String> {
     check(step, members)?;
-    let (members, member) = members.zip(Member::of(step)).ok_or("it changes nothing")?;
+    let (members, member) = members.zip(Member::of(step)).ok_or("the step does not specify a valid `change`")?;
     Ok(Box::new(ChangeMembers {
         members,
         rollout,
         change: member.change,
-        node: *nodes.first().ok_or("no node is named")?,
+        node: *nodes.first().ok_or("the step has no target node")?,
     }))
 }
 
-/// Changes the membership with the requests of the store's file.
+/// Changes the membership with the requests defined in the store file.
 struct FileProtocol<'a> {
     step: &'a ChangeMembers<'a>,
     context: &'a Context<'a>,
@@ -146,11 +149,11 @@ fn response(result: Result<String, String>) -> Answer {
 }
 
 impl ChangeMembers<'_> {
-    /// Takes the node out of the members, and ends it.
+    /// Removes the node from the cluster and stops it.
     async fn remove(&self, context: &Context<'_>) -> Result<String, String> {
         let removed = self.ask(context, MemberChange::Remove).await?;
         self.rollout.left(self.node);
-        // From now on its clients need not be served.
+        // From now on, the node's clients need not be served.
         self.record(context, MemberChange::Remove, Outcome::Accepted, &removed)
             .await;
         let stopped = context.cluster.stop(self.node, GRACE).await;
@@ -162,10 +165,11 @@ impl ChangeMembers<'_> {
             _ => None,
         };
         let why = why.map_or_else(String::new, |why| format!(": {why}"));
-        Ok(format!("{removed}, and the node {stopped}{why}"))
+        Ok(format!("{removed}; the node {stopped}{why}"))
     }
 
-    /// Adds the node to the members, and starts it: a store names its members before it lets one in.
+    /// Adds the node to the cluster and then starts it, because these stores only admit nodes that are already
+    /// members.
     async fn add(&self, context: &Context<'_>, change: MemberChange) -> Result<String, String> {
         let spec = spec(context, self.node).await?;
         if self.rollout.was_removed(self.node) {
@@ -176,12 +180,13 @@ impl ChangeMembers<'_> {
         self.wait_until_known(context, &spec, &members).await;
         let joining = self.members.joining(&spec, &members)?;
         match context.cluster.restart(self.node, joining).await {
-            Ok(pid) => Ok(format!("{added}, and the node was started as pid {pid}")),
+            Ok(pid) => Ok(format!("{added}; the node was started (pid {pid})")),
             Err(error) => Err(format!("{added}, but {error}")),
         }
     }
 
-    /// Waits until the other members know of the node: it may ask any of them for the members when it starts.
+    /// Waits until the other members know about the node, because it may query any of them for the membership when it
+    /// starts.
     async fn wait_until_known(&self, context: &Context<'_>, node: &NodeSpec, members: &[u16]) {
         let wait = async {
             for &member in members.iter().filter(|member| **member != self.node) {
@@ -195,29 +200,29 @@ impl ChangeMembers<'_> {
                 }
             }
         };
-        // One that a fault holds back is not waited for.
+        // Ignore a timeout, because a fault may be blocking a member.
         let _ = tokio::time::timeout(ASK_WITHIN, wait).await;
     }
 
-    /// Gives a learner its vote once the store allows it, which is when it has caught up.
+    /// Promotes a learner. The store allows this once the learner has caught up.
     async fn promote(&self, context: &Context<'_>) -> Result<String, String> {
         let promoted = self.ask(context, MemberChange::Promote).await?;
         self.serves(context, promoted).await
     }
 
-    /// Waits until a node with a vote serves, and records whether it does.
+    /// Waits until a new voter serves, and records the outcome.
     async fn serves(&self, context: &Context<'_>, seen: String) -> Result<String, String> {
-        // From now on it has to serve.
+        // From now on, the node must serve.
         self.rollout.joined(self.node);
         let begun = Instant::now();
         let (observed, evidence) = match context.serves(self.node, begun + HEAL_WITHIN).await {
             Ok(()) => {
                 let ms = begun.elapsed().as_millis();
-                (Outcome::Serves, format!("{seen}; it serves after {ms} ms"))
+                (Outcome::Serves, format!("{seen}; it served after {ms} ms"))
             }
             Err(error) => (
                 Outcome::Halts(None),
-                format!("{seen}, but it doesn't serve: {error}"),
+                format!("{seen}, but it does not serve: {error}"),
             ),
         };
         if observed != Outcome::Serves && context.is_disturbed() {
@@ -238,7 +243,7 @@ impl ChangeMembers<'_> {
             MemberChange::Remove => (Outcome::Accepted, "a member can be removed"),
             _ => (
                 Outcome::Serves,
-                "a node that the cluster has taken in serves",
+                "a node that has joined the cluster must serve",
             ),
         };
         let subject = StepSubject::membership(change, context.cluster.id(self.node));
@@ -258,8 +263,8 @@ impl ChangeMembers<'_> {
         });
     }
 
-    /// Asks the leader for a change until it is made. A request without an answer may have been carried out, so the
-    /// members are looked at before each one.
+    /// Requests a change from the leader until it has been applied. A request without a response may still have been
+    /// applied, so the membership is checked before each attempt.
     async fn ask(&self, context: &Context<'_>, change: MemberChange) -> Result<String, String> {
         let (name, node) = (
             context.cluster.id(self.node),
@@ -267,7 +272,7 @@ impl ChangeMembers<'_> {
         );
         let until = Instant::now() + ASK_WITHIN;
         let (mut was_asked, mut is_accepted) = (false, false);
-        let mut last = "no node is known to lead".to_owned();
+        let mut last = "there is no known leader".to_owned();
         while Instant::now() < until {
             if let Some(leader) = leader(context).await {
                 let is_member = self.members.is_member(&node, &leader).await;
@@ -284,10 +289,10 @@ impl ChangeMembers<'_> {
                         ));
                     }
                     Ok(true) if change == MemberChange::Remove => {
-                        return Err(format!("{name} can't be removed: it is no member"));
+                        return Err(format!("cannot remove {name}: it is not a member"));
                     }
-                    Ok(true) => return Err(format!("{name} can't be added: it is a member")),
-                    Ok(false) if is_accepted => last = "the members are as before".to_owned(),
+                    Ok(true) => return Err(format!("cannot add {name}: it is already a member")),
+                    Ok(false) if is_accepted => last = "the membership has not changed".to_owned(),
                     Ok(false) => {
                         was_asked = true;
                         match self.members.request(change, &node, &leader).await {
@@ -305,13 +310,13 @@ impl ChangeMembers<'_> {
         }
         let seconds = ASK_WITHIN.as_secs();
         Err(format!(
-            "`{change}` of {name} was not made within {seconds} s: {last}"
+            "`{change}` of {name} was not applied within {seconds} s: {last}"
         ))
     }
 
-    /// The members by the leader's account, learners included.
+    /// Returns the members according to the leader, including learners.
     async fn members_now(&self, context: &Context<'_>) -> Result<Vec<u16>, String> {
-        let leader = leader(context).await.ok_or("no node is known to lead")?;
+        let leader = leader(context).await.ok_or("there is no known leader")?;
         let mut members = Vec::new();
         for node in 0..context.cluster.node_count() {
             if self
@@ -342,7 +347,7 @@ impl Fault for ChangeMembers<'_> {
     }
 
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
-        // What comes of the node is recorded here.
+        // This step records the node's outcome, so an exit must not be reported a second time.
         let _judging = self.rollout.judging([self.node]);
         let protocol = FileProtocol {
             step: self,
@@ -356,10 +361,10 @@ impl Fault for ChangeMembers<'_> {
     }
 
     async fn check(&mut self, _: &Context<'_>) -> Result<String, String> {
-        Ok("it stays".to_owned())
+        Ok("the change is permanent".to_owned())
     }
 
     async fn heal(&mut self, _: &Context<'_>) -> Result<String, String> {
-        Ok("nothing to undo: the membership stays".to_owned())
+        Ok("nothing to undo: membership changes are permanent".to_owned())
     }
 }

@@ -1,5 +1,5 @@
-//! Maintenance of a store that a file describes: its keys are turned, its members changed, and the tasks of its file
-//! carried out. The rules of the rollout are about other stores; here a node has to serve after each step.
+//! Operator steps for a store defined by a store file: key rotation, membership changes, and the tasks in the file.
+//! The rollout rules do not apply to these stores. Instead, a node must serve after every step.
 
 mod last_words;
 mod member;
@@ -18,32 +18,32 @@ pub use member::MemberRequests;
 pub use rotate_key::ROTATE_KEY;
 pub use task::TASK;
 
-/// Maintenance of a store that a file describes.
+/// The maintenance operations of a store defined by a store file.
 #[async_trait]
 pub trait Maintenance: Send + Sync {
-    /// Whether the store has keys that can be turned.
+    /// Checks whether the store has keys that can be rotated.
     fn has_keys(&self) -> bool;
 
-    /// The spec with which a node starts on the next key, and keeps the present one to read old data.
+    /// Returns the spec that starts a node with the next key, keeping the current key to read old data.
     fn with_next_key(&self, node: &NodeSpec) -> Result<NodeSpec, String>;
 
-    /// The tasks of the store's file, such as `compact`.
+    /// Returns the names of the tasks in the store file, such as `compact`.
     fn tasks(&self) -> Vec<&str>;
 
-    /// Carries out a task on a node; gives its answer.
+    /// Runs a task on a node and returns the response.
     async fn perform(&self, task: &str, node: &NodeSpec) -> Result<String, String>;
 
-    /// The changes of members; `None` for a store without them.
+    /// Returns the membership requests, or `None` if the store does not support membership changes.
     fn membership(&self) -> Option<&dyn MemberRequests> {
         None
     }
 }
 
-/// Carries out the steps of such a store.
+/// The supervisor that runs the steps of a store defined by a store file.
 pub struct Maintained<'a> {
-    /// Knows how the store's file says that it is done.
+    /// The operations that the store file defines.
     pub maintenance: &'a dyn Maintenance,
-    /// Knows the members.
+    /// Tracks the membership.
     pub rollout: &'a Rollout,
 }
 
@@ -74,8 +74,8 @@ impl Supervisor for Maintained<'_> {
     }
 }
 
-/// Refuses a step that a store does not have. `maintenance` is that of a store that a file describes; others have an
-/// [`Operator`](crate::Operator).
+/// Rejects a step that the store does not support. `maintenance` is set for a store defined by a store file. Other
+/// stores have an [`Operator`](crate::Operator) instead.
 pub fn check_step(
     step: &PlannedFault,
     maintenance: Option<&dyn Maintenance>,
@@ -85,7 +85,7 @@ pub fn check_step(
     match maintenance {
         _ if !kind.step => Ok(()),
         None if is_maintenance => Err(format!(
-            "`{kind}` is a step for stores that a file describes; on this store `admin` changes keys"
+            "`{kind}` is only supported by stores defined by a store file; use `admin` to rotate this store's keys"
         )),
         None => Ok(()),
         Some(maintenance) if Member::of(step).is_some() => {
@@ -94,8 +94,8 @@ pub fn check_step(
         Some(maintenance) if kind == &TASK => task::check(step, &maintenance.tasks()),
         Some(maintenance) if is_maintenance => rotate_key::check(maintenance),
         Some(_) => Err(format!(
-            "this store has no `{kind}`: the steps of a store that a file describes are `{ROTATE_KEY}`, `{TASK}` and \
-             `member`"
+            "this store does not support `{kind}`; a store defined by a store file supports `{ROTATE_KEY}`, \
+             `{TASK}` and `member`"
         )),
     }
 }

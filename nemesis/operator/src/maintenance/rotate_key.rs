@@ -1,4 +1,4 @@
-//! `rotate-key`: nodes end and start with the next key, one after another. A step: the key stays.
+//! The `rotate-key` step: restarts nodes one at a time with the next key. It is not undone.
 
 use std::time::Instant;
 
@@ -13,15 +13,16 @@ use keyquake_rollout::Outcome;
 
 use super::{Maintenance, last_words};
 
-/// The invariant of nodes that must come back.
+/// The invariant that a restarted node must serve again.
 const RESTART: Invariant = Invariant::RolRestart;
 
 pub static ROTATE_KEY: FaultKind = FaultKind {
     name: "rotate-key",
-    does: "ends nodes and starts them with the next key, one after another, each once the one before serves; they keep the key before it for older data",
-    needs: "a plan that names it, and a store with keys that a file describes",
-    proves: "each node serves on the next key; one that does not is a finding",
-    // The step says of each end whether it was right.
+    does: "restarts nodes with the next key, one at a time, waiting for each to serve; the nodes keep the previous key \
+         to read older data",
+    needs: "an entry in a plan, and a store file with an [encryption] section",
+    proves: "each node serves with the next key; a node that does not is reported as a finding",
+    // The step checks every exit itself.
     explains: |_| true,
     targets: Targets {
         fits: |target| *target == Target::All,
@@ -31,12 +32,12 @@ pub static ROTATE_KEY: FaultKind = FaultKind {
     ..FaultKind::STEP
 };
 
-/// Refuses the step on a store without keys.
+/// Rejects the step if the store has no keys.
 pub(super) fn check(maintenance: &dyn Maintenance) -> Result<(), String> {
     match maintenance.has_keys() {
         true => Ok(()),
         false => Err(
-            "this store has no key to turn: the file that describes it has no [encryption]"
+            "this store has no key to rotate: its store file has no [encryption] section"
                 .to_owned(),
         ),
     }
@@ -45,7 +46,7 @@ pub(super) fn check(maintenance: &dyn Maintenance) -> Result<(), String> {
 struct RotateKey<'a> {
     maintenance: &'a dyn Maintenance,
     nodes: Vec<u16>,
-    /// The nodes that did not come back, or ended by themselves.
+    /// The nodes that failed to restart or exited unexpectedly.
     lost: Vec<u16>,
 }
 
@@ -62,7 +63,7 @@ pub(super) fn make<'a>(
 }
 
 impl RotateKey<'_> {
-    /// Starts a node with the next key; gives what was seen.
+    /// Restarts a node with the next key and returns the evidence.
     async fn turn(&mut self, context: &Context<'_>, node: u16) -> Result<String, String> {
         let name = context.cluster.id(node);
         let text = |error: &dyn std::fmt::Display| error.to_string();
@@ -72,18 +73,18 @@ impl RotateKey<'_> {
         let next = next.map_err(|error| format!("{name} has no next key: {error}"))?;
         let begun = Instant::now();
         let started = context.cluster.restart(node, next).await;
-        let pid = started.map_err(|error| format!("{name} was {before}, but {error}"))?;
-        let how = format!("{name} was {before}, and was started with the next key as pid {pid}");
+        let pid = started.map_err(|error| format!("failed to restart {name} (previously {before}): {error}"))?;
+        let how = format!("{name} (previously {before}) was restarted with the next key as pid {pid}");
         let Err(error) = context.serves(node, begun + HEAL_WITHIN).await else {
             let leader = context.leader_by(begun + HEAL_WITHIN).await;
-            let leader = leader.map_err(|error| format!("{how}, and serves, but {error}"))?;
+            let leader = leader.map_err(|error| format!("{how} and serves, but {error}"))?;
             let ms = begun.elapsed().as_millis();
             self.record(context, node, &Outcome::Serves, &how).await;
-            return Ok(format!("{how}, and serves after {ms} ms; {leader} leads"));
+            return Ok(format!("{how} and served after {ms} ms; the leader is {leader}"));
         };
-        let evidence = format!("{how}, but doesn't serve: {error}");
+        let evidence = format!("{how}, but does not serve: {error}");
         let outcome = match context.cluster.status(node).is_up() {
-            // A node that another fault keeps from the others may not be able to serve.
+            // A node that another fault has isolated may be unable to serve.
             true if context.is_disturbed() => return Err(evidence),
             true => Outcome::Halts(None),
             false => Outcome::Refused(None),
@@ -102,14 +103,14 @@ impl RotateKey<'_> {
             facts: OutcomeFacts::of(subject, log_line),
             node: Some(node),
             expected: vec![Outcome::Serves.to_string()],
-            because: "a node goes on with the next key, and reads what it has sealed under the one before"
+            because: "a node must restart with the next key and read data that it encrypted with the previous key"
                 .to_owned(),
             observed: observed.to_string(),
             evidence: evidence.to_owned(),
         });
     }
 
-    /// Records nodes that have ended by themselves while the others got their key.
+    /// Records the nodes that exited unexpectedly while other nodes were being restarted.
     async fn note_ends(&mut self, context: &Context<'_>) {
         for node in self.nodes.clone() {
             let is_down = !context.cluster.status(node).is_up() && !self.lost.contains(&node);
@@ -119,7 +120,7 @@ impl RotateKey<'_> {
             let (name, status) = (context.cluster.id(node), context.cluster.status(node));
             let why = last_words::of_node(context, node).await;
             let why = why.unwrap_or_else(|| NO_LOG_LINE.to_owned());
-            let evidence = format!("{name} {status} by itself: {why}");
+            let evidence = format!("{name} unexpectedly {status}: {why}");
             self.record(context, node, &Outcome::Refused(None), &evidence)
                 .await;
             self.lost.push(node);
@@ -139,7 +140,7 @@ impl Fault for RotateKey<'_> {
             seen.push(self.turn(context, node).await?);
             self.note_ends(context).await;
             if !self.lost.is_empty() {
-                seen.push("no other node got the next key".to_owned());
+                seen.push("the remaining nodes were skipped".to_owned());
                 break;
             }
         }
@@ -150,7 +151,7 @@ impl Fault for RotateKey<'_> {
         self.note_ends(context).await;
         let look = |node: &u16| {
             format!(
-                "{} is {}",
+                "{}: {}",
                 context.cluster.id(*node),
                 context.cluster.status(*node)
             )
@@ -158,7 +159,8 @@ impl Fault for RotateKey<'_> {
         Ok(self.nodes.iter().map(look).collect::<Vec<_>>().join("; "))
     }
 
-    /// There is nothing to undo. A node that could not start would not start again.
+    /// Only restarts nodes that are down, as there is nothing to undo. A node that failed to start is skipped,
+    /// because it would fail again.
     async fn heal(&mut self, context: &Context<'_>) -> Result<String, String> {
         let mut seen = Vec::new();
         for node in &self.nodes {

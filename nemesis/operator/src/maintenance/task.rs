@@ -1,4 +1,4 @@
-//! `task`: a task of the store's file, such as a compaction, carried out on nodes. A step: it is not undone.
+//! The `task` step: runs a task from the store file, such as a compaction, on nodes. It is not undone.
 
 use async_trait::async_trait;
 use keyquake_nemesis::{Context, Fault, FaultKind, Field, PlannedFault};
@@ -8,9 +8,9 @@ use super::Maintenance;
 
 pub static TASK: FaultKind = FaultKind {
     name: "task",
-    does: "carries out a task of the store's file (`name`) on nodes, one after another, such as a compaction",
-    needs: "a plan that names it, and a store with such a task in the file that describes it",
-    proves: "the answer of each node",
+    does: "runs the task `name` from the store file, such as a compaction, on one node at a time",
+    needs: "an entry in a plan, and a store file that defines the task",
+    proves: "each node responds to the task",
     holds_nodes: false,
     fields: &[Field::of::<String>("name")],
     describe: |details| name(details).map(str::to_owned),
@@ -20,20 +20,20 @@ pub static TASK: FaultKind = FaultKind {
 fn name(details: &Table) -> Result<&str, String> {
     let name = details.get("name").and_then(|name| name.as_str());
     name.filter(|name| !name.is_empty()).ok_or_else(|| {
-        "missing field `name`: the task of the store's file that `task` carries out".to_owned()
+        "missing field `name`: the task from the store file to run".to_owned()
     })
 }
 
-/// Refuses a task that is not in the store's file.
+/// Rejects a task that the store file does not define.
 pub(super) fn check(step: &PlannedFault, known: &[&str]) -> Result<(), String> {
     let name = name(&step.details)?;
     match known {
         known if known.contains(&name) => Ok(()),
-        [] => Err("the file that describes this store has no [tasks]".to_owned()),
+        [] => Err("the store file has no [tasks] section".to_owned()),
         known => {
             let known = known.join(", ");
             Err(format!(
-                "the store's file has no task `{name}`; there are {known}"
+                "the store file has no task `{name}`; available tasks: {known}"
             ))
         }
     }
@@ -71,13 +71,13 @@ impl Fault for Task<'_> {
             let spec = spec.map_err(|error| error.to_string())?;
             let answer = self.maintenance.perform(task, &spec).await;
             let answer = answer.map_err(|error| format!("`{task}` failed on {id}: {error}"))?;
-            seen.push(format!("{id} answered `{task}`: {answer}"));
+            seen.push(format!("{id} responded to `{task}`: {answer}"));
         }
         Ok(seen.join("; "))
     }
 
     async fn check(&mut self, _: &Context<'_>) -> Result<String, String> {
-        Ok("it is done".to_owned())
+        Ok("the task completed".to_owned())
     }
 
     async fn heal(&mut self, _: &Context<'_>) -> Result<String, String> {

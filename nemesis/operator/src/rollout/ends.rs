@@ -1,43 +1,43 @@
-//! Nodes that may have ended because of a call, and disks that were in use after they were tampered
-//! with.
+//! Tracks exits that a call may have caused, and disks that were used after being tampered with.
 
 use keyquake_rollout::Model;
 
 use super::Rollout;
 
-/// When this many nodes halt at one entry by themselves, every node is taken to halt there.
+/// Once this many nodes have unexpectedly halted at the same entry, every node is assumed to halt there.
 const SHOWS_IT: usize = 2;
 
 impl Rollout {
-    /// A node's files were tampered with. The old files can be put back until a process has run on the new ones.
+    /// Records that a node's files were tampered with. The old files can be restored until a process has run on the
+    /// new ones.
     pub(crate) fn tampered(&self, node: u16) {
         self.state().ran_on_disk.remove(&node);
     }
 
-    /// A process that was not refused has run on a node's files. It may have voted, acknowledged entries and taken
-    /// epochs, so older files must not be put back.
+    /// Records that a process started successfully on a node's files. It may have voted, acknowledged entries and
+    /// used epochs, so older files must not be restored.
     pub(crate) fn ran_on_disk(&self, node: u16) {
         self.state().ran_on_disk.insert(node);
     }
 
-    /// Whether a process has run on the node's files since they were tampered with.
+    /// Checks whether a process has run on the node's files since they were tampered with.
     pub(crate) fn has_run_on_disk(&self, node: u16) -> bool {
         self.state().ran_on_disk.contains(&node)
     }
 
-    /// A call is on its way: nodes that end meanwhile may end because of it.
+    /// Marks a call as in flight. A node that exits in the meantime may have exited because of the call.
     pub(crate) fn begin_call(&self) -> CallGuard<'_> {
         self.state().calls += 1;
         CallGuard(self)
     }
 
-    /// Whether a call is on its way, so that the cause of an end may still be open.
+    /// Checks whether a call is in flight, in which case the cause of an exit may not be known yet.
     pub fn has_open_call(&self) -> bool {
         self.state().calls > 0
     }
 
-    /// A node has halted at this entry, and no rule explains it. When others have halted there too, the entry halts every
-    /// replica at every start.
+    /// Records that a node halted at this entry without a rule that explains it. If other nodes halted there too, the
+    /// entry is assumed to halt every replica on every start.
     pub fn halted_by_itself(&self, node: u16, index: u64) {
         let mut state = self.state();
         let nodes = state.halted_at.entry(index).or_default();
@@ -49,14 +49,14 @@ impl Rollout {
         }
     }
 
-    /// Whether an entry is committed that no replica can apply.
+    /// Checks whether an entry that no replica can apply has been committed.
     pub(crate) fn stands_still(&self) -> bool {
         let state = self.state();
         state.model.as_ref().is_some_and(Model::stands_still)
     }
 }
 
-/// Until it is dropped, a call is on its way.
+/// Marks a call as in flight until it is dropped.
 pub(crate) struct CallGuard<'a>(&'a Rollout);
 
 impl Drop for CallGuard<'_> {
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_that_halts_several_halts_every_start() {
+    fn entry_that_halts_several_nodes_halts_every_start() {
         let rollout = Rollout::modelled(&[NEW; 3], 0, &[]);
         rollout.halted_by_itself(0, 17);
         rollout.halted_by_itself(0, 17);
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_learner_that_ended_by_itself_need_not_be_promoted() {
+    fn promotion_of_exited_learner_may_be_rejected() {
         let rollout = Rollout::modelled(&[NEW; 3], 1, &[]);
         let change = |change| Step::Member {
             change,
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_refused_leaves_the_files_alone() {
+    fn tracks_whether_a_process_ran_on_tampered_files() {
         let rollout = Rollout::default();
         rollout.tampered(1);
         assert!(!rollout.has_run_on_disk(1));

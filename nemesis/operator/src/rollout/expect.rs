@@ -1,4 +1,4 @@
-//! What a plan itself says must come of a step: `expect = ["accepted", "n2 halts ErrKEKMismatch"]`.
+//! The outcomes that a plan explicitly expects of a step: `expect = ["accepted", "n2 halts ErrKEKMismatch"]`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,24 +8,24 @@ use keyquake_nemesis::{PlannedFault, position};
 use keyquake_rollout::Outcome;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// What a plan expects of a step, in place of the model; empty if the plan says nothing.
+/// The outcomes that a plan expects of a step, overriding the model. Empty if the plan specifies none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Expect {
-    /// What the step may come to: one of these.
+    /// The allowed outcomes of the step.
     pub outcomes: Vec<Outcome>,
-    /// What must become of nodes because of it, or of a roll's own nodes one by one.
+    /// The allowed outcomes of the nodes that the step affects or, for a roll, of each rolled node.
     pub nodes: BTreeMap<u16, Vec<Outcome>>,
 }
 
 impl Expect {
-    /// What an entry itself says must come of it; empty if it says nothing.
+    /// Returns the `expect` field of an entry, which is empty if the entry has none.
     pub fn of(planned: &PlannedFault) -> Self {
         let said = planned.details.get("expect").cloned();
         let said = said.and_then(|said| said.try_into().ok());
         said.unwrap_or_default()
     }
 
-    /// Whether the plan says nothing.
+    /// Checks whether the plan specifies no outcome.
     pub fn is_empty(&self) -> bool {
         self.outcomes.is_empty() && self.nodes.is_empty()
     }
@@ -44,7 +44,7 @@ impl Expect {
         }
         if expect.is_empty() {
             return Err(
-                "`expect` is empty; leave it out, or say what must come of the step".into(),
+                "`expect` is empty; list the allowed outcomes of the step, or remove the field".into(),
             );
         }
         Ok(expect)
@@ -78,7 +78,7 @@ impl Serialize for Expect {
 impl<'de> Deserialize<'de> for Expect {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         #[derive(Deserialize)]
-        #[serde(untagged, expecting = "an outcome (\"accepted\") or a list of them")]
+        #[serde(untagged, expecting = "an outcome (\"accepted\") or a list of outcomes")]
         enum Words {
             One(String),
             All(Vec<String>),
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_s_outcome_has_its_name_before_it() {
+    fn parses_node_outcomes() {
         let words = ["accepted", "n2 halts ErrKEKNotConfigured", "n3 halts"];
         let expect = read(&words).unwrap();
         assert_eq!(expect.outcomes, [Outcome::Accepted]);
@@ -110,11 +110,11 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_named() {
+    fn rejects_invalid_outcomes() {
         assert!(read(&[]).unwrap_err().contains("is empty"));
         let error = read(&["halt"]).unwrap_err();
         assert!(
-            error.starts_with("`halt` is no outcome; there are"),
+            error.starts_with("unknown outcome `halt`; expected one of"),
             "{error}"
         );
         assert!(read(&["n2"]).is_err());

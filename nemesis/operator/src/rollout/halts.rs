@@ -1,5 +1,5 @@
-//! Where members have halted. One that can't apply an entry meets the same entry again at every
-//! start: its applied index does not pass it.
+//! Tracks the log entries at which members halted. A member that can't apply an entry must halt at the same entry on
+//! every start, because its applied index never passes it.
 
 use std::collections::BTreeMap;
 
@@ -7,39 +7,40 @@ use keyquake_rollout::Setup;
 
 use super::Rollout;
 
-/// The first halt of a process of this kind on this disk.
+/// The first halt of a process with this setup on this disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Halt {
     setup: Setup,
-    /// The entry that the node named, if it named one.
+    /// The entry at which the node halted, if it logged one.
     index: Option<u64>,
 }
 
-/// The first halts of nodes, by position.
+/// The first halt of each node, by node index.
 #[derive(Debug, Default)]
 pub(super) struct Halts(BTreeMap<u16, Halt>);
 
-/// A halt beside the first one of the same kind.
+/// How a halt compares with the first halt of the same node and setup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HaltComparison {
     /// The node has not halted with this setup before.
     First,
-    /// At the same entry.
+    /// The node halted at the same entry.
     Same(u64),
-    /// At another entry than the first one.
+    /// The node halted at a different entry. The value is the earlier entry.
     Other(u64),
-    /// One of the two halts did not name its entry.
+    /// One of the two halts did not log its entry.
     Unstated,
 }
 
 impl Halts {
-    /// A node with other flags or on another release may halt at another entry, so that counts as a first halt.
+    /// Records a halt. With different flags or another release, a node may halt at a different entry, so that counts
+    /// as a first halt.
     fn halted(&mut self, node: u16, setup: Setup, index: Option<u64>) -> HaltComparison {
         let halt = Halt { setup, index };
         let again = match self.0.get(&node) {
             Some(first) if first.setup == setup => match (first.index, index) {
                 (Some(first), Some(now)) if first == now => return HaltComparison::Same(now),
-                // Remember the new index: the next halts there are no findings.
+                // Remember the new index, so that further halts there are not reported again.
                 (Some(first), Some(_)) => HaltComparison::Other(first),
                 _ => HaltComparison::Unstated,
             },
@@ -58,7 +59,7 @@ impl Rollout {
         self.state().halts.halted(node, setup, index)
     }
 
-    /// A node serves, or its files were changed: where it halted before says nothing any more.
+    /// Forgets where a node halted, because it has served since or its files were modified.
     pub(crate) fn forget_halt(&self, node: u16) {
         self.state().halts.0.remove(&node);
     }
@@ -74,7 +75,7 @@ mod tests {
     const NEW: Setup = Setup::bare(Release::R6B);
 
     #[test]
-    fn a_later_halt_is_set_beside_the_first() {
+    fn compares_later_halts_with_the_first() {
         let mut halts = Halts::default();
         assert_eq!(halts.halted(2, OLD, Some(17)), HaltComparison::First);
         assert_eq!(halts.halted(1, OLD, Some(18)), HaltComparison::First);
@@ -87,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn where_nothing_was_said_nothing_is_compared() {
+    fn halts_without_an_index_are_not_compared() {
         let mut halts = Halts::default();
         assert_eq!(halts.halted(0, OLD, None), HaltComparison::First);
         assert_eq!(halts.halted(0, OLD, Some(7)), HaltComparison::Unstated);
@@ -95,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn what_serves_between_halts_anew() {
+    fn serving_resets_the_first_halt() {
         let rollout = Rollout::default();
         assert_eq!(rollout.halted(0, OLD, Some(7)), HaltComparison::First);
         rollout.forget_halt(0);

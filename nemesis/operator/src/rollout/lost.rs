@@ -1,5 +1,5 @@
-//! Nodes that can't come back as they are: one that was refused at its start, or has halted, is refused
-//! or halts at every start, until it is started otherwise.
+//! Tracks nodes that cannot recover on their own. A node that refused to start or halted does so again on every
+//! start, until its setup changes.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -11,21 +11,21 @@ use super::Rollout;
 /// How a node was lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LostNode {
-    /// The step or fault that ended it, by its position in the schedule; `None` if it ended by itself.
+    /// The schedule index of the step or fault that terminated the node, or `None` if it exited on its own.
     pub fault: Option<u32>,
     /// The last line of its log.
     pub line: String,
 }
 
 impl Rollout {
-    /// A node was refused, or has halted. The first such end since it last served is kept.
+    /// Records that a node refused to start or halted. Only the first such exit since it last served is kept.
     pub fn lose(&self, node: u16, fault: Option<u32>, line: &str) {
         let line = line.to_owned();
         let mut state = self.state();
         state.lost.entry(node).or_insert(LostNode { fault, line });
     }
 
-    /// A node has ended by itself with this last line, and may serve if it is started again.
+    /// Records that a node crashed with this last log line. It may serve again after a restart.
     pub fn crashed(&self, node: u16, line: &str) {
         let line = line.to_owned();
         let crash = LostNode { fault: None, line };
@@ -40,9 +40,9 @@ impl Rollout {
         self.serves_since(node, Instant::now());
     }
 
-    /// The voters that can't come back, if the others are no majority, or have no leader (`leads`); without a leader,
-    /// crashed voters count as well. `is_changed` says whether a later step starts a node with another setup. An outage
-    /// by design is no loss.
+    /// Returns the voters that cannot recover, if the remaining voters are not a majority or have no leader
+    /// (`leads`). Without a leader, crashed voters are included too. `is_changed` reports whether a later step starts
+    /// a node with a different setup. An outage by design does not count as a loss.
     pub fn lost_majority(
         &self,
         members: &[u16],
@@ -84,7 +84,7 @@ mod tests {
     const NEW: Setup = Setup::full(Release::R6F);
 
     #[test]
-    fn a_majority_is_lost_once_too_few_can_come_back() {
+    fn majority_is_lost_when_too_few_voters_can_recover() {
         let rollout = Rollout::modelled(&[NEW; 3], 1, &[]);
         let lost = |changed: &[u16]| {
             let lost = rollout.lost_majority(&[0, 1, 2], true, |node| changed.contains(&node));
@@ -98,13 +98,13 @@ mod tests {
         assert_eq!(leaderless.unwrap().into_keys().collect::<Vec<_>>(), [0]);
         rollout.lose(2, None, "halts");
         assert_eq!(lost(&[]), Some(vec![0, 2]));
-        assert_eq!(lost(&[2]), None, "it is yet to be started otherwise");
+        assert_eq!(lost(&[2]), None, "a later step changes its setup");
         rollout.served(0);
         assert_eq!(lost(&[]), None);
     }
 
     #[test]
-    fn a_node_that_crashed_is_among_those_that_a_leader_is_missing_for() {
+    fn crashed_nodes_count_only_without_a_leader() {
         let rollout = Rollout::modelled(&[NEW; 3], 0, &[]);
         let lost = |leads| {
             let lost = rollout.lost_majority(&[0, 1, 2], leads, |_| false)?;
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn what_halts_every_replica_loses_all() {
+    fn halting_entry_loses_the_majority() {
         let rollout = Rollout::modelled(&[NEW; 3], 0, &[]);
         for node in [0, 1] {
             rollout.lose(node, Some(7), "halts");

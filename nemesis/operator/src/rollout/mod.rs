@@ -1,7 +1,8 @@
-//! The outcomes that an operator's steps must have: the model is asked before each step, and told its outcome.
+//! Tracks the expected outcomes of operator steps. The model is queried before each step and updated with its
+//! outcome.
 //!
-//! The model knows every process that starts, every call and every change of members, and so whether one of them
-//! explains the end of a node.
+//! The model sees every process start, call and membership change, so it can determine whether one of them explains a
+//! node's exit.
 
 mod ends;
 mod expect;
@@ -23,7 +24,7 @@ pub use expect::Expect;
 pub(crate) use halts::HaltComparison;
 pub use lost::LostNode;
 
-/// The rollout as it goes on. Shared by the nemesis and the tasks that watch the cluster.
+/// The current state of the rollout, shared by the nemesis and the tasks that monitor the cluster.
 #[derive(Debug, Default)]
 pub struct Rollout(Mutex<State>);
 
@@ -31,31 +32,31 @@ pub struct Rollout(Mutex<State>);
 struct State {
     model: Option<Model>,
     outage: bool,
-    /// Nodes with ends that are being judged, and by how many steps.
+    /// The nodes whose exits are being checked by steps, with the number of such steps.
     judging: BTreeMap<u16, u32>,
-    /// Nodes that are down by an end that was judged.
+    /// Nodes that are down after an exit that has already been checked.
     ended: BTreeSet<u16>,
-    /// Nodes that can't come back as they are.
+    /// Nodes that cannot recover with their current setup.
     lost: BTreeMap<u16, LostNode>,
-    /// Nodes that ended by themselves, and would perhaps serve if something started them again.
+    /// Nodes that crashed and might serve again after a restart.
     crashed: BTreeMap<u16, LostNode>,
-    /// Where nodes have halted.
+    /// The entries at which nodes halted.
     halts: halts::Halts,
-    /// Nodes with files that a process has run on since they were tampered with last.
+    /// Nodes that have run since their files were last tampered with.
     ran_on_disk: BTreeSet<u16>,
-    /// Calls that are on their way.
+    /// The number of calls in flight.
     calls: u32,
-    /// Which nodes have halted at an entry, and nothing explains it.
+    /// For each log entry, the nodes that halted there unexpectedly.
     halted_at: BTreeMap<u64, BTreeSet<u16>>,
-    /// Nodes with saved disks, in the order of saving.
+    /// Nodes whose disks were saved, oldest save first.
     saved: Vec<u16>,
-    /// Nodes that are no members: spares that were not added, and members that were removed.
+    /// Nodes that are not members: spares that were never added, and removed members.
     outside: BTreeSet<u16>,
-    /// Nodes that were members, and were removed.
+    /// Former members that were removed.
     removed: BTreeSet<u16>,
-    /// Since when nodes serve.
+    /// The time at which each node started serving.
     serves_since: BTreeMap<u16, Instant>,
-    /// What nodes have shown of their keys.
+    /// The key states that nodes have reported.
     shown: Vec<KeyState>,
 }
 
@@ -65,13 +66,13 @@ pub(crate) struct StepRule {
     pub(crate) invariant: Invariant,
     pub(crate) outcomes: Vec<Outcome>,
     pub(crate) because: String,
-    /// The outcomes that members may have because of the step.
+    /// The allowed outcomes of the members that the step affects.
     pub(crate) members: Members,
-    /// The model's expectation, which depends on the outcome; `None` if the plan has one of its own.
+    /// The model's expectation, which depends on the outcome. `None` if the plan overrides it.
     pub(crate) modelled: Option<Expectation>,
 }
 
-/// The outcomes that members may have, by position.
+/// The allowed outcomes of members, by node index.
 pub(crate) type Members = BTreeMap<u16, Vec<Outcome>>;
 
 impl StepRule {
@@ -79,7 +80,8 @@ impl StepRule {
         self.outcomes.iter().any(|may| may.allows(outcome))
     }
 
-    /// The outcomes that members must have after this outcome of the step, and whether all disks must be unchanged.
+    /// Returns the allowed outcomes of members after this outcome of the step, and whether all disks must be
+    /// unchanged.
     pub(crate) fn consequences(&self, outcome: &Outcome) -> (Members, bool) {
         match &self.modelled {
             Some(expectation) => {
@@ -99,13 +101,13 @@ impl StepRule {
     }
 }
 
-/// Whether a process must end with each of these outcomes.
+/// Checks whether every one of these outcomes requires the process to stop serving.
 pub(crate) fn must_end(outcomes: &[Outcome]) -> bool {
     !outcomes.is_empty() && !outcomes.iter().any(|may| may.allows(&Outcome::Serves))
 }
 
 impl Rollout {
-    /// Without a model, only plans say which outcomes are expected.
+    /// Creates a rollout. Without a model, only the plan specifies expected outcomes.
     fn new(model: Option<Model>) -> Self {
         Self(Mutex::new(State {
             model,
@@ -113,14 +115,14 @@ impl Rollout {
         }))
     }
 
-    /// Without a model.
+    /// Creates a rollout without a model.
     pub fn unmodelled(members: u16, spares: u16) -> Self {
         let rollout = Self::new(None);
         rollout.state().outside = (members..members + spares).collect();
         rollout
     }
 
-    /// With the model of a cluster that has accepted these calls.
+    /// Creates a rollout with the model of a cluster that has accepted these calls.
     pub fn modelled(setups: &[Setup], spares: u16, calls: &[Call]) -> Self {
         let mut model = Model::new(setups, spares);
         for &call in calls {
@@ -137,7 +139,7 @@ impl Rollout {
         rollout
     }
 
-    /// Notes the log indexes at which the first calls were accepted.
+    /// Records the log indexes at which the initial calls were accepted.
     pub fn began_at(self, indexes: &[u64]) -> Self {
         if let Some(model) = &mut self.state().model {
             model.began_at(indexes);
@@ -145,32 +147,32 @@ impl Rollout {
         self
     }
 
-    /// The call that the model was told of last was accepted at this log index.
+    /// Records the log index at which the most recently observed call was accepted.
     pub(crate) fn committed_at(&self, index: u64) {
         if let Some(model) = &mut self.state().model {
             model.committed_at(index);
         }
     }
 
-    /// A node that is being started says that its state has come to this log index.
+    /// Records the applied index from which a starting node resumed.
     pub(crate) fn resumed_at(&self, node: u16, applied: u64) {
         if let Some(model) = &mut self.state().model {
             model.resumed_at(node, applied);
         }
     }
 
-    /// Whether the model takes a node's process to run.
+    /// Checks whether the model considers a node's process to be running.
     pub(crate) fn counts_as_up(&self, node: u16) -> bool {
         let state = self.state();
         state.model.as_ref().is_some_and(|model| model.is_up(node))
     }
 
-    /// Whether a node is no member: a spare that was not added, or a member that was removed.
+    /// Checks whether a node is a spare that was never added, or a removed member.
     pub fn is_outside(&self, node: u16) -> bool {
         self.state().outside.contains(&node)
     }
 
-    /// A node has become a member.
+    /// Records that a node has become a member.
     pub(crate) fn joined(&self, node: u16) {
         let mut state = self.state();
         state.lost.remove(&node);
@@ -179,14 +181,14 @@ impl Rollout {
         state.removed.remove(&node);
     }
 
-    /// A node is a member no more.
+    /// Records that a node was removed from the cluster.
     pub(crate) fn left(&self, node: u16) {
         let mut state = self.state();
         state.outside.insert(node);
         state.removed.insert(node);
     }
 
-    /// Whether a node was a member, and was removed.
+    /// Checks whether a node is a former member.
     pub(crate) fn was_removed(&self, node: u16) -> bool {
         self.state().removed.contains(&node)
     }
@@ -195,7 +197,7 @@ impl Rollout {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The outcomes that a step may have; `None` if neither plan nor model names any.
+    /// Returns the allowed outcomes of a step, or `None` if neither the plan nor the model specifies any.
     pub(crate) fn rule(&self, step: &Step, plan: &Expect) -> Option<StepRule> {
         let modelled = self.state().model.as_ref().map(|model| model.expect(step));
         let mut rule = modelled.map(StepRule::from);
@@ -207,13 +209,13 @@ impl Rollout {
                 because: String::new(),
                 modelled: None,
             });
-            rule.because = "the plan says so".to_owned();
+            rule.because = "the plan expects this outcome".to_owned();
             let starts = match step {
                 Step::Start { node, .. } => plan.nodes.get(node),
                 _ => None,
             };
             rule.outcomes = starts.unwrap_or(&plan.outcomes).clone();
-            // A plan that expects a refusal tests a guard, also where the model knows of none.
+            // A plan that expects a refusal is testing a startup guard, even if the model knows of none.
             let refused = |outcome: &Outcome| matches!(outcome, Outcome::Refused(_));
             let is_start = matches!(step, Step::Start { .. });
             if is_start && rule.invariant == RESTART && rule.outcomes.iter().all(refused) {
@@ -227,7 +229,7 @@ impl Rollout {
         rule.filter(|rule| !rule.outcomes.is_empty())
     }
 
-    /// Tells the model the outcome of a step. Returns whether an outage by design begins or ends with it.
+    /// Updates the model with the outcome of a step. Returns whether this starts or ends an outage by design.
     pub(crate) fn observe(&self, step: &Step, seen: &Observation) -> Option<OutageChange> {
         let mut state = self.state();
         let model = state.model.as_mut()?;
@@ -242,7 +244,7 @@ impl Rollout {
         })
     }
 
-    /// Tells the model what a node shows of its own keys.
+    /// Updates the model with the keys that a node reports.
     pub(crate) fn observe_keys(&self, keys: &KeyState) {
         let mut state = self.state();
         if !state.shown.contains(keys) {
@@ -254,17 +256,17 @@ impl Rollout {
         }
     }
 
-    /// Whether a node has shown these keys before.
+    /// Checks whether any node has reported these keys before.
     pub(crate) fn was_shown(&self, keys: &KeyState) -> bool {
         self.state().shown.contains(keys)
     }
 
-    /// Whether the cluster can serve, as far as the model knows.
+    /// Checks whether the model expects the cluster to be able to serve.
     pub(crate) fn majority_applies(&self) -> bool {
         !self.state().outage && !self.stands_still()
     }
 
-    /// Whether a node that is down would serve if it were started so.
+    /// Checks whether a node that is down would serve if it were started with this setup.
     pub fn would_serve(&self, node: u16, setup: Setup) -> bool {
         let step = Step::Start {
             node,
@@ -277,7 +279,8 @@ impl Rollout {
             .is_none_or(|rule| !must_end(&rule.outcomes))
     }
 
-    /// Whether the end of a node is judged as the outcome of a step, or may come at any time by design.
+    /// Checks whether a node's exit is accounted for: either a step checks it as its outcome, or the model allows the
+    /// node to halt at any time.
     pub fn explains(&self, node: u16) -> bool {
         let state = self.state();
         let may_halt = |model: &Model| model.may_halt(node);
@@ -286,7 +289,7 @@ impl Rollout {
             || state.model.as_ref().is_some_and(may_halt)
     }
 
-    /// Until the guard is dropped, its holder judges the ends of these nodes.
+    /// Makes the caller responsible for checking the exits of these nodes until the guard is dropped.
     pub(crate) fn judging(&self, nodes: impl IntoIterator<Item = u16>) -> JudgingGuard<'_> {
         let nodes: Vec<u16> = nodes.into_iter().collect();
         let mut state = self.state();
@@ -299,27 +302,27 @@ impl Rollout {
         }
     }
 
-    /// A node was seen to end, and that was judged.
+    /// Records that a node exited and that the exit was checked.
     pub(crate) fn ended(&self, node: u16) {
         self.state().ended.insert(node);
     }
 
-    /// Whether a node is down by an end that was judged: it halted, or was refused.
+    /// Checks whether a node is down after a checked exit, that is, a halt or a refusal to start.
     pub(crate) fn has_ended(&self, node: u16) -> bool {
         self.state().ended.contains(&node)
     }
 
-    /// A node is started anew.
+    /// Records that a node is being started again.
     pub(crate) fn started(&self, node: u16) {
         self.state().ended.remove(&node);
     }
 
-    /// A node's disk was saved.
+    /// Records that a node's disk was saved.
     pub(crate) fn saved(&self, node: u16) {
         self.state().saved.push(node);
     }
 
-    /// The node other than this one with the disk that was saved last.
+    /// Returns the most recently saved node other than this one.
     pub(crate) fn last_saved_other(&self, node: u16) -> Option<u16> {
         let state = self.state();
         state
@@ -331,7 +334,7 @@ impl Rollout {
     }
 }
 
-/// A change of what the cluster can do.
+/// The start or end of an outage by design.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OutageChange {
     /// By design, a majority can't serve.
@@ -340,7 +343,7 @@ pub(crate) enum OutageChange {
     Ends,
 }
 
-/// Ends the judging of its nodes when dropped.
+/// Gives up the responsibility for checking its nodes' exits when dropped.
 pub(crate) struct JudgingGuard<'a> {
     rollout: &'a Rollout,
     nodes: Vec<u16>,
@@ -372,10 +375,10 @@ impl From<Expectation> for StepRule {
     }
 }
 
-/// The invariant of a start that has to serve.
+/// The invariant that a started node must serve.
 const RESTART: Invariant = Invariant::RolRestart;
 
-/// The invariant of a step that the model knows nothing of.
+/// Returns the invariant for a step that has no rule in the model.
 fn by_kind(step: &Step) -> Invariant {
     match step {
         Step::Start { .. } | Step::Save { .. } | Step::Copy { .. } | Step::Down { .. } => RESTART,

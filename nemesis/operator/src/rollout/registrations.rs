@@ -1,19 +1,20 @@
-//! A process registers its epoch soon after it begins to serve. If it is ended earlier, the epoch is not registered.
+//! Tracks epoch registration. A process registers its epoch shortly after it starts serving, so the epoch of a
+//! process that is terminated earlier is not registered.
 
 use std::time::{Duration, Instant};
 
 use super::Rollout;
 
-/// How long the registration may take on a busy machine.
+/// How long the registration may take on a busy host.
 const REGISTERS_WITHIN: Duration = Duration::from_secs(3);
 
 impl Rollout {
-    /// A node serves since now.
+    /// Records the time at which a node started serving.
     pub(super) fn serves_since(&self, node: u16, since: Instant) {
         self.state().serves_since.insert(node, since);
     }
 
-    /// A node's process is about to end, or has ended just now.
+    /// Records that a node's process is about to exit or has just exited.
     pub(crate) fn ends(&self, node: u16) {
         let mut state = self.state();
         let since = state.serves_since.remove(&node);
@@ -35,7 +36,7 @@ mod tests {
     const NEW: Setup = Setup::full(Release::R6F);
 
     #[test]
-    fn an_epoch_counts_once_its_process_had_time_to_register_it() {
+    fn epoch_counts_as_registered_after_a_delay() {
         let start = |tampers: &[Tamper]| Step::Start {
             node: 1,
             setup: NEW,

@@ -1,14 +1,15 @@
-//! The cluster may change while a call is on its way: when the call is taken, another node may
-//! lead, and a member that could not be asked may be back.
+//! Re-evaluates a call against the state of the cluster after it. While the call is in flight, the leader may change
+//! and an unreachable member may return.
 
 use keyquake_rollout::{Outcome, Step};
 
 use super::{Expect, Rollout, StepRule};
 
 impl Rollout {
-    /// What must come of a call on the cluster as it is after it, if the cluster has changed and
-    /// that explains the outcome. `leader` leads now, and the call was for the leader unless its node was
-    /// `named`; `away` gives the members that a node could reach neither before nor now.
+    /// Returns the rule for a call in the current state of the cluster, if that rule allows the observed outcome.
+    ///
+    /// `leader` is the current leader. The call was addressed to the leader unless the plan `named` a node. `away`
+    /// returns the members that a node could reach neither before nor after the call.
     pub(crate) fn rule_after_change(
         &self,
         step: &Step,
@@ -35,7 +36,7 @@ impl Rollout {
         // The plan's expectation assumes its faults. If one was healed during the call, only the model applies.
         let has_healed = before.iter().any(|node| !unreachable.contains(node));
         let plan = if has_healed { &Expect::default() } else { plan };
-        // Also where nothing here has changed, a node may have been started since.
+        // Query the model even if the step is unchanged, because a node may have been started in the meantime.
         let rule = self.rule(&now, plan)?;
         rule.allows(outcome).then_some((rule, now))
     }
@@ -61,7 +62,7 @@ mod tests {
         step
     }
 
-    /// Whether the outcome is explained by what has changed.
+    /// Checks whether the change in the cluster explains the outcome.
     fn explained(
         rollout: &Rollout,
         step: &Step,
@@ -78,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_is_judged_by_the_leader_that_takes_it() {
+    fn call_is_checked_against_the_new_leader() {
         let rollout = Rollout::modelled(&[NEW, OLD, NEW], 0, &[]);
         let refused = Outcome::Refused(Some("proposer-not-configured".to_owned()));
         let step = call(Call::Bootstrap, 0, vec![]);
@@ -89,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_was_named_may_have_become_the_leader() {
+    fn named_node_may_have_become_leader() {
         let rollout = Rollout::modelled(&[NEW; 3], 0, &[]);
         let mut step = call(Call::Bootstrap, 1, vec![]);
         if let Step::Call { leads, .. } = &mut step {
@@ -107,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_came_back_could_be_asked() {
+    fn recovered_member_counts_as_reachable() {
         let rollout = Rollout::modelled(&[NEW; 3], 0, &[Call::Bootstrap]);
         let step = call(Call::EnableStorageEnvelope, 0, vec![2]);
         assert!(explained(&rollout, &step, &Outcome::Accepted, None, &[]));
@@ -115,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_cannot_expect_a_refusal_for_a_fault_that_was_healed_during_the_call() {
+    fn plan_expectation_is_ignored_if_fault_healed_during_call() {
         let rollout = Rollout::modelled(&[NEW; 3], 0, &[Call::Bootstrap]);
         let step = call(Call::EnableStorageEnvelope, 0, vec![2]);
         let refused = Outcome::Refused(Some("member-unreachable".to_owned()));
@@ -134,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_was_started_again_meanwhile_could_be_asked() {
+    fn restarted_member_counts_as_reachable() {
         let rollout = Rollout::modelled(&[NEW; 3], 0, &[Call::Bootstrap]);
         let seen = |outcome| Observation {
             outcome,

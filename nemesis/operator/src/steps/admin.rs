@@ -1,4 +1,4 @@
-//! `admin`: a call of the store's encryption administration. A step: it stays.
+//! The `admin` step: sends a call to the store's encryption admin API. It is not undone.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -21,11 +21,16 @@ use crate::rollout::{Expect, Members, StepRule};
 
 pub static ADMIN: FaultKind = FaultKind {
     name: "admin",
-    does: "makes a call of the encryption administration on the leader or on a node: bootstrap, enable-storage-envelope, enable-raft-envelope, rotate-storage, rotate-raft, register-writer or resync; once, twice, concurrently, or again after others; with the client's deadline cut short, another epoch or a mistake; it stays",
-    proves: "the store's answer: accepted at a log index, and shown by a majority of the nodes in their own key state; or refused by name, with the keys of all nodes unchanged; with a fault `during` it, that it was sent",
+    does: "sends an encryption admin call to the leader or a given node: bootstrap, enable-storage-envelope, \
+         enable-raft-envelope, rotate-storage, rotate-raft, register-writer or resync; the call can be sent once, \
+         twice, concurrently or again after later calls, and with a short deadline, a different epoch or a deliberate \
+         mistake; it is not undone",
+    proves: "the store accepts the call at a log index and a majority of the nodes report the new key state, or it \
+        rejects the call with a named error and no node's keys change; if a fault hits the call (`during`), only \
+        that the call was sent",
     holds_nodes: false,
     targets: Targets {
-        all: "\"leader\" (which may be left out), \"follower\" or one node",
+        all: "\"leader\" (the default), \"follower\" or one node",
         leader_if_unsaid: true,
         ..Targets::ONE_NODE
     },
@@ -43,30 +48,30 @@ pub static ADMIN: FaultKind = FaultKind {
 };
 
 impl CallRequest {
-    /// The call that an entry makes, if it is an `admin`.
+    /// Returns the call of an `admin` entry, or `None` for any other entry.
     pub fn of(planned: &PlannedFault) -> Option<Self> {
         let is_call = planned.kind == &ADMIN;
         read(&planned.details).ok().filter(|_| is_call)
     }
 }
 
-/// Time between a refusal and the check that it changed nothing.
+/// The delay between a rejection and the check that it changed nothing.
 const SETTLE: Duration = Duration::from_millis(300);
-/// Time until a node that did not answer is asked again.
+/// The delay before retrying a node that did not respond.
 const AGAIN: Duration = Duration::from_secs(1);
-/// How long a node that was behind the others may take to show the keys that they had.
+/// How long a lagging node may take to report the same keys as the others.
 const CATCH_UP: Duration = Duration::from_secs(10);
 
 struct AdminStep<'a> {
     supervision: &'a Supervision<'a>,
-    /// The node that gets the call.
+    /// The node that receives the call.
     nodes: Vec<u16>,
     /// Whether the plan names the node, rather than the leader.
     named: bool,
     request: CallRequest,
     expect: Expect,
     flight: InFlight,
-    /// Whether a fault is to hit the call, so that its answer may be lost.
+    /// Whether a fault is planned to hit the call, so that its response may be lost.
     hit: bool,
     result: CallResult,
 }
@@ -75,7 +80,7 @@ struct AdminStep<'a> {
 enum CallResult {
     Nothing,
     Accepted(u64),
-    /// Refused, or accepted without an index, as expected.
+    /// The call was rejected, or accepted without a log index, as expected.
     Settled(String),
     Lost,
 }
@@ -87,7 +92,7 @@ pub(super) fn make<'a>(
     Ok(Box::new(AdminStep {
         supervision,
         named: entry.planned.target != Target::Leader,
-        request: CallRequest::of(entry.planned).ok_or("it does not say what to call")?,
+        request: CallRequest::of(entry.planned).ok_or("the step does not specify a valid `call`")?,
         expect: Expect::of(entry.planned),
         hit: entry.flight.is_some(),
         flight: entry.flight.cloned().unwrap_or_default(),
@@ -103,7 +108,7 @@ impl AdminStep<'_> {
         Step::Call {
             call: self.request.call,
             at,
-            // If the plan names the node, it may be the leader though no node reports one.
+            // A node that the plan names may be the leader even if no node reports a leader.
             leads: !self.named || leader.is_none_or(|leader| leader == at),
             send: self.request.send,
             epoch: self.request.epoch,
@@ -162,7 +167,7 @@ impl AdminStep<'_> {
         (answer, texts.join("; "))
     }
 
-    /// The rule for the call on the cluster as it is after it, if that explains the outcome.
+    /// Returns the rule for the call in the current state of the cluster, if that rule allows the outcome.
     async fn rule_after_change(
         &self,
         context: &StepContext<'_>,
@@ -172,7 +177,7 @@ impl AdminStep<'_> {
     ) -> Option<(StepRule, Step)> {
         let leader = context.run.leader.leader().await;
         let now = context.reachability();
-        // A member that could be asked before the call may be gone after it.
+        // A member that was reachable before the call may have become unreachable only after it.
         let away = |at: u16| {
             let mut away = before.unreachable_from(at);
             away.retain(|node| now.unreachable_from(at).contains(node));
@@ -202,7 +207,7 @@ impl AdminStep<'_> {
         }
     }
 
-    /// Sends a call without an expected outcome; it only must not halt the cluster.
+    /// Sends a call that has no expected outcome. The only check is that it does not halt the cluster.
     async fn call_unjudged(&self, context: &StepContext<'_>) -> Answer {
         let ends = context.log_ends().await;
         let _open_call = context.rollout.begin_call();
@@ -229,7 +234,7 @@ impl AdminStep<'_> {
         answer
     }
 
-    /// Whether a call that was refused, or that repeats an earlier one, has left all keys alone.
+    /// Checks that a rejected or repeated call left all keys unchanged, and records the result.
     async fn unchanged(
         &self,
         context: &StepContext<'_>,
@@ -244,14 +249,14 @@ impl AdminStep<'_> {
             let gone = |node: &&u16| reachability.runs(**node) && !after.contains_key(*node);
             before.keys().find(gone).copied()
         };
-        // A busy node answers a little later.
+        // A busy node may need more time to respond.
         if silent(&after).is_some() {
             tokio::time::sleep(AGAIN).await;
             after = keys(context).await;
         }
         let names = |node: u16| context.run.cluster.id(node).to_owned();
         let is_old = |keys: &KeyState| context.rollout.was_shown(keys);
-        // While a node catches up, it passes through keys that the others have left behind.
+        // A node that is catching up passes through key states that the others have already superseded.
         let were_apart = before
             .values()
             .any(|keys| before.values().next() != Some(keys));
@@ -267,17 +272,17 @@ impl AdminStep<'_> {
                 let was = was.map_or_else(|| "no keys".to_owned(), KeyState::to_string);
                 (
                     Outcome::Changed,
-                    format!("{}: {was}; then {is}", names(node)),
+                    format!("the keys of {} changed from ({was}) to ({is})", names(node)),
                 )
             }
             (None, Some(node)) => (
                 Outcome::Unknown,
-                format!("{} showed its keys before, and none after", names(node)),
+                format!("{} reported its keys before the call, but not after it", names(node)),
             ),
-            // Nodes without keys show none, and have none to change.
+            // Nodes without keys report none, and have none that could change.
             (None, None) => (
                 Outcome::Unchanged,
-                format!("{} nodes show the keys they showed before", before.len()),
+                format!("all nodes with keys ({}) report the same keys as before", before.len()),
             ),
         };
         let about = OutcomeSubject {
@@ -290,8 +295,8 @@ impl AdminStep<'_> {
     }
 }
 
-/// A node that shows keys after a refusal which no node showed before. A node that was behind may have caught up, and a
-/// node that was away may still have old keys.
+/// Returns a node whose keys after a rejected call differ from all keys reported before it. Two cases are not
+/// changes: a lagging node that has caught up, and a node that was unreachable and still has old keys.
 fn changed(
     before: &BTreeMap<u16, KeyState>,
     after: &BTreeMap<u16, KeyState>,
@@ -304,7 +309,7 @@ fn changed(
     Some((*new.0, *new.1))
 }
 
-/// The keys that each node shows; nodes that don't answer are left out.
+/// Returns the keys that each node reports, omitting nodes that don't respond.
 async fn keys(context: &StepContext<'_>) -> BTreeMap<u16, KeyState> {
     let (mut all, reachability) = (BTreeMap::new(), context.reachability());
     for node in 0..context.run.cluster.node_count() {
@@ -346,19 +351,19 @@ impl Fault for AdminStep<'_> {
             }
             (Outcome::Indeterminate, _) if self.hit || self.request.deadline.is_some() => {
                 self.result = CallResult::Lost;
-                Ok(format!("{call} was sent, and its answer was lost: {texts}"))
+                Ok(format!("{call} was sent, but its response was lost: {texts}"))
             }
             (outcome @ Outcome::Halts(_), _) => {
                 self.result = CallResult::Settled(outcome.to_string());
                 Ok(format!(
-                    "{call} was committed, and halts every node that applies it: {texts}"
+                    "{call} was committed and halts every node that applies it: {texts}"
                 ))
             }
             (outcome @ (Outcome::Accepted | Outcome::Refused(_)), _) if judged => {
                 self.result = CallResult::Settled(outcome.to_string());
                 Ok(format!("{call}: {outcome}: {texts}"))
             }
-            _ => Err(format!("{call} was not done: {texts}")),
+            _ => Err(format!("{call} did not succeed: {texts}")),
         }
     }
 
@@ -376,20 +381,20 @@ impl Fault for AdminStep<'_> {
                 applied
             }
             CallResult::Accepted(index) => {
-                Ok(format!("no majority can apply index {index}, by design"))
+                Ok(format!("as expected, no majority can apply index {index}"))
             }
-            CallResult::Settled(outcome) => Ok(format!("it came to: {outcome}")),
+            CallResult::Settled(outcome) => Ok(format!("outcome: {outcome}")),
             CallResult::Lost => Ok("it may have been committed".to_owned()),
             CallResult::Nothing => Err(format!("{} was not accepted", self.request)),
         }
     }
 
     async fn heal(&mut self, _: &Context<'_>) -> Result<String, String> {
-        Ok("nothing to undo: keys only ever go forward".to_owned())
+        Ok("nothing to undo: key changes are permanent".to_owned())
     }
 }
 
-/// The nodes that are up and not paused, as a paused node can't apply the entry.
+/// Returns the nodes that are up and not paused. A paused node can't apply the entry.
 fn nodes_that_can_apply(context: &StepContext<'_>) -> Vec<u16> {
     let paused = |fault: &ActiveFault| fault.kind == &PAUSE;
     let paused: Vec<_> = context.run.others().filter(paused).collect();
@@ -414,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_no_node_had_before_are_a_change() {
+    fn only_previously_unseen_keys_are_a_change() {
         let is_old = |keys: &KeyState| keys.storage_key == 3;
         let node = |before: &[(u16, u32)], after: &[(u16, u32)]| {
             changed(&shown(before), &shown(after), is_old).map(|(node, _)| node)
@@ -427,7 +432,7 @@ mod tests {
         );
         assert_eq!(node(&before, &[(0, 7)]), None);
         assert_eq!(node(&before, &[(0, 7), (1, 9)]), Some(1));
-        assert_eq!(node(&[(0, 7)], &[(0, 7), (1, 3)]), None, "it was away");
+        assert_eq!(node(&[(0, 7)], &[(0, 7), (1, 3)]), None, "it was unreachable");
         assert_eq!(node(&[(0, 7)], &[(0, 3)]), Some(0), "old keys are back");
         assert_eq!(node(&[], &[(2, 7)]), Some(2));
         assert_eq!(node(&[], &[]), None);

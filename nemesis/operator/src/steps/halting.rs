@@ -1,4 +1,4 @@
-//! Checks that a member which halts again halts at the same entry, and has not applied it.
+//! Checks that a member that halts repeatedly does so at the same entry, and has not applied that entry.
 
 use keyquake_record::{OutcomeFacts, StepSubject};
 use keyquake_rollout::Outcome;
@@ -8,38 +8,39 @@ use super::outcome::{HALT, OutcomeSubject};
 use crate::operator::ExitReason;
 use crate::rollout::{HaltComparison, Members, StepRule};
 
-const RULE: &str = "a member that can't apply an entry halts at it, at every start, and its applied index does not pass it";
+const RULE: &str = "a member that cannot apply an entry must halt at that entry on every start, and its applied \
+    index must not pass it";
 
 impl StepContext<'_> {
-    /// A node has halted for this reason. Records whether it halted at the same entry as before, and returns that in words.
+    /// Records whether a halted node halted at the same entry as before, and returns a description.
     pub(super) async fn halted(&self, node: u16, reason: Option<&ExitReason>) -> Option<String> {
         let spec = self.run.cluster.spec(node).await.ok()?;
-        // Nothing is expected of an unknown release.
+        // An unknown release has no expected behavior.
         let setup = self.operator.setup(&spec).ok()?;
-        // Where a snapshot has taken the place of entries, it halts at the snapshot.
+        // If a snapshot has replaced the entries, the node halts at the snapshot instead.
         if reason.is_some_and(|reason| reason.snapshot) {
             return None;
         }
         let name = self.run.cluster.id(node);
         let index = reason.and_then(|reason| reason.index);
         let now = index.map_or_else(
-            || "says no index now".to_owned(),
-            |index| format!("halts at entry {index} now"),
+            || "now logged no index".to_owned(),
+            |index| format!("now halted at entry {index}"),
         );
         let (outcome, evidence) = match self.rollout.halted(node, setup, index) {
             HaltComparison::First => return self.check_not_applied(node, index?).await,
             HaltComparison::Same(first) => (
                 Outcome::Unchanged,
-                format!("{name} halts at entry {first}, as before"),
+                format!("{name} halted at entry {first}, as before"),
             ),
             HaltComparison::Other(first) => (
                 Outcome::Changed,
-                format!("{name} halted at entry {first} before, and {now}"),
+                format!("{name} previously halted at entry {first}, but {now}"),
             ),
             HaltComparison::Unstated => (
                 Outcome::Unknown,
                 format!(
-                    "{name} has halted before as well, and {now}; whether it is the same entry is unknown"
+                    "{name} halted before and {now}; it is unknown whether the entry is the same"
                 ),
             ),
         };
@@ -54,8 +55,8 @@ impl StepContext<'_> {
         })
     }
 
-    /// Checks that a process which stays up as it halts has not applied the entry. A process that has ended can't be asked;
-    /// its next start tells.
+    /// Checks that a halted process that is still running has not applied the entry. A process that has exited can't
+    /// be queried, so it is checked on its next start.
     async fn check_not_applied(&self, node: u16, index: u64) -> Option<String> {
         if !self.run.cluster.status(node).is_up() {
             return None;
@@ -67,7 +68,7 @@ impl StepContext<'_> {
         };
         let name = self.run.cluster.id(node);
         let evidence =
-            format!("{name} has halted at entry {index}, and says to have applied {applied}");
+            format!("{name} halted at entry {index} and reports applied index {applied}");
         self.record_halt_index(node, &outcome, &evidence);
         Some(evidence)
     }

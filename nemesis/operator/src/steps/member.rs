@@ -1,4 +1,4 @@
-//! `member`: a node added to the cluster, given a vote, removed or replaced. A step: it stays.
+//! The `member` step: adds, promotes, removes or replaces a node. It is not undone.
 
 use std::time::{Duration, Instant};
 
@@ -24,13 +24,17 @@ use crate::rollout::{Expect, StepRule};
 
 pub static MEMBER: FaultKind = FaultKind {
     name: "member",
-    does: "changes the membership (`change`): add-learner or add-voter start a spare node and add it (one that was removed before gets an empty disk), promote gives a learner its vote, remove takes a member out and ends it, replace removes a member, wipes its disk, adds it again as a learner, and gives it its vote once it has caught up; a newcomer can have its own release and flags",
-    needs: "a plan that names it; spare nodes for those that are added (`spares`)",
-    proves: "the cluster's own configuration shows the change, and a newcomer serves; or it is refused by name",
+    does: "changes the membership (`change`): add-learner and add-voter start a spare node and add it (a previously \
+         removed node gets an empty disk); promote makes a learner a voter; remove takes a member out of the cluster \
+         and stops it; replace removes a member, wipes its disk, adds it as a learner and promotes it once it has \
+         caught up; a joining node can have its own release and flags",
+    needs: "an entry in a plan, and a spare node (`spares`) for each node to add",
+    proves: "the cluster's configuration shows the change and a joining node serves, or the change is rejected with a \
+         named error",
     explains: is_asked_to_end,
     targets: Targets {
         fits: |target| matches!(target, Target::Nodes(nodes) if nodes.len() == 1),
-        all: "one node by name",
+        all: "one named node",
         ..Targets::NODES
     },
     fields: &[
@@ -48,21 +52,21 @@ pub static MEMBER: FaultKind = FaultKind {
 };
 
 impl Member {
-    /// The change that an entry makes, if it is a `member`.
+    /// Returns the change of a `member` entry, or `None` for any other entry.
     pub fn of(planned: &PlannedFault) -> Option<Self> {
         let is_change = planned.kind == &MEMBER;
         read(&planned.details).ok().filter(|_| is_change)
     }
 }
 
-/// Time between two looks at a newcomer's applied index.
+/// The interval at which a joining node's applied index is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 struct MemberStep<'a> {
     supervision: &'a Supervision<'a>,
     nodes: Vec<u16>,
     change: MemberChange,
-    /// Flags and release of a newcomer.
+    /// The flags and release of a joining node.
     roll: Roll,
     expect: Expect,
 }
@@ -72,7 +76,7 @@ pub(super) fn make<'a>(
     entry: ResolvedEntry<'_>,
 ) -> Result<Box<dyn Fault + 'a>, String> {
     let Member { change, roll } =
-        Member::of(entry.planned).ok_or("it does not say what to change")?;
+        Member::of(entry.planned).ok_or("the step does not specify a valid `change`")?;
     Ok(Box::new(MemberStep {
         supervision,
         nodes: entry.nodes,
@@ -83,9 +87,9 @@ pub(super) fn make<'a>(
 }
 
 impl MemberStep<'_> {
-    /// Carries out the change; returns the answer to its last request.
+    /// Performs the change and returns the response to its last request.
     async fn perform(&self, context: &StepContext<'_>, node: u16, spec: &NodeSpec) -> Answer {
-        // Checked first: a store that can't take the node back must not lose it.
+        // Check this first, so that a node is not removed from a store that cannot add it back.
         let joining = if self.change.adds() {
             context.operator.joining(spec, self.change)
         } else {
@@ -151,7 +155,7 @@ impl MemberProtocol for OperatorProtocol<'_> {
     }
 }
 
-/// Takes a member out and ends it.
+/// Removes a member from the cluster and stops it.
 async fn remove(context: &StepContext<'_>, node: u16, spec: &NodeSpec) -> Answer {
     let answer = context.operator.member(MemberChange::Remove, spec).await;
     if answer.outcome != Outcome::Accepted {
@@ -166,7 +170,7 @@ async fn remove(context: &StepContext<'_>, node: u16, spec: &NodeSpec) -> Answer
     answer
 }
 
-/// Wipes the disk of a node that was removed from the cluster: it comes back as a newcomer.
+/// Wipes the disk of a removed node, so that it rejoins as a new member.
 fn wipe_if_removed(context: &StepContext<'_>, node: u16, spec: &NodeSpec) -> Result<(), String> {
     if context.rollout.was_removed(node) {
         context.operator.tamper(spec, &[Tamper::DataWiped], None)?;
@@ -176,7 +180,7 @@ fn wipe_if_removed(context: &StepContext<'_>, node: u16, spec: &NodeSpec) -> Res
     Ok(())
 }
 
-/// Starts a node and asks for it to be a member.
+/// Starts a node and requests that it be added to the cluster.
 async fn add(
     context: &StepContext<'_>,
     (node, joining): (u16, NodeSpec),
@@ -200,7 +204,7 @@ async fn add(
             answer
         }
         Err(error) => {
-            // That its process is gone may be noticed only when this step is over.
+            // The exit of the process may only be noticed after this step has finished.
             context.rollout.ended(node);
             let reason = context.exit_reason(node, None).await;
             let line = reason.map(|reason| reason.line).unwrap_or_default();
@@ -214,7 +218,8 @@ async fn add(
     }
 }
 
-/// Waits until a newcomer has applied the entries that the others had when it joined, as later steps are judged by that.
+/// Waits until a joining node has applied the entries that the others had when it joined. The checks of later steps
+/// assume this.
 async fn catch_up(context: &StepContext<'_>, node: u16) {
     let mut goal = 0;
     for other in context.run.nodes_up() {
@@ -239,7 +244,7 @@ impl Fault for MemberStep<'_> {
 
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         let context = &self.supervision.at(context);
-        let node = *self.nodes.first().ok_or("no node is named")?;
+        let node = *self.nodes.first().ok_or("the step has no target node")?;
         let name = context.run.cluster.id(node);
         let spec = rolled(context, node, &self.roll).await?;
         let step = Step::Member {
@@ -255,7 +260,7 @@ impl Fault for MemberStep<'_> {
         let judging = context.rollout.judging(members.chain([node]));
         let ends = context.log_ends().await;
         let answer = self.perform(context, node, &spec).await;
-        // A learner that has ended meanwhile could not be promoted.
+        // A learner that exited in the meantime could not have been promoted.
         context.note_ends();
         let later = context.rollout.rule(&step, &self.expect);
         let is_explained = |rule: &StepRule| rule.allows(&answer.outcome);
@@ -288,7 +293,7 @@ impl Fault for MemberStep<'_> {
             && self.change.adds()
             && context.operator.joins_as_learner(&spec, self.change);
         if was_learner && answer.outcome == Outcome::Accepted {
-            // From now on its disk names the other members.
+            // Restart the node without the flags for joining, because its disk now lists the other members.
             let joined = Start {
                 node,
                 spec: Some(context.operator.joined(&spec)),
@@ -313,10 +318,10 @@ impl Fault for MemberStep<'_> {
     }
 
     async fn check(&mut self, _: &Context<'_>) -> Result<String, String> {
-        Ok("it stays".to_owned())
+        Ok("the change is permanent".to_owned())
     }
 
     async fn heal(&mut self, _: &Context<'_>) -> Result<String, String> {
-        Ok("nothing to undo: the membership stays".to_owned())
+        Ok("nothing to undo: membership changes are permanent".to_owned())
     }
 }

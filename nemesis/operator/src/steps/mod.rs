@@ -1,4 +1,4 @@
-//! An operator's steps, one file each. A step is a fault that stays.
+//! The operator steps, one per file. A step is a fault that is never undone.
 
 mod admin;
 mod halting;
@@ -31,11 +31,11 @@ pub use transfer::{TRANSFER, transferred_group};
 
 pub(crate) use starting::Start;
 
-/// Makes a step of an entry with known nodes.
+/// The constructor of a step, given an entry with resolved nodes.
 type Make =
     for<'a> fn(&'a Supervision<'a>, ResolvedEntry<'_>) -> Result<Box<dyn Fault + 'a>, String>;
 
-/// Every step, and how it is made.
+/// Every step with its constructor.
 const MAKERS: &[(&FaultKind, Make)] = &[
     (&ROLL, roll::make),
     (&ADMIN, admin::make),
@@ -49,7 +49,7 @@ const MAKERS: &[(&FaultKind, Make)] = &[
 
 static STEPS: [&FaultKind; MAKERS.len()] = FaultKind::listed(MAKERS);
 
-/// All that a plan can name: the faults, the steps, and the words that come with these.
+/// Everything that a plan can name: faults, steps, calls and queries.
 pub static CATALOGUE: Catalogue = Catalogue {
     steps: &STEPS,
     calls: &[
@@ -71,13 +71,13 @@ pub static CATALOGUE: Catalogue = Catalogue {
     ],
 };
 
-/// The id of a node's active storage key.
+/// The query for the ID of a node's active storage key.
 const STORAGE_KEY: &str = "active-storage-key";
-/// The id of its active raft key.
+/// The query for the ID of a node's active raft key.
 const RAFT_KEY: &str = "active-raft-key";
-/// Whether it encrypts values.
+/// The query for whether a node encrypts values.
 const STORAGE_CUTOVER: &str = "storage-cutover";
-/// The index from which on it encrypts log entries.
+/// The query for the index from which a node encrypts log entries.
 const RAFT_CUTOVER: &str = "raft-cutover";
 
 const fn call(call: Call, shown_by: Option<&'static str>) -> CallKind {
@@ -97,7 +97,7 @@ const KEK: Field = Field::of::<KekFile>("kek");
 const SIDECAR: Field = Field::of::<SidecarPath>("sidecar");
 const ROTATE_ON_STARTUP: Field = Field::of::<Switch>("rotate-on-startup");
 
-/// An entry, with the nodes that its target stands for.
+/// An entry with its target resolved to nodes.
 pub(crate) struct ResolvedEntry<'a> {
     planned: &'a PlannedFault,
     nodes: Vec<u16>,
@@ -105,7 +105,7 @@ pub(crate) struct ResolvedEntry<'a> {
     flight: Option<&'a InFlight>,
 }
 
-/// Makes the step that an entry names.
+/// Creates the step for an entry.
 pub(crate) fn make<'a>(
     supervision: &'a Supervision<'a>,
     planned: &PlannedFault,
@@ -113,7 +113,7 @@ pub(crate) fn make<'a>(
     flight: Option<&InFlight>,
 ) -> Result<Box<dyn Fault + 'a>, String> {
     let step = MAKERS.iter().find(|(kind, _)| *kind == planned.kind);
-    let (_, make) = step.ok_or_else(|| format!("`{}` is no step", planned.kind))?;
+    let (_, make) = step.ok_or_else(|| format!("`{}` is not a step", planned.kind))?;
     let entry = ResolvedEntry {
         planned,
         nodes,
@@ -122,26 +122,26 @@ pub(crate) fn make<'a>(
     make(supervision, entry)
 }
 
-/// Refuses a step that is for other stores.
+/// Rejects a step that only other stores support.
 fn refused<'a>(
     _: &'a Supervision<'a>,
     entry: ResolvedEntry<'_>,
 ) -> Result<Box<dyn Fault + 'a>, String> {
     let kind = entry.planned.kind;
     check_step(entry.planned, None)?;
-    Err(format!("`{kind}` is no step of this store"))
+    Err(format!("this store does not support `{kind}`"))
 }
 
 /// Supervises a run of a store that has an operator.
 #[derive(Clone, Copy)]
 pub struct Supervision<'a> {
-    /// Carries out the steps on the store.
+    /// Runs the steps on the store.
     pub operator: &'a dyn Operator,
-    /// Knows the outcomes that steps may have.
+    /// Provides the allowed outcomes of steps.
     pub rollout: &'a Rollout,
-    /// Sees which release a node runs.
+    /// Identifies the release that a node is running.
     pub releases: &'a dyn Releases,
-    /// Is told when a step moves the leader of a group.
+    /// Is notified when a step moves the leader of a group.
     pub keeper: &'a LeaderKeeper,
 }
 
@@ -149,7 +149,7 @@ impl<'a> Supervision<'a> {
     fn groups(&self) -> Result<&'a dyn RaftGroups, &'static str> {
         self.operator
             .groups()
-            .ok_or("this store has no Raft groups")
+            .ok_or("this store does not support multiple Raft groups")
     }
 }
 
@@ -167,7 +167,7 @@ impl Supervision<'_> {
 /// The run that a step acts on, with the store's operator, rules and releases.
 #[derive(Clone, Copy)]
 pub(crate) struct StepContext<'a> {
-    /// The part that other faults get too.
+    /// The context that all faults receive.
     pub(crate) run: &'a Context<'a>,
     pub(crate) operator: &'a dyn Operator,
     pub(crate) rollout: &'a Rollout,
@@ -189,10 +189,10 @@ mod tests {
     }
 
     #[test]
-    fn a_word_that_is_no_fault_is_told_all_names() {
+    fn unknown_fault_error_lists_all_names() {
         let error = CATALOGUE.family("kil").unwrap_err().to_string();
         let names = CATALOGUE.names().join(", ");
-        let expected = format!("there is no fault `kil`; there are {names}");
+        let expected = format!("unknown fault `kil`; expected one of {names}");
         assert_eq!(error, expected);
         assert!(
             names.starts_with("kill, pause,")

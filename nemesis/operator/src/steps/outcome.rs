@@ -16,13 +16,13 @@ use crate::rollout::{Members, OutageChange, StepRule, must_end};
 
 /// The invariant of members that can't apply a committed entry.
 pub(super) const HALT: Invariant = Invariant::RolHalt;
-/// How long a member that must halt may take to end.
+/// How long a member that must halt may take to exit.
 const HALT_WITHIN: Duration = Duration::from_secs(15);
-/// How long a member that may halt is watched.
+/// How long to watch a member that is allowed, but not required, to halt.
 const LOOK: Duration = Duration::from_millis(300);
-/// How often a log is read meanwhile.
+/// The interval at which a watched node's log is read.
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
-/// How long a process that has halted may take to end.
+/// How long a halted process may take to exit.
 const ZOMBIE_AFTER: Duration = Duration::from_secs(3);
 /// How long the last lines of a process may take to reach its log.
 const WORDS_WITHIN: Duration = Duration::from_millis(700);
@@ -48,29 +48,30 @@ impl StepContext<'_> {
         });
     }
 
-    /// Tells the model the outcome of a step, and the history if an outage by design begins or ends.
+    /// Updates the model with the outcome of a step, and records the start or end of an outage by design in the
+    /// history.
     pub(super) fn observe(&self, step: &Step, outcome: Outcome, members: BTreeMap<u16, Outcome>) {
         let seen = Observation { outcome, members };
         match self.rollout.observe(step, &seen) {
             Some(OutageChange::Begins) => self.run.sink.outage(
                 true,
-                "no majority can apply what is committed, by the tables of the rollout".to_owned(),
+                "according to the rollout rules, no majority can apply the committed entries".to_owned(),
             ),
             Some(OutageChange::Ends) => self
                 .run
                 .sink
-                .outage(false, "a majority can apply again".to_owned()),
+                .outage(false, "a majority can apply entries again".to_owned()),
             None => {}
         }
     }
 
-    /// Tells the model that a node was ended by a fault.
+    /// Records in the model that a fault terminated a node.
     pub(crate) fn went_down(&self, node: u16) {
         self.rollout.ends(node);
         self.observe(&Step::Down { node }, Outcome::Accepted, BTreeMap::new());
     }
 
-    /// Tells the model of nodes that have ended by themselves, as it only knows of steps and faults.
+    /// Updates the model with nodes that exited on their own, because it otherwise only sees steps and faults.
     pub(super) fn note_ends(&self) {
         for node in 0..self.run.cluster.node_count() {
             let has_ended = matches!(self.run.cluster.status(node), NodeStatus::Exited(_));
@@ -80,8 +81,8 @@ impl StepContext<'_> {
         }
     }
 
-    /// Waits for the outcomes of members because of a step, and records them. `from` has the lengths of their logs before
-    /// the step.
+    /// Waits for the outcomes of the members that a step affects, and records them. `from` has the lengths of their
+    /// logs before the step.
     pub(super) async fn members(
         &self,
         rule: &StepRule,
@@ -92,7 +93,7 @@ impl StepContext<'_> {
         let mut texts = Vec::new();
         let begun = Instant::now();
         for (&node, may) in consequences {
-            // A node that is down can't end; it is judged at its next start.
+            // A node that is already down can't exit. It is checked on its next start.
             if !from.contains_key(&node) {
                 continue;
             }
@@ -123,7 +124,7 @@ impl StepContext<'_> {
                 node: Some(node),
                 expected: may,
             };
-            // ROL-HALT judges the outcome of a member after every kind of step.
+            // ROL-HALT covers the outcome of an affected member, whatever the kind of step.
             let halting = StepRule {
                 invariant: HALT,
                 ..rule.clone()
@@ -138,8 +139,8 @@ impl StepContext<'_> {
         (seen, texts)
     }
 
-    /// Waits until a node ends, or says that it has halted: some builds stay up after a halt, and
-    /// apply nothing more. `None` if it did neither.
+    /// Waits until a node exits or logs a halt, and returns `None` if it does neither. Some builds keep running after
+    /// a halt, but apply no more entries.
     pub(super) async fn ends(
         &self,
         node: u16,
@@ -161,7 +162,7 @@ impl StepContext<'_> {
             let spec = self.run.cluster.spec(node).await;
             let spec = spec.map_err(|error| error.to_string())?;
             let reason = self.operator.exit_reason(&spec, log);
-            // A process that has halted gets some time to end.
+            // Give a halted process some time to exit.
             if let Some(reason) = reason.filter(|reason| reason.halted) {
                 let grace = Instant::now() + ZOMBIE_AFTER;
                 let exited = tokio::time::timeout_at(grace.into(), &mut exit).await;
@@ -174,7 +175,7 @@ impl StepContext<'_> {
         }
     }
 
-    /// Why a node's process ended by itself. Waits for the last lines of its log.
+    /// Returns why a node's process exited, waiting briefly for its last log lines.
     pub(crate) async fn exit_reason(&self, node: u16, from: Option<u64>) -> Option<ExitReason> {
         let spec = self.run.cluster.spec(node).await.ok()?;
         let deadline = Instant::now() + WORDS_WITHIN;
@@ -188,7 +189,7 @@ impl StepContext<'_> {
         }
     }
 
-    /// The length of the log of each node that is up.
+    /// Returns the length of the log of each node that is up.
     pub(super) async fn log_ends(&self) -> BTreeMap<u16, u64> {
         let mut ends = BTreeMap::new();
         for node in self.run.nodes_up() {
@@ -200,7 +201,7 @@ impl StepContext<'_> {
     }
 }
 
-/// The length of a node's log, in bytes.
+/// Returns the length of a node's log in bytes.
 pub(super) fn log_end(spec: &NodeSpec) -> u64 {
     let file = spec.log_dir.join(format!("{}.log", spec.id));
     std::fs::metadata(file).map_or(0, |log| log.len())
@@ -235,12 +236,13 @@ impl fmt::Display for StoppedNode {
             .map_or(NO_LOG_LINE, |reason| &reason.line);
         match self.ending {
             Some(ending) => write!(f, "{ending}: {line}"),
-            None => write!(f, "has halted, and its process stays up: {line}"),
+            None => write!(f, "halted, but its process is still running: {line}"),
         }
     }
 }
 
-/// How a process ended by itself: at an entry after it had served, or before it served.
+/// Classifies an exit as a halt at a log entry or a refusal to start. Without a logged reason, this depends on
+/// whether the node had `served`.
 pub(super) fn outcome_of_exit(reason: Option<&ExitReason>, served: bool) -> Outcome {
     let name = reason.and_then(|reason| reason.name.clone());
     let reason = reason.filter(|reason| !reason.crashed);

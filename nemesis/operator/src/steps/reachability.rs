@@ -1,27 +1,26 @@
-//! Which nodes reach each other at one moment: their processes run, and the links are open both
-//! ways.
+//! Determines which nodes can reach each other: both processes are running, and the link is open in both directions.
 
 use keyquake_cluster::{Matrix, NodeStatus};
 
 use super::StepContext;
 
-/// The processes and links of a cluster at one moment.
+/// A snapshot of the processes and links of a cluster.
 #[derive(Clone, Debug)]
 pub(super) struct Reachability {
-    /// The members, by position.
+    /// The indexes of the members.
     members: Vec<u16>,
-    /// All nodes with a process that runs.
+    /// The nodes with a running process.
     running: Vec<u16>,
     links: Matrix,
 }
 
 impl Reachability {
-    /// Whether a node's process runs. The suite itself reaches every node, cut off or not.
+    /// Checks whether a node's process is running. keyquake itself can reach every node, even an isolated one.
     pub(super) fn runs(&self, node: u16) -> bool {
         self.running.contains(&node)
     }
 
-    /// The members that a node can't ask: a question needs the way there and the way back.
+    /// Returns the members that a node can't query. A request and its response need both directions of the link.
     pub(super) fn unreachable_from(&self, at: u16) -> Vec<u16> {
         let both_ways = |node| self.links.is_open(at, node) && self.links.is_open(node, at);
         let away = |&node: &u16| !self.runs(node) || (node != at && !both_ways(node));
@@ -58,15 +57,15 @@ mod tests {
     }
 
     #[test]
-    fn which_nodes_are_cut_off_depends_on_the_one_that_asks() {
+    fn reachability_depends_on_the_sender() {
         let alone = reachability(&[0, 1, 2], &[(1, 0), (0, 1), (1, 2), (2, 1)]);
         assert_eq!(alone.unreachable_from(0), [1]);
         assert_eq!(alone.unreachable_from(1), [0, 2]);
-        assert!(alone.runs(1), "the suite still reaches it");
+        assert!(alone.runs(1), "keyquake still reaches it");
     }
 
     #[test]
-    fn an_answer_needs_the_way_back() {
+    fn one_way_cut_blocks_both_nodes() {
         let one_way = reachability(&[0, 1, 2], &[(2, 0)]);
         assert_eq!(one_way.unreachable_from(0), [2]);
         assert_eq!(one_way.unreachable_from(2), [0]);
@@ -74,13 +73,13 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_run_is_away_and_strangers_count_for_nothing() {
+    fn stopped_members_are_unreachable_and_non_members_are_ignored() {
         let down = reachability(&[0, 3], &[]);
         assert_eq!(down.unreachable_from(0), [1, 2]);
         assert_eq!(
             down.unreachable_from(1),
             [1, 2],
-            "itself is not there either"
+            "a stopped node cannot reach itself"
         );
     }
 }

@@ -1,5 +1,5 @@
-//! `roll`: nodes stopped and started again on another release, with other flags or with files
-//! that were tampered with, one after another. A step: it stays.
+//! The `roll` step: restarts nodes one at a time with another release, different flags or tampered files. It is not
+//! undone.
 
 use std::time::Instant;
 
@@ -21,9 +21,11 @@ use crate::rollout::Expect;
 
 pub static ROLL: FaultKind = FaultKind {
     name: "roll",
-    does: "stops nodes and starts them again on another release, with other flags of encryption or with files tampered with, one after another, each once the one before serves and there is a leader; they stay so",
-    needs: "a plan that names it; another release of a store that is not ours needs its program or image",
-    proves: "each node's new process serves and says itself what it is (another store's program or image has the digest of that release); or it ends as it must, with the name it says, its disk as it was before",
+    does: "restarts nodes with another release, different encryption flags or tampered files, one at a time, waiting \
+         until each serves and the cluster has a leader; it is not undone",
+    needs: "an entry in a plan; for an external store, a binary or image of each release",
+    proves: "each restarted node serves and reports its release and flags (for an external store, its binary or \
+        image has the digest of that release), or it exits as expected with a named error and an unchanged disk",
     explains: is_asked_to_end,
     fields: &[
         RELEASE,
@@ -40,7 +42,7 @@ pub static ROLL: FaultKind = FaultKind {
 };
 
 impl Roll {
-    /// What an entry makes of nodes, if it is a `roll`, or a `member` that starts one.
+    /// Returns the changes that a `roll` or `member` entry makes to its nodes, or `None` for any other entry.
     pub fn of(planned: &PlannedFault) -> Option<Self> {
         let starts = [&ROLL, &MEMBER].contains(&planned.kind);
         read(&planned.details).ok().filter(|_| starts)
@@ -52,7 +54,7 @@ struct RollStep<'a> {
     nodes: Vec<u16>,
     change: Roll,
     expect: Expect,
-    /// The new processes, and whether they serve.
+    /// The node index and pid of each new process, and whether it serves.
     started: Vec<(u16, u32, bool)>,
 }
 
@@ -62,7 +64,7 @@ pub(super) fn make<'a>(
 ) -> Result<Box<dyn Fault + 'a>, String> {
     Ok(Box::new(RollStep {
         supervision,
-        change: Roll::of(entry.planned).ok_or("it does not say what to make of nodes")?,
+        change: Roll::of(entry.planned).ok_or("the step does not specify valid changes to the nodes")?,
         expect: Expect::of(entry.planned),
         nodes: entry.nodes,
         started: Vec::new(),
@@ -70,7 +72,7 @@ pub(super) fn make<'a>(
 }
 
 impl RollStep<'_> {
-    /// Restarts one node; gives its new process, whether it serves, and what was seen.
+    /// Restarts one node. Returns its new pid, whether it serves, and the evidence.
     async fn restart(
         &self,
         context: &StepContext<'_>,
@@ -101,13 +103,13 @@ impl RollStep<'_> {
         }
         let leader = context.run.leader_by(begun + HEAL_WITHIN).await;
         let leader = leader.map_err(|error| format!("{how} ({said}), but {error}"))?;
-        Ok((pid, true, format!("{how} ({said}), and {leader} leads")))
+        Ok((pid, true, format!("{how} ({said}); the leader is {leader}")))
     }
 }
 
 impl RollStep<'_> {
-    /// Whether a node has the flags and the release that the roll gave it. Its program is checked where the node does not
-    /// name its release.
+    /// Checks that a node has the flags and release that the roll gave it. If the node does not report its release,
+    /// its binary is checked instead.
     async fn check_release(
         &self,
         context: &StepContext<'_>,
@@ -134,7 +136,7 @@ impl Fault for RollStep<'_> {
         let mut seen = Vec::new();
         for &node in &self.nodes {
             let (pid, serves, said) = self.restart(context, node).await.map_err(|error| {
-                // The next nodes are not rolled: with two nodes down it would be an outage.
+                // Skip the remaining nodes, because a second node down would cause an outage.
                 let before = seen.iter().map(|done| format!("{done}; "));
                 before.chain([error]).collect::<String>()
             })?;
@@ -150,16 +152,16 @@ impl Fault for RollStep<'_> {
             let name = context.run.cluster.id(node);
             match context.run.cluster.status(node) {
                 NodeStatus::Running { pid: now } if now == pid && serves => {
-                    Ok(format!("{name} runs"))
+                    Ok(format!("{name} is running"))
                 }
                 NodeStatus::Exited(ending) if !serves => Ok(format!("{name} {ending}")),
-                status => Err(format!("{name} should run as pid {pid}, but is {status}")),
+                status => Err(format!("{name} should be running as pid {pid} (status: {status})")),
             }
         };
         join(self.started.iter().map(look).collect())
     }
 
-    /// There is nothing to undo: a node that must not serve stays down until a later step.
+    /// Undoes nothing. A node that must not serve stays down until a later step.
     async fn heal(&mut self, context: &Context<'_>) -> Result<String, String> {
         let context = &self.supervision.at(context);
         let mut seen = Vec::new();

@@ -1,5 +1,5 @@
-//! `save`: nodes stopped, their disks copied, and started again as they were; or copied while they run.
-//! A step: what was saved is there for a later `roll` that puts it back.
+//! The `save` step: copies the disks of nodes, either during a restart or while they run. A later `roll` can restore
+//! the copy.
 
 use async_trait::async_trait;
 use keyquake_cluster::NodeStatus;
@@ -13,9 +13,10 @@ use crate::rollout::Expect;
 
 pub static SAVE: FaultKind = FaultKind {
     name: "save",
-    does: "stops nodes, copies data directory and sidecar of each, and starts them again as they were, one after another; or copies them while they run (`live`), as they are at one moment; a later roll can put the copy back (`tamper`)",
-    needs: "a plan that names it, and room on the disk of the run's folder for the copy",
-    proves: "what was copied, and that each node serves again",
+    does: "stops each node in turn, copies its data directory and sidecar, and restarts it unchanged; with `live`, \
+        takes a point-in-time copy of the running node instead; a later roll can restore the copy (`tamper`)",
+    needs: "an entry in a plan, and disk space for the copy in the run directory",
+    proves: "the files were copied, and each node serves again",
     explains: is_asked_to_end,
     fields: &[Field::of::<bool>("live"), EXPECT],
     describe: Save::describe,
@@ -42,8 +43,8 @@ pub(super) fn make<'a>(
 }
 
 impl SaveStep<'_> {
-    /// Copies the files of a running node. It is held still meanwhile, so that they are what a kill
-    /// would leave.
+    /// Copies the files of a running node. The node is frozen during the copy, so the copy matches what a kill would
+    /// leave behind.
     async fn copy(&self, context: &StepContext<'_>, node: u16) -> Result<String, String> {
         let cluster = context.run.cluster;
         let spec = cluster
@@ -55,15 +56,15 @@ impl SaveStep<'_> {
         let (status, stopped) = frozen.found();
         let saved = match (status, stopped) {
             (NodeStatus::Running { .. }, true) => context.operator.save(&spec),
-            _ => Err(format!("it does not run: it is {status}")),
+            _ => Err(format!("it is not running ({status})")),
         };
         let thawed = cluster.thaw(frozen).await;
         let id = &spec.id;
-        let saved = saved.map_err(|error| format!("{id} could not be copied: {error}"))?;
-        thawed.map_err(|error| format!("{id} does not go on: {error}"))?;
+        let saved = saved.map_err(|error| format!("failed to copy {id}: {error}"))?;
+        thawed.map_err(|error| format!("failed to resume {id}: {error}"))?;
         context.rollout.saved(node);
         context.observe(&Step::Copy { node }, Outcome::Accepted, Default::default());
-        Ok(format!("{saved} while it ran"))
+        Ok(format!("{saved} while it was running"))
     }
 
     async fn save(&self, context: &StepContext<'_>, node: u16) -> Result<String, String> {

@@ -1,4 +1,4 @@
-//! `split`: a range of keys becomes two. A step: it is not undone.
+//! The `split` step: splits a key range in two. It is not undone.
 
 use async_trait::async_trait;
 use keyquake_nemesis::{Context, Fault, FaultKind, Field, Target, Targets};
@@ -9,8 +9,8 @@ use crate::operator::RaftGroups;
 
 pub static SPLIT: FaultKind = FaultKind {
     name: "split",
-    does: "splits the range of keys that has `key`, so that a new range begins there",
-    proves: "the store's catalog has that range",
+    does: "splits the key range that contains `key`, so that a new range starts at that key",
+    proves: "the store's catalog lists the new range",
     holds_nodes: false,
     targets: Targets {
         fits: |target| *target == Target::Leader,
@@ -58,7 +58,7 @@ impl Fault for SplitStep<'_> {
     }
 
     async fn check(&mut self, _: &Context<'_>) -> Result<String, String> {
-        Ok("it is done".to_owned())
+        Ok("the split completed".to_owned())
     }
 
     async fn heal(&mut self, _: &Context<'_>) -> Result<String, String> {

@@ -1,5 +1,5 @@
-//! A call that is committed and halts every node that applies it: seen in the answer, or, where
-//! that was lost, in the logs of the members.
+//! Detects a committed call that halts every node that applies it. The halt appears in the response or, if the
+//! response was lost, in the members' logs.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,17 +11,17 @@ use super::StepContext;
 use crate::operator::{Answer, ExitReason};
 use crate::rollout::{Members, StepRule};
 
-/// How long members may take to log their halt after the answer names it.
+/// How long members may take to log a halt that the response reported.
 const SAID_WITHIN: Duration = Duration::from_secs(3);
-/// How long members are watched after a lost answer.
+/// How long members are watched after a lost response.
 const LOOK: Duration = Duration::from_millis(500);
-/// Time between two looks at their logs.
+/// The interval at which their logs are read.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
 const RULE: &str =
-    "a request that no replica can apply is refused by name, before anything is proposed";
+    "a request that no replica can apply must be rejected with a named error before it is proposed";
 
-/// The rule for a call without an expected outcome.
+/// Returns the rule for a call that has no expected outcome.
 pub(super) fn no_halt_rule() -> StepRule {
     StepRule {
         invariant: Invariant::RolGate,
@@ -38,9 +38,9 @@ pub(super) fn no_halt_rule() -> StepRule {
 }
 
 impl StepContext<'_> {
-    /// Checks whether a call has halted the cluster. If so, the halt becomes the outcome of the answer, with lines of the
-    /// logs as evidence. Returns the members that halted. `may` has the members that may halt by the rules, `from` the
-    /// lengths of the logs before the call.
+    /// Checks whether a call halted the cluster, and returns the members that halted. If it did, the outcome in
+    /// `answer` becomes the halt, with log lines as evidence. `may` has the members that the rules allow to halt, and
+    /// `from` has the lengths of the logs before the call.
     pub(super) async fn detect_halt(
         &self,
         answer: &mut Answer,
@@ -71,7 +71,7 @@ impl StepContext<'_> {
             }
             tokio::time::sleep(LOOK_AGAIN).await;
         };
-        // A single member may halt for a reason of its own.
+        // A minority of the members may halt for unrelated reasons.
         if !said && halted.len() * 2 <= could.len() {
             return BTreeMap::new();
         }

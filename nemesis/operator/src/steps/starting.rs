@@ -1,4 +1,4 @@
-//! A node is started, and what comes of it is judged: it serves, refuses to start, or halts.
+//! Starts a node and checks the outcome: the node serves, refuses to start, or halts.
 
 use std::time::{Duration, Instant};
 
@@ -13,21 +13,21 @@ use crate::operator::DiskState;
 use crate::request::Roll;
 use crate::rollout::{Expect, StepRule, must_end};
 
-/// How long a node that serves, and must not, may take to end.
+/// How long a node that must not serve may keep serving before it exits.
 const END_WITHIN: Duration = Duration::from_secs(15);
 
-/// How a node is to be started.
+/// The parameters of a node start.
 pub(crate) struct Start<'a> {
     pub(crate) node: u16,
     /// The node's new spec; `None` keeps the old one.
     pub(crate) spec: Option<NodeSpec>,
     pub(crate) tampers: &'a [Tamper],
-    /// Whether its disk is copied first.
+    /// Whether the node's disk is copied first.
     pub(crate) saves: bool,
     /// The outcomes that the plan expects.
     pub(crate) expect: &'a Expect,
-    /// Whether the start is a step of its own, with an outcome that is always recorded. As a part of another fault it is
-    /// recorded only if the node does not simply serve again.
+    /// Whether the start is a step of its own, whose outcome is always recorded. A start that is part of another
+    /// fault is only recorded if the node does not simply serve again.
     pub(crate) step: bool,
 }
 
@@ -35,13 +35,13 @@ pub(crate) struct Start<'a> {
 pub(crate) struct Started {
     pub(crate) pid: u32,
     pub(crate) outcome: Outcome,
-    /// Whether an outcome was expected, so that this one is judged.
+    /// Whether a rule applied to the start, so that its outcome was checked.
     pub(crate) judged: bool,
-    /// What happened, a sentence for the record.
+    /// A description for the history.
     pub(crate) evidence: String,
 }
 
-/// What was seen of a start.
+/// The observed result of a start.
 struct StartResult {
     outcome: Outcome,
     evidence: String,
@@ -66,9 +66,9 @@ impl Start<'_> {
         let text = |error: &dyn std::fmt::Display| error.to_string();
         let before = context.run.cluster.spec(node).await.map_err(|e| text(&e))?;
         let status = context.run.cluster.status(node);
-        let was = format!("{} ({status})", before.release);
+        let was = format!("{}, {status}", before.release);
         let spec = self.spec.clone().unwrap_or_else(|| before.clone());
-        // A node that has served since has acknowledged writes that an older disk does not have.
+        // If the node has served since the tampering, it has acknowledged writes that the older disk does not have.
         let stays = self.tampers.contains(&Tamper::Undone) && context.rollout.has_run_on_disk(node);
         let mut tampers = self.tampers.to_vec();
         tampers.retain(|what| !stays || *what != Tamper::Undone);
@@ -82,40 +82,40 @@ impl Start<'_> {
         let own = ends.remove(&node);
         let own = own.unwrap_or_else(|| log_end(&before));
         let stopped = context.run.cluster.stop(node, GRACE).await;
-        stopped.map_err(|error| format!("{name} was {was}, but {error}"))?;
+        stopped.map_err(|error| format!("failed to stop {name} (previously {was}): {error}"))?;
         let mut done = Vec::new();
         if self.saves {
             let saved = context.operator.save(&spec);
-            done.push(saved.map_err(|error| format!("{name} could not be saved: {error}"))?);
+            done.push(saved.map_err(|error| format!("failed to save {name}: {error}"))?);
             context.rollout.saved(node);
         }
         if stays {
             done.push(
-                "its files were left as they are: it has run on them since they were tampered with, \
-                 and older ones would forget what it acknowledged"
+                "its files were not restored, because it has run since they were tampered with and would lose \
+                 acknowledged writes"
                     .to_owned(),
             );
         }
         if !tampers.is_empty() {
             let from = context.rollout.last_saved_other(node);
             let did = context.operator.tamper(&spec, &tampers, from);
-            done.extend(did.map_err(|error| format!("{name} was not tampered with: {error}"))?);
+            done.extend(did.map_err(|error| format!("failed to tamper with the files of {name}: {error}"))?);
             context.rollout.forget_halt(node);
             if tampers.first() != Some(&Tamper::Undone) {
                 context.rollout.tampered(node);
             }
         }
-        // Reading the disk takes a while, and only a refusal needs it.
+        // Reading the disk is slow, and is only needed to check a refused start.
         let may_refuse = rule.as_ref().is_some_and(may_refuse);
         let disk = may_refuse.then(|| context.operator.disk_state(&spec));
         let begun = Instant::now();
         context.rollout.started(node);
         let started = context.run.cluster.restart(node, spec.clone()).await;
-        let pid = started.map_err(|error| format!("{name} was {was}, but {error}"))?;
+        let pid = started.map_err(|error| format!("failed to restart {name} (previously {was}): {error}"))?;
         let done: String = done.iter().map(|did| format!("; {did}")).collect();
         let how = match self.step {
-            true => format!("{name} was {was}{done}, and was started again as pid {pid}"),
-            false => format!("{name} was started again (pid {pid})"),
+            true => format!("{name} (previously {was}{done}) was restarted as pid {pid}"),
+            false => format!("{name} was restarted (pid {pid})"),
         };
         let StartResult {
             outcome,
@@ -126,16 +126,13 @@ impl Start<'_> {
             .await;
         let log_line = stopped.as_ref().and_then(StoppedNode::log_line);
         let reason = stopped.and_then(|stopped| stopped.reason);
-        // Another fault may have killed it meanwhile, and started it again.
+        // Another fault may have killed and restarted the node in the meantime.
         let pid = context.run.cluster.status(node).pid().unwrap_or(pid);
-        let and = match (self.step, &outcome) {
-            (false, Outcome::Serves) => "and ",
-            _ => "",
-        };
+        let and = if outcome == Outcome::Serves { "and " } else { "" };
         let evidence = format!("{how}, {and}{evidence}");
         if matches!(outcome, Outcome::Refused(_) | Outcome::Halts(_)) {
             context.rollout.ended(node);
-            // A crash need not repeat, so the node is not given up.
+            // A crash may not recur, so the node does not count as lost.
             if let Some(reason) = reason.as_ref().filter(|reason| !reason.crashed) {
                 context
                     .rollout
@@ -204,13 +201,13 @@ impl Start<'_> {
             setup,
             tampers: tampers.to_vec(),
             cloned: context.rollout.last_saved_other(self.node),
-            // A node that a fault has ended was serving; one that halted or was refused was not.
+            // A node that a fault terminated was serving, unlike one that halted or refused to start.
             was_serving: !context.rollout.has_ended(self.node),
         })
     }
 
-    /// The outcomes of a start that serves though it should end: its state may lack entries, which the process applies
-    /// again.
+    /// Recomputes the rule for a node that serves although it should exit. Its persisted state may be missing
+    /// entries, which the process then reapplies.
     async fn rule_by_state(
         &self,
         context: &StepContext<'_>,
@@ -223,7 +220,7 @@ impl Start<'_> {
         context.rollout.rule(step, self.expect)
     }
 
-    /// Waits for the outcome. The rule changes if the node's state lacked entries.
+    /// Waits for the outcome of the start. Updates `rule` if the node's state was missing entries.
     async fn wait_for_result(
         &self,
         context: &StepContext<'_>,
@@ -246,10 +243,10 @@ impl Start<'_> {
         if let Err(error) = ready {
             return StartResult::without_reason(
                 Outcome::Unknown,
-                format!("but doesn't serve: {error}"),
+                format!("but does not serve: {error}"),
             );
         }
-        let serves = format!("serves after {} ms", begun.elapsed().as_millis());
+        let serves = format!("served after {} ms", begun.elapsed().as_millis());
         let has_to_end =
             |rule: &Option<StepRule>| rule.as_ref().is_some_and(|rule| must_end(&rule.outcomes));
         if has_to_end(rule)
@@ -275,7 +272,7 @@ impl Start<'_> {
             },
             Ok(None) => StartResult::without_reason(
                 Outcome::Serves,
-                format!("{serves}, and still {} s later", END_WITHIN.as_secs()),
+                format!("{serves} and was still serving {} s later", END_WITHIN.as_secs()),
             ),
             Err(error) => StartResult::without_reason(Outcome::Unknown, error),
         }
@@ -296,9 +293,9 @@ impl Start<'_> {
         let when = if served {
             "served, but then"
         } else {
-            "but doesn't serve: it"
+            "but does not serve: it"
         };
-        // The end of a process that was killed from outside tells nothing of the store.
+        // The exit of a process that was killed externally reveals nothing about the store.
         let outcome = match ending {
             Ending::Signal(_) | Ending::Unknown => Outcome::Unknown,
             _ => outcome_of_exit(reason.as_ref(), served),
@@ -312,7 +309,7 @@ impl Start<'_> {
         }
     }
 
-    /// Whether a refused start has left the files alone that a later start reads.
+    /// Checks that a refused start left the files that a later start reads unchanged, and records the result.
     fn unchanged(
         &self,
         context: &StepContext<'_>,
@@ -322,7 +319,7 @@ impl Start<'_> {
         let changed = before.and_then(|before| Ok((before.changed()?, before.describe())));
         let (outcome, evidence) = match changed {
             Ok((None, texts)) => (Outcome::Unchanged, texts),
-            Ok((Some(how), texts)) => (Outcome::Changed, format!("{how}; before it: {texts}")),
+            Ok((Some(how), texts)) => (Outcome::Changed, format!("{how}; before the start: {texts}")),
             Err(error) => (Outcome::Unknown, error),
         };
         let name = context.run.cluster.id(self.node);
@@ -336,13 +333,13 @@ impl Start<'_> {
     }
 }
 
-/// Whether one of the outcomes that a start may come to is a refusal.
+/// Checks whether the rule allows the node to refuse to start.
 fn may_refuse(rule: &StepRule) -> bool {
     let refuses = |may: &Outcome| matches!(may, Outcome::Refused(_) | Outcome::Any);
     rule.outcomes.iter().any(refuses)
 }
 
-/// The node's spec after a roll; makes the files that the node will look for.
+/// Returns the node's spec after a roll, and creates the files that the node will need.
 pub(super) async fn rolled(
     context: &StepContext<'_>,
     node: u16,

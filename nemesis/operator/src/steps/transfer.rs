@@ -1,4 +1,4 @@
-//! `transfer`: leadership handed to a node. A step: it stays until another node is elected.
+//! The `transfer` step: transfers leadership to a node, which leads until the next election.
 
 use async_trait::async_trait;
 use keyquake_nemesis::{Context, Fault, FaultKind, Field, PlannedFault, Target, Targets};
@@ -11,8 +11,8 @@ use crate::rollout::Expect;
 
 pub static TRANSFER: FaultKind = FaultKind {
     name: "transfer",
-    does: "hands the leadership to a node (`follower` or one by name); with `group`, that of this Raft group",
-    proves: "the node says itself that it leads",
+    does: "transfers leadership to a node (`follower` or a named node); `group` selects the Raft group",
+    proves: "the node reports that it is the leader",
     nodes_min: 2,
     holds_nodes: false,
     targets: Targets {
@@ -28,7 +28,7 @@ pub static TRANSFER: FaultKind = FaultKind {
     ..FaultKind::STEP
 };
 
-/// The Raft group that a `transfer` is about; 1 for all other entries.
+/// Returns the Raft group of a `transfer` entry, or 1 for any other entry.
 pub fn transferred_group(planned: &PlannedFault) -> u16 {
     let group = planned
         .details
@@ -67,7 +67,7 @@ impl Fault for TransferStep<'_> {
 
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         let context = &self.supervision.at(context);
-        let to = *self.nodes.first().ok_or("there is no node to hand it to")?;
+        let to = *self.nodes.first().ok_or("the step has no target node")?;
         let name = context.run.cluster.id(to);
         let (step, group) = (Step::Transfer { to }, self.group);
         let rule = context.rollout.rule(&step, &self.expect);
@@ -86,13 +86,13 @@ impl Fault for TransferStep<'_> {
             };
             context.outcome(&rule, about, &answer.outcome, &answer.evidence);
         }
-        // The model of the rollout knows the first group only.
+        // The rollout model only covers the first group.
         if group == 1 {
             context.observe(&step, answer.outcome.clone(), Default::default());
         }
         match answer.outcome {
             Outcome::Accepted => Ok(format!(
-                "leadership was handed to {name}: {}",
+                "leadership was transferred to {name}: {}",
                 answer.evidence
             )),
             outcome => Err(format!("{outcome}: {}", answer.evidence)),
@@ -100,10 +100,10 @@ impl Fault for TransferStep<'_> {
     }
 
     async fn check(&mut self, _: &Context<'_>) -> Result<String, String> {
-        Ok("it led".to_owned())
+        Ok("the node became leader".to_owned())
     }
 
     async fn heal(&mut self, _: &Context<'_>) -> Result<String, String> {
-        Ok("nothing to undo: the next election decides".to_owned())
+        Ok("nothing to undo: the node leads until the next election".to_owned())
     }
 }

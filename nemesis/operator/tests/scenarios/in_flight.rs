@@ -11,7 +11,7 @@ use crate::actors::{Records, fault, serving};
 use crate::operator::{IDLE, MockOperator, admin, perform_with};
 use crate::stage::block_on;
 
-/// A trigger with the default limit of time.
+/// Returns a trigger with the default timeout.
 pub fn when(trigger: Trigger) -> Option<When> {
     let within = None;
     Some(When { trigger, within })
@@ -19,7 +19,7 @@ pub fn when(trigger: Trigger) -> Option<When> {
 
 const AFTER: Duration = Duration::from_millis(30);
 
-/// A rotation with this result, and a kill 30 ms after it was sent.
+/// Runs a rotation on this mock operator, and a kill 30 ms after the rotation is sent.
 fn rotation_under_fire(mock: MockOperator<'static>) -> (Arc<Records>, Vec<bool>) {
     let kind = enter_own_network(NetworkMode::Loopback).unwrap();
     block_on(async {
@@ -65,7 +65,7 @@ pub fn hit() {
     assert!(rest.contains("n2 was running"), "{kill}");
     assert_eq!(
         evidence(&records, 0, FaultStep::Effective),
-        "rotate-storage was sent, and its answer was lost: no answer; it may have been committed"
+        "rotate-storage was sent, but its response was lost: no response; it may have been committed"
     );
 }
 
@@ -78,7 +78,7 @@ pub fn missed() {
     assert_eq!(effective, [true, false]);
     assert_eq!(
         evidence(&records, 1, FaultStep::Ineffective),
-        "the moment did not come: rotate-storage: it was answered before it had been in flight for 30 ms"
+        "the trigger did not fire: rotate-storage: it returned before it had been in flight for 30 ms"
     );
     assert_eq!(
         evidence(&records, 1, FaultStep::Healed),
@@ -94,6 +94,6 @@ pub fn never_sent() {
     assert_eq!(effective, [false, false]);
     assert_eq!(
         evidence(&records, 1, FaultStep::Ineffective),
-        "the moment did not come: rotate-storage: it was never sent"
+        "the trigger did not fire: rotate-storage: it was never sent"
     );
 }

@@ -1,4 +1,5 @@
-//! Steps on real processes: each takes effect, and a step without effect is noticed. And triggers that wait for steps.
+//! Tests operator steps on real processes: each step takes effect, and an ineffective step is detected. Also tests
+//! triggers that wait for steps.
 
 #[expect(dead_code, reason = "shared with scenarios that need more of it")]
 #[path = "../../../tests/scenarios/actors.rs"]
@@ -24,38 +25,38 @@ const ANYWHERE: &[Scenario] = &[
     ("roll_takes_effect", steps::roll_takes_effect),
     ("roll_starts_a_dead_node", steps::roll_of_the_dead),
     (
-        "roll_to_what_does_not_start_is_noticed",
+        "detects_roll_to_release_that_fails_to_start",
         steps::roll_to_broken,
     ),
     (
-        "roll_to_what_is_something_else_is_noticed",
+        "detects_roll_to_wrong_release",
         steps::roll_to_liar,
     ),
-    ("roll_undone_meanwhile_is_noticed", steps::roll_undone),
+    ("detects_roll_undone_externally", steps::roll_undone),
     (
-        "a_refused_start_that_changes_its_disk_is_noticed",
+        "detects_disk_change_by_refused_start",
         starts::refused_with_changes,
     ),
     (
-        "a_halt_at_another_entry_is_noticed",
+        "detects_halt_at_different_entry",
         starts::halts_elsewhere,
     ),
     (
-        "what_a_refused_start_was_given_is_put_back",
+        "restores_files_after_refused_start",
         starts::undone_after_a_refusal,
     ),
     (
-        "no_older_files_are_put_back_after_a_start_that_served",
+        "does_not_restore_files_after_node_served",
         starts::never_undone_after_serving,
     ),
     (
-        "a_lost_answer_of_a_call_that_halts_every_node_is_noticed",
+        "detects_cluster_halt_after_lost_response",
         steps::call_halts_every_node,
     ),
     ("an_accepted_call_takes_effect", steps::call_accepted),
-    ("a_refused_call_is_noticed", steps::call_refused),
+    ("detects_rejected_call", steps::call_refused),
     (
-        "a_call_that_no_node_applies_is_noticed",
+        "detects_call_that_no_node_applies",
         steps::call_not_applied,
     ),
     ("each_node_gets_the_next_key", maintenance::key_turned),
@@ -63,64 +64,64 @@ const ANYWHERE: &[Scenario] = &[
         "a_node_that_does_not_start_with_the_next_key_is_a_finding",
         maintenance::key_not_taken,
     ),
-    ("a_task_is_carried_out", maintenance::task_done),
-    ("a_task_that_fails_is_noticed", maintenance::task_failed),
+    ("task_runs_on_each_node", maintenance::task_done),
+    ("detects_failed_task", maintenance::task_failed),
     (
-        "steps_of_other_stores_are_refused",
+        "rejects_unsupported_steps",
         maintenance::others_refused,
     ),
     ("a_member_is_replaced", members::replaced),
     (
-        "a_newcomer_that_does_not_serve_is_a_finding",
+        "joining_node_that_does_not_serve_is_a_finding",
         members::not_serving,
     ),
     (
-        "a_change_of_members_that_is_not_possible_is_noticed",
+        "detects_impossible_membership_change",
         members::refused,
     ),
     ("a_kill_hits_a_call_in_flight", in_flight::hit),
     (
-        "a_kill_after_the_answer_of_its_call_is_noticed",
+        "detects_kill_that_misses_its_call",
         in_flight::missed,
     ),
     (
-        "a_kill_for_a_call_that_was_never_sent_is_noticed",
+        "detects_kill_for_unsent_call",
         in_flight::never_sent,
     ),
     ("several_faults_hit_one_call", overlaps::several_hit),
     ("a_call_is_made_during_a_call", overlaps::call_during_call),
-    ("a_step_is_done_while_faults_are_held", overlaps::beside),
+    ("step_runs_during_faults", overlaps::beside),
     (
-        "a_fault_that_excludes_another_is_noticed",
+        "detects_conflicting_faults",
         overlaps::in_the_way,
     ),
     (
-        "a_follower_is_kept_away_until_a_snapshot",
+        "follower_is_isolated_until_snapshot",
         until::snapshot_comes,
     ),
     (
-        "a_snapshot_counts_after_the_steps_meanwhile",
+        "snapshot_must_follow_concurrent_steps",
         until::steps_come_before_it,
     ),
     (
-        "a_snapshot_that_does_not_come_is_noticed",
+        "detects_missing_snapshot",
         until::snapshot_missed,
     ),
-    ("the_nth_operation_comes", watched::operations_come),
+    ("operations_trigger_fires", watched::operations_come),
     (
-        "the_nth_operation_missed_is_noticed",
+        "detects_missed_operations_trigger",
         watched::operations_missed,
     ),
-    ("a_line_of_a_log_comes", watched::line_comes),
-    ("a_line_missed_is_noticed", watched::line_missed),
-    ("another_answer_comes", watched::answer_comes),
-    ("another_answer_missed_is_noticed", watched::answer_missed),
+    ("log_trigger_fires", watched::line_comes),
+    ("detects_missed_log_trigger", watched::line_missed),
+    ("answer_trigger_fires", watched::answer_comes),
+    ("detects_missed_answer_trigger", watched::answer_missed),
     (
-        "the_moment_between_two_members_comes",
+        "between_trigger_fires",
         watched::between_comes,
     ),
     (
-        "the_moment_between_two_members_missed_is_noticed",
+        "detects_missed_between_trigger",
         watched::between_missed,
     ),
 ];

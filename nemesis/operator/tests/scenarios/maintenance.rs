@@ -1,4 +1,4 @@
-//! The steps of a store that a file describes: keys that are turned, and tasks.
+//! Tests the key rotation and task steps of a store defined by a store file.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::actors::{
 use crate::operator::{admin, perform};
 use crate::stage::{Fixture, block_on};
 
-/// Nodes get this key, as the name of a release. Its only task is `compact`.
+/// A mock store that passes its next key to nodes as a release name. Only its `compact` task succeeds.
 struct NextKey(&'static str);
 
 #[async_trait]
@@ -90,7 +90,7 @@ pub fn key_not_taken() {
         let before = [1, 2].map(|node| pid(&fixture, node));
         let step = fault(&ROTATE_KEY, Target::All, 0);
         let records = maintained(&fixture, BROKEN, step).await;
-        // The outcome says it, so the step itself was carried out.
+        // The failure is recorded as an outcome, so the step itself counts as effective.
         assert_eq!(records.states(), HELD);
         assert_eq!(
             outcomes(&records),
@@ -116,7 +116,7 @@ pub fn task_done() {
         let records = maintained(&fixture, "", task("compact")).await;
         assert_eq!(records.states(), HELD);
         let evidence = records.evidence(FaultStep::Effective);
-        let expected = "n3 answered `compact`: n3 is smaller; n1 answered `compact`: n1 is smaller";
+        let expected = "n3 responded to `compact`: n3 is smaller; n1 responded to `compact`: n1 is smaller";
         assert!(evidence.starts_with(expected), "{evidence}");
         fixture.end().await;
     });
@@ -143,7 +143,7 @@ pub fn others_refused() {
         assert_eq!(records.states(), INEFFECTIVE);
         let evidence = records.evidence(FaultStep::Ineffective);
         assert!(
-            evidence.starts_with("this store has no `admin`"),
+            evidence.starts_with("this store does not support `admin`"),
             "{evidence}"
         );
         let step = fault(&ROTATE_KEY, Target::All, 0);
@@ -151,7 +151,7 @@ pub fn others_refused() {
         assert_eq!(records.states(), INEFFECTIVE);
         let evidence = records.evidence(FaultStep::Ineffective);
         assert!(
-            evidence.starts_with("`rotate-key` is a step for stores"),
+            evidence.starts_with("`rotate-key` is only supported by stores"),
             "{evidence}"
         );
         fixture.end().await;

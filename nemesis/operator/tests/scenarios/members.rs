@@ -1,4 +1,4 @@
-//! The members of a store that a file describes are changed.
+//! Tests membership changes on a store defined by a store file.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -15,7 +15,8 @@ use crate::actors::{
 };
 use crate::stage::{Fixture, block_on};
 
-/// Three members, which take a node in without asking it. It is started as this release.
+/// A mock store with three members that adds a node without contacting it. A joining node starts on the release
+/// `newcomer`.
 struct Members {
     now: Mutex<BTreeSet<u16>>,
     newcomer: &'static str,
@@ -62,7 +63,7 @@ impl MemberRequests for Members {
             MemberChange::Remove => now.remove(&node.index),
             _ => now.insert(node.index),
         };
-        assert!(changes, "it was asked for twice");
+        assert!(changes, "the change was requested twice");
         Ok(())
     }
 
@@ -83,7 +84,7 @@ impl MemberRequests for Members {
     }
 }
 
-/// Changes n3 on a store that starts newcomers as this release.
+/// Applies a membership change to n3, on a store whose joining nodes start on this release.
 async fn changed(
     fixture: &Fixture,
     newcomer: &'static str,
@@ -143,10 +144,10 @@ pub fn refused() {
     block_on(async {
         let fixture = serving(&kind, 3).await;
         for (change, expected) in [
-            (MemberChange::AddVoter, "n3 can't be added: it is a member"),
+            (MemberChange::AddVoter, "cannot add n3: it is already a member"),
             (
                 MemberChange::Promote,
-                "the store's file does not say how to `promote`: add the requests for it to [members]",
+                "the store file does not define `promote`; add its requests to [members]",
             ),
         ] {
             let (records, _) = changed(&fixture, "newcomer", change).await;

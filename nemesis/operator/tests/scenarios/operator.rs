@@ -1,4 +1,4 @@
-//! A mock operator with calls that have the results a test sets, and runs with it.
+//! A mock operator with configurable results, and helpers that run schedules with it.
 
 use std::path::Path;
 use std::sync::{Arc, LazyLock, Mutex};
@@ -16,24 +16,24 @@ use keyquake_operator::{
 use crate::actors::{BLIND, RELEASE, Records, perform_supervised, said};
 use crate::stage::Fixture;
 
-/// An operator that can roll the nodes of this file, with calls that have the results a test sets.
+/// An operator that can roll the test nodes, and whose calls return the results that a test sets.
 pub struct MockOperator<'a> {
     pub fixture: Option<&'a Fixture>,
     pub call: Result<u64, &'static str>,
     pub applied: Result<&'static str, &'static str>,
     /// How long its calls are in flight.
     pub takes: Duration,
-    /// Whether their answers are lost.
+    /// Whether the responses to its calls are lost.
     pub loses: bool,
-    /// The entries at which a node says that it halts, by the number of its start.
+    /// Maps the number of a node's start to the entry at which the node reports a halt.
     pub halts_at: Option<fn(u64) -> u64>,
     /// The change that a start makes to the disk, if any; `Err` if the disk can't be read.
     pub disk: Result<Option<&'static str>, &'static str>,
-    /// The tampering that was asked for.
+    /// Collects the requested file modifications.
     pub tampers: Option<&'a Mutex<Vec<Tamper>>>,
 }
 
-/// A disk that was looked at before a start.
+/// The state of a disk, captured before a start.
 struct Disk(Option<&'static str>);
 
 impl DiskState for Disk {
@@ -46,7 +46,7 @@ impl DiskState for Disk {
     }
 }
 
-/// An operator without calls.
+/// An operator whose calls all fail.
 pub const IDLE: MockOperator<'static> = MockOperator {
     fixture: None,
     call: Err("no call was made"),
@@ -58,7 +58,7 @@ pub const IDLE: MockOperator<'static> = MockOperator {
     tampers: None,
 };
 
-/// Only plans say which outcomes are expected; the ends of nodes are remembered.
+/// A rollout without a model, so only plans specify expected outcomes. It still tracks the exits of nodes.
 static NO_MODEL: LazyLock<Rollout> = LazyLock::new(Rollout::default);
 
 const NO_MEMBERS: Answer = Answer {
@@ -85,7 +85,7 @@ impl Operator for MockOperator<'_> {
         tokio::time::sleep(self.takes).await;
         flight.answered();
         if self.loses {
-            return answer(Outcome::Indeterminate, None, "no answer");
+            return answer(Outcome::Indeterminate, None, "no response");
         }
         let said = format!("{} at index {index}", request.call);
         answer(Outcome::Accepted, Some(index), &said)
@@ -96,11 +96,11 @@ impl Operator for MockOperator<'_> {
     }
 
     async fn progress(&self, _: u16) -> Result<Progress, String> {
-        Err("it says nothing".to_owned())
+        Err("no response".to_owned())
     }
 
     async fn answer(&self, _: u16, _: &str) -> Result<String, String> {
-        Err("it says nothing".to_owned())
+        Err("no response".to_owned())
     }
 
     async fn keys(&self, _: u16) -> Option<KeyState> {
@@ -209,12 +209,12 @@ impl Operator for MockOperator<'_> {
         if said(fixture, node.index).contains(&wanted) {
             Ok(wanted)
         } else {
-            Err("it says it is something else".to_owned())
+            Err("it reports a different release".to_owned())
         }
     }
 }
 
-/// Sees no release.
+/// A [`Releases`] implementation that never identifies a release.
 struct Unseen;
 
 #[async_trait]
@@ -224,17 +224,17 @@ impl Releases for Unseen {
     }
 }
 
-/// A call to the leader that is made at once.
+/// Returns a call to the leader that is sent immediately.
 pub fn admin(call: Call) -> PlannedFault {
     planned(0, &ADMIN, Target::Leader, &CallRequest::once(call))
 }
 
-/// A roll of these nodes, one after another.
+/// Returns a roll of these nodes, one at a time.
 pub fn roll(nodes: &[u16], change: &Roll) -> PlannedFault {
     planned(0, &ROLL, Target::Nodes(nodes.to_vec()), change)
 }
 
-/// A roll of these nodes to a release.
+/// Returns a roll of these nodes to a release.
 pub fn roll_to(nodes: &[u16], release: &str) -> PlannedFault {
     let change = Roll {
         release: Some(release.to_owned()),
@@ -243,7 +243,7 @@ pub fn roll_to(nodes: &[u16], release: &str) -> PlannedFault {
     roll(nodes, &change)
 }
 
-/// A step that must have one of these outcomes.
+/// Sets the allowed outcomes of a step.
 pub fn expecting(mut planned: PlannedFault, outcomes: Vec<Outcome>) -> PlannedFault {
     let expect = Expect {
         outcomes,
@@ -254,8 +254,7 @@ pub fn expecting(mut planned: PlannedFault, outcomes: Vec<Outcome>) -> PlannedFa
     planned
 }
 
-/// Carries out one step on a cluster that n2 leads; meanwhile, once it has taken effect, `sabotage`
-/// happens.
+/// Runs one step on a cluster that n2 leads, and runs `sabotage` once the step has taken effect.
 pub async fn perform(
     fixture: &Fixture,
     planned: PlannedFault,
@@ -268,7 +267,7 @@ pub async fn perform(
     perform_with(fixture, &mock, &[planned], sabotage).await
 }
 
-/// The same with an operator, and with several steps and faults.
+/// Like [`perform`], but with a given operator and several steps and faults.
 pub async fn perform_with(
     fixture: &Fixture,
     operator: &MockOperator<'_>,
@@ -278,7 +277,7 @@ pub async fn perform_with(
     perform_watched(fixture, operator, &*BLIND, schedule, sabotage).await
 }
 
-/// The same with a watcher. Nothing is expected but what plans say themselves.
+/// Like [`perform_with`], but with a watcher. Only the outcomes that the plan specifies are checked.
 pub async fn perform_watched(
     fixture: &Fixture,
     operator: &MockOperator<'_>,

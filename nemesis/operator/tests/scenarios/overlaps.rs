@@ -1,4 +1,4 @@
-//! Faults and steps at the same time.
+//! Tests concurrent faults and steps.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::in_flight::{evidence, when};
 use crate::operator::{IDLE, MockOperator, admin, perform_watched, roll_to};
 use crate::stage::block_on;
 
-/// Carries a schedule out on three nodes that n2 leads; gives what took effect.
+/// Runs a schedule on three nodes that n2 leads. Returns the records, and whether each entry took effect.
 fn carry_out(mock: MockOperator<'static>, schedule: &[PlannedFault]) -> (Arc<Records>, Vec<bool>) {
     let kind = enter_own_network(NetworkMode::Loopback).unwrap();
     block_on(async {
@@ -60,7 +60,7 @@ pub fn several_hit() {
     for (hit, node) in [(1, "n2"), (2, "n3")] {
         let said = evidence(&records, hit, FaultStep::Effective);
         assert!(
-            said.contains("was sent, before its answer: ") && said.contains(node),
+            said.contains("was sent, before its response: ") && said.contains(node),
             "{said}"
         );
     }
@@ -71,13 +71,13 @@ pub fn call_during_call() {
     let schedule = [
         admin(storage),
         during(storage, admin(raft)),
-        // That call can be hit as well.
+        // The second call can be hit too.
         during(raft, fault(&KILL, Target::Leader, 50)),
     ];
     let (records, effective) = carry_out(slow(300), &schedule);
     assert_eq!(effective, [true; 3]);
     let said = evidence(&records, 1, FaultStep::Effective);
-    let hit = "rotate-storage was sent, before its answer: rotate-raft was accepted";
+    let hit = "rotate-storage was sent, before its response: rotate-raft was accepted";
     assert!(said.contains(hit), "{said}");
     let said = evidence(&records, 2, FaultStep::Effective);
     assert!(said.contains("rotate-raft was sent, before"), "{said}");
@@ -95,7 +95,7 @@ pub fn beside() {
         fault(&KILL, Target::Nodes(vec![0]), 1_500),
         at(100, fault(&PAUSE, Target::Nodes(vec![2]), 1_000)),
         at(200, roll_to(&[1], "6b")),
-        // Planned behind all of them, and so it waits until they are over.
+        // This entry is planned after all the others, so it waits until they have finished.
         at(1_500, fault(&KILL, Target::Nodes(vec![2]), 50)),
     ];
     let (records, effective) = carry_out(IDLE, &schedule);
@@ -125,11 +125,11 @@ pub fn in_the_way() {
         when: when(Trigger::Operations(100)),
         ..fault(&KILL, Target::Nodes(vec![0]), 50)
     };
-    // A plan can't foresee the overlap, so it is noticed in the run.
+    // Validation can't predict this overlap, so it is detected at run time.
     let (records, effective) = carry_out(IDLE, &[pause, kill]);
     assert_eq!(effective, [true, false]);
     assert_eq!(
         evidence(&records, 1, FaultStep::Ineffective),
-        "n1 is held by fault 0 (pause), which is in force"
+        "n1 is in use by fault 0 (pause), which is still active"
     );
 }

@@ -1,4 +1,4 @@
-//! Starts that must not serve: what they leave on their disks, and where they halt.
+//! Tests starts that must fail: the state of the disk afterwards, and the entry at which the node halts.
 
 use std::sync::Mutex;
 
@@ -10,7 +10,8 @@ use crate::actors::{BROKEN, serving};
 use crate::operator::{IDLE, MockOperator, expecting, perform_with, roll, roll_to};
 use crate::stage::block_on;
 
-/// n1 is started this many times as a program that ends at once, as expected.
+/// Starts n1 `times` times with a binary that exits immediately, as expected. Returns the outcomes other than those
+/// of the starts.
 fn ends(times: usize, mock: MockOperator<'static>, expected: Outcome) -> Vec<String> {
     let kind = enter_own_network(NetworkMode::Loopback).unwrap();
     block_on(async {
@@ -36,7 +37,7 @@ fn ends(times: usize, mock: MockOperator<'static>, expected: Outcome) -> Vec<Str
     })
 }
 
-/// The outcomes of a refused start that has changed its disk like this.
+/// Returns the outcomes of a refused start that made this change to its disk.
 fn refused(disk: Result<Option<&'static str>, &'static str>) -> Vec<String> {
     ends(1, MockOperator { disk, ..IDLE }, Outcome::Refused(None))
 }
@@ -46,7 +47,7 @@ pub fn refused_with_changes() {
     for (left, came) in [
         (
             Ok(Some("a row is gone")),
-            "changed: a row is gone; before it: a disk",
+            "changed: a row is gone; before the start: a disk",
         ),
         (Ok(None), "unchanged: a disk"),
         (Err("it can't be read"), "unknown: it can't be read"),
@@ -61,19 +62,19 @@ pub fn halts_elsewhere() {
         ends(3, MockOperator { halts_at, ..IDLE }, Outcome::Halts(None))
     };
     let place = "where n1 halts (ROL-HALT): ";
-    let same = format!("{place}unchanged: n1 halts at entry 17, as before");
+    let same = format!("{place}unchanged: n1 halted at entry 17, as before");
     assert_eq!(halts(|_| 17), [same.clone(), same.clone()]);
     let another = |first: u64| {
         let now = first + 1;
-        format!("{place}changed: n1 halted at entry {first} before, and halts at entry {now} now")
+        format!("{place}changed: n1 previously halted at entry {first}, but now halted at entry {now}")
     };
-    // The first start of all was one that served; and what was seen of n1 before is remembered.
+    // The fixture's initial start served and counts as start 1. The rollout still remembers n1's halts from above.
     let elsewhere = [same, another(17), another(18)];
     assert_eq!(halts(|starts| 15 + starts), elsewhere);
 }
 
-/// n1's sidecar is removed, and it is started as this release; then that is undone. Gives what was done
-/// to its files, and the evidence of the second step.
+/// Removes n1's sidecar, starts n1 on this release, and then undoes the removal. Returns the file modifications and
+/// the evidence of the second step.
 fn tampered(release: &str) -> (Vec<Tamper>, String) {
     let kind = enter_own_network(NetworkMode::Loopback).unwrap();
     let tampers = Mutex::default();
@@ -118,7 +119,7 @@ pub fn never_undone_after_serving() {
     let (tampers, evidence) = tampered("6b");
     assert_eq!(tampers, [Tamper::SidecarRemoved]);
     assert!(
-        evidence.contains("its files were left as they are"),
+        evidence.contains("its files were not restored"),
         "{evidence}"
     );
 }

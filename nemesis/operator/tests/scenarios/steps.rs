@@ -1,4 +1,4 @@
-//! Roll and admin: steps that stay.
+//! Tests the `roll` and `admin` steps.
 
 use keyquake_cluster::{Ending, NetworkKind, NetworkMode, NodeStatus, enter_own_network};
 use keyquake_nemesis::{FaultStep, KILL, PlannedFault, Target};
@@ -32,13 +32,13 @@ pub fn roll_takes_effect() {
         assert!(after[0] != before[0] && after[1] == before[1] && after[2] != before[2]);
         let effective = records.evidence(FaultStep::Effective);
         let first = format!(
-            "n3 was test (running (pid {})), and was started again as pid {}, serves after ",
+            "n3 (previously test, running (pid {})) was restarted as pid {}, and served after ",
             before[2], after[2]
         );
         assert!(effective.starts_with(&first), "{effective}");
         for piece in [
-            "ms (serving as 6b), and n2 leads; n1 was test",
-            "; n3 runs; n1 runs",
+            "ms (serving as 6b); the leader is n2; n1 (previously test",
+            "; n3 is running; n1 is running",
         ] {
             assert!(effective.contains(piece), "{effective}");
         }
@@ -48,7 +48,7 @@ pub fn roll_takes_effect() {
             "{healed}"
         );
         assert_eq!(release(&fixture, 0).await, "6b");
-        // A later kill starts what the roll made of it.
+        // After a later kill, the node restarts on the rolled release.
         let kill = fault(&KILL, Target::Nodes(vec![0]), 50);
         perform(&fixture, kill, async {}).await;
         assert!(fixture.log(0).matches("serving as 6b").count() == 2);
@@ -65,7 +65,7 @@ pub fn roll_of_the_dead() {
         assert_eq!(records.states(), DONE);
         let effective = records.evidence(FaultStep::Effective);
         assert!(
-            effective.starts_with("n1 was test (ended by signal 9 (SIGKILL)), and was started"),
+            effective.starts_with("n1 (previously test, ended by signal 9 (SIGKILL)) was restarted"),
             "{effective}"
         );
         fixture.end().await;
@@ -86,11 +86,11 @@ pub fn roll_to_broken() {
         assert_eq!(records.states(), steps);
         assert!(!report.faults[0].effective && !report.faults[0].healed);
         let reason = records.evidence(FaultStep::Ineffective);
-        let end = "but doesn't serve: it exited with code 1: it said nothing of why";
+        let end = "but does not serve: it exited with code 1: it said nothing of why";
         assert!(reason.ends_with(end), "{reason}");
         let left = fixture.cluster.status(0);
         assert_eq!(left, NodeStatus::Exited(Ending::Code(1)));
-        assert_eq!(pid(&fixture, 1), untouched, "the one behind it was let be");
+        assert_eq!(pid(&fixture, 1), untouched, "the next node was not rolled");
         fixture.end().await;
     });
 }
@@ -104,7 +104,7 @@ pub fn roll_to_liar() {
         assert!(!report.faults[0].effective && report.faults[0].healed);
         let reason = records.evidence(FaultStep::Ineffective);
         assert!(
-            reason.ends_with("but it says it is something else"),
+            reason.ends_with("but it reports a different release"),
             "{reason}"
         );
         fixture.end().await;
@@ -115,7 +115,7 @@ pub fn roll_undone() {
     let kind = loopback();
     block_on(async {
         let fixture = serving(&kind, 2).await;
-        // Held for once, so that the test has the time to undo it.
+        // Steps normally have no duration. This one is held so that the test has time to undo it.
         let held = PlannedFault {
             hold: std::time::Duration::from_secs(20),
             ..roll(&[0], "6b")
@@ -135,14 +135,14 @@ pub fn roll_undone() {
         assert!(!report.faults[0].effective);
         let reason = records.evidence(FaultStep::Ineffective);
         assert!(
-            reason.starts_with("its effect was lost: n1 should run as pid "),
+            reason.starts_with("the fault lost its effect: n1 should be running as pid "),
             "{reason}"
         );
         fixture.end().await;
     });
 }
 
-/// Makes a call with an operator that gives these results for the call and its application.
+/// Sends a call through a mock operator that returns these results for the call and for its application.
 fn call(
     call: Result<u64, &'static str>,
     applied: Result<&'static str, &'static str>,
@@ -177,7 +177,7 @@ pub fn call_refused() {
     assert_eq!(records.states(), NOT_DONE);
     assert_eq!(
         records.evidence(FaultStep::Ineffective),
-        "rotate-storage was not done: refused (not-leader)"
+        "rotate-storage did not succeed: refused (not-leader)"
     );
 }
 
@@ -191,7 +191,7 @@ pub fn call_not_applied() {
 }
 
 pub fn call_halts_every_node() {
-    // Whether the logs of both nodes say that they halt, after an answer that was lost.
+    // The response is lost. In the first case both nodes log a halt, and in the second neither does.
     for halts_at in [Some((|_| 17) as fn(u64) -> u64), None] {
         let kind = loopback();
         let records = block_on(async {

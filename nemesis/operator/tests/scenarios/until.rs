@@ -1,4 +1,4 @@
-//! Faults that are held until they have had a consequence.
+//! Tests faults that last until a condition holds.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::actors::{Watch, fault, serving};
 use crate::operator::{IDLE, MockOperator, admin, perform_watched};
 use crate::stage::block_on;
 
-/// A node with a log that ends and begins there.
+/// Returns the progress of a node with this last log index and snapshot index.
 fn at(leads: bool, last_log: u64, snapshot: u64) -> Progress {
     Progress {
         leads,
@@ -43,7 +43,7 @@ pub fn steps_come_before_it() {
             ..IDLE
         };
         let snapshots = async {
-            // Long before the step, and long after it.
+            // Take snapshots well before the step and well after it.
             for (wait_ms, last_log) in [(400, 140), (1_200, 300)] {
                 tokio::time::sleep(Duration::from_millis(wait_ms)).await;
                 watch.is_at(0, at(false, last_log, last_log - 10));
@@ -54,14 +54,13 @@ pub fn steps_come_before_it() {
         let (records, report) = run.await;
         assert!(report.faults.iter().all(|fault| fault.effective));
         let healed = records.of(0).pop().unwrap().1;
-        let told = "n3 can have entries up to 140, and of the newest snapshots n1's is at 290";
+        let told = "n3 has entries up to at most 140, and the newest snapshots are n1 at 290";
         assert!(healed.contains(told), "{healed}");
         fixture.end().await;
     });
 }
 
-/// n3 is killed until the others have taken a snapshot, at most for so long; `meanwhile` happens
-/// while it is down.
+/// Kills n3 until the other nodes have taken a snapshot, for at most `hold_ms`. Calls `meanwhile` while n3 is down.
 fn away(
     hold_ms: u64,
     meanwhile: impl Fn(&Watch),
@@ -77,7 +76,7 @@ fn away(
             ..fault(&KILL, Target::Follower, hold_ms)
         }];
         let sabotage = async {
-            // Once it was looked at for the first time.
+            // Wait until the fault has been checked once.
             tokio::time::sleep(Duration::from_millis(450)).await;
             meanwhile(&watch);
         };
@@ -99,8 +98,9 @@ pub fn snapshot_comes() {
     assert!(effective);
     let healed = records.evidence(FaultStep::Healed);
     for piece in [
-        "to the end n3 is down; n3 can have entries up to 72, and of the newest snapshots n1's is at 130, n2's is at 73; healed: n3 was started again",
-        "; n3 has caught up by a snapshot: its own is at 130, it has applied 141",
+        "until healed: n3 is down; n3 has entries up to at most 72, and the newest snapshots are n1 at 130, n2 at \
+         73; healed: n3 was restarted",
+        "; n3 caught up from a snapshot at index 130 and has applied index 141",
     ] {
         assert!(healed.contains(piece), "{healed}");
     }
@@ -115,7 +115,7 @@ pub fn snapshot_missed() {
     assert!(!effective);
     assert_eq!(
         records.evidence(FaultStep::Ineffective),
-        "it was held for too short: n3 can have entries up to 72, and of the newest snapshots n1's \
-         is at 130, n2's is at 72"
+        "the fault was too short to force a snapshot: n3 has entries up to at most 72, and the newest snapshots \
+         are n1 at 130, n2 at 72"
     );
 }

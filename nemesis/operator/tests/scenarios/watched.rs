@@ -1,4 +1,4 @@
-//! Triggers that wait for operations, log lines and answers.
+//! Tests triggers that wait for operations, log lines and query results.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::stage::block_on;
 
 const KEYS: [&str; 3] = ["7", "7", "7"];
 
-/// A short kill of n3, by a trigger that may take 300 ms.
+/// Returns a short kill of n3, with a trigger that times out after 300 ms.
 fn kill_when(trigger: Trigger) -> PlannedFault {
     let within = Some(Duration::from_millis(300));
     PlannedFault {
@@ -22,8 +22,8 @@ fn kill_when(trigger: Trigger) -> PlannedFault {
     }
 }
 
-/// Carries a schedule out on three nodes; its last entry has a trigger, and whether it
-/// took effect comes back with the records. `meanwhile` happens once something has taken effect.
+/// Runs a schedule on three nodes. Returns the records, and whether the last entry, which has a trigger, took effect.
+/// Calls `meanwhile` once any entry has taken effect.
 fn carry_out(
     mock: MockOperator<'static>,
     watch: &Watch,
@@ -47,7 +47,7 @@ fn carry_out(
     })
 }
 
-/// How many ms after its event a fault was applied, and what else its evidence says.
+/// Returns the delay in milliseconds between a trigger and its fault, and the rest of the evidence.
 fn offset(records: &Records, fault: u32) -> (f64, String) {
     let said = evidence(records, fault, FaultStep::Effective);
     let (ms, rest) = said.split_once(" ms after ").unwrap();
@@ -60,7 +60,7 @@ fn missed(records: &Records, fault: u32) -> String {
         "nothing was applied"
     );
     let said = evidence(records, fault, FaultStep::Ineffective);
-    let why = said.strip_prefix("the moment did not come: ");
+    let why = said.strip_prefix("the trigger did not fire: ");
     why.unwrap_or_else(|| panic!("{said}")).to_owned()
 }
 
@@ -79,13 +79,13 @@ pub fn operations_come() {
     assert!(effective);
     let (ms, rest) = offset(&records, 0);
     assert!(
-        ms < 1_000.0 && rest.starts_with("operation 100 was done ("),
+        ms < 1_000.0 && rest.starts_with("operation 100 completed ("),
         "{ms} {rest}"
     );
     let (ms, rest) = offset(&records, 1);
     assert!((40.0..1_000.0).contains(&ms), "{ms}");
-    assert!(rest.starts_with("operation 200 was done ("), "{rest}");
-    assert!(rest.contains("by then): n3 was running"), "{rest}");
+    assert!(rest.starts_with("operation 200 completed ("), "{rest}");
+    assert!(rest.contains("in total): n3 was running"), "{rest}");
 }
 
 pub fn operations_missed() {
@@ -95,7 +95,7 @@ pub fn operations_missed() {
     assert!(!effective);
     let why = missed(&records, 0);
     assert!(why.starts_with("operation 1000000: only "), "{why}");
-    // An answer that has not changed fires no trigger.
+    // A count that was reached before the trigger was armed does not fire it.
     let kill = [kill_when(Trigger::Operations(1))];
     let watch = Watch::new(1_000_000.0, &[]);
     watch.operations_done();
@@ -103,7 +103,7 @@ pub fn operations_missed() {
     let (records, effective) = carry_out(IDLE, &watch, &kill, || ());
     assert!(!effective);
     let why = missed(&records, 0);
-    assert!(why.ends_with("were done before it was waited for"), "{why}");
+    assert!(why.ends_with("when the trigger was armed"), "{why}");
 }
 
 fn roll_n1() -> PlannedFault {
@@ -116,26 +116,26 @@ fn line(text: &str, node: Option<u16>) -> Trigger {
 }
 
 pub fn line_comes() {
-    // In the middle of the roll, which lets n1 say what it is.
+    // The trigger fires during the roll, when n1 logs its release.
     for node in [None, Some(0)] {
         let schedule = [roll_n1(), kill_when(line("serving as 6b", node))];
         let (records, effective) = carry_out(IDLE, &BLIND, &schedule, || ());
         assert!(effective);
         let (_, rest) = offset(&records, 1);
-        let begins = "n1 wrote \"serving as 6b\": n3 was running";
+        let begins = "n1 logged \"serving as 6b\": n3 was running";
         assert!(rest.starts_with(begins), "{rest}");
     }
 }
 
 pub fn line_missed() {
-    // Earlier lines of n1 fire no trigger, nor do lines of another node.
+    // Neither n1's earlier lines nor another node's lines fire the trigger.
     for (text, node) in [("serving as 6b", Some(1)), ("no such line", None)] {
         let schedule = [roll_n1(), kill_when(line(text, node))];
         let (records, effective) = carry_out(IDLE, &BLIND, &schedule, || ());
         assert!(!effective);
         let why = missed(&records, 1);
         assert!(
-            why.starts_with(&format!("{text:?} in a log: none of the ")),
+            why.starts_with(&format!("{text:?} in a log: not found in the output of ")),
             "{why}"
         );
     }
@@ -153,14 +153,14 @@ pub fn answer_comes() {
     let (records, effective) = carry_out(IDLE, &watch, &schedule, turn);
     assert!(effective);
     let (_, rest) = offset(&records, 1);
-    let begins = "active-storage-key of n2 went from 7 to 9: n3 was running";
+    let begins = "active-storage-key of n2 changed from 7 to 9: n3 was running";
     assert!(rest.starts_with(begins), "{rest}");
 }
 
 pub fn answer_missed() {
     let watch = Watch::new(0.0, &KEYS);
     let schedule = [roll_n1(), another_key(Some(0))];
-    // The answer of another node, and none at all.
+    // Another node's response changes, and the watched node stops responding.
     let turn = || {
         watch.answers(1, Ok("9"));
         watch.answers(0, Err("refused"));
@@ -169,11 +169,11 @@ pub fn answer_missed() {
     assert!(!effective);
     assert_eq!(
         missed(&records, 1),
-        "another active-storage-key: n1 is still 7"
+        "a change of active-storage-key: n1 is still 7"
     );
 }
 
-/// A rotation with a result that members show as `meanwhile` says, and a kill between two of them.
+/// Runs a rotation and a kill with a `between` trigger. `meanwhile` sets the keys that the members report.
 fn between(
     call: Result<u64, &'static str>,
     meanwhile: impl Fn(&Watch),
@@ -201,7 +201,7 @@ pub fn between_comes() {
     });
     assert!(effective);
     let (_, rest) = offset(&records, 1);
-    let begins = "rotate-storage was shown by n2, and not yet by n3; no answer from n1: n3 was";
+    let begins = "rotate-storage was applied by n2, but not yet by n3; no response from n1: n3 was";
     assert!(rest.starts_with(begins), "{rest}");
 }
 
@@ -212,11 +212,11 @@ pub fn between_missed() {
     assert!(!effective);
     assert_eq!(
         missed(&records, 1),
-        "rotate-storage: when all were asked again after the first showed it, all did (n1, n2, n3)"
+        "rotate-storage: all members (n1, n2, n3) had applied it by the next query after the first one did"
     );
     let (records, effective) = between(Ok(7), |_| ());
     assert!(!effective);
-    let why = "rotate-storage: no member showed it in time";
+    let why = "rotate-storage: no member applied it in time";
     assert_eq!(missed(&records, 1), why);
     let (records, effective) = between(Err("there is no leader"), |_| ());
     assert!(!effective);
