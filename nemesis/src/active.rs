@@ -1,4 +1,4 @@
-//! The faults in force at a moment, for the parts of the suite that watch a run.
+//! Tracks the currently active faults, for the components that monitor a run.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,16 +9,16 @@ use crate::kind::FaultKind;
 /// A fault that is being applied, held or healed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ActiveFault {
-    /// The fault's position in the schedule.
+    /// The fault's index in the schedule.
     pub fault: u32,
     pub kind: &'static FaultKind,
-    /// The fault's name; for a step with its details.
+    /// The fault's name, including the details of a step.
     pub title: String,
     pub nodes: Vec<u16>,
     pub since: Instant,
 }
 
-/// A live view of the active faults; clones show the same.
+/// A live view of the active faults. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct ActiveFaults {
     inner: Arc<Mutex<Shown>>,
@@ -27,22 +27,22 @@ pub struct ActiveFaults {
 #[derive(Debug, Default)]
 struct Shown {
     active: Vec<ActiveFault>,
-    /// All faults that were begun, by their positions in the schedule.
+    /// The schedule indexes of all faults that have started.
     begun: BTreeSet<u32>,
 }
 
 impl ActiveFaults {
-    /// The active faults, in the order they began.
+    /// Returns the active faults in the order in which they started.
     pub fn now(&self) -> Vec<ActiveFault> {
         self.shown().active.clone()
     }
 
-    /// Whether a fault was begun, by its position in the schedule.
+    /// Checks whether the fault with this schedule index has started.
     pub fn was_begun(&self, fault: u32) -> bool {
         self.shown().begun.contains(&fault)
     }
 
-    /// Marks a fault as begun, effective or not.
+    /// Marks a fault as started, whether or not it takes effect.
     pub(crate) fn begin(&self, fault: u32) {
         self.shown().begun.insert(fault);
     }
@@ -51,7 +51,7 @@ impl ActiveFaults {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Shows a fault until the guard is dropped.
+    /// Lists a fault as active until the guard is dropped.
     pub(crate) fn show(&self, fault: ActiveFault) -> ActiveGuard<'_> {
         let number = fault.fault;
         self.shown().active.push(fault);

@@ -6,30 +6,29 @@ use crate::kind::{FaultKind, Field};
 /// The faults of this crate, and the steps that a store's operator adds.
 pub struct Catalogue {
     pub steps: &'static [&'static FaultKind],
-    /// The calls that steps can make.
+    /// The calls that steps can send.
     pub calls: &'static [CallKind],
-    /// The questions to nodes that triggers can wait for.
+    /// The node queries whose results triggers can wait for.
     pub questions: &'static [&'static str],
 }
 
-/// A call that a step can make, and that triggers can wait for.
+/// A call that a step can send and that triggers can wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CallKind {
     pub name: &'static str,
-    /// The question with another answer once a member has carried the call out; `None` if no answer
-    /// shows that.
+    /// The query whose result changes once a member has applied the call, or `None` if there is no such query.
     pub shown_by: Option<&'static str>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no fault `{word}`; there are {known}")]
+#[error("unknown fault `{word}`; expected one of {known}")]
 pub struct UnknownFault {
     word: String,
     known: String,
 }
 
 impl Catalogue {
-    /// The faults alone, for a store without an operator.
+    /// The catalogue without steps, for a store that has no operator.
     pub const FAULTS: Catalogue = Catalogue {
         steps: &[],
         calls: &[],
@@ -52,8 +51,8 @@ impl Catalogue {
         })
     }
 
-    /// The faults that a word of the command line means: a name, or a family (`partition` for all
-    /// that begin so).
+    /// Returns the faults that a command-line argument selects: one fault by name, or a family by prefix, such as
+    /// `partition`.
     pub fn family(&self, word: &str) -> Result<Vec<&'static FaultKind>, UnknownFault> {
         let is_in = |kind: &&FaultKind| {
             let rest = kind.name.strip_prefix(word);
@@ -66,7 +65,7 @@ impl Catalogue {
         }
     }
 
-    /// The field of this name, if any kind has it.
+    /// Returns the field with this name, if any kind has it.
     pub(crate) fn field(&self, name: &str) -> Option<&'static Field> {
         let mut fields = self.all().flat_map(|kind| kind.fields);
         fields.find(|field| field.name == name)
@@ -92,13 +91,13 @@ mod tests {
     }
 
     #[test]
-    fn words_mean_a_name_or_a_family() {
+    fn selects_faults_by_name_or_family() {
         let family = |word| Catalogue::FAULTS.family(word);
         assert_eq!(family("kill"), Ok(vec![&KILL]));
         assert_eq!(family("partition").unwrap().len(), 4);
         assert_eq!(family("partition-one"), Ok(vec![&PARTITION_ONE]));
         let error = family("kil").unwrap_err().to_string();
-        assert!(error.starts_with("there is no fault `kil`; there are kill, pause,"));
+        assert!(error.starts_with("unknown fault `kil`; expected one of kill, pause,"));
         assert!(family("").is_err());
     }
 }

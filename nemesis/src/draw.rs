@@ -1,6 +1,6 @@
-//! Draws a schedule from a seed: faults that are held, one after another.
+//! Generates a schedule of consecutive faults from a seed.
 //!
-//! The same inputs give the same schedule for ever ([`Dice`]).
+//! The same inputs always produce the same schedule (see [`Dice`]).
 
 use std::time::Duration;
 
@@ -10,33 +10,36 @@ use crate::kind::FaultKind;
 use crate::planned::PlannedFault;
 use crate::target::Target;
 
-/// When the first fault begins. All times are in milliseconds, drawn in steps of 100.
+/// The range of start times of the first fault. All times are in milliseconds, in multiples of 100.
 const FIRST_AT: (u64, u64) = (1_800, 2_400);
-/// How long a fault is held.
+/// The range of fault durations.
 pub const HOLD: (u64, u64) = (1_500, 3_500);
+/// The range of fault-free periods between two faults.
 pub const CALM: (u64, u64) = (1_000, 2_000);
-/// The cluster has this long to settle after the last fault: 2 s in a short run, 6 s in half a
-/// minute, and never more than 15 s.
+/// The bounds of the recovery period after the last fault. It is 2 s in a short run, 6 s in a 30 s run, and never
+/// more than 15 s.
 const CALM_AT_END: (u64, u64) = (2_000, 15_000);
-/// Two fifths of a run's time beyond this are for settling.
+/// Two fifths of a run's duration beyond this threshold are reserved for recovery.
 const SHORT: u64 = 15_000;
 
-/// When the last fault of a run must be healed, in milliseconds.
+/// Returns the time, in milliseconds, by which the last fault of a run must be healed.
 pub fn last_heal(duration: Duration) -> u64 {
     let whole = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let calm = whole.saturating_sub(SHORT) / 5 * 2;
     whole.saturating_sub(calm.clamp(CALM_AT_END.0, CALM_AT_END.1))
 }
 
-/// The length of a run with this last healing: the reverse of [`last_heal`].
+/// Returns the duration of a run whose last fault is healed at this time. This is the inverse of [`last_heal`].
 fn time_until(last_heal: u64) -> u64 {
     let between = last_heal.saturating_sub(SHORT / 5 * 2).div_ceil(3) * 5;
     between.clamp(last_heal + CALM_AT_END.0, last_heal + CALM_AT_END.1)
 }
 
-/// Draws the schedule of a run that lasts `duration` on `nodes` nodes: faults of the enabled kinds
-/// one after another, each kind as often as the others. Steps, and kinds that need more nodes, are
-/// left out. Seeds with the same lower 32 bits draw the same kinds in the same order, with other times and targets.
+/// Generates the schedule for a run of `duration` on `nodes` nodes: consecutive faults, with each enabled kind
+/// equally frequent.
+///
+/// Steps, and kinds that need more nodes, are omitted. Seeds with the same lower 32 bits produce the same kinds in
+/// the same order, but with different times and targets.
 pub fn draw(
     seed: u64,
     duration: Duration,
@@ -54,7 +57,7 @@ pub fn draw(
     let lower = seed & u64::from(u32::MAX);
     let mut round = match lower == seed {
         true => Vec::new(),
-        // A schedule of twice the time has more kinds than this one can need.
+        // A schedule that is twice as long has at least as many faults as this one can need.
         false => {
             let same = draw(lower, 2 * duration, nodes, enabled).into_iter();
             same.rev().map(|planned| planned.kind).collect()
@@ -73,20 +76,20 @@ pub fn draw(
     schedule
 }
 
-/// The time in which every seed draws each of so many kinds once.
+/// Returns the run duration in which every seed schedules each of `kinds` fault kinds once.
 pub fn time_for(kinds: u64) -> Duration {
     let before_the_last = kinds.saturating_sub(1) * (HOLD.1 + CALM.1);
     Duration::from_millis(time_until(FIRST_AT.1 + before_the_last + HOLD.0))
 }
 
-/// The kinds that can be held on so many nodes, in the order of [`FAULTS`], so that the order of
-/// the words on the command line doesn't matter.
+/// Returns the enabled kinds that work on a cluster of this size. They are in the order of [`FAULTS`], so the order
+/// of names on the command line doesn't matter.
 pub fn possible(nodes: u16, enabled: &[&'static FaultKind]) -> Vec<&'static FaultKind> {
     let possible = |kind: &&FaultKind| enabled.contains(kind) && nodes >= kind.nodes_min;
     FAULTS.into_iter().filter(possible).collect()
 }
 
-/// Draws a target for a fault.
+/// Picks a random target for a fault.
 pub fn target(dice: &mut Dice, kind: &FaultKind, nodes: u16) -> Target {
     let order = dice.shuffled(&(0..nodes).collect::<Vec<_>>());
     (kind.draw_target)(dice, order)
@@ -102,7 +105,7 @@ mod tests {
 
     const HALF_A_MINUTE: Duration = Duration::from_secs(30);
 
-    /// Stored seeds were drawn from these six; later faults must not change their schedules.
+    /// The six kinds from which stored schedules were generated. Faults added later must not change those schedules.
     const FIRST: [&FaultKind; 6] = [
         &KILL,
         &PAUSE,
@@ -113,17 +116,17 @@ mod tests {
     ];
 
     #[test]
-    fn one_seed_gives_one_schedule_for_ever() {
+    fn schedule_of_a_seed_is_stable() {
         let drawn = to_toml(&draw(1, HALF_A_MINUTE, 3, &FIRST));
         assert_eq!(
             drawn,
             include_str!("../tests/drawn-from-seed-1.toml"),
-            "stored runs could not be repeated any more"
+            "stored runs can no longer be reproduced"
         );
     }
 
     #[test]
-    fn a_change_of_what_a_seed_alone_draws_from_is_noticed() {
+    fn default_fault_kinds_are_stable() {
         let mut drawn = FIRST.map(|kind| kind.name).to_vec();
         drawn.extend([
             "restart",
@@ -139,12 +142,12 @@ mod tests {
         let by_default: Vec<_> = by_default.map(|kind| kind.name).collect();
         assert_eq!(
             by_default, drawn,
-            "each seed draws another plan: say so in CHANGELOG.md"
+            "every seed now generates a different plan; note this in CHANGELOG.md"
         );
     }
 
     #[test]
-    fn longer_runs_end_with_more_calm() {
+    fn longer_runs_have_a_longer_recovery_period() {
         let calm = |s| s * 1_000 - last_heal(Duration::from_secs(s));
         assert_eq!(
             [calm(10), calm(20), calm(30), calm(90)],
@@ -161,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_inputs_count() {
+    fn schedule_depends_only_on_seed_and_set_of_kinds() {
         let kinds = [&PAUSE, &KILL];
         let again = [&KILL, &PAUSE, &KILL];
         assert_eq!(
@@ -175,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn the_upper_half_of_a_seed_changes_no_kinds() {
+    fn upper_seed_bits_do_not_change_kinds() {
         let kinds = |seed| {
             draw(seed, HALF_A_MINUTE, 3, &FAULTS)
                 .into_iter()
@@ -190,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn drawn_schedules_can_be_carried_out() {
+    fn generated_schedules_are_valid() {
         for seed in 0..300 {
             for nodes in [1, 2, 3, 4, 5, 9] {
                 for seconds in [0, 3, 5, 10, 30, 61] {
@@ -211,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn kinds_come_evenly_and_leaders_often() {
+    fn kinds_are_evenly_distributed_and_mostly_target_the_leader() {
         let mut leaders = 0;
         let mut single = 0;
         for seed in 0..300 {

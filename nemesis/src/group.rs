@@ -1,6 +1,7 @@
-//! Groups of a schedule's entries: an entry with `at`, and the entries with triggers behind it.
-//! They are armed together, and run side by side. Also finds entries that need the same nodes or
-//! links at one time.
+//! Groups the entries of a schedule. A group is an entry with `at` and the triggered entries that follow it. They are
+//! armed together and run concurrently.
+//!
+//! This module also detects entries that need the same nodes or links at the same time.
 
 use std::time::Duration;
 
@@ -10,28 +11,30 @@ use crate::planned::PlannedFault;
 use crate::target::Target;
 use crate::trigger::Trigger;
 
-/// The groups of a schedule, found in one pass: schedules of weeks have a hundred thousand entries.
+/// The groups of a schedule. They are computed in one pass, because a schedule that lasts weeks has about 100,000
+/// entries.
 pub(crate) struct Groups {
     places: Vec<EntryPlace>,
 }
 
-/// An entry's place in its group.
+/// An entry's relation to its group.
 #[derive(Clone, Copy)]
 struct EntryPlace {
-    /// The entry with `at` that begins the group; `None` for the triggers before the first `at`.
+    /// The entry with `at` that starts the group, or `None` for triggers before the first `at`.
     anchor: Option<usize>,
-    /// When the group begins, if all before it is in time.
+    /// When the group starts, if no earlier entry is delayed.
     begins: Duration,
-    /// When the entry has been held to its end at the latest, if all is in time.
+    /// The latest time at which the entry finishes, if nothing is delayed.
     ends: Duration,
-    /// The entry with the call that the trigger belongs to: the nearest one before it in its group.
+    /// The entry that sends the call to which the trigger refers. This is the nearest such entry before it in the
+    /// group.
     call: Option<usize>,
 }
 
 impl Groups {
     pub(crate) fn of(schedule: &[PlannedFault]) -> Self {
         let (mut anchor, mut begins) = (None, Duration::ZERO);
-        // The last entry of the group that makes each call.
+        // For each call, the last entry of the group that sends it.
         let mut calls: Vec<(&str, usize)> = Vec::new();
         let mut places = Vec::with_capacity(schedule.len());
         for (number, planned) in schedule.iter().enumerate() {
@@ -78,13 +81,13 @@ impl Groups {
         self.places[number].call
     }
 
-    /// The first entry of the first group that begins at this time or later.
+    /// Returns the first entry of the first group that starts at or after this time.
     pub(crate) fn first_from(&self, time: Duration) -> usize {
         self.places.partition_point(|place| place.begins < time)
     }
 }
 
-/// The entries of a group that wait for triggers.
+/// Returns the entries of a group that wait for triggers.
 pub(crate) fn triggered(
     schedule: &[PlannedFault],
     anchor: Option<usize>,
@@ -94,7 +97,7 @@ pub(crate) fn triggered(
     (first..schedule.len()).take_while(waits)
 }
 
-/// Whether an entry is a call that a fault may hit: then its answer may be lost.
+/// Checks whether an entry is a call that a fault may hit, so that its response may be lost.
 pub fn may_be_hit(schedule: &[PlannedFault], number: usize) -> bool {
     let is_call = schedule[number].call().is_some();
     let waits = |other: usize| {
@@ -102,23 +105,23 @@ pub fn may_be_hit(schedule: &[PlannedFault], number: usize) -> bool {
             .get(other)
             .is_some_and(|other| other.when.is_some())
     };
-    // Entries that wait for triggers in one group stand side by side.
+    // The triggered entries of a group are adjacent in the schedule.
     is_call && (waits(number + 1) || (waits(number) && number > 0 && waits(number - 1)))
 }
 
-/// The entries that are in force, while a plan is read from its beginning.
+/// Tracks which entries are active while a schedule is validated from start to end.
 pub(crate) struct ActiveEntries<'a> {
     schedule: &'a [PlannedFault],
     groups: &'a Groups,
-    /// Entries that hold the network, certain nodes, or all. There are few at a time, as they
-    /// exclude each other.
+    /// Entries that hold the network, specific nodes, or all nodes. There are few at a time, because they exclude
+    /// each other.
     certain: Vec<ResourceHold>,
-    /// Entries that hold the node of a role. Only an entry that holds all nodes certainly collides
-    /// with them.
+    /// Entries that target a role, such as the leader. They only definitely conflict with an entry that holds all
+    /// nodes.
     roles: Vec<ResourceHold>,
 }
 
-/// An entry that is in force for a time, as far as the plan tells.
+/// The resources that an entry holds and for how long, as far as the plan determines this.
 struct ResourceHold {
     number: usize,
     from: Duration,
@@ -137,13 +140,13 @@ impl<'a> ActiveEntries<'a> {
         }
     }
 
-    /// Goes on to the next entry. Refuses it if an earlier one certainly holds the same nodes or
-    /// links then.
+    /// Advances to the next entry. Rejects the entry if an earlier one definitely holds the same nodes or links at
+    /// that time.
     pub(crate) fn next(&mut self, number: usize) -> Result<(), String> {
         let Some(ours) = self.held(number) else {
             return Ok(());
         };
-        // No later entry begins before its group does.
+        // No later entry starts before this entry's group does.
         let begins = self.groups.begins(number);
         self.certain.retain(|held| held.to > begins);
         let mut roles = &[][..];
@@ -155,8 +158,7 @@ impl<'a> ActiveEntries<'a> {
         let in_the_way = in_the_way.filter_map(|theirs| Some((theirs, ours.collides(theirs)?)));
         if let Some((theirs, what)) = in_the_way.min_by_key(|(theirs, _)| theirs.number) {
             return Err(format!(
-                "{what} until {} by fault {} (`{}`); what is in force at the same time must \
-                 touch different things",
+                "{what} until {} by fault {} (`{}`); concurrent faults must affect different resources",
                 humantime::format_duration(theirs.to),
                 theirs.number + 1,
                 self.schedule[theirs.number].title(),
@@ -190,7 +192,7 @@ impl<'a> ActiveEntries<'a> {
 }
 
 impl ResourceHold {
-    /// The nodes or links that both entries hold at the same time, in words.
+    /// Describes the nodes or links that both entries hold at the same time, if there are any.
     fn collides(&self, earlier: &ResourceHold) -> Option<String> {
         let after = earlier.to <= self.from;
         let before = earlier.from >= self.to && earlier.from > self.from;
@@ -198,29 +200,29 @@ impl ResourceHold {
             return None;
         }
         match (&self.resources, &earlier.resources) {
-            // Whichever node a role means, it is among all nodes.
+            // Whichever node a role resolves to, `all` includes it.
             (Resources::Nodes(_), Resources::Nodes(_)) if self.all || earlier.all => {
-                Some("a node of it is held".to_owned())
+                Some("one of its nodes is in use".to_owned())
             }
             (ours, theirs) => ours.shares(theirs),
         }
     }
 }
 
-/// The part of the cluster that an entry holds while it is in force.
+/// The part of the cluster that an entry holds while it is active.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Resources {
     Nothing,
-    /// The network: one partition at a time can be measured.
+    /// The whole network, because only one partition can be verified at a time.
     Links,
-    /// These nodes, and their processes above all.
+    /// These nodes, and in particular their processes.
     Nodes(Vec<u16>),
-    /// The clocks of these nodes. Their processes may be hit meanwhile.
+    /// The clocks of these nodes. Other faults may still hit their processes.
     Clocks(Vec<u16>),
 }
 
 impl Resources {
-    /// The resources of an entry that is aimed at these nodes.
+    /// Returns the resources of an entry that targets these nodes.
     pub(crate) fn of(planned: &PlannedFault, nodes: &[u16]) -> Self {
         match planned.kind {
             kind if kind.needs_links => Resources::Links,
@@ -230,17 +232,17 @@ impl Resources {
         }
     }
 
-    /// The common part, in words.
+    /// Describes the resource that both sets contain, if there is one.
     pub(crate) fn shares(&self, other: &Resources) -> Option<String> {
         match (self, other) {
-            (Resources::Links, Resources::Links) => Some("the network is held".to_owned()),
+            (Resources::Links, Resources::Links) => Some("the network is in use".to_owned()),
             (Resources::Nodes(ours), Resources::Nodes(theirs)) => {
                 let both = ours.iter().find(|node| theirs.contains(node))?;
-                Some(format!("{} is held", node_name(*both)))
+                Some(format!("{} is in use", node_name(*both)))
             }
             (Resources::Clocks(ours), Resources::Clocks(theirs)) => {
                 let both = ours.iter().find(|node| theirs.contains(node))?;
-                Some(format!("the clock of {} is held", node_name(*both)))
+                Some(format!("the clock of {} is in use", node_name(*both)))
             }
             _ => None,
         }
@@ -252,7 +254,7 @@ mod tests {
     use super::*;
     use crate::schedule::tests::parse;
 
-    /// A fault every second, held for longer than that, on nodes in turn and on the leader.
+    /// Returns a schedule with one overlapping fault per second, targeting n1, n2 and the leader in turn.
     fn long(entries: usize) -> Vec<PlannedFault> {
         let entry = |at: usize| {
             let (target, hold) = [("n1", 2), ("n2", 2), ("leader", 90)][at % 3];
@@ -264,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_in_force_is_looked_at() {
+    fn tracks_only_active_entries() {
         let schedule = long(3_000);
         let groups = Groups::of(&schedule);
         let mut active = ActiveEntries::at_the_beginning(&schedule, &groups);
@@ -275,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_that_is_in_the_way_is_named() {
+    fn reports_earliest_conflicting_entry() {
         let mut schedule = long(9);
         schedule[8].target = Target::All;
         let groups = Groups::of(&schedule);

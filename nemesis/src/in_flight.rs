@@ -1,4 +1,4 @@
-//! Whether a call is in flight: `during` faults wait for that.
+//! Tracks whether a call is in flight, for the `during` trigger.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ const TIMER_TICK: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// Not sent yet, or answered and possibly sent again later.
+    /// The call has not been sent yet, or it has returned and may be sent again.
     Idle,
     Sent(Instant),
     /// The call will not be sent again.
@@ -21,12 +21,12 @@ enum State {
 #[derive(Clone, Copy, Debug)]
 struct Call {
     state: State,
-    /// Requests without an answer yet: a call may send several at once.
+    /// The number of requests awaiting a response. A call may send several concurrently.
     out: u32,
     first_sent: Option<Instant>,
 }
 
-/// Set by the sender of a call, read by the faults that are to hit it. Clones share it.
+/// The state of a call, updated by its sender and read by the faults that are to hit it. Clones share the state.
 #[derive(Clone, Debug)]
 pub struct InFlight(Arc<watch::Sender<Call>>);
 
@@ -42,8 +42,7 @@ impl Default for InFlight {
 }
 
 impl InFlight {
-    /// Notes that a request leaves. The call is in flight from the first request to the last
-    /// answer.
+    /// Records that a request was sent. The call is in flight from its first request to its last response.
     pub fn sent(&self) {
         let now = Instant::now();
         self.0.send_modify(|call| {
@@ -55,7 +54,7 @@ impl InFlight {
         });
     }
 
-    /// Notes that an answer is in hand, or no longer waited for.
+    /// Records that a response has arrived or is no longer awaited.
     pub fn answered(&self) {
         self.0.send_modify(|call| {
             call.out = call.out.saturating_sub(1);
@@ -65,12 +64,12 @@ impl InFlight {
         });
     }
 
-    /// Notes that the call will not be sent again.
+    /// Records that the call will not be sent again.
     pub fn over(&self) {
         self.0.send_modify(|call| call.state = State::Over);
     }
 
-    /// Waits until a request has left for the first time, whether it was answered since or not.
+    /// Waits until the first request has been sent, whether or not its response has arrived since.
     pub(crate) async fn was_sent(&self) -> Result<Instant, String> {
         let mut calls = self.0.subscribe();
         let known = |call: &Call| call.first_sent.is_some() || call.state == State::Over;
@@ -79,7 +78,7 @@ impl InFlight {
         sent.ok_or_else(|| "it was never sent".to_owned())
     }
 
-    /// Waits until a request has been in flight for so long; returns when it was sent.
+    /// Waits until a request has been in flight for `after`, and returns when it was sent.
     pub(crate) async fn reach(&self, after: Duration) -> Result<Instant, String> {
         let mut calls = self.0.subscribe();
         loop {
@@ -93,7 +92,7 @@ impl InFlight {
                 }
                 State::Sent(sent) => {
                     tokio::select! {
-                        // If both are ready, the answer came first.
+                        // If both are ready, the response came first.
                         biased;
                         _ = calls.changed() => {}
                         () = tokio::time::sleep_until((sent + after).into()) => return Ok(sent),
@@ -104,7 +103,7 @@ impl InFlight {
                 }
                 State::Over => {
                     return Err(format!(
-                        "it was answered before it had been in flight for {} ms",
+                        "it returned before it had been in flight for {} ms",
                         after.as_secs_f64() * 1e3
                     ));
                 }
@@ -121,7 +120,7 @@ mod tests {
     const AFTER: Duration = Duration::from_millis(20);
 
     #[tokio::test]
-    async fn a_moment_comes_while_the_answer_is_out() {
+    async fn fires_while_call_is_in_flight() {
         let flight = InFlight::default();
         let waiting = tokio::spawn({
             let flight = flight.clone();
@@ -148,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_that_comes_first_is_a_missed_moment() {
+    async fn misses_if_response_arrives_first() {
         let flight = InFlight::default();
         let waiting = tokio::spawn({
             let flight = flight.clone();
@@ -164,12 +163,12 @@ mod tests {
         let error = waiting.await.unwrap().unwrap_err();
         assert_eq!(
             error,
-            "it was answered before it had been in flight for 60000 ms"
+            "it returned before it had been in flight for 60000 ms"
         );
         let unsent = InFlight::default();
         unsent.over();
         assert_eq!(unsent.reach(AFTER).await.unwrap_err(), "it was never sent");
         assert!(unsent.was_sent().await.is_err());
-        assert!(flight.was_sent().await.is_ok(), "not forgotten");
+        assert!(flight.was_sent().await.is_ok(), "the first send is remembered");
     }
 }

@@ -1,4 +1,4 @@
-//! A kind of fault: its complete description, in one value beside its code.
+//! Describes a kind of fault in a single value, which is defined next to the fault's implementation.
 
 use std::fmt;
 
@@ -12,89 +12,89 @@ use crate::target::{Target, Targets};
 
 #[derive(Clone, Copy, Serialize)]
 pub struct FaultKind {
-    /// The name in plans.
+    /// The name used in plans.
     pub name: &'static str,
-    /// The effect, for the help.
+    /// The effect, as shown by `keyquake faults`.
     pub does: &'static str,
-    /// The requirements, for the help.
+    /// The requirements, as shown by `keyquake faults`.
     pub needs: &'static str,
-    /// The evidence of the effect, for the help.
+    /// How the effect is verified, as shown by `keyquake faults`.
     pub proves: &'static str,
     /// The smallest cluster on which the fault makes sense.
     pub nodes_min: u16,
-    /// Whether the fault needs links that can be cut. Then it holds the network, not a node.
+    /// Whether the fault needs links that can be cut. Such a fault holds the network instead of a node.
     pub needs_links: bool,
-    /// Whether a packet switch has to carry what the nodes send.
+    /// Whether the nodes' traffic must pass through a packet switch.
     #[serde(skip)]
     pub needs_switch: bool,
-    /// Whether this is a step that stays, rather than a fault that is held and healed. Steps are
-    /// drawn all together, by the model of a store's operator, or a plan names them.
+    /// Whether this is an operator step, which is never undone, rather than a fault that is healed. Steps are either
+    /// listed in a plan or generated together from the model of a store's operator.
     pub step: bool,
-    /// Whether nodes that are processes need control groups for it.
+    /// Whether the fault needs cgroups when nodes run as processes.
     #[serde(skip)]
     pub needs_groups: bool,
-    /// Whether each node needs a disk of its own for it.
+    /// Whether each node needs its own disk.
     #[serde(skip)]
     pub needs_disks: bool,
-    /// Whether it needs disks that can lose their power, and fail.
+    /// Whether the fault needs disks that can simulate power loss and errors.
     #[serde(skip)]
     pub needs_power: bool,
-    /// Whether it changes the clocks of nodes.
+    /// Whether the fault changes the clocks of nodes.
     #[serde(skip)]
     pub needs_clocks: bool,
-    /// Whether it is drawn only if the user names it: because it may end a node without a bug.
+    /// Whether the fault is only generated if the user names it, because it may terminate a node that has no bug.
     #[serde(skip)]
     pub only_by_name: bool,
-    /// Whether no other fault may touch its nodes while it is in force.
+    /// Whether the fault needs exclusive use of its nodes while it is active.
     #[serde(skip)]
     pub holds_nodes: bool,
-    /// How it keeps a node from the others, if it does that and leaves the others alone.
+    /// How the fault separates one node from the cluster, if it does so without affecting the other nodes.
     #[serde(skip)]
     pub isolates: Option<Isolation>,
-    /// Whether its nodes' processes always end by it.
+    /// Whether the fault always terminates its nodes' processes.
     #[serde(skip)]
     pub ends_nodes: bool,
-    /// Whether it explains this ending of one of its nodes.
+    /// Checks whether the fault explains this exit status of one of its nodes.
     #[serde(skip)]
     pub explains: fn(Ending) -> bool,
     /// The possible targets.
     #[serde(skip)]
     pub targets: Targets,
-    /// Draws a target; the nodes come in a random order.
+    /// Picks a random target, given the nodes in random order.
     #[serde(skip)]
     pub draw_target: fn(&mut Dice, Vec<u16>) -> Target,
-    /// Draws the fields that only it has, for this target.
+    /// Generates the kind-specific fields for this target.
     #[serde(skip)]
     pub draw_details: fn(&mut Dice, &Target) -> Table,
-    /// The fields of a plan's entry that only it has, in the order in which they are written.
+    /// The kind-specific fields of a plan entry, in the order in which they are serialized.
     #[serde(skip)]
     pub fields: &'static [Field],
-    /// Describes the values of these fields in a few words, or says what is wrong with them.
+    /// Summarizes the values of these fields for the fault's title, or returns why they are invalid.
     #[serde(skip)]
     pub describe: fn(&Table) -> Result<String, String>,
-    /// Says what is wrong with these fields for this target.
+    /// Validates these fields against the target.
     #[serde(skip)]
     pub check_details: fn(&Table, &Target) -> Result<(), String>,
-    /// Whether its field `call` names a call that triggers can wait for.
+    /// Whether the `call` field names a call that triggers can wait for.
     #[serde(skip)]
     pub calls: bool,
 }
 
-/// How a node is kept from the others.
+/// How a fault separates a node from the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Isolation {
-    /// From one moment to the next, so that a call in flight can be hit.
+    /// Instantly, so that a call in flight can be hit.
     Sudden,
-    /// The node is asked first.
+    /// By a graceful shutdown.
     Orderly,
 }
 
 impl FaultKind {
-    /// The defaults of a fault that is held on any nodes, and ends no process.
+    /// The defaults for a fault that can target any nodes and terminates no process.
     pub const HELD: FaultKind = FaultKind {
         name: "",
         does: "",
-        needs: "nothing beyond a cluster",
+        needs: "nothing special",
         proves: "",
         nodes_min: 1,
         needs_links: false,
@@ -118,14 +118,14 @@ impl FaultKind {
         calls: false,
     };
 
-    /// The defaults of a step.
+    /// The defaults for a step.
     pub const STEP: FaultKind = FaultKind {
-        needs: "a plan that names it",
+        needs: "an entry in a plan",
         step: true,
         ..FaultKind::HELD
     };
 
-    /// The kinds in a list of kinds with constructors, in its order.
+    /// Extracts the kinds from a list of kinds and constructors, preserving the order.
     pub const fn listed<Make, const N: usize>(
         makers: &[(&'static FaultKind, Make)],
     ) -> [&'static FaultKind; N] {
@@ -142,11 +142,11 @@ impl FaultKind {
         (self.explains)(Ending::Unknown)
     }
 
-    /// Refuses an impossible target.
+    /// Rejects a target that this kind does not support.
     pub(crate) fn check_target(&self, target: &Target) -> Result<(), String> {
         if !(self.targets.fits)(target) {
             let all = self.targets.all;
-            return Err(format!("`{self}` is aimed at {all}, not at `{target}`"));
+            return Err(format!("the target of `{self}` must be {all}, not `{target}`"));
         }
         let mut named = target.named();
         named.sort_unstable();
@@ -157,19 +157,19 @@ impl FaultKind {
             _ => false,
         };
         match twice.filter(|_| is_once) {
-            Some(pair) => Err(format!("{} is named twice", node_name(pair[0]))),
+            Some(pair) => Err(format!("{} is listed twice", node_name(pair[0]))),
             None => Ok(()),
         }
     }
 
-    /// Refuses a target that leaves nodes out, for a kind that must name every node.
+    /// Rejects a target that omits nodes, if this kind requires every node to be listed.
     pub(crate) fn check_size(&self, target: &Target, nodes: u16) -> Result<(), String> {
         let named = target.named();
         let missing = (0..nodes).find(|node| !named.contains(node));
         match (self.targets.left_out, missing) {
             (Some(place), Some(node)) => {
                 let name = node_name(node);
-                Err(format!("{name} is {place}; every node must be"))
+                Err(format!("{name} is {place}; the target must include every node"))
             }
             _ => Ok(()),
         }
@@ -196,7 +196,7 @@ impl fmt::Display for FaultKind {
     }
 }
 
-/// A field of a plan's entry that only some kinds have.
+/// A plan field that only some kinds of fault have.
 #[derive(Clone, Copy)]
 pub struct Field {
     pub name: &'static str,
@@ -204,7 +204,7 @@ pub struct Field {
 }
 
 impl Field {
-    /// A field that holds a value of this type.
+    /// Returns a field whose value must deserialize as `T`.
     pub const fn of<T: DeserializeOwned>(name: &'static str) -> Self {
         Self {
             name,
@@ -212,7 +212,7 @@ impl Field {
         }
     }
 
-    /// Says what is wrong with a value for the field.
+    /// Validates a value for this field.
     pub(crate) fn check(&self, value: &Value) -> Result<(), String> {
         (self.check)(value)
     }
@@ -228,10 +228,10 @@ mod tests {
     use super::*;
     use crate::faults::{FAULTS, KILL};
 
-    /// A store may give up when it can't write, and the kernel ends processes without memory; a
-    /// node may live through both.
+    /// Some faults only may terminate a node. A store may exit when it can't write, and the kernel may kill a process
+    /// that runs out of memory, but a node can survive both.
     #[test]
-    fn faults_always_end_their_nodes_or_may_or_never_do() {
+    fn classifies_faults_that_terminate_nodes() {
         let names = |ends: fn(&FaultKind) -> bool| {
             let ending = FAULTS.iter().filter(|kind| ends(kind));
             ending.map(|kind| kind.name).collect::<Vec<_>>()
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn every_fault_says_what_it_is_aimed_at() {
+    fn every_fault_validates_its_target() {
         let all = [
             Target::Leader,
             Target::Nodes(vec![0]),
@@ -260,16 +260,16 @@ mod tests {
                 .iter()
                 .filter_map(|target| kind.check_target(target).err());
             let errors: Vec<_> = errors.collect();
-            // What a packet switch carries can be hit anywhere.
+            // Faults that use the packet switch accept every target.
             assert_eq!(errors.is_empty(), kind.needs_switch, "{kind}: {errors:?}");
             assert!(errors.len() < all.len(), "{kind}: {errors:?}");
-            let begins = format!("`{kind}` is aimed at ");
+            let begins = format!("the target of `{kind}` must be ");
             assert!(
                 errors.iter().all(|error| error.starts_with(&begins)),
                 "{errors:?}"
             );
         }
         let twice = KILL.check_target(&Target::Nodes(vec![1, 0, 1]));
-        assert_eq!(twice, Err("n2 is named twice".into()));
+        assert_eq!(twice, Err("n2 is listed twice".into()));
     }
 }

@@ -1,13 +1,12 @@
-//! Faults, schedules and their evidence: armed, effective, healed.
+//! Injects faults according to a schedule, and records evidence as each is armed, takes effect and is healed.
 //!
-//! A schedule ([`PlannedFault`]) is explicit: written by hand, or drawn from a seed ([`draw`]).
-//! [`run`] carries it out on a cluster. Each fault must show that it took effect, and that it was
-//! undone; one that can't is recorded as [`FaultStep::Ineffective`] or [`FaultStep::HealFailed`],
-//! never passed over.
+//! A schedule is an explicit list of [`PlannedFault`]s, written by hand or generated from a seed ([`draw`]). [`run`]
+//! executes it on a cluster. Each fault must prove that it took effect and that it was healed. A fault that can't is
+//! recorded as [`FaultStep::Ineffective`] or [`FaultStep::HealFailed`], and is never silently skipped.
 //!
-//! A fault is a file in `faults/`: its [`FaultKind`] describes it, and its [`Fault`] carries it
-//! out. Nothing here knows a store: an operator's steps are faults like the others, which a
-//! [`Supervisor`] makes.
+//! Each fault has a file in `faults/`, with a [`FaultKind`] that describes it and a [`Fault`] that implements it.
+//! This crate knows nothing about specific stores. Operator steps implement the same trait as faults, and a
+//! [`Supervisor`] creates them.
 
 mod active;
 mod catalogue;
@@ -19,6 +18,7 @@ mod group;
 mod in_flight;
 mod kind;
 mod planned;
+mod plural;
 mod record;
 mod runner;
 mod schedule;

@@ -10,28 +10,28 @@ use crate::target::Target;
 use crate::trigger::{Trigger, When};
 use crate::until::Until;
 
-/// One fault of a schedule. Its target and its details fit its kind: others can't be read.
+/// One fault of a schedule. Deserialization ensures that its target and details are valid for its kind.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PlannedFault {
-    /// When the fault is applied, counted from the schedule's start; a step that takes long delays
-    /// the entries after it. With `when`, counted from when that fired (`after` in a plan).
+    /// When the fault is applied, relative to the start of the schedule. A slow step delays the entries after it.
+    /// With `when`, this is the delay after the trigger fires (`after` in a plan).
     pub at: Duration,
     /// The trigger that the fault waits for.
     pub when: Option<When>,
-    /// How long it is held before it is healed (`for` in a plan), at most if it has `until`; zero
+    /// How long the fault lasts before it is healed (`for` in a plan). With `until`, this is the maximum. It is zero
     /// for a step.
     pub hold: Duration,
-    /// The condition that ends the hold before.
+    /// The condition that ends the fault early.
     pub until: Option<Until>,
-    /// `fault` in a plan.
+    /// The kind of fault (`fault` in a plan).
     pub kind: &'static FaultKind,
     pub target: Target,
-    /// The fields that only its kind has, as they stand in the plan.
+    /// The kind-specific fields, as written in the plan.
     pub details: Table,
 }
 
 impl PlannedFault {
-    /// A fault that is held; times are in milliseconds.
+    /// Returns a fault that starts at `at` and lasts for `hold`, both in milliseconds.
     pub fn held(at: u64, hold: u64, kind: &'static FaultKind, target: Target) -> Self {
         Self {
             at: Duration::from_millis(at),
@@ -44,7 +44,7 @@ impl PlannedFault {
         }
     }
 
-    /// A fault that is held, with random details.
+    /// Like [`PlannedFault::held`], but with randomly generated details.
     pub fn drawn(
         dice: &mut Dice,
         at: u64,
@@ -58,7 +58,7 @@ impl PlannedFault {
         }
     }
 
-    /// When the fault is applied, in words.
+    /// Describes when the fault is applied.
     pub fn begins(&self) -> String {
         let time = humantime::format_duration(self.at);
         match &self.when {
@@ -67,7 +67,7 @@ impl PlannedFault {
         }
     }
 
-    /// The kind with its details in a few words: `kill`, `admin rotate`.
+    /// Returns the kind with a summary of its details: `kill`, `admin rotate`.
     pub fn title(&self) -> String {
         match (self.kind.describe)(&self.details) {
             Ok(details) if !details.is_empty() => format!("{} {details}", self.kind),
@@ -80,7 +80,7 @@ impl PlannedFault {
         (self.kind.describe)(&self.details).is_ok_and(|options| !options.is_empty())
     }
 
-    /// The call that a step makes.
+    /// Returns the call that a step sends.
     pub fn call(&self) -> Option<&str> {
         self.details
             .get("call")
@@ -88,7 +88,7 @@ impl PlannedFault {
             .as_str()
     }
 
-    /// Whether the fault ends a node at a step on its own files.
+    /// Checks whether the fault terminates a node when it performs a given file operation.
     pub(crate) fn crashes_at_file(&self) -> bool {
         let at_file = |when: &When| matches!(when.trigger, Trigger::File { .. });
         self.kind.ends_nodes && self.when.as_ref().is_some_and(at_file)

@@ -7,14 +7,14 @@ use keyquake_record::{FaultFacts, FaultStep, OutcomeFacts};
 
 use crate::kind::FaultKind;
 
-/// A state that a fault has come to, with its evidence.
+/// A state change of a fault, with its evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultRecord {
-    /// Position of the fault in the schedule, from 0.
+    /// The zero-based index of the fault in the schedule.
     pub fault: u32,
-    /// The name in the schedule; for a step with its details (`admin rotate`).
+    /// The name in the schedule, including the details of a step (`admin rotate`).
     pub name: String,
-    /// Positions of the nodes that the fault is aimed at.
+    /// The indexes of the target nodes.
     pub nodes: Vec<u16>,
     /// `Armed` comes first, then `Effective` or `Ineffective`. A fault that loses its effect while it is held becomes
     /// `Ineffective` too. `Healed` or `HealFailed` always comes last.
@@ -25,48 +25,48 @@ pub struct FaultRecord {
     pub evidence: String,
 }
 
-/// The outcome of an operator's step, or of a node because of it, with the outcomes that were
-/// allowed. Outcomes are spelled as plans and histories do.
+/// The observed and allowed outcomes of an operator step, or of a node that the step affected. Outcomes are spelled
+/// as in plans and histories.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutcomeRecord {
-    /// Position of the step in the schedule, from 0.
+    /// The zero-based index of the step in the schedule.
     pub fault: u32,
-    /// The invariant that another outcome breaks.
+    /// The invariant that any other outcome violates.
     pub invariant: Invariant,
     pub facts: OutcomeFacts,
     /// The node, for the outcome of a single process.
     pub node: Option<u16>,
     /// The allowed outcomes.
     pub expected: Vec<String>,
-    /// The rule that allows only these.
+    /// The rule that determines the allowed outcomes.
     pub because: String,
     pub observed: String,
     pub evidence: String,
 }
 
-/// Receives records, in the order they happen. None of the calls may block.
+/// Receives records in chronological order. The methods must not block.
 pub trait FaultSink: Send + Sync {
     fn record(&self, record: FaultRecord);
-    /// Takes the outcome of an operator's step.
+    /// Records the outcome of an operator step.
     fn outcome(&self, record: OutcomeRecord);
-    /// Takes that the cluster can't serve by design (`begins`), or can again.
+    /// Records the start (`begins`) or end of a period in which the cluster cannot serve by design.
     fn outage(&self, begins: bool, reason: String);
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultOutcome {
-    /// Position of the fault in the schedule, from 0.
+    /// The zero-based index of the fault in the schedule.
     pub fault: u32,
     pub kind: &'static FaultKind,
-    /// Whether the fault was in force from its application to its healing.
+    /// Whether the fault stayed in effect from its injection until it was healed.
     pub effective: bool,
     pub healed: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScheduleReport {
-    /// Every fault that was begun, in order.
+    /// Every fault that was started, in schedule order.
     pub faults: Vec<FaultOutcome>,
-    /// The number of faults that the end of the run came before.
+    /// The number of faults that had not started when the run ended.
     pub not_reached: u32,
 }

@@ -1,4 +1,4 @@
-//! The target of a fault, as a plan writes it.
+//! Parses and formats the target of a fault.
 
 use std::fmt;
 
@@ -7,12 +7,12 @@ use serde::de::{Error as _, SeqAccess, Visitor};
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The target of a fault. Nodes are positions here and names (`n1`) in a plan.
+/// The target of a fault. Nodes are indexes here, and names such as `n1` in a plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// `"leader"`: the node that leads when the fault begins.
+    /// `"leader"`: the node that leads when the fault starts.
     Leader,
-    /// `"leader of group 2"`: the node that leads this Raft group. That of group 1 is the leader.
+    /// `"leader of group 2"`: the node that leads this Raft group. The leader of group 1 is [`Target::Leader`].
     LeaderOf(u16),
     /// `"follower"`: the node after the leader in the order n1, n2, …, n1.
     Follower,
@@ -27,7 +27,7 @@ pub enum Target {
 }
 
 impl Target {
-    /// Every node that the target names, in order; none for a role.
+    /// Returns the nodes that the target names, in order. A role names none.
     pub fn named(&self) -> Vec<u16> {
         match self {
             Target::Leader | Target::LeaderOf(_) | Target::Follower | Target::All => vec![],
@@ -37,7 +37,7 @@ impl Target {
         }
     }
 
-    /// Whether the target is exactly one node, by role or name.
+    /// Checks whether the target is exactly one node, by role or name.
     pub fn is_one_node(&self) -> bool {
         match self {
             Target::Leader | Target::LeaderOf(_) | Target::Follower => true,
@@ -47,16 +47,16 @@ impl Target {
     }
 }
 
-/// The possible targets of a kind of fault.
+/// The targets that a kind of fault supports.
 #[derive(Clone, Copy)]
 pub struct Targets {
-    /// Whether a target is possible.
+    /// Checks whether a target is supported.
     pub fits: fn(&Target) -> bool,
-    /// The possible targets, in words.
+    /// A description of the supported targets, for error messages.
     pub all: &'static str,
-    /// For a kind that must name every node: the role of nodes that its target leaves out.
+    /// If the target must list every node, the phrase that describes an omitted node in error messages.
     pub left_out: Option<&'static str>,
-    /// Whether an entry without a target means the leader.
+    /// Whether the target defaults to the leader.
     pub leader_if_unsaid: bool,
     /// Whether a node can be in several groups.
     pub may_overlap: bool,
@@ -87,13 +87,13 @@ pub fn position(name: &str) -> Result<u16, String> {
         .filter(|&number| number > 0);
     number
         .map(|number| number - 1)
-        .ok_or_else(|| format!("`{name}` is no node; nodes are called n1, n2, …"))
+        .ok_or_else(|| format!("`{name}` is not a node name; nodes are called n1, n2, …"))
 }
 
 fn cut(text: &str) -> Result<(u16, u16), String> {
     let (from, to) = text
         .split_once("->")
-        .ok_or_else(|| format!("`{text}` is no link; write \"n1 -> n2\""))?;
+        .ok_or_else(|| format!("`{text}` is not a link; write \"n1 -> n2\""))?;
     let (from, to) = (position(from.trim())?, position(to.trim())?);
     if from == to {
         Err(format!("`{text}` is a link from a node to itself"))
@@ -102,7 +102,7 @@ fn cut(text: &str) -> Result<(u16, u16), String> {
     }
 }
 
-/// The beginning of a target that names a Raft group.
+/// The prefix of a target that names a Raft group.
 const LEADER_OF: &str = "leader of group ";
 
 fn word(text: &str) -> Result<Target, String> {
@@ -117,8 +117,9 @@ fn word(text: &str) -> Result<Target, String> {
         _ if text.contains("->") => Ok(Target::Cuts(vec![cut(text)?])),
         _ => position(text).map(|node| Target::Nodes(vec![node])).map_err(|_| {
             format!(
-                "`{text}` is no target; there are \"leader\", \"leader of group 2\", \"follower\", \"all\", a node (\"n2\"), nodes ([\"n1\", \"n2\"]), \
-                 groups ([[\"n1\"], [\"n2\", \"n3\"]]) and links ([\"n1 -> n2\"])"
+                "unknown target `{text}`; expected one of \"leader\", \"leader of group 2\", \"follower\", \
+                 \"all\", a node (\"n2\"), nodes ([\"n1\", \"n2\"]), groups ([[\"n1\"], [\"n2\", \"n3\"]]) or \
+                 links ([\"n1 -> n2\"])"
             )
         }),
     }
@@ -140,7 +141,7 @@ fn list(items: Vec<Item>) -> Result<Target, String> {
     }
     match (words.is_empty(), groups.is_empty()) {
         (true, true) => Err("the list of targets is empty".into()),
-        (false, false) => Err("a list of targets holds either groups or names, not both".into()),
+        (false, false) => Err("a list of targets must contain either groups or names, not both".into()),
         (true, false) => Ok(Target::Groups(groups)),
         (false, true) if words.iter().any(|word| word.contains("->")) => Ok(Target::Cuts(
             words

@@ -1,4 +1,4 @@
-//! Conditions that end the hold of a fault, rather than a time.
+//! Conditions that end a fault, instead of a fixed duration.
 
 use std::fmt;
 
@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::trigger::{Progress, Watcher};
 
-/// The condition that a held fault waits for; `for` bounds the time.
+/// The condition that ends a fault. The fault's `for` is the timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Until {
-    /// `snapshot`: the steps that the plan has meanwhile are done, and every other node has a
-    /// snapshot past all entries of its log at that time. So the node, which can have no more than
-    /// these, can catch up by a snapshot only, which brings it past those steps.
+    /// `snapshot`: the steps planned during the fault have finished, and every other node has a snapshot that is past
+    /// all entries that existed at that point. The isolated node cannot have any later entries, so it can only catch
+    /// up from a snapshot, which skips those steps.
     Snapshot,
-    /// `snapshot-or-time`: like `snapshot`, but the fault has taken effect as well without such a
-    /// snapshot by the end of its `for`.
+    /// `snapshot-or-time`: like `snapshot`, but the fault still counts as effective if there is no such snapshot by
+    /// the end of `for`.
     SnapshotOrTime,
 }
 
@@ -29,16 +29,16 @@ impl fmt::Display for Until {
     }
 }
 
-/// A node that is kept away until the others have no log for it any more.
+/// A node that stays isolated until the other nodes have compacted the log entries that it needs.
 pub(crate) struct IsolatedNode<'a> {
     watcher: &'a dyn Watcher,
     cluster: &'a Cluster,
     node: u16,
-    /// The last entry that the node can have, and that steps have made meanwhile.
+    /// The last entry that the node can have, or that steps have appended during the fault.
     last: Option<u64>,
-    /// The last answers of the others, in words.
+    /// A description of the other nodes' latest responses.
     said: String,
-    /// Whether their snapshots are past that entry.
+    /// Whether the other nodes' snapshots are past `last`.
     is_past: bool,
 }
 
@@ -49,7 +49,7 @@ impl<'a> IsolatedNode<'a> {
             cluster,
             node,
             last: None,
-            said: "steps were still to be done, or no node said that it leads".to_owned(),
+            said: "steps were still pending, or no node claimed to be the leader".to_owned(),
             is_past: false,
         }
     }
@@ -58,12 +58,12 @@ impl<'a> IsolatedNode<'a> {
         self.cluster.id(self.node)
     }
 
-    /// Asks the other nodes once; returns the evidence once their snapshots are past all entries
-    /// that the node can have.
+    /// Queries the other nodes once. Returns the evidence if their snapshots are past every entry that the isolated
+    /// node can have.
     pub(crate) async fn look(&mut self) -> Option<String> {
         let others = self.others().await;
-        // The node's entries came from a leader, and that has them too. The leader is asked while
-        // the node is away, so later entries can't reach it.
+        // The node's entries came from a leader, so the leader has them too. The leader is queried while the node is
+        // isolated, so later entries can't reach the node.
         if others.iter().any(|(_, progress)| progress.leads) {
             let last = others.iter().map(|(_, progress)| progress.last_log).max();
             self.last = self.last.or(last);
@@ -71,9 +71,9 @@ impl<'a> IsolatedNode<'a> {
         let last = self.last?;
         let snapshots = others.iter();
         let snapshots =
-            snapshots.map(|(name, progress)| format!("{name}'s is at {}", progress.snapshot));
+            snapshots.map(|(name, progress)| format!("{name} at {}", progress.snapshot));
         self.said = format!(
-            "{} can have entries up to {last}, and of the newest snapshots {}",
+            "{} has entries up to at most {last}, and the newest snapshots are {}",
             self.name(),
             snapshots.collect::<Vec<_>>().join(", ")
         );
@@ -86,7 +86,7 @@ impl<'a> IsolatedNode<'a> {
         self.is_past
     }
 
-    /// Why the node could still catch up without a snapshot.
+    /// Describes why the node could still catch up without a snapshot.
     pub(crate) fn not_yet(&self) -> &str {
         &self.said
     }
@@ -103,13 +103,13 @@ impl<'a> IsolatedNode<'a> {
         others
     }
 
-    /// The evidence that the node has caught up by a snapshot, once it has.
+    /// Returns the evidence that the node has caught up from a snapshot, once it has.
     pub(crate) async fn is_back(&self) -> Option<String> {
         let progress = self.watcher.progress(self.node).await.ok()?;
         let snapshot = progress.snapshot;
         (snapshot > self.last?).then(|| {
             format!(
-                "{} has caught up by a snapshot: its own is at {snapshot}, it has applied {}",
+                "{} caught up from a snapshot at index {snapshot} and has applied index {}",
                 self.name(),
                 progress.applied
             )

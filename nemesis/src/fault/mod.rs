@@ -1,4 +1,4 @@
-//! The interface of a fault to the runner, and the cluster that it acts on.
+//! The interface that faults implement, and the context in which they run.
 
 mod supervisor;
 
@@ -25,38 +25,38 @@ pub fn exit_log_line(ending: Ending, line: Option<String>) -> Option<String> {
     matches!(ending, Ending::Code(_)).then(|| line.unwrap_or_else(|| NO_LOG_LINE.to_owned()))
 }
 
-/// One fault, aimed. Each method returns its evidence, or the reason for its failure.
+/// A fault with a resolved target. Each method returns its evidence, or the reason why it failed.
 #[async_trait]
 pub trait Fault: Send {
-    /// The touched nodes, for the record.
+    /// Returns the affected nodes, for the history.
     fn nodes(&self) -> Vec<u16>;
-    /// The links that it cuts, as pairs of sender and receiver.
+    /// Returns the links that the fault cuts, as pairs of sender and receiver.
     fn cuts(&self) -> Vec<(u16, u16)> {
         Vec::new()
     }
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String>;
-    /// Checks that the fault is in force, and was since it was applied.
+    /// Checks that the fault is in effect, and has been since it was applied.
     async fn check(&mut self, context: &Context<'_>) -> Result<String, String>;
-    /// Undoes the fault, even if it was applied only in part, and checks that.
+    /// Undoes the fault, even if it was only partly applied, and verifies the result.
     async fn heal(&mut self, context: &Context<'_>) -> Result<String, String>;
 }
 
-/// The arguments for making a fault, once its nodes are known.
+/// The arguments of a fault's constructor, after its target has been resolved.
 pub(crate) struct ResolvedTarget<'a> {
     pub(crate) target: &'a Target,
-    /// The nodes that a role, or names, stand for.
+    /// The nodes that the target's role or names refer to.
     pub(crate) nodes: Vec<u16>,
     pub(crate) cluster_size: u16,
-    /// The fields of the plan's entry that only its kind has.
+    /// The kind-specific fields of the plan entry.
     pub(crate) details: &'a Table,
 }
 
 #[async_trait]
 pub trait LeaderFinder: Send + Sync {
-    /// The position of the current leader.
+    /// Returns the index of the current leader.
     async fn leader(&self) -> Option<u16>;
 
-    /// The same for one of several Raft groups.
+    /// Returns the index of the current leader of a Raft group.
     async fn leader_of(&self, _group: u16) -> Option<u16> {
         self.leader().await
     }
@@ -64,7 +64,7 @@ pub trait LeaderFinder: Send + Sync {
 
 #[async_trait]
 pub trait Health: Send + Sync {
-    /// Waits until the node serves; the error at `deadline` says how it doesn't.
+    /// Waits until the node serves. At `deadline`, returns an error that describes why it does not.
     async fn wait_ready(&self, node: u16, deadline: Instant) -> Result<(), String>;
 }
 
@@ -78,24 +78,24 @@ pub struct Context<'a> {
     pub supervisor: &'a dyn Supervisor,
     pub sink: &'a dyn FaultSink,
     pub active: &'a ActiveFaults,
-    /// The number of the acting fault.
+    /// The schedule index of the current fault.
     pub fault: u32,
 }
 
 impl Context<'_> {
-    /// The other faults in force.
+    /// Returns the other active faults.
     pub fn others(&self) -> impl Iterator<Item = ActiveFault> + use<> {
         let mut all = self.active.now();
         all.retain(|fault| fault.fault != self.fault);
         all.into_iter()
     }
 
-    /// Whether another fault is in force that may end or cut off nodes.
+    /// Checks whether another active fault may terminate or isolate nodes.
     pub fn is_disturbed(&self) -> bool {
         self.others().any(|fault| !fault.kind.step)
     }
 
-    /// The current members, by the steps so far.
+    /// Returns the current members, according to the steps so far.
     pub fn members(&self) -> Vec<u16> {
         let is_member = |&node: &u16| self.supervisor.is_member(node);
         (0..self.cluster.node_count()).filter(is_member).collect()
@@ -106,8 +106,8 @@ impl Context<'_> {
         (0..self.cluster.node_count()).filter(is_up).collect()
     }
 
-    /// Whether a later fault has taken a node down. Then this waits until that fault is over, which
-    /// has started the node again.
+    /// Checks whether a later fault has taken a node down. If so, waits until that fault has been healed and has
+    /// restarted the node.
     pub async fn was_taken_down_since(&self, node: u16) -> bool {
         let active = self.active.now();
         let own = active.iter().find(|fault| fault.fault == self.fault);
@@ -125,7 +125,7 @@ impl Context<'_> {
         true
     }
 
-    /// Waits until a node serves; an early error if it ends meanwhile.
+    /// Waits until a node serves. Fails early if the node exits in the meantime.
     pub async fn serves(&self, node: u16, deadline: Instant) -> Result<(), String> {
         let ending = loop {
             let ending = tokio::select! {
@@ -149,14 +149,14 @@ impl Context<'_> {
         exit_log_line(ending, self.supervisor.exit_reason(self, node).await)
     }
 
-    /// The name of the leader, once there is one.
+    /// Waits until there is a leader, and returns its name.
     pub async fn leader_by(&self, deadline: Instant) -> Result<String, String> {
         loop {
             let asked = tokio::time::timeout_at(deadline.into(), self.leader.leader()).await;
             match asked.ok().flatten() {
                 Some(leader) => return Ok(self.cluster.id(leader).to_owned()),
                 None if Instant::now() >= deadline => {
-                    return Err("there has been no leader since".to_owned());
+                    return Err("no leader was elected in time".to_owned());
                 }
                 None => tokio::time::sleep(ASK_EVERY).await,
             }

@@ -1,4 +1,4 @@
-//! `bit-flip`: a node starts from a disk that reads one bit wrong.
+//! `bit-flip`: restarts a node on a disk that returns one flipped bit.
 
 use async_trait::async_trait;
 use keyquake_cluster::{DiskFailure, FailureKind};
@@ -13,9 +13,12 @@ use crate::kind::{FaultKind, Field};
 
 pub static BIT_FLIP: FaultKind = FaultKind {
     name: "bit-flip",
-    does: "kills a node and starts it again; the first thing that it then reads of a file that ends with `file` has one wrong bit, chosen by the number `draw`. Healed, the disk reads right, and the node is started if it has ended",
+    does: "kills and restarts a node, and flips one bit in its first read of a file whose path ends with `file`; the \
+        number `draw` selects the bit; on healing, reads are correct again, and the node is restarted if it has \
+        exited",
     needs: failing_disk::NEEDS,
-    proves: "the node ended by our signal 9 and read the wrong bit; healed: the disk works, and the node serves",
+    proves: "the node was killed by SIGKILL and read the flipped bit; after healing, the disk works and the node \
+        serves",
     needs_power: true,
     ends_nodes: true,
     explains: gives_up,
@@ -60,7 +63,7 @@ impl Fault for BitFlip {
             let name = context.cluster.id(node);
             let started = context.cluster.start(node).await;
             seen.push(match started {
-                Ok(pid) => Ok(format!("{name} was started again (pid {pid})")),
+                Ok(pid) => Ok(format!("{name} was restarted (pid {pid})")),
                 Err(error) => Err(error.to_string()),
             });
         }

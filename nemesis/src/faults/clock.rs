@@ -1,4 +1,4 @@
-//! `clock`: wrong clocks for a node, while the machine's stay right.
+//! `clock`: skews a node's clocks without changing those of the host.
 
 use std::time::{Duration, Instant};
 
@@ -11,12 +11,17 @@ use super::{clock_change, join};
 use crate::fault::{Context, Fault, ResolvedTarget};
 use crate::kind::FaultKind;
 use crate::planned::PlannedFault;
+use crate::plural::counted;
 
 pub static CLOCK: FaultKind = FaultKind {
     name: "clock",
-    does: "changes the clocks that a node reads, and no other ones: the wall clock is off by `offset`, leaps by `jump` again and again, goes ahead and behind by `swing` (both each second, or `every` so often), or gains `drift` of the time; the monotonic clock gains `monotonic-drift`, and never goes backwards. A node that is started meanwhile gets the same clocks; all are right when healed",
-    needs: "a plan or --faults that names it; an x86-64 processor, and the right to trace the node's processes, as a debugger does",
-    proves: "the node read the right time before, and the wrong one since; healed: it reads the right time again, by the kernel's own functions",
+    does: "skews the clocks of a node, and no others: the wall clock is shifted by `offset`, jumps repeatedly by \
+        `jump`, alternates between ahead and behind by `swing` (both once per second, or at the interval `every`), \
+        or drifts by `drift`; the monotonic clock drifts by `monotonic-drift` and never goes backwards; a node that \
+        restarts keeps the skew until the fault is healed",
+    needs: "selection in a plan or with --faults; an x86-64 CPU, and permission to trace the node's processes (ptrace)",
+    proves: "the node read the correct time before the fault and the skewed time during it; after healing, it reads \
+        the correct time through the kernel's own functions",
     needs_clocks: true,
     only_by_name: true,
     holds_nodes: false,
@@ -26,7 +31,7 @@ pub static CLOCK: FaultKind = FaultKind {
     ..FaultKind::HELD
 };
 
-/// The change of clocks that this entry of a plan makes; `None` for other faults.
+/// Returns the clock change of a `clock` entry, or `None` for any other entry.
 pub fn planned_clock_change(planned: &PlannedFault) -> Option<ClockChange> {
     let is_of_clocks = planned.kind == &CLOCK;
     is_of_clocks.then(|| clock_change::read(&planned.details).ok())?
@@ -35,7 +40,7 @@ pub fn planned_clock_change(planned: &PlannedFault) -> Option<ClockChange> {
 pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     Box::new(WrongClocks {
         nodes: resolved.nodes,
-        // The plan was checked, so its fields can be read.
+        // The plan has been validated, so its fields parse.
         change: clock_change::read(resolved.details).unwrap_or_default(),
         are_read: false,
     })
@@ -43,18 +48,19 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
 
 /// How long a node may take to read a clock.
 const READ_WITHIN: Duration = Duration::from_secs(5);
-/// How long a node that has read the monotonic clock may take to read the wall clock too. Some need it rarely.
+/// How long to wait for a wall clock read once the node has read the monotonic clock. Some stores rarely read the
+/// wall clock.
 const WALL_WITHIN: Duration = Duration::from_millis(500);
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
 struct WrongClocks {
     nodes: Vec<u16>,
     change: ClockChange,
-    /// Whether the nodes have read wrong clocks.
+    /// Whether the nodes have read the skewed clocks.
     are_read: bool,
 }
 
-/// Whether another fault or a step may have ended or stopped a node.
+/// Checks whether another fault or a step may have terminated or paused a node.
 fn is_held_by_another(context: &Context<'_>, node: u16) -> bool {
     let mut others = context.others();
     others.any(|other| {
@@ -67,22 +73,23 @@ async fn change(context: &Context<'_>, node: u16, change: ClockChange) -> Result
     let status = context.cluster.thawed_status(node).await;
     if !matches!(status, NodeStatus::Running { .. }) {
         return Err(format!(
-            "the clocks of {name} can't be changed: it is {status}"
+            "cannot change the clocks of {name}: it is not running ({status})"
         ));
     }
     let changed = context.cluster.change_clocks(node, change).await;
     changed.map_err(|error| error.to_string())?;
-    Ok(format!("the clocks of {name} are changed"))
+    Ok(format!("the clocks of {name} were changed"))
 }
 
-/// Lets a node read the right time by the changed functions.
+/// Intercepts a node's clock functions without any skew, and waits until the node has read the correct time through
+/// them.
 async fn read_right(context: &Context<'_>, node: u16) -> Result<String, String> {
     let right = ClockChange::default();
     change(context, node, right).await?;
     read(context, node, right).await
 }
 
-/// Waits until a node has read its clocks since this change. One that does not run reads none.
+/// Waits until a node has read its clocks since this change. A node that is not running reads no clocks.
 async fn read(context: &Context<'_>, node: u16, change: ClockChange) -> Result<String, String> {
     let name = context.cluster.id(node);
     let begun = Instant::now();
@@ -90,18 +97,18 @@ async fn read(context: &Context<'_>, node: u16, change: ClockChange) -> Result<S
         match context.cluster.thawed_status(node).await {
             NodeStatus::Running { .. } => {}
             status if is_held_by_another(context, node) => {
-                return Ok(format!("{name} is {status}"));
+                return Ok(format!("{name}: {status}"));
             }
-            status => return Err(format!("{name} should read wrong clocks, but is {status}")),
+            status => return Err(format!("{name} should read skewed clocks, but is not running ({status})")),
         }
         let readings = match context.cluster.clock_readings(node).await {
             Ok(Some(readings)) => readings,
             Ok(None) => {
                 return Err(format!(
-                    "{name} should read wrong clocks, but has the machine's"
+                    "{name} should read skewed clocks, but uses the host's clocks"
                 ));
             }
-            // The node has just ended.
+            // The node has just exited.
             Err(_) if !context.cluster.status(node).is_up() => continue,
             Err(error) => return Err(error.to_string()),
         };
@@ -109,13 +116,16 @@ async fn read(context: &Context<'_>, node: u16, change: ClockChange) -> Result<S
         if is_shown(readings, change, waited) {
             let ClockReadings { wall, monotonic } = readings;
             return Ok(format!(
-                "{name} read the wall clock {} times, last {wall}, and the monotonic clock {} times, last {monotonic}",
-                wall.times, monotonic.times
+                "{name} read the wall clock {} (last reading: {wall}) and the monotonic clock {} (last reading: \
+                 {monotonic})",
+                counted(wall.times, "time"),
+                counted(monotonic.times, "time")
             ));
         }
         if waited > READ_WITHIN {
             return Err(format!(
-                "{name} read no changed clock in {} s: it asks the kernel itself, and not by the functions for that (vDSO)",
+                "{name} did not read an intercepted clock within {} s: it makes system calls directly instead of \
+                 using the vDSO",
                 READ_WITHIN.as_secs()
             ));
         }
@@ -123,7 +133,7 @@ async fn read(context: &Context<'_>, node: u16, change: ClockChange) -> Result<S
     }
 }
 
-/// Whether these readings show a change, after so long.
+/// Checks whether these readings, after waiting for `waited`, prove that the change took effect.
 fn is_shown(readings: ClockReadings, change: ClockChange, waited: Duration) -> bool {
     let monotonic = readings.monotonic.times > 0;
     match readings.wall.times {
@@ -165,13 +175,13 @@ impl Fault for WrongClocks {
             let name = context.cluster.id(node);
             let right = match context.cluster.thawed_status(node).await {
                 NodeStatus::Running { .. } if are_read => read_right(context, node).await,
-                status => Ok(format!("{name} is {status}")),
+                status => Ok(format!("{name}: {status}")),
             };
             let restored = context.cluster.restore_clocks(node).await;
             restored.map_err(|error| error.to_string())?;
-            // Another fault may have ended the node meanwhile, which then reads nothing.
+            // Another fault may have terminated the node in the meantime, so it may read no clock.
             let right = right.unwrap_or_else(|reason| reason);
-            Ok(format!("{right}; {name} has the machine's clocks"))
+            Ok(format!("{right}; {name} uses the host's clocks"))
         };
         let restored = join_all(self.nodes.iter().map(restore)).await;
         let mut own = self.nodes.clone();

@@ -1,4 +1,4 @@
-//! The change of clocks that a plan's entry describes.
+//! Parses and generates the fields of a `clock` entry.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ pub(super) const FIELDS: [Field; 6] = [
     Field::of::<Percent>("monotonic-drift"),
 ];
 
-/// The time between two leaps, unless the plan says another.
+/// The default interval of `jump` and `swing`.
 const EVERY: Duration = Duration::from_secs(1);
 
 #[derive(Deserialize)]
@@ -35,11 +35,11 @@ struct Details {
     monotonic_drift: Option<Percent>,
 }
 
-/// Nanoseconds forwards or backwards: `"2s"`, `"-30s"`.
+/// A signed duration in nanoseconds: `"2s"`, `"-30s"`.
 #[derive(Clone, Copy)]
 struct SignedSeconds(i64);
 
-/// A part of the time that goes by: `"5%"`, `"-50%"`.
+/// A fraction of the elapsed time: `"5%"`, `"-50%"`.
 #[derive(Clone, Copy)]
 struct Percent(f64);
 
@@ -50,11 +50,11 @@ impl<'de> Deserialize<'de> for SignedSeconds {
             Some(time) => (-1, time),
             None => (1, text.strip_prefix('+').unwrap_or(&text)),
         };
-        let wrong = || D::Error::custom(format!("`{text}` is no time; write \"2.5s\" or \"-30s\""));
+        let wrong = || D::Error::custom(format!("`{text}` is not a duration; write \"2.5s\" or \"-30s\""));
         let time = humantime::parse_duration(time).map_err(|_| wrong())?;
         let nanoseconds = i64::try_from(time.as_nanos()).map_err(|_| wrong())?;
         match nanoseconds {
-            0 => Err(D::Error::custom("a clock must be changed by some time")),
+            0 => Err(D::Error::custom("a clock change must not be zero")),
             _ => Ok(SignedSeconds(sign * nanoseconds)),
         }
     }
@@ -70,23 +70,23 @@ impl<'de> Deserialize<'de> for Percent {
                 Ok(Percent(number / 100.0))
             }
             _ => Err(D::Error::custom(format!(
-                "a clock can't drift by `{text}`; write \"5%\" or \"-50%\", from -90% to 100%"
+                "invalid drift `{text}`; write a non-zero percentage from -90% to 100%, such as \"5%\" or \"-50%\""
             ))),
         }
     }
 }
 
-/// Reads the fields of a plan's entry.
+/// Parses the fields of a plan entry.
 pub(super) fn read(details: &Table) -> Result<ClockChange, String> {
     let read = details.clone().try_into::<Details>();
     let details = read.map_err(|error| error.message().to_owned())?;
     let leaps = details.jump.or(details.swing).is_some();
     if details.every.is_some() && !leaps {
-        return Err("`every` goes with `jump` or `swing`".to_owned());
+        return Err("`every` requires `jump` or `swing`".to_owned());
     }
     let every = details.every.map_or(EVERY, |Seconds(every)| every);
     if every.is_zero() {
-        return Err("`every` must be some time".to_owned());
+        return Err("`every` must be greater than zero".to_owned());
     }
     let time = |field: Option<SignedSeconds>| field.map_or(0, |SignedSeconds(time)| time);
     let part = |field: Option<Percent>| field.map_or(0.0, |Percent(part)| part);
@@ -106,7 +106,7 @@ pub(super) fn read(details: &Table) -> Result<ClockChange, String> {
     }
 }
 
-/// The fields in the words of a plan: `offset -30s`.
+/// Formats the fields as a plan spells them: `offset -30s`.
 pub(super) fn describe(details: &Table) -> Result<String, String> {
     read(details)?;
     let field = |field: &Field| {
@@ -116,7 +116,8 @@ pub(super) fn describe(details: &Table) -> Result<String, String> {
     Ok(Vec::from_iter(FIELDS.iter().filter_map(field)).join(", "))
 }
 
-/// Draws one kind of change. Leases, timeouts and lifetimes of stores take from a fraction of a second to minutes.
+/// Generates one kind of clock change. The values range from fractions of a second to minutes, like the leases,
+/// timeouts and TTLs of stores.
 pub(super) fn draw(dice: &mut Dice, _: &Target) -> Table {
     const TIMES: [&str; 6] = ["200ms", "500ms", "1s", "3s", "30s", "10m"];
     const DRIFTS: [&str; 4] = ["1%", "10%", "30%", "50%"];
@@ -141,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_read_as_a_plan_writes_it() {
+    fn parses_and_validates_clock_changes() {
         let all = "offset = '-30s'\nswing = '+200ms'\nevery = '2s'\ndrift = '5%'\nmonotonic-drift = '-50%'";
         let change = read(&all.parse().unwrap()).unwrap();
         let expected = ClockChange {
@@ -157,12 +158,12 @@ mod tests {
         assert_eq!(described(all).unwrap(), words);
         for (wrong, why) in [
             ("", "needs an `offset`"),
-            ("every = '1s'\noffset = '1s'", "goes with `jump`"),
-            ("every = '0s'\njump = '1s'", "must be some time"),
-            ("offset = '0s'", "by some time"),
-            ("offset = 'soon'", "`soon` is no time"),
+            ("every = '1s'\noffset = '1s'", "requires `jump`"),
+            ("every = '0s'\njump = '1s'", "must be greater than zero"),
+            ("offset = '0s'", "must not be zero"),
+            ("offset = 'soon'", "`soon` is not a duration"),
             ("monotonic-drift = '-100%'", "from -90% to 100%"),
-            ("drift = '5'", "can't drift by `5`"),
+            ("drift = '5'", "invalid drift `5`"),
         ] {
             let error = described(wrong).unwrap_err();
             assert!(error.contains(why), "{wrong}: {error}");
@@ -170,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_drawn_can_be_read() {
+    fn generated_changes_are_valid() {
         let drawn: std::collections::BTreeSet<_> = (0..2_000)
             .map(|seed| describe(&draw(&mut Dice::new([0; 32], seed), &Target::Leader)).unwrap())
             .collect();

@@ -1,4 +1,4 @@
-//! `crash-loop`: SIGKILL and a start, repeated for as long as the fault is held.
+//! `crash-loop`: repeatedly kills and restarts a node until the fault is healed.
 
 use std::sync::Arc;
 
@@ -13,8 +13,9 @@ use crate::kind::FaultKind;
 
 pub static CRASH_LOOP: FaultKind = FaultKind {
     name: "crash-loop",
-    does: "sends a node SIGKILL and starts it again, over and over: it lives for 50 to 700 ms each time; it is left up when healed",
-    proves: "how often the node ended by our signal 9, and that it kept ending so as long as it was held; healed: it serves again",
+    does: "repeatedly kills a node with SIGKILL and restarts it, letting it run for 50 to 700 ms each time; the node \
+        is left running on healing",
+    proves: "the node kept being killed by SIGKILL throughout the fault, and how often; after healing, it serves again",
     ends_nodes: true,
     explains: is_killed,
     ..FaultKind::HELD
@@ -27,12 +28,12 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     })
 }
 
-/// How long the node lives between two kills, over and over: some lives are too short to read its
-/// own log, some long enough to catch up and lead.
+/// The cycle of uptimes between two kills. Some are too short for the node to read its own log, and some are long
+/// enough to catch up and become leader.
 const LIVES_MS: [u64; 4] = [50, 400, 150, 700];
 const KILLED: Words = Words {
     done: "killed",
-    times: "kills",
+    noun: "kill",
 };
 
 struct CrashLoop {
@@ -40,12 +41,12 @@ struct CrashLoop {
     loops: Vec<Loop>,
 }
 
-/// Kills and starts a node until it is told to stop; another end of the node is an error.
+/// Kills and restarts a node until the loop is stopped. Fails if the node exits in any other way.
 async fn crash(cluster: Arc<Cluster>, node: u16, mut pace: Pace) -> Result<(), String> {
     for life in LIVES_MS.into_iter().cycle() {
         match cluster.kill(node).await {
             Ok(Ending::Signal(9)) => pace.count(),
-            Ok(ending) => return Err(format!("it got SIGKILL, but {ending}")),
+            Ok(ending) => return Err(format!("it was sent SIGKILL, but {ending}")),
             Err(error) => return Err(error.to_string()),
         };
         if !pace.wait(0).await {
@@ -74,7 +75,7 @@ impl Fault for CrashLoop {
         self.loops = self.nodes.iter().map(begin).collect();
         let before = self.nodes.iter().map(|&node| context.cluster.id(node));
         Ok(format!(
-            "{}: killed and started again, over and over",
+            "{}: repeatedly killed and restarted",
             before.collect::<Vec<_>>().join(", ")
         ))
     }
@@ -83,7 +84,7 @@ impl Fault for CrashLoop {
         let mut seen = Vec::new();
         for crashing in &mut self.loops {
             let looked = crashing.look(context).await;
-            seen.push(looked.map(|killed| format!("{killed} by our signal 9")));
+            seen.push(looked.map(|killed| format!("{killed} with SIGKILL")));
         }
         join(seen)
     }

@@ -1,4 +1,4 @@
-//! `disk-error`: reads, writes or syncs that fail, or do less than they report.
+//! `disk-error`: makes reads, writes or syncs fail, or do less than they report.
 
 use keyquake_cluster::{DiskFailure, FailureKind};
 use toml::{Table, Value};
@@ -20,12 +20,15 @@ const ERRORS: [(&str, FailureKind); 6] = [
 
 pub static DISK_ERROR: FaultKind = FaultKind {
     name: "disk-error",
-    does: "lets a node's disk fail by `error`: `sync-fails` (the default), `write-fails` or `read-fails` (EIO), `no-space` (ENOSPC), `short-write` (half of it is written), or `sync-lies` (nothing is synced); at files that end with `file`, and only so many `times`; the disk works when healed, and the node is started if it has ended or does not serve any more",
+    does: "injects the disk error `error` on a node: `sync-fails` (the default), `write-fails` or `read-fails` (EIO), \
+         `no-space` (ENOSPC), `short-write` (only half of the data is written) or `sync-lies` (nothing is synced); \
+         `file` limits it to paths with that suffix, and `times` limits how often it occurs; on healing, the disk \
+         works again, and the node is restarted if it has exited or no longer serves",
     needs: failing_disk::NEEDS,
-    proves: "the node met the error at least once; healed: the disk works, and the node serves",
+    proves: "the node encountered the error at least once; after healing, the disk works and the node serves",
     needs_power: true,
     explains: gives_up,
-    // Other errors may have nothing to fail at, or break a promise to the store.
+    // The other errors may never be triggered, or would break a guarantee that the store may rely on.
     draw_details: |dice, _| {
         let errors = ["sync-fails", "write-fails", "no-space", "short-write"];
         let error = errors[dice.below(errors.len() as u64) as usize];
@@ -47,7 +50,7 @@ pub static DISK_ERROR: FaultKind = FaultKind {
 pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     Box::new(FailingDisks {
         nodes: resolved.nodes,
-        // The plan was checked, so its fields can be read.
+        // The plan has been validated, so its fields parse.
         failure: failure(resolved.details).unwrap_or(DiskFailure {
             kind: FailureKind::SyncFails,
             file: "*".to_owned(),
@@ -62,11 +65,11 @@ fn failure(details: &Table) -> Result<DiskFailure, String> {
     let found = ERRORS.iter().find(|(word, _)| *word == error);
     let (_, kind) = found.ok_or_else(|| {
         let all = ERRORS.map(|(word, _)| word).join(", ");
-        format!("there is no `error = \"{error}\"`; there are {all}")
+        format!("unknown disk error `{error}`; expected one of {all}")
     })?;
     let times = details.get("times").and_then(Value::as_integer);
     if times == Some(0) {
-        return Err("`times` must be 1 or more".to_owned());
+        return Err("`times` must be at least 1".to_owned());
     }
     Ok(DiskFailure {
         kind: *kind,

@@ -1,4 +1,4 @@
-//! `disk-slow`: syncs that take long, or hang.
+//! `disk-slow`: makes syncs slow, or makes them hang.
 
 use std::time::Duration;
 
@@ -11,17 +11,17 @@ use crate::fault::{Fault, ResolvedTarget};
 use crate::kind::{FaultKind, Field};
 use crate::schedule::Seconds;
 
-/// The delay of a sync, unless the plan says another.
+/// The default delay of a sync.
 const DELAY: Duration = Duration::from_millis(200);
 
 pub static DISK_SLOW: FaultKind = FaultKind {
     name: "disk-slow",
-    does: "lets each sync of a node's disk take longer by `delay` (200 ms), at files that end with `file`; a `delay` longer than the fault is a disk that hangs until it is healed",
+    does: "delays each sync on a node's disk by `delay` (200 ms by default), for paths that end with `file`; with a \
+         `delay` longer than the fault, the disk hangs until the fault is healed",
     needs: failing_disk::NEEDS,
-    proves: "the node met at least one sync that took longer; healed: the disk works, and the node serves",
+    proves: "at least one sync of the node was delayed; after healing, the disk works and the node serves",
     needs_power: true,
-    // The suite kills and restarts a node that has closed its ports; the slow disk itself ends no
-    // process.
+    // keyquake kills and restarts a node that has closed its ports. The slow disk itself terminates no process.
     explains: |ending| ending == Ending::Signal(SIGKILL),
     fields: &[Field::of::<Seconds>("delay"), Field::of::<String>("file")],
     describe: |details| {
@@ -34,7 +34,7 @@ pub static DISK_SLOW: FaultKind = FaultKind {
 pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     Box::new(FailingDisks {
         nodes: resolved.nodes,
-        // The plan was checked, so its fields can be read.
+        // The plan has been validated, so its fields parse.
         failure: failure(resolved.details).unwrap_or(DiskFailure {
             kind: FailureKind::SlowSync(DELAY),
             file: "*".to_owned(),
@@ -52,7 +52,7 @@ fn failure(details: &Table) -> Result<DiskFailure, String> {
         }
     };
     if delay.is_zero() {
-        return Err("`delay` must be some time".to_owned());
+        return Err("`delay` must be greater than zero".to_owned());
     }
     Ok(DiskFailure {
         kind: FailureKind::SlowSync(delay),
@@ -66,10 +66,9 @@ mod tests {
     use super::super::{DISK_ERROR, FULL_DISK};
     use super::*;
 
-    /// The suite kills a node that does not serve after its disk failed, which is no fault of the
-    /// store's.
+    /// keyquake kills a node that no longer serves after a disk failure. That exit is not a bug in the store.
     #[test]
-    fn the_kill_of_a_node_that_no_longer_serves_is_explained() {
+    fn disk_faults_explain_sigkill() {
         for kind in [&DISK_SLOW, &DISK_ERROR, &FULL_DISK] {
             assert!((kind.explains)(Ending::Signal(SIGKILL)), "{kind}");
         }

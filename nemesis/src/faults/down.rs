@@ -1,4 +1,4 @@
-//! Nodes that a fault has taken down: they must stay down, and come back together.
+//! Helpers for nodes that a fault has taken down. They must stay down, and are restarted together.
 
 use futures_util::future::join_all;
 use keyquake_cluster::{Ending, NodeStatus};
@@ -11,13 +11,13 @@ const SIGBUS: i32 = 7;
 pub(super) const SIGKILL: i32 = 9;
 const SIGTERM: i32 = 15;
 
-/// Whether a killed node may end like this. A lost exit status rules nothing out.
+/// Checks whether this exit status is consistent with SIGKILL. A lost exit status is consistent with anything.
 pub(super) fn is_killed(ending: Ending) -> bool {
     matches!(ending, Ending::Signal(SIGKILL) | Ending::Unknown)
 }
 
-/// Whether a node may end like this when its disk fails: a store may give up then, with any exit
-/// code or signal, or be killed because it does not serve any more.
+/// Checks whether this exit status is acceptable after a disk failure. The store may exit with any code or abort with
+/// a signal, or keyquake may kill it because it no longer serves.
 pub(super) fn gives_up(ending: Ending) -> bool {
     match ending {
         Ending::Code(_) => true,
@@ -26,23 +26,23 @@ pub(super) fn gives_up(ending: Ending) -> bool {
     }
 }
 
-/// Whether a node may end like this that is asked to end, and killed if it does not: some exit on
-/// SIGTERM.
+/// Checks whether this exit status is consistent with SIGTERM followed, if necessary, by SIGKILL. Some stores exit
+/// cleanly on SIGTERM.
 pub fn is_asked_to_end(ending: Ending) -> bool {
     matches!(ending, Ending::Signal(SIGTERM) | Ending::Code(0)) || is_killed(ending)
 }
 
-/// Whether a node is still down by this end, and has not been up since.
+/// Checks that a node is still down with this exit status, and has not been up since.
 pub(super) fn is_down(context: &Context<'_>, node: u16, ending: Ending) -> Result<String, String> {
     let name = context.cluster.id(node);
     match context.cluster.status(node) {
         NodeStatus::Exited(seen) if seen == ending => Ok(format!("{name} is down")),
-        status => Err(format!("{name} should be down, but is {status}")),
+        status => Err(format!("{name} should be down (status: {status})")),
     }
 }
 
-/// Starts all nodes that are down at once, and then waits until each serves: without a majority,
-/// none may serve before others are up.
+/// Starts all nodes that are down concurrently, and waits until each serves. Without a majority, a node may not serve
+/// until others are up.
 pub(super) async fn bring_up_all(context: &Context<'_>, nodes: &[u16]) -> Result<String, String> {
     join(join_all(nodes.iter().map(|&node| bring_up(context, node))).await)
 }

@@ -1,4 +1,4 @@
-//! The common part of the faults of failing disks: the failure, its effect, and its end.
+//! The logic shared by the disk failure faults: injecting the failure, verifying it and healing it.
 
 use std::time::{Duration, Instant};
 
@@ -11,22 +11,23 @@ use super::kill::kill_all;
 use super::{bring_up, bring_up_within, join};
 use crate::fault::{Context, Fault};
 
-/// How long a failure may take to show: nodes use their disks all the time.
+/// How long to wait for a node to encounter the failure. Nodes use their disks constantly.
 const SHOWN_WITHIN: Duration = Duration::from_secs(5);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
-/// How long a node may take to serve by itself once its disk works again.
+/// How long a node may take to recover without a restart once its disk works again.
 const SERVES_WITHIN: Duration = Duration::from_secs(10);
 
 /// The requirements of these faults.
-pub(super) const NEEDS: &str = "/dev/fuse and the right to mount: root, or for processes unprivileged user namespaces; with --runtime docker a plan or --faults that names it, and root on the engine's machine";
+pub(super) const NEEDS: &str = "/dev/fuse and permission to mount (root, or unprivileged user namespaces with the \
+    process runtime); with --runtime docker, selection in a plan or with --faults, and root on the Docker host";
 
-/// The files that a plan's entry names; by default all.
+/// Returns the file pattern of a plan entry. The default matches all files.
 pub(super) fn file(details: &Table) -> String {
     let file = details.get("file").and_then(Value::as_str);
     file.unwrap_or("*").to_owned()
 }
 
-/// The disks of some nodes, which fail in the same way.
+/// A fault that makes the disks of several nodes fail in the same way.
 pub(super) struct FailingDisks {
     pub(super) nodes: Vec<u16>,
     pub(super) failure: DiskFailure,
@@ -43,7 +44,7 @@ impl Fault for FailingDisks {
             let name = context.cluster.id(node);
             let begun = context.cluster.fail_disk(node, Some(self.failure.clone()));
             begun.map_err(|error| error.to_string())?;
-            Ok(format!("the disk of {name} fails"))
+            Ok(format!("the disk of {name} is failing"))
         };
         join(self.nodes.iter().map(begin).collect())
     }
@@ -63,7 +64,7 @@ impl Fault for FailingDisks {
             let name = context.cluster.id(node);
             let ended = context.cluster.fail_disk(node, None);
             ended.map_err(|error| error.to_string())?;
-            Ok(format!("the disk of {name} works"))
+            Ok(format!("the disk of {name} works again"))
         };
         let mut seen: Vec<_> = self.nodes.iter().map(end).collect();
         seen.push(revive_all(context, &self.nodes).await);
@@ -71,8 +72,8 @@ impl Fault for FailingDisks {
     }
 }
 
-/// Brings nodes up after their disks have failed. A store may close its ports then and leave its
-/// process there: an operator would kill that, and start it again.
+/// Recovers nodes after a disk failure. A store may close its ports but keep running, in which case it is
+/// killed and restarted, as an operator would do.
 pub(super) async fn revive_all(context: &Context<'_>, nodes: &[u16]) -> Result<String, String> {
     let revive = |&node: &u16| async move {
         let is_up = || context.cluster.status(node).is_up();
@@ -88,7 +89,7 @@ pub(super) async fn revive_all(context: &Context<'_>, nodes: &[u16]) -> Result<S
         let killed = kill_all(context, &[node]).await?;
         let started = bring_up(context, node).await?;
         Ok(format!(
-            "{} did not serve any more: {killed}; {started}",
+            "{} no longer served: {killed}; {started}",
             context.cluster.id(node)
         ))
     };
@@ -105,7 +106,7 @@ impl FailingDisks {
         let name = context.cluster.id(node);
         let DiskFailure { kind, file, .. } = &self.failure;
         loop {
-            // In this order: a node may end by the failure at any time.
+            // Read the status before the count, because the failure can make the node exit at any time.
             let status = context.cluster.status(node);
             let shown = context.cluster.disk_failures_shown(node);
             let shown = shown.map_err(|error| error.to_string())?;
@@ -113,12 +114,12 @@ impl FailingDisks {
                 shown.ok_or_else(|| format!("the disk of {name} should fail, but works"))?;
             if shown > 0 {
                 return Ok(format!(
-                    "{name} met {shown} {kind} in `{file}`, and is {status}"
+                    "{kind} in `{file}` on {name}: {shown} (status: {status})"
                 ));
             }
             if Instant::now() > deadline || !status.is_up() {
                 return Err(format!(
-                    "{name} met no {kind} in `{file}`, and is {status}; name a `file` that it uses"
+                    "{name} had no {kind} in `{file}` (status: {status}); set `file` to a file that the node uses"
                 ));
             }
             tokio::time::sleep(LOOK_AGAIN).await;

@@ -1,4 +1,4 @@
-//! `full-disk`: no room left where a node keeps its data.
+//! `full-disk`: leaves no free space on a node's data disk.
 
 use async_trait::async_trait;
 use keyquake_cluster::{Disk, DiskFill};
@@ -11,9 +11,13 @@ use crate::kind::FaultKind;
 
 pub static FULL_DISK: FaultKind = FaultKind {
     name: "full-disk",
-    does: "fills the disk of a node's data and sidecar up to the last page, with a file beside them; removes that file when healed, and starts the node if it has ended or does not serve any more",
-    needs: "a plan or --faults that names it, and `disk = \"256MiB\"` in the plan's [cluster], which puts each node on a file system in memory of that size: root, or for processes unprivileged user namespaces; with --runtime docker root on the engine's machine",
-    proves: "the node's files are on that disk, and writing one more page fails with ENOSPC, at the beginning and at every later look; healed: a page can be written, and the node serves",
+    does: "fills the disk that holds a node's data and sidecar with a ballast file; on healing, removes that file and \
+         restarts the node if it has exited or no longer serves",
+    needs: "selection in a plan or with --faults, and `disk = \"256MiB\"` in the plan's [cluster], which gives each \
+        node an in-memory file system of that size; root, or unprivileged user namespaces with the process runtime; \
+        with --runtime docker, root on the Docker host",
+    proves: "the node's files are on that disk, and writing one more page fails with ENOSPC at the start and at every \
+         later check; after healing, a page can be written and the node serves",
     needs_disks: true,
     only_by_name: true,
     explains: gives_up,
@@ -29,7 +33,7 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
 
 struct FullDisk {
     nodes: Vec<u16>,
-    /// The filled disks, with the bytes of ballast on them.
+    /// The filled disks, each with its node and the size of its ballast in bytes.
     filled: Vec<(u16, Disk, u64)>,
 }
 
@@ -38,7 +42,7 @@ impl FullDisk {
         let name = context.cluster.id(node);
         let status = context.cluster.status(node);
         let disk = context.cluster.disk(node).cloned().ok_or_else(|| {
-            format!("{name} has no disk of its own; give the plan's [cluster] a `disk`")
+            format!("{name} has no disk of its own; set `disk` in the plan's [cluster]")
         })?;
         if !status.is_up() {
             return Err(format!(
@@ -46,7 +50,7 @@ impl FullDisk {
             ));
         }
         if !disk.is_used() {
-            return Err(format!("nothing of {name} lies on its disk"));
+            return Err(format!("{name} has no files on its disk"));
         }
         self.filled.push((node, disk.clone(), 0));
         let full = blocking(move || disk.fill()).await?;
@@ -60,7 +64,7 @@ impl FullDisk {
     }
 }
 
-/// Runs work on a disk on a thread that may wait for it.
+/// Runs a disk operation on a blocking thread.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, keyquake_cluster::DiskError> + Send + 'static,
 ) -> Result<T, String> {
@@ -94,9 +98,9 @@ impl Fault for FullDisk {
                 *laid = ballast;
                 let given_back = match added {
                     0 => String::new(),
-                    added => format!(" ({added} bytes that it gave back were taken)"),
+                    added => format!(" ({added} freed bytes were filled again)"),
                 };
-                format!("the disk of {name} is full{given_back}, {name} is {status}")
+                format!("the disk of {name} is full{given_back} (status: {status})")
             }));
         }
         join(seen)
@@ -107,7 +111,7 @@ impl Fault for FullDisk {
         for (node, disk, _) in &self.filled {
             let (name, disk) = (context.cluster.id(*node), disk.clone());
             let relieved = blocking(move || disk.relieve()).await;
-            seen.push(relieved.map(|()| format!("the disk of {name} takes a write again")));
+            seen.push(relieved.map(|()| format!("the disk of {name} accepts writes again")));
         }
         seen.push(revive_all(context, &self.nodes).await);
         join(seen)

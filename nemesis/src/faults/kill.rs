@@ -1,4 +1,4 @@
-//! `kill`: SIGKILL, and a restart on the same data.
+//! `kill`: kills a node with SIGKILL and restarts it on the same data.
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
@@ -11,8 +11,8 @@ use crate::kind::{FaultKind, Isolation};
 
 pub static KILL: FaultKind = FaultKind {
     name: "kill",
-    does: "sends a node SIGKILL; starts it again on the same data when healed",
-    proves: "the node was up, its exit status shows our signal 9, and it stayed down; healed: it serves again",
+    does: "kills a node with SIGKILL; on healing, restarts it on the same data",
+    proves: "the node was up, its exit status shows SIGKILL, and it stayed down; after healing, it serves again",
     isolates: Some(Isolation::Sudden),
     ends_nodes: true,
     explains: is_killed,
@@ -49,22 +49,22 @@ impl Fault for Kill {
     }
 }
 
-/// Kills nodes, all in one moment.
+/// Kills the nodes concurrently.
 pub(super) async fn kill_all(context: &Context<'_>, nodes: &[u16]) -> Result<String, String> {
     let kill = |&node: &u16| async move {
         let name = context.cluster.id(node);
         let before = context.cluster.status(node);
-        // The cluster kills only nodes that are still up, so a node that ended by another signal is
-        // never counted as killed by this fault.
+        // The cluster only kills nodes that are still up, so a node that another signal terminated never counts as
+        // killed by this fault.
         match context.cluster.kill(node).await {
             Ok(Ending::Signal(9)) => {
                 context.supervisor.killed(context, node);
                 Ok(format!(
-                    "{name} was {before}, and was killed by our signal 9"
+                    "{name} was {before} and was killed with SIGKILL"
                 ))
             }
             Ok(ending) => Err(format!(
-                "{name} was {before}, and got SIGKILL, but {ending}"
+                "{name} was {before} and was sent SIGKILL, but {ending}"
             )),
             Err(error) => Err(error.to_string()),
         }

@@ -1,5 +1,5 @@
-//! The common part of all partitions: some directed links are cut, and a measured matrix shows
-//! exactly those cut.
+//! The logic shared by all partitions: cuts a set of directed links, and verifies with probes that exactly those
+//! links are cut.
 
 use std::time::{Duration, Instant};
 
@@ -8,23 +8,23 @@ use keyquake_cluster::{LinkRule, Matrix, node_name};
 
 use crate::fault::{Context, Fault};
 
-/// How long opened links may take to carry packets again.
+/// How long reopened links may take to carry packets again.
 const OPEN_WITHIN: Duration = Duration::from_secs(5);
 
 pub(super) struct Partition {
     cuts: Vec<(u16, u16)>,
-    /// The links that were cut so far.
+    /// The links that have been cut so far.
     made: Vec<(u16, u16)>,
 }
 
 impl Partition {
-    /// A partition that cuts these links.
+    /// Returns a partition that cuts these links.
     pub(super) fn boxed(cuts: Vec<(u16, u16)>) -> Box<dyn Fault> {
         let made = Vec::new();
         Box::new(Self { cuts, made })
     }
 
-    /// The expected links: the cluster's, without this fault's cuts.
+    /// Returns the expected connectivity: the cluster's current links minus this fault's cuts.
     fn wanted(&self, context: &Context<'_>) -> Matrix {
         let mut wanted = context.cluster.links();
         for &(from, to) in &self.cuts {
@@ -72,8 +72,8 @@ impl Fault for Partition {
             .iter()
             .any(|&(from, to)| wanted.is_open(from, to))
         {
-            // On a busy machine a datagram may come late; an open link gets a second chance, a cut
-            // one doesn't.
+            // A datagram may arrive late on a busy host, so probe again if an open link appears cut. A cut link that
+            // appears open is never retried.
             seen = context
                 .cluster
                 .probe_matrix()
@@ -83,7 +83,7 @@ impl Fault for Partition {
         match seen.difference(&wanted) {
             wrong if wrong.is_empty() => Ok(format!("measured: {seen}")),
             wrong => Err(format!(
-                "measured: {seen}; not as wanted: {}",
+                "measured: {seen}; links in the wrong state: {}",
                 names(&wrong)
             )),
         }
@@ -110,7 +110,7 @@ impl Fault for Partition {
             }
             if Instant::now() > deadline {
                 return Err(format!(
-                    "measured: {seen}; still not as wanted: {}",
+                    "measured: {seen}; links still in the wrong state: {}",
                     names(&seen.difference(&wanted))
                 ));
             }

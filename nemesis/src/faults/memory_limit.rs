@@ -1,4 +1,4 @@
-//! `memory-limit`: hardly more memory than a node uses already.
+//! `memory-limit`: limits a node to slightly more memory than it already uses.
 
 use std::time::{Duration, Instant};
 
@@ -9,12 +9,16 @@ use super::down::bring_up_all;
 use super::join;
 use crate::fault::{Context, Fault, ResolvedTarget};
 use crate::kind::FaultKind;
+use crate::plural::counted;
 
 pub static MEMORY_LIMIT: FaultKind = FaultKind {
     name: "memory-limit",
-    does: "lets a node have 1 MiB more memory than it uses now, so that the kernel takes back what it can, and kills the node when that is not enough; all of it again, and a start if need be, when healed",
-    needs: "a plan or --faults that names it; control groups that may be made (root with /sys/fs/cgroup writable, version 1 or 2, controllers cpu and memory), or --runtime docker",
-    proves: "the limit is read back, and the kernel counts that the node met it, or says that it killed the node for it; healed: no limit is left, and it serves",
+    does: "limits a node to 1 MiB more memory than it currently uses, so the kernel reclaims what it can and kills the \
+         node if that is not enough; on healing, lifts the limit and restarts the node if necessary",
+    needs: "selection in a plan or with --faults; permission to create cgroups (root, a writable /sys/fs/cgroup, \
+        version 1 or 2, with the cpu and memory controllers), or --runtime docker",
+    proves: "the limit is read back, and the kernel reports that the node reached it or was OOM-killed; after healing, \
+         there is no limit and the node serves",
     needs_groups: true,
     only_by_name: true,
     explains: |ending| matches!(ending, Ending::OutOfMemory | Ending::Unknown),
@@ -28,13 +32,13 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     })
 }
 
-/// Bytes that a node gets beyond its use.
+/// The number of bytes that a node may use beyond its current usage.
 const SPARE: u64 = 1 << 20;
-/// An engine grants no less than 6 MiB.
+/// The smallest limit. Docker rejects limits below 6 MiB.
 const LEAST: u64 = 8 << 20;
-/// How often a node that grows while its limit is written is measured again.
+/// The number of attempts to set the limit. Setting it can fail if the node grows after it was measured.
 const TRIES: usize = 5;
-/// How long a node may take to meet its limit.
+/// How long a node may take to reach its limit.
 const REACHED_WITHIN: Duration = Duration::from_secs(5);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
@@ -43,7 +47,7 @@ struct MemoryLimit {
     limited: Vec<Limited>,
 }
 
-/// A node with its limit in bytes, and how often it had met one before.
+/// A limited node, with its limit in bytes and how often it had reached a limit before.
 struct Limited {
     node: u16,
     bytes: u64,
@@ -58,7 +62,7 @@ impl MemoryLimit {
         for _ in 0..TRIES {
             let status = context.cluster.status(node);
             if !status.is_up() {
-                return Err(format!("{name} can't be limited: it is not up ({status})"));
+                return Err(format!("cannot limit the memory of {name}: it is not up ({status})"));
             }
             let now = context.cluster.allowance(node).await;
             let now = now.map_err(|error| error.to_string())?;
@@ -79,12 +83,12 @@ impl MemoryLimit {
             });
             if read != Some(bytes) && context.cluster.status(node).is_up() {
                 return Err(format!(
-                    "{name} was to have {bytes} bytes of memory, but has {}",
+                    "{name} should have a memory limit of {bytes} bytes, but has {}",
                     shown(read)
                 ));
             }
             return Ok(format!(
-                "{name} uses {} bytes of memory, and may have {bytes}",
+                "{name} uses {} bytes of memory and is limited to {bytes}",
                 now.used
             ));
         }
@@ -97,7 +101,7 @@ fn shown(bytes: Option<u64>) -> String {
 }
 
 impl Limited {
-    /// Waits until the node meets its limit, or ends by it.
+    /// Waits until the node reaches its limit or is OOM-killed.
     async fn meets(&mut self, context: &Context<'_>) -> Result<String, String> {
         let name = context.cluster.id(self.node);
         let deadline = Instant::now() + REACHED_WITHIN;
@@ -106,19 +110,19 @@ impl Limited {
             match context.cluster.status(self.node) {
                 NodeStatus::Exited(Ending::OutOfMemory) => {
                     return Ok(format!(
-                        "{name} was killed by the kernel: it wanted more than {} bytes",
+                        "{name} was OOM-killed at its limit of {} bytes",
                         self.bytes
                     ));
                 }
                 status if !status.is_up() => {
-                    return Err(format!("{name} should be short of memory, but {status}"));
+                    return Err(format!("{name} should be running with a memory limit, but {status}"));
                 }
                 _ => {}
             }
             let now = now.map_err(|error| error.to_string())?;
             if now.memory != Some(self.bytes) {
                 return Err(format!(
-                    "{name} should have {} bytes of memory, but has {}",
+                    "{name} should have a memory limit of {} bytes, but has {}",
                     self.bytes,
                     shown(now.memory)
                 ));
@@ -126,11 +130,12 @@ impl Limited {
             let times = now.reached.saturating_sub(self.before);
             if times > 0 || self.met {
                 self.met = true;
-                return Ok(format!("{name} met its limit {times} times, and lives"));
+                let times = counted(times, "time");
+                return Ok(format!("{name} reached its limit {times} and survived"));
             }
             if Instant::now() > deadline {
                 return Err(format!(
-                    "{name} may have {} bytes of memory, but uses {} and wanted no more in {} s",
+                    "{name} is limited to {} bytes of memory, but uses {} and did not reach the limit within {} s",
                     self.bytes,
                     now.used,
                     REACHED_WITHIN.as_secs()
@@ -167,12 +172,12 @@ impl Fault for MemoryLimit {
         let mut seen = Vec::new();
         for &Limited { node, bytes, .. } in &self.limited {
             let name = context.cluster.id(node);
-            // Without a limit, an engine shows all of the machine's memory.
+            // Docker reports the host's total memory when there is no limit.
             seen.push(match context.cluster.limit_memory(node, None).await {
                 Ok(left) if left.is_none_or(|left| left > bytes) => {
-                    Ok(format!("{name} may have all it wants"))
+                    Ok(format!("{name} has no memory limit"))
                 }
-                Ok(left) => Err(format!("{name} still has {}", shown(left))),
+                Ok(left) => Err(format!("{name} is still limited to {}", shown(left))),
                 Err(error) => Err(error.to_string()),
             });
         }

@@ -1,9 +1,9 @@
-//! The faults, one file each: its description, its effect, the proof of the effect, and its undoing
-//! with proof.
+//! The faults, one per file. Each file describes a fault, injects it, verifies its effect, and heals it with
+//! verification.
 //!
-//! No fault here makes anything that outlives the suite: nodes stand in the heal journal from their
-//! start (and a stopped process can be killed as well), cut links go with their namespaces. A fault
-//! that makes more (a mount, a cgroup) records its undo before it is applied.
+//! No fault here creates anything that outlives keyquake. Nodes are in the heal journal from the time they start, and
+//! even a stopped process can be killed. Cut links disappear with their namespaces. A fault that creates anything
+//! else, such as a mount or a cgroup, records how to undo it first.
 
 mod bit_flip;
 mod clock;
@@ -56,10 +56,10 @@ pub use power_loss::POWER_LOSS;
 pub use restart::RESTART;
 pub use slow_cpu::SLOW_CPU;
 
-/// Makes a fault, once its nodes are known.
+/// The constructor of a fault, given its resolved target.
 type Make = fn(ResolvedTarget<'_>) -> Box<dyn Fault>;
 
-/// Every fault with its constructor. Seeds draw by this order: a new fault goes to the end.
+/// Every fault with its constructor. Generated schedules depend on this order, so add new faults at the end.
 const MAKERS: &[(&FaultKind, Make)] = &[
     (&KILL, kill::make),
     (&PAUSE, pause::make),
@@ -82,24 +82,24 @@ const MAKERS: &[(&FaultKind, Make)] = &[
     (&NETWORK_HOLD, network::hold),
 ];
 
-/// Every fault, in the order by which seeds draw.
+/// Every fault, in the order that generated schedules depend on.
 pub static FAULTS: [&FaultKind; MAKERS.len()] = FaultKind::listed(MAKERS);
 
-/// The constructor for faults of this kind; `None` for a step, which the supervisor carries out.
+/// Returns the constructor for this kind, or `None` for a step, which the supervisor creates.
 pub(crate) fn maker(kind: &FaultKind) -> Option<Make> {
     let found = MAKERS.iter().find(|(known, _)| *known == kind);
     found.map(|(_, make)| *make)
 }
 
-/// How long a node that is asked to end may take before it is killed.
+/// How long a node may take to shut down before it is killed.
 pub const GRACE: Duration = Duration::from_secs(5);
 
-/// Starts a node if it is down, and waits until it serves, or ends as it must.
+/// Starts a node if it is down, and waits until it serves or exits as expected.
 pub async fn bring_up(context: &Context<'_>, node: u16) -> Result<String, String> {
     bring_up_within(context, node, HEAL_WITHIN).await
 }
 
-/// Like [`bring_up`], with a time limit for a node that is up already.
+/// Like [`bring_up`], but with a custom timeout for a node that is already up.
 async fn bring_up_within(
     context: &Context<'_>,
     node: u16,
@@ -113,17 +113,17 @@ async fn bring_up_within(
     }
     let how = format!("{name} is {status}");
     let ready = context.serves(node, begun + patience).await;
-    ready.map_err(|error| format!("{how}, but doesn't serve: {error}"))?;
+    ready.map_err(|error| format!("{how}, but does not serve: {error}"))?;
     match context.cluster.status(node) {
         status if status.is_up() => Ok(format!(
-            "{how}, and serves after {} ms",
+            "{how}, and served after {} ms",
             begun.elapsed().as_millis()
         )),
         status => Err(format!("{how}, but then {status}")),
     }
 }
 
-/// Joins the evidence of several nodes. An error if a node has one.
+/// Joins the evidence of several nodes. The result is an error if any part is an error.
 pub fn join(seen: Vec<Result<String, String>>) -> Result<String, String> {
     let failed = seen.iter().any(Result::is_err);
     let texts = seen.into_iter().map(|one| one.unwrap_or_else(|text| text));

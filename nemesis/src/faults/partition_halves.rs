@@ -1,4 +1,4 @@
-//! `partition-halves`: two groups that don't hear each other.
+//! `partition-halves`: splits the cluster into two groups that cannot reach each other.
 
 use super::links::{Partition, both_ways};
 use crate::fault::{Fault, ResolvedTarget};
@@ -7,14 +7,16 @@ use crate::target::{Target, Targets};
 
 pub static PARTITION_HALVES: FaultKind = FaultKind {
     name: "partition-halves",
-    does: "cuts the cluster into two groups, both ways; within a group all is well",
-    needs: "network namespaces (root, or unprivileged user namespaces), 2 nodes",
-    proves: "measured reachability of every node by every other is exactly as wanted, while held and once healed",
+    does: "splits the cluster into two groups, cutting the links between them in both directions; links within a group \
+         keep working",
+    needs: "network namespaces (root, or unprivileged user namespaces), and at least 2 nodes",
+    proves: "probes between all pairs of nodes show exactly the intended connectivity, during the fault and after \
+        healing",
     nodes_min: 2,
     needs_links: true,
     targets: Targets {
         fits: is_two_groups,
-        all: "two groups that hold every node ([[\"n1\"], [\"n2\", \"n3\"]])",
+        all: "two groups that together contain every node ([[\"n1\"], [\"n2\", \"n3\"]])",
         left_out: Some("in neither half"),
         ..Targets::NODES
     },

@@ -1,8 +1,8 @@
-//! `partition-majority-ring`: every node sees a majority, no two see the same.
+//! `partition-majority-ring`: every node can reach a majority, but no two nodes reach the same one.
 //!
-//! Nodes stand in a ring; each keeps the fewest neighbours, as many on its left as on its right,
-//! that make a majority with it. With three nodes that would cut no link: there the first two lose
-//! each other, and the third sees both.
+//! The nodes form a ring. Each keeps its links to the fewest neighbours, equally many on each side, that make a
+//! majority together with it. With three nodes this would cut no link, so the first two nodes are separated instead,
+//! and the third reaches both.
 
 use super::links::{Partition, both_ways};
 use crate::fault::{Fault, ResolvedTarget};
@@ -11,9 +11,10 @@ use crate::target::{Target, Targets};
 
 pub static PARTITION_MAJORITY_RING: FaultKind = FaultKind {
     name: "partition-majority-ring",
-    does: "cuts links, both ways, so that every node sees a majority and no two see the same one",
-    needs: "network namespaces (root, or unprivileged user namespaces), 3 nodes",
-    proves: "measured reachability of every node by every other is exactly as wanted, while held and once healed",
+    does: "cuts links in both directions so that every node can reach a majority, but no two nodes reach the same one",
+    needs: "network namespaces (root, or unprivileged user namespaces), and at least 3 nodes",
+    proves: "probes between all pairs of nodes show exactly the intended connectivity, during the fault and after \
+        healing",
     nodes_min: 3,
     needs_links: true,
     targets: Targets {
@@ -56,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_node_sees_a_majority_and_no_two_the_same() {
+    fn every_node_reaches_a_different_majority() {
         for nodes in 3..=9_u16 {
             let ring = (0..nodes).rev().collect::<Vec<_>>();
             let cuts = cuts(&ring);
@@ -69,7 +70,7 @@ mod tests {
             assert_eq!(
                 views.len(),
                 usize::from(nodes),
-                "two of {nodes} see the same"
+                "two of {nodes} nodes reach the same majority"
             );
             assert!(
                 views.iter().all(|view| view.len() > usize::from(nodes) / 2),
@@ -83,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn three_make_a_chain_and_five_a_ring() {
+    fn three_nodes_form_a_chain_and_five_a_ring() {
         assert_eq!(cuts(&[2, 0, 1]), [(2, 0), (0, 2)]);
         assert_eq!(cuts(&[0, 1, 2, 3, 4]).len(), 10);
     }

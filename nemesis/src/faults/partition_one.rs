@@ -1,4 +1,4 @@
-//! `partition-one`: one node alone, the others together.
+//! `partition-one`: isolates one node from the others.
 
 use super::links::{Partition, both_ways};
 use crate::fault::{Fault, ResolvedTarget};
@@ -7,9 +7,10 @@ use crate::target::Targets;
 
 pub static PARTITION_ONE: FaultKind = FaultKind {
     name: "partition-one",
-    does: "cuts one node off from all others, both ways; clients still reach it",
-    needs: "network namespaces (root, or unprivileged user namespaces), 2 nodes",
-    proves: "measured reachability of every node by every other is exactly as wanted, while held and once healed",
+    does: "isolates one node from all other nodes, in both directions; clients can still reach it",
+    needs: "network namespaces (root, or unprivileged user namespaces), and at least 2 nodes",
+    proves: "probes between all pairs of nodes show exactly the intended connectivity, during the fault and after \
+        healing",
     nodes_min: 2,
     needs_links: true,
     isolates: Some(Isolation::Sudden),
@@ -37,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_is_cut_from_all_both_ways() {
+    fn isolates_node_in_both_directions() {
         assert_eq!(cuts(&[1], 3), [(1, 0), (0, 1), (1, 2), (2, 1)]);
     }
 }

@@ -1,7 +1,7 @@
-//! `partition-one-way`: packets vanish in one direction only.
+//! `partition-one-way`: drops packets in one direction only.
 //!
-//! A node's own packets are lost while the others' arrive. TCP needs both ways, so a connection
-//! over such a link dies slowly: acknowledgements arrive, or data does, never both.
+//! A node's outgoing packets are dropped, while incoming packets still arrive. TCP needs both directions, so a
+//! connection over such a link dies slowly: either the data or the acknowledgements arrive, but never both.
 
 use super::links::Partition;
 use crate::fault::{Fault, ResolvedTarget};
@@ -10,9 +10,11 @@ use crate::target::{Target, Targets};
 
 pub static PARTITION_ONE_WAY: FaultKind = FaultKind {
     name: "partition-one-way",
-    does: "lets vanish what a node sends to all others (or what the named links carry); the other way stays open",
-    needs: "network namespaces (root, or unprivileged user namespaces), 2 nodes",
-    proves: "measured reachability of every node by every other is exactly as wanted, while held and once healed",
+    does: "drops a node's outgoing packets to all other nodes, or the packets on the named links; the opposite \
+        direction stays open",
+    needs: "network namespaces (root, or unprivileged user namespaces), and at least 2 nodes",
+    proves: "probes between all pairs of nodes show exactly the intended connectivity, during the fault and after \
+        healing",
     nodes_min: 2,
     needs_links: true,
     targets: Targets {
@@ -56,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_sent_is_lost() {
+    fn cuts_only_outgoing_links() {
         assert_eq!(cuts(&Target::Leader, &[1], 3), [(1, 0), (1, 2)]);
         assert_eq!(cuts(&Target::Cuts(vec![(2, 0)]), &[], 3), [(2, 0)]);
     }

@@ -1,4 +1,4 @@
-//! `pause`: SIGSTOP, and SIGCONT.
+//! `pause`: stops a node with SIGSTOP and resumes it with SIGCONT.
 
 use async_trait::async_trait;
 use keyquake_cluster::ThreadCensus;
@@ -9,8 +9,9 @@ use crate::kind::{FaultKind, Isolation};
 
 pub static PAUSE: FaultKind = FaultKind {
     name: "pause",
-    does: "sends a node SIGSTOP, so that it is there and does nothing; SIGCONT when healed",
-    proves: "every thread is stopped, and their context switches show that none ran until healed; healed: none is stopped",
+    does: "stops a node's process with SIGSTOP; on healing, resumes it with SIGCONT",
+    proves: "every thread is stopped, and the context switch counts show that none ran during the fault; after \
+        healing, no thread is stopped",
     isolates: Some(Isolation::Sudden),
     ..FaultKind::HELD
 };
@@ -24,7 +25,7 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
 
 struct Pause {
     nodes: Vec<u16>,
-    /// The threads as they were stopped; empty before that.
+    /// The state of each node's threads when it was stopped. Empty until the fault is applied.
     stopped: Vec<(u16, ThreadCensus)>,
 }
 
@@ -59,7 +60,7 @@ impl Fault for Pause {
                 Err(format!("{name} should be stopped, but {now}"))
             } else if now != before {
                 Err(format!(
-                    "{name} has run meanwhile: {before} before, {now} now"
+                    "{name} ran while paused: {before} before, {now} now"
                 ))
             } else {
                 Ok(format!("{name} has not run: {now}"))
@@ -73,14 +74,14 @@ impl Fault for Pause {
     }
 }
 
-/// Lets nodes go on, and starts those that have ended meanwhile.
+/// Resumes the nodes, and restarts those that have exited in the meantime.
 pub(super) async fn resume_all(context: &Context<'_>, nodes: &[u16]) -> Result<String, String> {
     let mut seen = Vec::new();
     for &node in nodes {
         seen.push(if context.cluster.status(node).is_up() {
             let resumed = context.cluster.resume(node).await;
             resumed
-                .map(|census| format!("{} goes on: {census}", context.cluster.id(node)))
+                .map(|census| format!("{} resumed: {census}", context.cluster.id(node)))
                 .map_err(|error| error.to_string())
         } else {
             bring_up(context, node).await

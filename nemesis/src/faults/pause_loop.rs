@@ -1,4 +1,4 @@
-//! `pause-loop`: SIGSTOP and SIGCONT, repeated for as long as the fault is held.
+//! `pause-loop`: repeatedly pauses and resumes a node until the fault is healed.
 
 use std::sync::Arc;
 
@@ -13,8 +13,9 @@ use crate::kind::FaultKind;
 
 pub static PAUSE_LOOP: FaultKind = FaultKind {
     name: "pause-loop",
-    does: "sends a node SIGSTOP and SIGCONT, over and over: it stands still for 50 to 1500 ms each time, and runs for 20 to 200 ms between; it runs when healed",
-    proves: "how often every thread was stopped, and that none ran until it was sent SIGCONT; healed: none is stopped",
+    does: "repeatedly sends a node SIGSTOP and SIGCONT, pausing it for 50 to 1500 ms and letting it run for 20 to 200 \
+         ms; the node is left running on healing",
+    proves: "how often all threads were stopped, and that none ran before SIGCONT; after healing, no thread is stopped",
     ..FaultKind::HELD
 };
 
@@ -25,13 +26,12 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     })
 }
 
-/// How long the node stands still and then runs, over and over. Some pauses are shorter than an
-/// election takes, so that a leader stays leader and has lost time; after the others it finds
-/// another leader.
+/// The cycle of pause and run times. Some pauses are shorter than an election, so a leader loses time but keeps its
+/// role. After the longer pauses, it finds that another node leads.
 const RHYTHM_MS: [(u64, u64); 4] = [(50, 100), (700, 20), (200, 200), (1500, 50)];
 const PAUSED: Words = Words {
     done: "paused",
-    times: "pauses",
+    noun: "pause",
 };
 
 struct PauseLoop {
@@ -39,7 +39,7 @@ struct PauseLoop {
     loops: Vec<Loop>,
 }
 
-/// Stops a node and lets it go on, until the loop is to end.
+/// Pauses and resumes a node until the loop is stopped.
 async fn pause(cluster: Arc<Cluster>, node: u16, mut pace: Pace) -> Result<(), String> {
     for (still, runs) in RHYTHM_MS.into_iter().cycle() {
         let before = cluster.pause(node).await.map_err(|e| e.to_string())?;
@@ -47,7 +47,7 @@ async fn pause(cluster: Arc<Cluster>, node: u16, mut pace: Pace) -> Result<(), S
         let goes_on = pace.wait(still).await;
         let now = cluster.census(node).map_err(|e| e.to_string())?;
         if now != before {
-            return Err(format!("it has run meanwhile: {before} before, {now} now"));
+            return Err(format!("it ran while paused: {before} before, {now} now"));
         }
         cluster.resume(node).await.map_err(|e| e.to_string())?;
         if !goes_on || !pace.wait(runs).await {
@@ -71,7 +71,7 @@ impl Fault for PauseLoop {
         self.loops = self.nodes.iter().map(begin).collect();
         let names = self.nodes.iter().map(|&node| context.cluster.id(node));
         Ok(format!(
-            "{}: stopped and continued, over and over",
+            "{}: repeatedly paused and resumed",
             names.collect::<Vec<_>>().join(", ")
         ))
     }

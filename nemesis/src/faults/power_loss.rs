@@ -1,4 +1,4 @@
-//! `power-loss`: SIGKILL, and all or some unsynced data is gone.
+//! `power-loss`: kills nodes and discards all or some of their unsynced data.
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
@@ -11,13 +11,18 @@ use super::join;
 use super::kill::kill_all;
 use crate::fault::{Context, Fault, ResolvedTarget};
 use crate::kind::{FaultKind, Field, Isolation};
+use crate::plural::counted;
 use crate::target::Target;
 
 pub static POWER_LOSS: FaultKind = FaultKind {
     name: "power-loss",
-    does: "kills nodes, all in one moment, and takes from their disks what was not synced: file data since the file's last fsync, and files that were made, renamed or removed since the folder's; starts the nodes again when healed. With `like` (`ext4`, `xfs` or `btrfs`) some of that stays, as that file system may keep it: `draw` is a number that chooses what",
+    does: "kills nodes simultaneously and discards their unsynced data: file contents written since the file's last \
+         fsync, and files created, renamed or removed since the directory's last fsync; with `like` (`ext4`, `xfs` or \
+         `btrfs`), keeps some of the data that this file system could keep, selected by the number `draw`; on healing, \
+         restarts the nodes",
     needs: failing_disk::NEEDS,
-    proves: "each node was up, its exit status shows our signal 9, and its disk has forgotten what was not synced; it stayed down; healed: it serves again",
+    proves: "each node was up, its exit status shows SIGKILL, its unsynced data was discarded, and it stayed down; \
+        after healing, it serves again",
     needs_power: true,
     isolates: Some(Isolation::Sudden),
     ends_nodes: true,
@@ -26,8 +31,7 @@ pub static POWER_LOSS: FaultKind = FaultKind {
         0 => Target::All,
         _ => dice.one_node(order),
     },
-    // Like real file systems: some stores rely on data that their file system keeps beyond the
-    // standard.
+    // Imitate real file systems, because some stores rely on guarantees that go beyond POSIX.
     draw_details: |dice, _| {
         let like = [FileSystem::Ext4, FileSystem::Xfs][dice.below(2) as usize].to_string();
         let draw = dice.below(1_000) as i64;
@@ -51,18 +55,18 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     })
 }
 
-/// The loss that a plan's entry describes.
+/// Parses which data a plan entry discards.
 fn loss(details: &Table) -> Result<Loss, String> {
     let draw = details.get("draw").and_then(Value::as_integer);
     let like = match details.get("like").and_then(Value::as_str) {
         Some(name) => name.parse().map_err(|error| format!("`like`: {error}"))?,
-        None if draw.is_some() => return Err("`draw` goes with `like`".to_owned()),
+        None if draw.is_some() => return Err("`draw` requires `like`".to_owned()),
         None => return Ok(Loss::Unsynced),
     };
     Ok(Loss::Like(like, draw.unwrap_or_default() as u64))
 }
 
-/// The number of changed files that are named for each node.
+/// The maximum number of affected files to list for each node.
 const NAMES_MAX: usize = 8;
 
 struct PowerLoss {
@@ -77,7 +81,7 @@ impl Fault for PowerLoss {
     }
 
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
-        // First all processes, then the disks: no process may write any more.
+        // Kill all processes before touching any disk, so that none of them can still write.
         let killed = kill_all(context, &self.nodes).await?;
         let loss = self.loss;
         let cut = |&node: &u16| async move {
@@ -92,8 +96,9 @@ impl Fault for PowerLoss {
                 names => format!(" ({})", names.join(", ")),
             };
             Ok(format!(
-                "{name} lost what was not synced of {} files{names}, and {} changes of folders",
-                lost.files, lost.entries
+                "{name} lost unsynced data in {}{names} and {}",
+                counted(lost.files, "file"),
+                counted(lost.entries, "directory change")
             ))
         };
         let lost = join(join_all(self.nodes.iter().map(cut)).await)?;

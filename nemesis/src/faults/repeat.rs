@@ -1,5 +1,4 @@
-//! An action that is repeated on a node for as long as a fault is held: a separate task carries it
-//! out, and counts.
+//! Repeats an action on a node for the duration of a fault. A separate task performs and counts the actions.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -9,40 +8,41 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::fault::Context;
+use crate::plural::counted;
 
-/// A loop without progress for so long has stopped: more than any of its waits and a slow start.
+/// A loop counts as stalled after this long without progress. This exceeds its longest wait plus a slow start.
 const STALLED_AFTER: Duration = Duration::from_secs(10);
-/// How often the first action is looked for.
+/// The polling interval while waiting for the first action.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
-/// The words for a loop's action.
+/// The words that describe a loop's action in the evidence.
 #[derive(Clone, Copy)]
 pub(super) struct Words {
-    /// "killed"
+    /// The past participle, such as "killed".
     pub(super) done: &'static str,
-    /// "kills"
-    pub(super) times: &'static str,
+    /// The singular noun, such as "kill".
+    pub(super) noun: &'static str,
 }
 
-/// The loop of one node. It ends when it is dropped.
+/// The loop on one node. Dropping it aborts the loop.
 pub(super) struct Loop {
     node: u16,
     words: Words,
     count: Arc<AtomicU32>,
-    /// The count at the last look, and when it had grown.
+    /// The count at the last check, and when it last increased.
     seen: (u32, Instant),
     stop: watch::Sender<bool>,
     task: JoinHandle<Result<(), String>>,
 }
 
-/// The loop's interface for its task.
+/// The handle through which the task counts its actions and learns when to stop.
 pub(super) struct Pace {
     count: Arc<AtomicU32>,
     stop: watch::Receiver<bool>,
 }
 
 impl Loop {
-    /// Begins a loop. A task that ends early is an error.
+    /// Starts a loop. It is an error if the task finishes before the loop is stopped.
     pub(super) fn begin<T>(node: u16, words: Words, task: impl FnOnce(Pace) -> T) -> Self
     where
         T: Future<Output = Result<(), String>> + Send + 'static,
@@ -63,10 +63,10 @@ impl Loop {
         }
     }
 
-    /// The number of actions so far; an error if the loop has stopped.
+    /// Reports the number of actions so far. Fails if the loop has finished or stalled.
     pub(super) async fn look(&mut self, context: &Context<'_>) -> Result<String, String> {
         let name = context.cluster.id(self.node);
-        let Words { done, times } = self.words;
+        let Words { done, noun } = self.words;
         let begun = Instant::now();
         loop {
             let count = self.count.load(Ordering::Relaxed);
@@ -75,7 +75,8 @@ impl Loop {
                 let why = why.unwrap_or_else(|error| Err(error.to_string()));
                 let why = why.err().unwrap_or_else(|| "it was stopped".to_owned());
                 return Err(format!(
-                    "the loop of {name} has ended after {count} {times}: {why}"
+                    "the loop on {name} stopped after {}: {why}",
+                    counted(count, noun)
                 ));
             }
             if count > self.seen.0 {
@@ -84,22 +85,23 @@ impl Loop {
             if self.seen.1.elapsed() > STALLED_AFTER {
                 let seconds = STALLED_AFTER.as_secs();
                 return Err(format!(
-                    "{name} was {done} {count} times, but not once in the last {seconds} s"
+                    "{name} was {done} {}, but not in the last {seconds} s",
+                    counted(count, "time")
                 ));
             }
-            // The first action is waited for; afterwards the loop keeps its own pace.
+            // Wait for the first action only. After that, the loop keeps its own pace.
             if count > 0 || begun.elapsed() > STALLED_AFTER {
-                return Ok(format!("{name} was {done} {count} times"));
+                return Ok(format!("{name} was {done} {}", counted(count, "time")));
             }
             tokio::time::sleep(LOOK_AGAIN).await;
         }
     }
 
-    /// Waits for the end of the last action.
+    /// Stops the loop and waits for its last action to finish.
     pub(super) async fn end(&mut self) {
         self.stop.send_replace(true);
         if !self.task.is_finished() {
-            // The task's result was read while the fault was held.
+            // Ignore the result, because the checks during the fault have already reported it.
             let _ = (&mut self.task).await;
         }
     }
@@ -116,7 +118,7 @@ impl Pace {
         self.count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Waits, but not longer than the fault is held. Returns whether it still is.
+    /// Sleeps for `ms`, or until the loop is stopped. Returns whether the loop should continue.
     pub(super) async fn wait(&mut self, ms: u64) -> bool {
         tokio::select! {
             biased;

@@ -1,4 +1,4 @@
-//! `restart`: a node asked to end, down for a while, and started again on the same data.
+//! `restart`: shuts nodes down gracefully, and restarts them later on the same data.
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
@@ -12,8 +12,9 @@ use crate::target::Target;
 
 pub static RESTART: FaultKind = FaultKind {
     name: "restart",
-    does: "asks nodes to end (SIGTERM; after 5 s SIGKILL); all of them are down before any is started again, on the same data, when healed",
-    proves: "each node was up and ended when asked to, and stayed down; healed: each serves again",
+    does: "shuts nodes down with SIGTERM (then SIGKILL after 5 s); on healing, once all of them are down, restarts \
+        them on the same data",
+    proves: "each node was up, exited after the signal, and stayed down; after healing, each serves again",
     isolates: Some(Isolation::Orderly),
     ends_nodes: true,
     // Stores differ in their exit code after SIGTERM: NATS 2.10 exits with 1, and a JVM with 143.
@@ -34,7 +35,7 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
 
 struct Restart {
     nodes: Vec<u16>,
-    /// The endings of the nodes that were up.
+    /// The exit statuses of the nodes that were up.
     ended: Vec<(u16, Ending)>,
 }
 
@@ -49,15 +50,15 @@ impl Fault for Restart {
             let name = context.cluster.id(node);
             let before = context.cluster.status(node);
             if !before.is_up() {
-                return Err(format!("{name} can't be stopped: it is not up ({before})"));
+                return Err(format!("cannot stop {name}: it is not up ({before})"));
             }
             match context.cluster.stop(node, GRACE).await {
                 Ok(NodeStatus::Exited(ending)) => Ok((
                     node,
                     ending,
-                    format!("{name} was {before}, was asked to end, and {ending}"),
+                    format!("{name} was {before}, was sent SIGTERM, and {ending}"),
                 )),
-                Ok(status) => Err(format!("{name} was asked to end, but is {status}")),
+                Ok(status) => Err(format!("{name} was sent SIGTERM, but is {status}")),
                 Err(error) => Err(error.to_string()),
             }
         };

@@ -1,4 +1,4 @@
-//! `slow-cpu`: a small share of one processor core.
+//! `slow-cpu`: limits a node to a small share of one CPU core.
 
 use std::time::{Duration, Instant};
 
@@ -8,12 +8,15 @@ use super::down::bring_up_all;
 use super::join;
 use crate::fault::{Context, Fault, ResolvedTarget};
 use crate::kind::FaultKind;
+use crate::plural::counted;
 
 pub static SLOW_CPU: FaultKind = FaultKind {
     name: "slow-cpu",
-    does: "gives a node a fiftieth of one processor core, 2 ms in each 100 ms; all of it again when healed",
-    needs: "control groups that may be made (root with /sys/fs/cgroup writable, version 1 or 2, controllers cpu and memory), or --runtime docker",
-    proves: "the limit is read back, and the kernel counts periods in which the node wanted more than it got; healed: no limit is left",
+    does: "limits a node to 2% of one CPU core (2 ms in every 100 ms); on healing, lifts the limit",
+    needs: "permission to create cgroups (root, a writable /sys/fs/cgroup, version 1 or 2, with the cpu and memory \
+         controllers), or --runtime docker",
+    proves: "the limit is read back, and the kernel reports periods in which the node was throttled; after healing, \
+        there is no limit",
     needs_groups: true,
     ..FaultKind::HELD
 };
@@ -25,7 +28,7 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
     })
 }
 
-/// The share of a node, in cores.
+/// The CPU limit of a node, in cores.
 const SHARE: f64 = 0.02;
 /// How long a node may take to be throttled.
 const THROTTLED_WITHIN: Duration = Duration::from_secs(5);
@@ -42,7 +45,7 @@ impl SlowCpu {
         let name = context.cluster.id(node);
         let status = context.cluster.status(node);
         if !status.is_up() {
-            return Err(format!("{name} can't be slowed: it is not up ({status})"));
+            return Err(format!("cannot limit the CPU of {name}: it is not up ({status})"));
         }
         let before = context.cluster.allowance(node).await;
         let before = before.map_err(|error| error.to_string())?;
@@ -50,10 +53,10 @@ impl SlowCpu {
         let read = read.map_err(|error| error.to_string())?;
         self.limited.push((node, before.throttled));
         if read == Some(SHARE) {
-            Ok(format!("{name} gets {SHARE} of a core"))
+            Ok(format!("{name} is limited to {SHARE} cores"))
         } else {
             Err(format!(
-                "{name} was to get {SHARE} of a core, but has {}",
+                "{name} should be limited to {SHARE} cores, but has {}",
                 cores(read)
             ))
         }
@@ -64,31 +67,31 @@ fn cores(cores: Option<f64>) -> String {
     cores.map_or("no limit".to_owned(), |cores| format!("{cores} cores"))
 }
 
-/// Waits until a node was throttled.
+/// Waits until the kernel has throttled a node.
 async fn throttled(context: &Context<'_>, node: u16, before: u64) -> Result<String, String> {
     let name = context.cluster.id(node);
     let deadline = Instant::now() + THROTTLED_WITHIN;
     loop {
         let status = context.cluster.status(node);
         if !status.is_up() {
-            return Err(format!("{name} should be slow, but {status}"));
+            return Err(format!("{name} should be running with a CPU limit, but {status}"));
         }
         let now = context.cluster.allowance(node).await;
         let now = now.map_err(|error| error.to_string())?;
         if now.cores != Some(SHARE) {
             return Err(format!(
-                "{name} should get {SHARE} of a core, but has {}",
+                "{name} should be limited to {SHARE} cores, but has {}",
                 cores(now.cores)
             ));
         }
-        // A container counts anew when it is started again.
+        // A container's counter is reset when it restarts.
         let periods = now.throttled.saturating_sub(before);
         if periods > 0 {
-            return Ok(format!("{name} was held back in {periods} periods"));
+            return Ok(format!("{name} was throttled in {}", counted(periods, "period")));
         }
         if Instant::now() > deadline {
             return Err(format!(
-                "{name} gets {SHARE} of a core, but wanted no more in {} s",
+                "{name} is limited to {SHARE} cores, but was not throttled within {} s",
                 THROTTLED_WITHIN.as_secs()
             ));
         }
@@ -123,8 +126,8 @@ impl Fault for SlowCpu {
         for &(node, _) in &self.limited {
             let name = context.cluster.id(node);
             seen.push(match context.cluster.limit_cpu(node, None).await {
-                Ok(None) => Ok(format!("{name} gets all it wants")),
-                Ok(left) => Err(format!("{name} still has {}", cores(left))),
+                Ok(None) => Ok(format!("{name} has no CPU limit")),
+                Ok(left) => Err(format!("{name} is still limited to {}", cores(left))),
                 Err(error) => Err(error.to_string()),
             });
         }

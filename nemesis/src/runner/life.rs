@@ -1,4 +1,4 @@
-//! The life of a fault that begins: applied, shown in force, held, healed, shown undone.
+//! The lifecycle of a fault: it is applied, verified, held, healed, and verified again.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ use crate::trigger::Fired;
 use crate::until::{IsolatedNode, Until};
 
 const LOOK_EVERY: Duration = Duration::from_millis(300);
-/// How long a node that was kept away may take to catch up, before the record says that it has not.
+/// How long an isolated node may take to catch up before the evidence notes that it has not.
 const BACK_WITHIN: Duration = Duration::from_secs(5);
 const ASK_EVERY: Duration = Duration::from_millis(50);
 
@@ -38,7 +38,7 @@ impl Runner<'_> {
         };
         let (held, held_at) = fired.and_then(|fired| fired.held).unzip();
         let (mut state, evidence) = self.apply(log.fault, fault.as_mut()).await;
-        // Lets the process go on that the trigger has held.
+        // Release the process that the trigger has been blocking.
         drop(held);
         let facts = FaultFacts {
             cuts: fault.cuts(),
@@ -51,13 +51,13 @@ impl Runner<'_> {
             IsolatedNode::new(self.watcher, self.context.cluster, node)
         });
         let mut to_the_end = String::new();
-        // A step stays, so there is nothing to hold.
+        // A step is never undone, so there is nothing to hold.
         if state == FaultStep::Effective && !hold.is_zero() {
             match self
                 .hold(fault.as_mut(), log, planned, isolated.as_mut(), stop)
                 .await
             {
-                Ok(evidence) => to_the_end = format!("to the end {evidence}; healed: "),
+                Ok(evidence) => to_the_end = format!("until healed: {evidence}; healed: "),
                 Err(reason) => {
                     state = FaultStep::Ineffective;
                     log.record(state, reason);
@@ -99,7 +99,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Holds a fault and checks it now and then, and at the end once more.
+    /// Holds a fault, checking it periodically and once more at the end.
     async fn hold(
         &self,
         fault: &mut (dyn Fault + '_),
@@ -113,7 +113,7 @@ impl Runner<'_> {
             let next = end.min(Instant::now() + LOOK_EVERY);
             let stopped = stopped_before(next, stop).await;
             let seen = fault.check(&self.context_of(log.fault)).await;
-            let seen = seen.map_err(|reason| format!("its effect was lost: {reason}"))?;
+            let seen = seen.map_err(|reason| format!("the fault lost its effect: {reason}"))?;
             let steps_are_over = self.progress.planned_steps_are_over(log.fault as usize);
             if let Some(isolated) = isolated.as_mut()
                 && steps_are_over
@@ -128,7 +128,7 @@ impl Runner<'_> {
                         Ok(format!("{seen}; {}", isolated.not_yet()))
                     }
                     Some(isolated) => {
-                        Err(format!("it was held for too short: {}", isolated.not_yet()))
+                        Err(format!("the fault was too short to force a snapshot: {}", isolated.not_yet()))
                     }
                 };
             }
@@ -136,7 +136,7 @@ impl Runner<'_> {
     }
 }
 
-/// Waits a while until a node that was kept away is back; returns a remark for the record.
+/// Waits briefly for an isolated node to catch up, and returns a note for the evidence.
 async fn wait_for_return(isolated: &IsolatedNode<'_>) -> String {
     let deadline = Instant::now() + BACK_WITHIN;
     loop {
@@ -144,7 +144,7 @@ async fn wait_for_return(isolated: &IsolatedNode<'_>) -> String {
             Some(said) => return format!("; {said}"),
             None if Instant::now() >= deadline => {
                 return format!(
-                    "; {} s later it had caught up by no snapshot yet",
+                    "; it had not caught up from a snapshot {} s later",
                     BACK_WITHIN.as_secs()
                 );
             }

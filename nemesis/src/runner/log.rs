@@ -1,4 +1,4 @@
-//! Records one fault, for the history and for the view of active faults.
+//! Records the state of one fault in the history and in the list of active faults.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ pub(super) struct FaultLog<'a> {
     pub(super) title: String,
     pub(super) has_options: bool,
     pub(super) nodes: Vec<u16>,
-    /// The first node that the fault is aimed at.
+    /// The first target node.
     pub(super) first: Option<u16>,
 }
 

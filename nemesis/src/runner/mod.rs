@@ -1,8 +1,8 @@
-//! Carries out a schedule: waits, aims, and then lets each fault live.
+//! Executes a schedule: waits until each entry is due, resolves its target, and runs the fault.
 //!
-//! Every entry of a schedule has a life of its own ([`Runner::entry`]), side by side with the
-//! others; [`ScheduleProgress`] makes them wait for one another. Nothing in [`Runner::perform`]
-//! relies on an order: it knows its own fault only, and takes other cuts for granted.
+//! All entries run concurrently ([`Runner::entry`]), and [`ScheduleProgress`] makes them wait for each other.
+//! [`Runner::perform`] does not rely on any ordering. It only knows its own fault, and accepts links that other
+//! faults have cut.
 
 mod life;
 mod log;
@@ -27,20 +27,19 @@ use crate::record::{FaultOutcome, FaultSink, ScheduleReport};
 use crate::trigger::armed::ArmedTrigger;
 use crate::trigger::{Fired, Watcher, When};
 
-/// Observers and the supervisor of the store.
+/// The store-specific observers and the supervisor.
 #[derive(Clone, Copy)]
 pub struct Probes<'a> {
     pub leader: &'a dyn LeaderFinder,
     pub health: &'a dyn Health,
-    /// Starts nodes again, and carries out steps.
+    /// Restarts nodes and creates steps.
     pub supervisor: &'a dyn Supervisor,
-    /// Answers the questions of triggers.
+    /// Provides the state that triggers poll.
     pub watcher: &'a dyn Watcher,
 }
 
-/// Carries a schedule out from this moment on. Every record goes to `sink`, and `active` shows the
-/// faults in force. When `stop` turns true (or its sender is gone), active faults are healed at
-/// once, and no other begins.
+/// Executes a schedule, starting now. Every record goes to `sink`, and `active` lists the active faults. When `stop`
+/// becomes true or its sender is dropped, active faults are healed immediately and no further fault starts.
 pub async fn run(
     schedule: &[PlannedFault],
     cluster: Arc<Cluster>,
@@ -74,7 +73,7 @@ pub async fn run(
     }
 }
 
-/// Waits until a time; true if the run was stopped before it.
+/// Waits until `time`. Returns true if the run was stopped first.
 async fn stopped_before(time: Instant, stop: &mut watch::Receiver<bool>) -> bool {
     tokio::select! {
         biased;
@@ -83,14 +82,14 @@ async fn stopped_before(time: Instant, stop: &mut watch::Receiver<bool>) -> bool
     }
 }
 
-/// A fault with its target in words and its first node, or the reason why it has no target.
+/// A fault with a description of its target and its first node, or the reason why the target could not be resolved.
 type ResolvedFault<'a> = Result<(Box<dyn Fault + 'a>, String, Option<u16>), String>;
 
-/// An entry that is due: its time has come, or its trigger has fired or was missed.
+/// An entry that is due, because its time has come or its trigger has fired or timed out.
 struct ReadyEntry<'a> {
-    /// `None` if its trigger was missed before it was aimed.
+    /// `None` if the trigger was missed before the target was resolved.
     resolved: Option<ResolvedFault<'a>>,
-    /// The trigger that the entry waited for, or why that was missed.
+    /// The trigger that the entry waited for, or why it was missed.
     fired: Result<Option<Fired>, String>,
 }
 
@@ -104,8 +103,8 @@ struct Runner<'a> {
 }
 
 impl Runner<'_> {
-    /// Lets every entry live from the time of its group on, so that a schedule of a week costs no
-    /// more at any moment than one of a minute.
+    /// Runs all entries. An entry's future is only created when its group is due, so a week-long schedule has no more
+    /// overhead at any time than a one-minute schedule.
     async fn all(&self, mut stop: watch::Receiver<bool>) -> Vec<FaultOutcome> {
         let mut reached = Vec::new();
         let mut under_way = FuturesUnordered::new();
@@ -129,7 +128,7 @@ impl Runner<'_> {
         reached
     }
 
-    /// The life of an entry; `None` when the run was stopped before it began.
+    /// Runs one entry. Returns `None` if the run was stopped before the entry started.
     async fn entry(&self, number: usize, mut stop: watch::Receiver<bool>) -> Option<FaultOutcome> {
         let _guard = self.progress.guard(number);
         let ready = tokio::select! {
@@ -168,8 +167,8 @@ impl Runner<'_> {
 
     async fn ready_when(&self, number: usize, when: &When) -> ReadyEntry<'_> {
         self.progress.wait_for_group(number).await;
-        // A fault that hits a call is aimed before the call is sent, so that no time is lost then.
-        // Other triggers may take long, and another node may lead by then.
+        // If the fault hits a call, resolve its target before the call is sent, to avoid any delay later. Other
+        // triggers may take a long time to fire, and the leader may change in the meantime.
         let mut resolved = match when.trigger.call() {
             Some(_) => Some(self.resolve_target(number).await),
             None => None,
@@ -188,7 +187,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Carries out an entry that is due.
+    /// Runs an entry that is due.
     async fn perform(
         &self,
         number: usize,
@@ -214,12 +213,12 @@ impl Runner<'_> {
                 Ok(fault)
             }
             other => {
-                log.record(FaultStep::Armed, format!("aimed at {}", planned.target));
-                // Without a target the trigger was missed.
+                log.record(FaultStep::Armed, format!("target: {}", planned.target));
+                // If the target was never resolved, the trigger was missed, and that error is reported below.
                 Err(other.and_then(Result::err).unwrap_or_default())
             }
         };
-        let missed = |reason| format!("the moment did not come: {reason}");
+        let missed = |reason| format!("the trigger did not fire: {reason}");
         let fault_and_trigger = match (ready.fired.map_err(missed), resolved) {
             (Err(reason), _) | (_, Err(reason)) => Err(reason),
             (Ok(fired), Ok(fault)) => {

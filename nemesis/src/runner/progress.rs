@@ -1,5 +1,4 @@
-//! The progress of a schedule's entries, which wait for one another, and their hold on parts of the
-//! cluster.
+//! Tracks the progress of a schedule's entries, which wait for each other, and the resources that they hold.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,19 +13,19 @@ use crate::planned::PlannedFault;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum EntryState {
-    /// The time of the entry, or of its group, has not come.
+    /// The entry or its group is not due yet.
     Waiting,
-    /// With `at`: its time has come, and the triggers of its group are armed. With `when`: its
+    /// An entry with `at` is due, and the triggers of its group are being armed. For an entry with `when`, its
     /// trigger is armed.
     Armed,
     Running,
-    /// The entry was carried out, or never will be.
+    /// The entry has finished, or will never run.
     Over,
 }
 
 struct EntryStates {
     states: Vec<EntryState>,
-    /// Entries before this one are over, and no other waits for them.
+    /// All entries before this index have finished, so nothing needs to wait for them.
     over: usize,
 }
 
@@ -36,12 +35,12 @@ impl EntryStates {
     }
 }
 
-/// A schedule under way.
+/// The state of a running schedule.
 pub(crate) struct ScheduleProgress<'a> {
     schedule: &'a [PlannedFault],
     groups: Groups,
     all: watch::Sender<EntryStates>,
-    /// One for each call that a fault may hit.
+    /// The in-flight state of each call that a fault may hit.
     flights: BTreeMap<usize, InFlight>,
     held: Mutex<Vec<Held>>,
 }
@@ -50,8 +49,8 @@ pub(crate) struct ScheduleProgress<'a> {
 struct Held {
     number: usize,
     resources: Resources,
-    /// Whether the entry is starting its nodes. Another may hold one then, to crash it at a step on
-    /// its files.
+    /// Whether the entry is starting its nodes. Another entry may then take one of them, to crash it at a file
+    /// operation.
     starts_nodes: bool,
 }
 
@@ -74,8 +73,8 @@ impl<'a> ScheduleProgress<'a> {
         &self.schedule[number]
     }
 
-    /// The next group, an entry with `at` and the entries with triggers behind it, with its time.
-    /// `None` after the last group.
+    /// Returns the start time and the entries of the group that starts at index `first`, or `None` after the last
+    /// group. A group is an entry with `at` and the triggered entries that follow it.
     pub(crate) fn group_from(&self, first: usize) -> Option<(Duration, Range<usize>)> {
         let begins = self.schedule.get(first)?;
         let at = if begins.when.is_none() {
@@ -88,7 +87,7 @@ impl<'a> ScheduleProgress<'a> {
         Some((at, first..end))
     }
 
-    /// Marks an entry as over once the guard is dropped.
+    /// Returns a guard that marks the entry as finished when dropped.
     pub(crate) fn guard(&self, number: usize) -> EntryGuard<'_> {
         EntryGuard {
             progress: self,
@@ -106,12 +105,12 @@ impl<'a> ScheduleProgress<'a> {
     }
 
     async fn until(&self, holds: impl FnMut(&EntryStates) -> bool) {
-        // The sender lives as long as this.
+        // This cannot fail, because `self` owns the sender.
         let _ = self.all.subscribe().wait_for(holds).await;
     }
 
-    /// Waits until an entry with `at` may begin at its time: all entries before it have begun, the
-    /// entries that should have ended before its time are over, and no step is being carried out.
+    /// Waits until an entry with `at` may start: all earlier entries have started, those planned to end before it
+    /// have finished, and no step is running.
     pub(crate) async fn wait_for_predecessors(&self, number: usize) {
         let at = self.schedule[number].at;
         let lets = |earlier: usize, state: EntryState| {
@@ -125,7 +124,7 @@ impl<'a> ScheduleProgress<'a> {
             .await;
     }
 
-    /// Waits until the triggers of an entry's group are to be armed.
+    /// Waits until it is time to arm the triggers of an entry's group.
     pub(crate) async fn wait_for_group(&self, number: usize) {
         if let Some(anchor) = self.groups.anchor(number) {
             self.until(|all| all.states[anchor] >= EntryState::Armed)
@@ -143,7 +142,7 @@ impl<'a> ScheduleProgress<'a> {
         .await;
     }
 
-    /// Whether all steps are over that the plan has within the time in which an entry may be held.
+    /// Checks whether all steps that are planned during an entry's maximum duration have finished.
     pub(crate) fn planned_steps_are_over(&self, number: usize) -> bool {
         let from = self.groups.first_from(self.groups.begins(number));
         let to = self.groups.first_from(self.groups.ends(number));
@@ -152,14 +151,14 @@ impl<'a> ScheduleProgress<'a> {
         (from..to).filter(is_step).all(|other| all.is_over(other))
     }
 
-    /// The flight of the call that an entry's trigger belongs to.
+    /// Returns the in-flight state of the call to which an entry's trigger refers.
     pub(crate) fn flight_of_call(&self, number: usize) -> InFlight {
         let call = self.groups.call_of(number);
         let flight = call.and_then(|call| self.flights.get(&call));
         flight.cloned().unwrap_or_default()
     }
 
-    /// The flight of a call that a fault may hit.
+    /// Returns the in-flight state of an entry's own call, if a fault may hit it.
     pub(crate) fn own_flight(&self, number: usize) -> Option<&InFlight> {
         self.flights.get(&number)
     }
@@ -168,8 +167,8 @@ impl<'a> ScheduleProgress<'a> {
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Holds the part of the cluster that an entry on these nodes touches, until the entry is over;
-    /// an error if another entry holds it.
+    /// Reserves the resources that an entry on these nodes needs, until the entry finishes. Fails if another entry
+    /// holds them.
     pub(crate) fn hold(&self, number: usize, nodes: &[u16]) -> Result<(), String> {
         let planned = &self.schedule[number];
         let resources = Resources::of(planned, nodes);
@@ -179,7 +178,7 @@ impl<'a> ScheduleProgress<'a> {
             if let Some(what) = resources.shares(&held.resources) {
                 let (other, title) = (held.number, self.schedule[held.number].title());
                 return Err(format!(
-                    "{what} by fault {other} ({title}), which is in force"
+                    "{what} by fault {other} ({title}), which is still active"
                 ));
             }
         }
@@ -191,7 +190,7 @@ impl<'a> ScheduleProgress<'a> {
         Ok(())
     }
 
-    /// Notes that an entry is being undone, which starts the nodes that it has taken down.
+    /// Records that an entry is being healed, which restarts the nodes that it took down.
     pub(crate) fn starts_nodes(&self, number: usize) {
         for held in self.holds().iter_mut() {
             held.starts_nodes |= held.number == number;
@@ -216,7 +215,7 @@ impl Drop for EntryGuard<'_> {
     fn drop(&mut self) {
         let (progress, number) = (self.progress, self.number);
         progress.holds().retain(|held| held.number != number);
-        // Also for a call that was never made.
+        // This also wakes triggers that wait for a call that was never sent.
         if let Some(flight) = progress.own_flight(number) {
             flight.over();
         }

@@ -1,4 +1,4 @@
-//! Finds the nodes of a target when a fault or step begins.
+//! Resolves a target to nodes when a fault or step starts.
 
 use std::time::{Duration, Instant};
 
@@ -7,14 +7,14 @@ use crate::fault::ResolvedTarget;
 use crate::faults::maker;
 use crate::target::Target;
 
-/// How long there may be no leader before `leader` means no node.
+/// How long a fault waits for a leader before its target counts as unresolvable.
 const LEADER_WITHIN: Duration = Duration::from_secs(3);
-/// A step waits longer: it need not hit a certain moment.
+/// The same timeout for a step. It is longer because a step need not happen at a precise time.
 const STEP_LEADER_WITHIN: Duration = Duration::from_secs(15);
 const ASK_EVERY: Duration = Duration::from_millis(50);
 
 impl Runner<'_> {
-    /// Finds the nodes that the target stands for, and makes the fault.
+    /// Resolves the target to nodes and creates the fault.
     pub(super) async fn resolve_target(&self, number: usize) -> ResolvedFault<'_> {
         let planned = self.progress.planned(number);
         let size = self.context.cluster.node_count();
@@ -29,17 +29,17 @@ impl Runner<'_> {
                 let leader = self.find_leader(1, size, within).await?;
                 (
                     vec![leader],
-                    format!("aimed at the leader, which is {}", name(leader)),
+                    format!("target: the leader, {}", name(leader)),
                 )
             }
             Target::LeaderOf(group) => {
                 let leader = self.find_leader(*group, size, within).await?;
-                let how = format!("aimed at the {}, which is {}", planned.target, name(leader));
+                let how = format!("target: the {}, {}", planned.target, name(leader));
                 (vec![leader], how)
             }
             Target::Follower => {
                 let leader = self.find_leader(1, size, within).await?;
-                // A node that another fault holds is taken only if there is no other.
+                // Prefer a node that no other fault holds.
                 let members = self.context.members();
                 let others = (1..size).map(|step| (leader + step) % size);
                 let others: Vec<_> = others.filter(|node| members.contains(node)).collect();
@@ -47,15 +47,15 @@ impl Runner<'_> {
                 let follower = others.iter().find(is_free).or(others.first());
                 let follower = *follower.ok_or("the leader is the only member")?;
                 let how = format!(
-                    "aimed at the follower after the leader {}, which is {}",
-                    name(leader),
-                    name(follower)
+                    "target: follower {} (the leader is {})",
+                    name(follower),
+                    name(leader)
                 );
                 (vec![follower], how)
             }
-            Target::Nodes(nodes) => (nodes.clone(), format!("aimed at {}", planned.target)),
-            Target::All => (self.context.members(), "aimed at all".to_owned()),
-            Target::Groups(_) | Target::Cuts(_) => (vec![], format!("aimed at {}", planned.target)),
+            Target::Nodes(nodes) => (nodes.clone(), format!("target: {}", planned.target)),
+            Target::All => (self.context.members(), "target: all".to_owned()),
+            Target::Groups(_) | Target::Cuts(_) => (vec![], format!("target: {}", planned.target)),
         };
         if let Some(stranger) = planned
             .target
@@ -64,7 +64,7 @@ impl Runner<'_> {
             .find(|&node| node >= size)
         {
             return Err(format!(
-                "there is no n{}: the cluster has {size} nodes",
+                "there is no n{}: the last node is n{size}",
                 u32::from(stranger) + 1
             ));
         }
@@ -94,7 +94,7 @@ impl Runner<'_> {
                 Some(leader) if leader < size => return Ok(leader),
                 _ if Instant::now() >= deadline => {
                     return Err(format!(
-                        "there was no leader for {} s, so no node could be hit",
+                        "there was no leader for {} s, so the target could not be resolved",
                         within.as_secs()
                     ));
                 }

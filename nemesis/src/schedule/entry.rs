@@ -1,5 +1,5 @@
-//! An entry of a schedule in a plan: the common fields, and those of its kind. A [`Catalogue`] has
-//! the kinds, so reading needs one.
+//! Parses and serializes a schedule entry: its common fields and those of its kind. Parsing needs a [`Catalogue`],
+//! which defines the kinds.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -20,7 +20,7 @@ use crate::target::Target;
 use crate::trigger::{Trigger, When};
 use crate::until::Until;
 
-/// The fields of all kinds.
+/// The fields that all kinds share.
 const FIELDS: [&str; 8] = [
     "at", "when", "after", "within", "for", "until", "fault", "target",
 ];
@@ -116,7 +116,7 @@ fn known(catalogue: &Catalogue, key: String) -> Result<String, String> {
     Err(format!("unknown field `{key}`, expected one of `{names}`"))
 }
 
-/// Reads a value and converts it: an error of either step names the value's line.
+/// Returns a seed that parses a value and converts it, so that an error in either part reports the value's line.
 fn read<T, U, F: FnOnce(T) -> Result<U, String>>(make: F) -> Read<T, F> {
     Read(make, PhantomData)
 }
@@ -135,7 +135,7 @@ where
     }
 }
 
-/// The fields of an entry that were read so far.
+/// The fields of an entry that have been parsed so far.
 #[derive(Default)]
 struct Entry {
     at: Option<Duration>,
@@ -156,7 +156,7 @@ impl Entry {
         let (at, when) = self.begins(kind)?;
         let is_own = |name: &&String| kind.fields.iter().any(|field| field.name == **name);
         if let Some(stranger) = self.details.keys().find(|name| !is_own(name)) {
-            return Err(format!("`{kind}` has no `{stranger}`"));
+            return Err(format!("`{kind}` does not take `{stranger}`"));
         }
         (kind.describe)(&self.details)?;
         let target = match self.target {
@@ -164,7 +164,7 @@ impl Entry {
             None if kind.targets.leader_if_unsaid => Target::Leader,
             None => {
                 return Err(format!(
-                    "missing field `target`: the nodes that `{kind}` is aimed at"
+                    "missing field `target`: the nodes that `{kind}` applies to"
                 ));
             }
         };
@@ -184,31 +184,31 @@ impl Entry {
         })
     }
 
-    /// When the fault begins, and the trigger that this counts from.
+    /// Returns when the fault starts, and the trigger to which that time is relative.
     fn begins(&self, kind: &FaultKind) -> Result<(Duration, Option<When>), String> {
         let within = self.within;
         match (self.at, &self.when, self.after) {
             (Some(_), Some(_), _) => Err(format!(
-                "`{kind}` begins `at` a time or `when` something happens, not both"
+                "`{kind}` takes either `at` or `when`, not both"
             )),
             (_, None, Some(_)) => Err(format!(
-                "`after` of `{kind}` counts from its `when`, and there is none"
+                "`after` of `{kind}` is a delay after a trigger, so it requires `when`"
             )),
             (_, None, _) if within.is_some() => Err(format!(
-                "`within` of `{kind}` says how long its `when` is waited for, and there is none"
+                "`within` of `{kind}` is the timeout of a trigger, so it requires `when`"
             )),
             (Some(at), None, None) => Ok((at, None)),
             (None, None, None) => Err(format!(
-                "missing field `at`: when `{kind}` begins (or `when`: what it waits for)"
+                "missing field `at`: `{kind}` needs a start time, or a trigger in `when`"
             )),
             (None, Some(Trigger::During(call)), _) if within.is_some() => Err(format!(
-                "`during` waits until `{call}` is answered, so it can't have `within`"
+                "`during` waits until `{call}` returns, so it does not take `within`"
             )),
             (None, Some(Trigger::File { .. }), Some(after)) if !after.is_zero() => Err(format!(
-                "`{kind}` begins while the process is held at the step on its `file`, so it can't have `after`"
+                "`{kind}` starts while the process is blocked in the `file` operation, so it does not take `after`"
             )),
             (None, Some(_), _) if within.is_some_and(|within| within.is_zero()) => {
-                Err(format!("`within` of `{kind}` must be some time"))
+                Err(format!("`within` of `{kind}` must be greater than zero"))
             }
             (None, Some(trigger), after) => {
                 let trigger = trigger.clone();
@@ -222,23 +222,23 @@ impl Entry {
 fn hold(kind: &FaultKind, hold: Option<Duration>) -> Result<Duration, String> {
     match (hold, kind.step) {
         (None, true) => Ok(Duration::ZERO),
-        (Some(_), true) => Err(format!("`{kind}` stays, so it can't have `for`")),
-        (None, false) => Err(format!("missing field `for`: how long `{kind}` is held")),
+        (Some(_), true) => Err(format!("`{kind}` is a step and is never healed, so it does not take `for`")),
+        (None, false) => Err(format!("missing field `for`: how long `{kind}` lasts")),
         (Some(hold), false) if hold.is_zero() => {
-            Err(format!("`{kind}` must be held for some time (`for`)"))
+            Err(format!("`for` of `{kind}` must be greater than zero"))
         }
         (Some(hold), false) => Ok(hold),
     }
 }
 
-/// Whether a fault of this kind, aimed so, can reach the condition.
+/// Checks that a fault with this kind and target can reach the condition.
 fn check_until(until: Until, kind: &FaultKind, target: &Target) -> Result<(), String> {
     let isolates = |kind: &&FaultKind| kind.isolates == Some(Isolation::Sudden);
     if !isolates(&kind) {
         let all = FAULTS.into_iter().filter(isolates);
         let all: Vec<_> = all.map(|kind| kind.name).collect();
         return Err(format!(
-            "`until = \"{until}\"` is for faults that keep a node away: {}; not for `{kind}`",
+            "`until = \"{until}\"` only applies to faults that isolate a node ({}), not to `{kind}`",
             all.join(", ")
         ));
     }
@@ -246,8 +246,8 @@ fn check_until(until: Until, kind: &FaultKind, target: &Target) -> Result<(), St
         Target::Follower => Ok(()),
         Target::Nodes(nodes) if nodes.len() == 1 => Ok(()),
         _ => Err(format!(
-            "`until = \"{until}\"` keeps one node away from those that lead meanwhile: aim it at \
-             \"follower\" or one node (\"n2\"), not at `{target}`"
+            "`until = \"{until}\"` isolates one node while another leads, so the target must be \"follower\" or \
+             one node (\"n2\"), not `{target}`"
         )),
     }
 }

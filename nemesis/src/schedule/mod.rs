@@ -1,4 +1,4 @@
-//! A schedule of faults: read from a plan, written into one, and checked.
+//! Parses, serializes and validates a schedule of faults.
 //!
 //! ```toml
 //! [[faults]]
@@ -25,21 +25,21 @@ use crate::trigger::{Trigger, When};
 pub use seconds::Seconds;
 
 #[derive(Debug, thiserror::Error)]
-#[error("fault {number} of the schedule (`{kind}` {at}) can't be: {reason}")]
+#[error("fault {number} of the schedule (`{kind}` {at}) is invalid: {reason}")]
 pub struct ScheduleError {
-    /// The position of the wrong fault, counted from 1.
+    /// The one-based index of the invalid fault.
     pub number: usize,
     pub kind: &'static FaultKind,
-    /// When the fault was to be applied, in words.
+    /// A description of when the fault would be applied.
     pub at: String,
     pub reason: String,
 }
 
-/// Checks a schedule against the size of a cluster: nodes that exist, entries in their order, each
-/// possible on so many nodes, and no two in each other's way. Behind its members the cluster has so
-/// many spares, which can be named too.
+/// Validates a schedule against the size of a cluster. All named nodes must exist, entries must be in chronological
+/// order and have enough nodes, and no two entries may conflict. The `spares` are numbered after the members and can
+/// be named too.
 ///
-/// Returns when the last fault has been held to its end, if every trigger fires as late as it may.
+/// Returns the time at which the last fault ends if every trigger fires as late as possible.
 pub fn validate(
     schedule: &[PlannedFault],
     nodes: u16,
@@ -61,7 +61,7 @@ pub fn validate(
             if planned.at < last_at {
                 let last = humantime::format_duration(last_at);
                 return Err(refuse(format!(
-                    "the one before it begins at {last}; they stand in the order in which they begin"
+                    "the previous entry starts later, at {last}; list entries in chronological order"
                 )));
             }
             last_at = planned.at;
@@ -73,7 +73,7 @@ pub fn validate(
         let min = planned.kind.nodes_min;
         if nodes < min {
             return Err(refuse(format!(
-                "it needs at least {min} nodes, the cluster has {nodes}"
+                "it needs at least {min} nodes, but the cluster has {nodes}"
             )));
         }
         if let Some(&stranger) = planned.target.named().iter().find(|&&node| node >= all) {
@@ -92,10 +92,10 @@ pub fn validate(
 
 fn no_such_node(node: u16, nodes: u16) -> String {
     let name = node_name(node);
-    format!("there is no {name}, the cluster has {nodes} nodes")
+    format!("there is no {name}: the last node is n{nodes}")
 }
 
-/// Checks that an entry's trigger can fire; `call_of` is the call that it belongs to.
+/// Checks that an entry's trigger can fire. `call_of` is the entry with the call to which the trigger refers.
 fn check_trigger(
     planned: &PlannedFault,
     call_of: Option<usize>,
@@ -109,12 +109,12 @@ fn check_trigger(
         && call_of.is_none()
     {
         return Err(format!(
-            "it is to hit `{call}`, so it has to stand behind the `admin` that makes this call, \
-             with nothing `at` a time between them"
+            "its trigger refers to `{call}`, so it must follow the `admin` step that sends this call, with no `at` \
+             entry in between"
         ));
     }
     if let (Trigger::Between { .. }, 0..2) = (trigger, nodes) {
-        return Err("`between` needs two nodes or more".to_owned());
+        return Err("`between` needs at least two nodes".to_owned());
     }
     match trigger.node() {
         Some(stranger) if stranger >= all => Err(no_such_node(stranger, all)),

@@ -1,4 +1,4 @@
-//! Durations as plans write them: `"2.5s"`, `"1m 30s"`.
+//! Durations in the format that plans use: `"2.5s"`, `"1m 30s"`.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ impl<'de> Deserialize<'de> for Seconds {
             .map(Seconds)
             .map_err(|error| {
                 D::Error::custom(format!(
-                    "`{text}` is no time ({error}); write \"2.5s\" or \"1m 30s\""
+                    "`{text}` is not a duration ({error}); write \"2.5s\" or \"1m 30s\""
                 ))
             })
     }

@@ -1,4 +1,4 @@
-//! Schedules read, written, and refused.
+//! Tests for parsing, serializing and validating schedules.
 
 use serde::de::DeserializeSeed;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -64,7 +64,7 @@ target = "all"
 "#;
 
 #[test]
-fn hand_written_schedules_are_read_and_written_alike() {
+fn schedules_round_trip() {
     let schedule = parse(BY_HAND).unwrap();
     assert_eq!(schedule[0].at, Duration::from_millis(3200));
     assert_eq!(schedule[1].target, Target::Nodes(vec![0, 2]));
@@ -85,7 +85,7 @@ fn hand_written_schedules_are_read_and_written_alike() {
 }
 
 #[test]
-fn what_ends_a_hold_is_for_one_node_kept_away() {
+fn until_requires_one_isolated_node() {
     let away = |fault: &str, rest: &str| {
         parse(&format!(
             "[[faults]]\nat = \"1s\"\nuntil = \"snapshot\"\nfault = \"{fault}\"\n{rest}"
@@ -100,17 +100,17 @@ fn what_ends_a_hold_is_for_one_node_kept_away() {
         (
             "pause",
             "for = \"9s\"\ntarget = \"leader\"\n",
-            "aim it at \"follower\" or one node (\"n2\"), not at `leader`",
+            "must be \"follower\" or one node (\"n2\"), not `leader`",
         ),
         (
             "kill",
             "for = \"9s\"\ntarget = [\"n1\", \"n2\"]\n",
-            "aim it at \"follower\"",
+            "must be \"follower\"",
         ),
         (
             "restart",
             "target = \"n1\"\nfor = \"9s\"\n",
-            "is for faults that keep a node away: kill, pause, partition-one, power-loss; not for `restart`",
+            "only applies to faults that isolate a node (kill, pause, partition-one, power-loss), not to `restart`",
         ),
     ];
     for (fault, rest, reason) in cases {
@@ -122,7 +122,7 @@ fn what_ends_a_hold_is_for_one_node_kept_away() {
     }
 }
 
-/// The error of a schedule of one fault, with one field changed.
+/// Returns the parse error of a one-fault schedule in which one field is replaced.
 fn error_with(field: &str, value: &str) -> String {
     let lines = [
         ("at", "\"1s\""),
@@ -138,23 +138,23 @@ fn error_with(field: &str, value: &str) -> String {
 }
 
 #[test]
-fn mistakes_are_named_with_line_and_reason() {
+fn errors_report_line_and_reason() {
     let cases = [
         (
             "fault",
             "\"kil\"",
             "line 4",
-            "there is no fault `kil`; there are kill, pause, partition-one",
+            "unknown fault `kil`; expected one of kill, pause, partition-one",
         ),
-        ("at", "\"soon\"", "line 2", "`soon` is no time"),
+        ("at", "\"soon\"", "line 2", "`soon` is not a duration"),
         ("for", "3", "line 3", "invalid type: integer"),
         (
             "target",
             "\"boss\"",
             "line 5",
-            "`boss` is no target; there are \"leader\"",
+            "unknown target `boss`; expected one of \"leader\"",
         ),
-        ("target", "[\"n0\"]", "line 5", "`n0` is no node"),
+        ("target", "[\"n0\"]", "line 5", "`n0` is not a node name"),
         ("target", "[]", "line 5", "the list of targets is empty"),
         (
             "target",
@@ -172,15 +172,15 @@ fn mistakes_are_named_with_line_and_reason() {
             "target",
             "[[\"n1\"], [\"n2\"]]",
             "line 1",
-            "`kill` is aimed at",
+            "the target of `kill` must be",
         ),
-        ("for", "\"0s\"", "line 1", "must be held for some time"),
+        ("for", "\"0s\"", "line 1", "must be greater than zero"),
     ];
     for (field, value, line, reason) in cases {
         let error = error_with(field, value);
         assert!(
             error.contains(line) && error.contains(reason),
-            "{error}\nmust name {line} and {reason}"
+            "{error}\nmust contain {line} and {reason}"
         );
     }
     let own = error_with("target", "\"n1\"\ncall = \"x\"");
@@ -199,13 +199,13 @@ fn mistakes_are_named_with_line_and_reason() {
 }
 
 #[test]
-fn what_does_not_fit_the_cluster_is_refused() {
+fn rejects_schedules_that_do_not_fit_the_cluster() {
     let planned = |at: u64, kind, target| PlannedFault::held(at * 1_000, 2_000, kind, target);
     let cases = [
         (
             planned(1, &KILL, Target::Nodes(vec![3])),
             3,
-            "there is no n4, the cluster has 3 nodes",
+            "there is no n4: the last node is n3",
         ),
         (
             planned(1, &PARTITION_MAJORITY_RING, Target::Nodes(vec![0, 1])),
@@ -239,11 +239,11 @@ fn what_does_not_fit_the_cluster_is_refused() {
     let error = overlapping(planned(2, &PAUSE, n1.clone())).unwrap_err();
     assert_eq!(
         error,
-        "fault 2 of the schedule (`pause` at 2s) can't be: n1 is held until 3s by fault 1 (`kill`); what \
-         is in force at the same time must touch different things"
+        "fault 2 of the schedule (`pause` at 2s) is invalid: n1 is in use until 3s by fault 1 (`kill`); concurrent \
+         faults must affect different resources"
     );
     let error = overlapping(planned(0, &PAUSE, Target::Leader)).unwrap_err();
-    let order = "the one before it begins at 1s; they stand in the order in which they begin";
+    let order = "the previous entry starts later, at 1s; list entries in chronological order";
     assert!(error.ends_with(order), "{error}");
     let end = Ok(Duration::from_secs(4));
     assert_eq!(overlapping(planned(2, &PAUSE, Target::Nodes(vec![1]))), end);
@@ -254,19 +254,19 @@ fn what_does_not_fit_the_cluster_is_refused() {
     assert_eq!(overlapping(planned(3, &PAUSE, n1.clone())), five);
     let error = overlapping(planned(2, &KILL, Target::All)).unwrap_err();
     assert!(
-        error.contains("a node of it is held until 3s by fault 1"),
+        error.contains("one of its nodes is in use until 3s by fault 1"),
         "{error}"
     );
     let cuts = [1, 2].map(|at| planned(at, &PARTITION_ONE, Target::Leader));
     let error = validate(&cuts, 3).unwrap_err().to_string();
     assert!(
-        error.contains("the network is held until 3s by fault 1"),
+        error.contains("the network is in use until 3s by fault 1"),
         "{error}"
     );
 }
 
 #[test]
-fn a_step_on_a_file_of_a_node_is_waited_for() {
+fn parses_and_validates_file_triggers() {
     let entry = |when: &str, more: &str| {
         format!(
             "[[faults]]\nwhen = {{ {when} }}\n{more}for = \"1s\"\nfault = \"kill\"\ntarget = \"n1\"\n"
@@ -280,35 +280,35 @@ fn a_step_on_a_file_of_a_node_is_waited_for() {
         assert_eq!(parse(&to_toml(&schedule)).unwrap(), schedule, "{when}");
     }
     for (when, more, reason) in [
-        ("file = \"*\"", "", "needs the `node`"),
-        ("file = \"\", node = \"n1\"", "", "the end of a path"),
+        ("file = \"*\"", "", "requires `node`"),
+        ("file = \"\", node = \"n1\"", "", "a path suffix"),
         (
             "file = \"*\", event = \"read\", node = \"n1\"",
             "",
-            "no event `read`",
+            "unknown file event `read`",
         ),
         (
             "file = \"*\", before = \"sync\", node = \"n1\"",
             "",
-            "`folder-sync` only",
+            "must be `folder-sync`",
         ),
         (
             "file = \"*\", number = 0, node = \"n1\"",
             "",
-            "counts from 1",
+            "must be at least 1",
         ),
         (
             "log = \"x\", event = \"synced\"",
             "",
-            "say more of a `file`",
+            "require `file`",
         ),
         (
             "file = \"*\", node = \"n1\"",
             "after = \"1s\"\n",
-            "can't have `after`",
+            "does not take `after`",
         ),
     ] {
         let error = parse(&entry(when, more)).unwrap_err().to_string();
-        assert!(error.contains(reason), "{error}\nmust say {reason}");
+        assert!(error.contains(reason), "{error}\nmust contain {reason}");
     }
 }

@@ -1,4 +1,4 @@
-//! A trigger in a plan: exactly one of several fields.
+//! Parses and serializes a trigger, which a plan selects with exactly one of several fields.
 
 use keyquake_cluster::{StepPattern, node_name};
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,7 @@ pub(super) struct WrittenTrigger {
 }
 
 impl WrittenTrigger {
-    /// Converts the fields, with the calls and questions of a catalogue.
+    /// Converts the fields into a trigger, resolving calls and queries in the catalogue.
     pub(super) fn read(self, catalogue: &Catalogue) -> Result<Trigger, String> {
         let node = self.node.as_deref().map(position).transpose()?;
         let during = self.during.map(|word| {
@@ -42,11 +42,11 @@ impl WrittenTrigger {
         });
         let between = self.between.map(|word| between(catalogue, &word));
         let operations = self.operations.map(|count| match count {
-            0 => Err("`operations` counts from 1".to_owned()),
+            0 => Err("`operations` must be at least 1".to_owned()),
             count => Ok(Trigger::Operations(count)),
         });
         let log = self.log.map(|text| match text.is_empty() {
-            true => Err("`log` needs a text: every line contains an empty one".to_owned()),
+            true => Err("`log` must not be empty, because an empty text matches every line".to_owned()),
             false => Ok(Trigger::Log { text, node }),
         });
         let answer = self.answer.map(|word| {
@@ -55,7 +55,7 @@ impl WrittenTrigger {
         });
         let has_step = self.event.is_some() || self.before.is_some() || self.number.is_some();
         if has_step && self.file.is_none() {
-            return Err("`event`, `before` and `number` of `when` say more of a `file`".to_owned());
+            return Err("`event`, `before` and `number` in `when` require `file`".to_owned());
         }
         let file = self.file.map(|file| {
             let step = step(
@@ -64,22 +64,22 @@ impl WrittenTrigger {
                 self.before.as_deref(),
                 self.number,
             )?;
-            let node = node.ok_or("`file` needs the `node` whose file it is")?;
+            let node = node.ok_or("`file` requires `node`: the node that owns the file")?;
             Ok(Trigger::File { step, node })
         });
         let words = [during, between, operations, log, answer, file];
         let mut found = words.into_iter().flatten();
         let (Some(trigger), None) = (found.next(), found.next()) else {
             return Err(
-                "`when` says one thing: `during` or `between` (a call), `operations` (a number), \
-                 `log` (a text), `answer` (a question) or `file` (the end of a path)"
+                "`when` needs exactly one of `during` or `between` (a call), `operations` (a number), `log` (a \
+                 text), `answer` (a query) or `file` (a path suffix)"
                     .to_owned(),
             );
         };
         let trigger = trigger?;
         match (self.node, trigger.node()) {
             (Some(_), None) => {
-                Err("only `log`, `answer` and `file` of `when` are of a `node`".to_owned())
+                Err("`node` in `when` only applies to `log`, `answer` and `file`".to_owned())
             }
             _ => Ok(trigger),
         }
@@ -93,16 +93,16 @@ fn step(
     number: Option<u32>,
 ) -> Result<StepPattern, String> {
     if file.is_empty() {
-        return Err("`file` is the end of a path; `*` is any".to_owned());
+        return Err("`file` must be a path suffix, or `*` for any file".to_owned());
     }
     let before_folder_sync = match before {
         None => false,
         Some("folder-sync") => true,
-        Some(other) => return Err(format!("`before` can be `folder-sync` only, not `{other}`")),
+        Some(other) => return Err(format!("`before` must be `folder-sync`, not `{other}`")),
     };
     let number = number.unwrap_or(1);
     if number == 0 {
-        return Err("`number` counts from 1".to_owned());
+        return Err("`number` must be at least 1".to_owned());
     }
     Ok(StepPattern {
         file,
@@ -116,14 +116,15 @@ fn call(catalogue: &Catalogue, word: &str) -> Result<&'static CallKind, String> 
     let found = catalogue.calls.iter().find(|call| call.name == word);
     found.ok_or_else(|| {
         let names: Vec<_> = catalogue.calls.iter().map(|call| call.name).collect();
-        format!("there is no call `{word}`; there are {}", names.join(", "))
+        format!("unknown call `{word}`; expected one of {}", names.join(", "))
     })
 }
 
 fn between(catalogue: &Catalogue, word: &str) -> Result<Trigger, String> {
     let CallKind { name, shown_by } = *call(catalogue, word)?;
     let question = shown_by.ok_or_else(|| {
-        format!("no member shows in its keys that `{word}` was done, so nothing is `between` them")
+        format!("`between` cannot be used with `{word}`, because this call does not change the keys that members \
+            report")
     })?;
     let call = name;
     Ok(Trigger::Between { call, question })

@@ -1,4 +1,4 @@
-//! The nodes' answers to a question, asked all at once.
+//! Sends a query to several nodes concurrently.
 
 use std::time::Duration;
 
@@ -7,19 +7,19 @@ use keyquake_cluster::Cluster;
 
 use super::Watcher;
 
-/// A node that has not answered within this time has no answer for the moment.
+/// The timeout of one poll. A slower node counts as not responding in that round.
 pub(super) const ANSWERS_WITHIN: Duration = Duration::from_millis(100);
-/// The time limit when a trigger is armed: there is time then.
+/// The timeout of the initial query. It is longer because arming a trigger is not time-critical.
 const FIRST_ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
-/// A node that is asked, and its answer when the trigger was armed.
+/// A polled node, with its response when the trigger was armed.
 pub(super) struct AskedNode {
     pub(super) node: u16,
     pub(super) name: String,
     pub(super) before: Option<String>,
 }
 
-/// The answers when the trigger is armed; later ones are compared with them.
+/// Returns the responses at the time the trigger is armed. Later responses are compared with them.
 pub(super) async fn first_answers(
     watcher: &dyn Watcher,
     cluster: &Cluster,
@@ -39,7 +39,7 @@ pub(super) async fn first_answers(
     asked
 }
 
-/// The current answer of each node, if it gives one.
+/// Returns the current response of each node, or `None` for a node that does not respond.
 pub(super) async fn answers(
     watcher: &dyn Watcher,
     question: &'static str,

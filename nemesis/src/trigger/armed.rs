@@ -1,4 +1,4 @@
-//! Waits for a trigger: armed first, so that no event after that is missed.
+//! Waits for a trigger. The trigger is armed first, so that no later event is missed.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use super::{Fired, Trigger, Watcher, When};
 use crate::in_flight::InFlight;
 
 const LOOK_EVERY: Duration = Duration::from_millis(2);
-/// How long after an answer the question is repeated.
+/// The delay between a response and the next query.
 const ASK_EVERY: Duration = Duration::from_millis(5);
 
 pub(crate) struct ArmedTrigger<'a> {
@@ -35,13 +35,13 @@ enum Kind<'a> {
         question: &'static str,
         of: Vec<AskedNode>,
     },
-    /// The step and its node, and the process that is held there; or why the step can't be waited
-    /// for.
+    /// The file operation, its node, and either the handle that blocks the process there or the reason why it cannot
+    /// be blocked.
     File(&'a StepPattern, u16, Result<HeldStep, String>),
 }
 
 impl<'a> ArmedTrigger<'a> {
-    /// Arms a trigger. `flight` is the flight of the call that it belongs to.
+    /// Arms a trigger. `flight` tracks the call to which the trigger refers.
     pub(crate) async fn arm(
         when: &'a When,
         cluster: &Cluster,
@@ -93,8 +93,7 @@ impl<'a> ArmedTrigger<'a> {
         }
     }
 
-    /// Waits until the trigger has fired, and `after` has gone by since; the error says why it is
-    /// missed.
+    /// Waits until the trigger has fired and `after` has elapsed. The error explains why the trigger was missed.
     pub(crate) async fn reach(self, after: Duration) -> Result<Fired, String> {
         let watcher = self.watcher;
         let deadline = self.armed + self.by;
@@ -102,7 +101,7 @@ impl<'a> ArmedTrigger<'a> {
             Kind::During(flight, call) => {
                 let sent = flight.reach(after).await;
                 let since = sent.map_err(|reason| format!("{call}: {reason}"))?;
-                let what = format!("{call} was sent, before its answer");
+                let what = format!("{call} was sent, before its response");
                 return Ok(Fired {
                     since,
                     what,
@@ -115,7 +114,7 @@ impl<'a> ArmedTrigger<'a> {
             }
             Kind::Log { text, tails } => log(&text, tails, deadline).await?,
             Kind::Answer { question, of } => answer(watcher, question, of, deadline).await?,
-            // The node is held at this step, so no time goes by.
+            // The node is blocked in this file operation, so there is no delay to wait for.
             Kind::File(step, node, held) => return file(step, node, held?, deadline).await,
         };
         tokio::time::sleep_until((reached.since + after).into()).await;
@@ -123,7 +122,7 @@ impl<'a> ArmedTrigger<'a> {
     }
 }
 
-/// An error once the time is over: the missing event, and what was seen instead.
+/// Fails once the deadline has passed, describing the awaited event and what was observed instead.
 fn late(what: String, deadline: Instant, seen: &str) -> Result<(), String> {
     match Instant::now() < deadline {
         true => Ok(()),
@@ -139,7 +138,7 @@ async fn operations(
 ) -> Result<Fired, String> {
     if before >= wanted {
         return Err(format!(
-            "operation {wanted}: {before} were done before it was waited for"
+            "operation {wanted}: the count was already {before} when the trigger was armed"
         ));
     }
     loop {
@@ -147,11 +146,11 @@ async fn operations(
         if done >= wanted {
             return Ok(Fired {
                 since: Instant::now(),
-                what: format!("operation {wanted} was done ({done} by then)"),
+                what: format!("operation {wanted} completed ({done} in total)"),
                 held: None,
             });
         }
-        let said = format!("only {done} were done in time");
+        let said = format!("only {done} completed in time");
         late(format!("operation {wanted}"), deadline, &said)?;
         tokio::time::sleep(LOOK_EVERY).await;
     }
@@ -166,19 +165,19 @@ async fn log(
     loop {
         for (name, tail) in &mut tails {
             let said = tail.lines();
-            let said = said.map_err(|error| format!("the log of {name}: {error}"))?;
+            let said = said.map_err(|error| format!("failed to read the log of {name}: {error}"))?;
             lines += said.len();
             if let Some(line) = said.iter().find(|line| line.contains(text)) {
                 return Ok(Fired {
                     since: Instant::now(),
-                    what: format!("{name} wrote {line:?}"),
+                    what: format!("{name} logged {line:?}"),
                     held: None,
                 });
             }
         }
         let names: Vec<_> = tails.iter().map(|(name, _)| name.as_str()).collect();
         let said = format!(
-            "none of the {lines} lines that {} wrote in time contains it",
+            "not found in the output of {} (lines searched: {lines})",
             names.join(", ")
         );
         late(format!("{text:?} in a log"), deadline, &said)?;
@@ -198,12 +197,12 @@ async fn file(
         Some(step) => Ok(Fired {
             since: Instant::now(),
             what: match wanted.before_folder_sync {
-                true => format!("{name} was held before {} was synced", step.file.display()),
-                false => format!("{name} was held at {step}"),
+                true => format!("{name} was blocked before {} was synced", step.file.display()),
+                false => format!("{name} was blocked at {step}"),
             },
             held: Some((held, step.to_string())),
         }),
-        None => Err(format!("{wanted} on {name}: it did not come in time")),
+        None => Err(format!("{wanted} on {name}: it did not happen in time")),
     }
 }
 
@@ -221,21 +220,21 @@ async fn answer(
                     let name = &asked.name;
                     return Ok(Fired {
                         since: Instant::now(),
-                        what: format!("{question} of {name} went from {before} to {now}"),
+                        what: format!("{question} of {name} changed from {before} to {now}"),
                         held: None,
                     });
                 }
-                // The node gave no answer when the trigger was armed.
+                // The node did not respond when the trigger was armed, so this response becomes the baseline.
                 (None, Some(now)) => asked.before = Some(now),
                 _ => {}
             }
         }
         let still = of.iter().map(|asked| {
-            let said = asked.before.as_deref().unwrap_or("without an answer");
+            let said = asked.before.as_deref().unwrap_or("not responding");
             format!("{} is still {said}", asked.name)
         });
         let said = still.collect::<Vec<_>>().join(", ");
-        late(format!("another {question}"), deadline, &said)?;
+        late(format!("a change of {question}"), deadline, &said)?;
         tokio::time::sleep(ASK_EVERY).await;
     }
 }

@@ -1,9 +1,7 @@
-//! Fires between the answers of two members: one shows the result of a call, another one does not
-//! yet.
+//! Fires when one member reports the result of a call and another does not yet.
 //!
-//! Each member is asked separately, again as soon as it has answered: a slow one holds up no other.
-//! A member certainly does not show the result yet when its answer belongs to a question that was
-//! sent after the first member's answer was in hand.
+//! Each member is polled separately, and again as soon as it responds, so a slow member delays no other. A member is
+//! only known to lag if it returns the old value to a query that was sent after the first member's new value arrived.
 
 use std::time::{Duration, Instant};
 
@@ -14,55 +12,55 @@ use super::answers::{ANSWERS_WITHIN, AskedNode};
 use super::{Fired, Watcher};
 use crate::in_flight::InFlight;
 
-/// Members are a few milliseconds apart, so for this long after the call was sent one question
-/// follows the other; then there is a pause between them.
+/// Members apply a call within a few milliseconds of each other, so they are polled back to back for this long after
+/// the call is sent. After that, there is a pause between queries.
 const HURRY: Duration = Duration::from_secs(1);
 const THEN_EVERY: Duration = Duration::from_millis(2);
 
 pub(super) struct Between<'a> {
     pub(super) watcher: &'a dyn Watcher,
     pub(super) flight: InFlight,
-    /// The call, for the record.
+    /// The name of the call, for the evidence.
     pub(super) call: &'static str,
     pub(super) question: &'static str,
-    /// Each member's answer before the call was sent.
+    /// Each member's response before the call was sent.
     pub(super) members: Vec<AskedNode>,
 }
 
-/// The pause before a question.
+/// The pause before a query.
 #[derive(Clone, Copy)]
 enum Pause {
     None,
-    /// Lets the other tasks of this thread run.
+    /// Yields to the other tasks on this thread.
     Turn,
     Time(Duration),
 }
 
-/// A question to one member, and its answer.
+/// One query to a member, with its response.
 struct Answer {
     member: usize,
     sent: Instant,
     received: Instant,
-    /// `None` without an answer in time.
+    /// `None` if the member did not respond in time.
     said: Option<String>,
 }
 
-/// A member's answers since the call was sent.
+/// The state of a member, according to its responses since the call was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum MemberState {
-    /// No answer yet, or no earlier one to compare with.
+    /// There is no response yet, or no baseline to compare it with.
     Nothing,
-    /// The same answer as before the call, to a question sent then.
+    /// The member returned its old value to a query that was sent at this time.
     Before(Instant),
-    /// Another answer than before the call.
+    /// The member returned a different value than before the call.
     Shown,
 }
 
-/// The answers of all members since the call was sent.
+/// The responses of all members since the call was sent.
 struct MemberAnswers<'a> {
     members: &'a [AskedNode],
     states: Vec<MemberState>,
-    /// When the first answer with the result was in hand.
+    /// When the first response with the new value arrived.
     first: Option<Instant>,
 }
 
@@ -75,12 +73,12 @@ impl<'a> MemberAnswers<'a> {
         }
     }
 
-    /// Adds an answer; returns whether it is the first with the result.
+    /// Records a response, and returns whether it is the first with the new value.
     fn take(&mut self, answer: &Answer) -> bool {
         let before = self.members[answer.member].before.as_ref();
         let state = &mut self.states[answer.member];
         match (before, &answer.said) {
-            // Answers may arrive out of order.
+            // Responses may arrive out of order.
             _ if *state == MemberState::Shown => {}
             (Some(before), Some(now)) if before != now => *state = MemberState::Shown,
             (Some(_), Some(_)) => {
@@ -99,8 +97,8 @@ impl<'a> MemberAnswers<'a> {
         shows
     }
 
-    /// When the result was first shown, if another member certainly did not show it so long after
-    /// that.
+    /// Returns when the new value was first seen, if another member definitely still had the old value `after` that
+    /// time.
     fn between(&self, after: Duration) -> Option<Instant> {
         let first = self.first?;
         let not_yet = |state: &MemberState| matches!(state, MemberState::Before(sent) if *sent >= first + after);
@@ -115,11 +113,11 @@ impl<'a> MemberAnswers<'a> {
 }
 
 impl Between<'_> {
-    /// Waits until the call was sent, then until a member shows its result; from then on, for
-    /// `after`, another member must not show it yet.
+    /// Waits until the call has been sent and a member reports its result. Fires if another member still does not
+    /// report the result `after` that time.
     pub(super) async fn reach(self, after: Duration, within: Duration) -> Result<Fired, String> {
         let call = self.call;
-        // A call that was answered at once counts as sent.
+        // A call that has already returned still counts as sent.
         let sent = self.flight.was_sent().await;
         let sent = sent.map_err(|reason| format!("{call}: {reason}"))?;
         let deadline = sent + within;
@@ -138,12 +136,12 @@ impl Between<'_> {
                 });
             }
             if is_first {
-                // Questions that are under way were sent too early for their answers to count.
+                // Queries that are already in flight were sent too early for their responses to count.
                 let others = (0..self.members.len()).filter(|&other| other != answer.member);
                 asked.extend(others.map(|other| ask(other, Pause::None)));
             }
             if answers.first.is_none() && answer.received >= deadline {
-                return Err(format!("{call}: no member showed it in time"));
+                return Err(format!("{call}: no member applied it in time"));
             }
             let tells = match answers.states[answer.member] {
                 MemberState::Shown => false,
@@ -187,14 +185,14 @@ impl Between<'_> {
             true if after.is_zero() => {
                 let all = answers.names(|_| true);
                 format!(
-                    "{call}: when all were asked again after the first showed it, all did ({all})"
+                    "{call}: all members ({all}) had applied it by the next query after the first one did"
                 )
             }
             true => format!(
-                "{call}: every member showed it less than {} ms after the first",
+                "{call}: every member applied it less than {} ms after the first",
                 after.as_secs_f64() * 1e3
             ),
-            false => format!("{call}: it was shown, and {late} did not say that it was not"),
+            false => format!("{call}: a member applied it, but {late} did not confirm the old state afterwards"),
         }
     }
 
@@ -204,10 +202,10 @@ impl Between<'_> {
         let silent = answers.names(|state| state == MemberState::Nothing);
         let silent = match silent.is_empty() {
             true => String::new(),
-            false => format!("; no answer from {silent}"),
+            false => format!("; no response from {silent}"),
         };
         format!(
-            "{} was shown by {}, and not yet by {}{silent}",
+            "{} was applied by {}, but not yet by {}{silent}",
             self.call,
             answers.names(|state| state == MemberState::Shown),
             answers.names(not_yet)
@@ -240,28 +238,28 @@ mod tests {
     }
 
     #[test]
-    fn only_a_question_sent_after_the_first_answer_tells() {
+    fn only_queries_sent_after_the_first_change_count() {
         let (members, begun) = (members(&[Some("7"), Some("7")]), Instant::now());
         let mut answers = MemberAnswers::of(&members);
         assert!(!answers.take(&answer(begun, 1, (0, 4), Some("7"))));
         assert!(answers.take(&answer(begun, 0, (1, 3), Some("9"))));
-        assert_eq!(answers.between(Duration::ZERO), None, "it was sent before");
+        assert_eq!(answers.between(Duration::ZERO), None, "the query was sent too early");
         answers.take(&answer(begun, 1, (2, 5), Some("7")));
-        assert_eq!(answers.between(Duration::ZERO), None, "that one too");
+        assert_eq!(answers.between(Duration::ZERO), None, "this query was also too early");
         answers.take(&answer(begun, 1, (3, 6), Some("7")));
         assert_eq!(answers.between(Duration::ZERO), Some(begun + 3 * MS));
         assert_eq!(answers.between(MS), None);
         answers.take(&answer(begun, 1, (4, 7), Some("7")));
         assert_eq!(answers.between(MS), Some(begun + 3 * MS));
         answers.take(&answer(begun, 1, (5, 8), Some("9")));
-        assert_eq!(answers.between(Duration::ZERO), None, "all show it");
-        // A late answer to an earlier question does not take the result back.
+        assert_eq!(answers.between(Duration::ZERO), None, "all members have the new value");
+        // A late response to an earlier query does not revert the member's state.
         answers.take(&answer(begun, 1, (4, 9), Some("7")));
         assert_eq!(answers.between(Duration::ZERO), None);
     }
 
     #[test]
-    fn a_member_without_an_answer_before_or_now_shows_nothing() {
+    fn members_without_baseline_or_response_are_ignored() {
         let begun = Instant::now();
         let members = members(&[Some("7"), None, Some("7")]);
         let mut answers = MemberAnswers::of(&members);

@@ -1,8 +1,7 @@
-//! Triggers: events that a fault or a step waits for, rather than a time.
+//! Triggers: events that start a fault or step, instead of a fixed time.
 //!
-//! A trigger is armed when the entry with `at` before it in the plan begins, right before that is
-//! applied; those before the first such entry are armed at the start. A condition that held already
-//! when it was armed does not fire it.
+//! A trigger is armed just before the preceding entry with `at` is applied. Triggers before the first such entry are
+//! armed at the start of the run. A condition that is already true when the trigger is armed does not fire it.
 
 mod answers;
 pub(crate) mod armed;
@@ -14,85 +13,85 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use keyquake_cluster::{HeldStep, StepPattern, node_name};
 
-/// How long a trigger may take to fire, unless the plan says otherwise.
+/// The default timeout of a trigger.
 const WITHIN: Duration = Duration::from_secs(10);
 
-/// The trigger of an entry, with its time limit.
+/// The trigger of an entry, with its timeout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct When {
     pub trigger: Trigger,
-    /// How long the trigger may take from when it is armed (for `between`: from when the call was
-    /// sent); by default 10 s. `during` ends with its call.
+    /// The timeout, counted from when the trigger is armed or, for `between`, from when the call is sent. The default
+    /// is 10 s. `during` has no timeout, because it ends with its call.
     pub within: Option<Duration>,
 }
 
-/// An event in a run. Calls and questions are those of a [`Catalogue`](crate::Catalogue).
+/// An event in a run. The calls and queries are defined by a [`Catalogue`](crate::Catalogue).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trigger {
-    /// `{ during = "CALL" }`: the call was sent, and its answer is still out.
+    /// `{ during = "CALL" }`: the call has been sent, and its response has not arrived.
     During(&'static str),
-    /// `{ between = "CALL" }`: a member shows the result of the call, and another one does not yet.
+    /// `{ between = "CALL" }`: one member reports the result of the call, and another does not yet.
     Between {
         call: &'static str,
-        /// The question with another answer after the call.
+        /// The query whose result the call changes.
         question: &'static str,
     },
-    /// `{ operations = 2000 }`: so many operations of all workloads were completed.
+    /// `{ operations = 2000 }`: the workloads have completed this many operations in total.
     Operations(u64),
-    /// `{ log = "text", node = "n2" }`: a node's log gets a line that contains the text.
+    /// `{ log = "text", node = "n2" }`: a node logs a line that contains the text.
     Log {
         text: String,
-        /// `None` is any node.
+        /// `None` matches any node.
         node: Option<u16>,
     },
-    /// `{ answer = "leader", node = "n1" }`: a node's own answer changes.
+    /// `{ answer = "leader", node = "n1" }`: a node's response to a query changes.
     Answer {
         question: &'static str,
-        /// `None` is any node.
+        /// `None` matches any node.
         node: Option<u16>,
     },
-    /// `{ file = "sidecar.json", event = "renamed", node = "n1" }`: a node changes a file of its
-    /// own. Its process is held there until the fault is in force.
+    /// `{ file = "sidecar.json", event = "renamed", node = "n1" }`: a node modifies one of its files. Its process is
+    /// blocked in that operation until the fault has been applied.
     File { step: StepPattern, node: u16 },
 }
 
 pub(crate) struct Fired {
-    /// When the event happened, as far as that can be seen from here.
+    /// When the event was observed.
     pub(crate) since: Instant,
-    /// The event, for the record.
+    /// A description of the event, for the evidence.
     pub(crate) what: String,
-    /// The process that is held until the fault is in force, and the disk operation at which it is held.
+    /// The process that is blocked until the fault has been applied, and the disk operation in which it is blocked.
     pub(crate) held: Option<(HeldStep, String)>,
 }
 
-/// A node's progress, by its own answer.
+/// The Raft progress that a node reports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     pub leads: bool,
-    /// The last entry of the node's log.
+    /// The index of the last entry in the node's log.
     pub last_log: u64,
-    /// The last entry that the node has applied.
+    /// The index of the last entry that the node has applied.
     pub applied: u64,
-    /// The last entry in the node's newest snapshot, behind which its log begins.
+    /// The index of the last entry in the node's newest snapshot. Its log starts after this entry.
     pub snapshot: u64,
 }
 
-/// Answers the questions of triggers. Asking changes nothing, and must be cheap.
+/// Provides the state that triggers poll. Queries must be cheap and have no side effects.
 #[async_trait]
 pub trait Watcher: Send + Sync {
-    /// How many operations of all workloads were completed so far.
+    /// Returns the number of operations that all workloads have completed so far.
     fn operations_done(&self) -> u64;
 
-    /// A node's own answer; `Err` without an answer in time. To have no value, or not to know the
-    /// question, is an answer.
+    /// Sends a query to a node. Fails if the node does not respond in time. Having no value, or not supporting the
+    /// query, counts as a response.
     async fn answer(&self, node: u16, question: &str) -> Result<String, String>;
 
-    /// A node's progress; `Err` without an answer in time.
+    /// Returns a node's progress. Fails if the node does not respond in time.
     async fn progress(&self, node: u16) -> Result<Progress, String>;
 }
 
 impl When {
-    /// How long the trigger may take once it is armed, as a plan can know it.
+    /// Returns how long the trigger may take once it is armed, as far as the plan determines this.
     pub(crate) fn waits_at_most(&self) -> Duration {
         match self.trigger {
             Trigger::During(_) => Duration::ZERO,
@@ -102,7 +101,7 @@ impl When {
 }
 
 impl Trigger {
-    /// The call that the trigger belongs to, which has to stand before it.
+    /// Returns the call to which the trigger refers. That call must precede the trigger in the plan.
     pub(crate) fn call(&self) -> Option<&'static str> {
         match self {
             Trigger::During(call) | Trigger::Between { call, .. } => Some(call),
@@ -119,15 +118,15 @@ impl Trigger {
     }
 }
 
-/// The event, as a sentence.
+/// Describes the event as a clause in the past tense.
 impl fmt::Display for Trigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let of = |node: &Option<u16>| node.map_or_else(|| "any node".to_owned(), node_name);
         match self {
             Trigger::During(call) => write!(f, "{call} was sent"),
-            Trigger::Between { call, .. } => write!(f, "the first member showed {call}"),
-            Trigger::Operations(count) => write!(f, "operation {count} was done"),
-            Trigger::Log { text, node } => write!(f, "the log of {} said {text:?}", of(node)),
+            Trigger::Between { call, .. } => write!(f, "the first member applied {call}"),
+            Trigger::Operations(count) => write!(f, "operation {count} completed"),
+            Trigger::Log { text, node } => write!(f, "{} logged {text:?}", of(node)),
             Trigger::Answer { question, node } => write!(f, "{question} of {} changed", of(node)),
             Trigger::File { step, node } => write!(f, "{} did {step}", node_name(*node)),
         }

@@ -1,4 +1,4 @@
-//! Every fault on containers: it takes effect, and its failing is noticed.
+//! Tests every fault on containers: it takes effect, and a loss of its effect is detected.
 
 use std::fs;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -17,10 +17,10 @@ use crate::stage::{Fixture, block_on, until};
 
 const SIZE: u64 = 8 << 20;
 
-/// The kind of network does not matter here: a container has its own.
+/// Returns a placeholder network kind. It does not matter here, because each container has its own network.
 fn kind() -> NetworkKind {
     NetworkKind::Loopback {
-        why: "containers are told by their engine".into(),
+        why: "the engine provides the network".into(),
     }
 }
 
@@ -53,7 +53,7 @@ pub fn kill() {
             );
         })
         .await;
-        assert!(seen.contains("n2 was started again"), "{seen}");
+        assert!(seen.contains("n2 was restarted"), "{seen}");
         assert_ne!(pid(&fixture, 1), before);
         let revive = async {
             fixture.cluster.start(1).await.unwrap();
@@ -92,10 +92,10 @@ pub fn restart() {
         let fixture = serving(&kind(), 2).await;
         let whole = fault(&RESTART, Target::All, 200);
         let seen = holds(&fixture, whole.clone(), async {}).await;
-        assert!(seen.contains("n1 was started again"), "{seen}");
+        assert!(seen.contains("n1 was restarted"), "{seen}");
         terminate(&fixture, 1).await;
         let reason = never(&fixture, whole).await;
-        assert!(reason.contains("n2 can't be stopped"), "{reason}");
+        assert!(reason.contains("cannot stop n2"), "{reason}");
         let revive = async {
             fixture.cluster.start(1).await.unwrap();
         };
@@ -139,12 +139,12 @@ pub fn clock() {
             details: Table::from_iter([("offset".to_owned(), "-100s".into())]),
             ..fault(&CLOCK, Target::Leader, hold_ms)
         };
-        let seen = holds(&fixture, wrong(500), until("n2 says so", is_behind)).await;
-        assert!(seen.contains("last 100.000 s behind"), "{seen}");
-        until("n2 is right", || !is_behind()).await;
+        let seen = holds(&fixture, wrong(500), until("n2 reports the skewed time", is_behind)).await;
+        assert!(seen.contains("100.000 s behind"), "{seen}");
+        until("n2 reports the correct time", || !is_behind()).await;
         let restore = async { fixture.cluster.restore_clocks(1).await.unwrap() };
         let reason = lost(&fixture, wrong(LONG), restore).await;
-        assert!(reason.contains("has the machine's"), "{reason}");
+        assert!(reason.contains("uses the host's clocks"), "{reason}");
         fixture.end().await;
     });
 }
@@ -171,7 +171,7 @@ pub fn partitions() {
                 cluster.set_link(from, to, LinkRule::Open).await.unwrap();
             };
             let reason = lost(&fixture, fault(name, target, LONG), reopen).await;
-            assert!(reason.contains("not as wanted"), "{name}: {reason}");
+            assert!(reason.contains("links in the wrong state"), "{name}: {reason}");
         }
         fixture.end().await;
     });
@@ -189,20 +189,20 @@ pub fn network() {
             (
                 &NETWORK_DEGRADED,
                 "delay = \"50ms\"",
-                "6 open ways take ",
-                "should take longer",
+                "6 open links with ",
+                "should have a higher latency",
             ),
             (
                 &NETWORK_DEGRADED,
                 "loss = \"100%\"\nconnections = \"new\"\nway = \"out\"",
-                "6 open ways take ",
-                "should carry nothing",
+                "6 open links with ",
+                "should deliver no packets",
             ),
             (
                 &NETWORK_HOLD,
                 "",
                 "arrived in order",
-                "should carry nothing",
+                "should deliver no packets",
             ),
         ] {
             let seen = holds(&fixture, planned(kind, fields, 300), async {}).await;
@@ -226,7 +226,7 @@ pub fn slow_cpu() {
         let fixture = playing("busy").await;
         let slow = fault(&SLOW_CPU, Target::Leader, 500);
         let seen = holds(&fixture, slow, async {}).await;
-        assert!(seen.contains("n2 gets all it wants"), "{seen}");
+        assert!(seen.contains("n2 has no CPU limit"), "{seen}");
         let lift = async {
             fixture.cluster.limit_cpu(1, None).await.unwrap();
         };
@@ -236,7 +236,7 @@ pub fn slow_cpu() {
         fixture.end().await;
         let fixture = serving(&kind(), 2).await;
         let reason = never(&fixture, slow).await;
-        assert!(reason.ends_with("wanted no more in 5 s"), "{reason}");
+        assert!(reason.ends_with("was not throttled within 5 s"), "{reason}");
         fixture.end().await;
     });
 }
@@ -250,13 +250,13 @@ pub fn memory_limit() {
             assert_eq!(ending, Ending::OutOfMemory);
         })
         .await;
-        assert!(seen.contains("n2 was killed by the kernel"), "{seen}");
-        assert!(seen.contains("n2 was started again"), "{seen}");
+        assert!(seen.contains("n2 was OOM-killed"), "{seen}");
+        assert!(seen.contains("n2 was restarted"), "{seen}");
         fixture.end().await;
         let fixture = serving(&kind(), 2).await;
         let short = fault(&MEMORY_LIMIT, Target::Leader, LONG);
         let reason = never(&fixture, short).await;
-        assert!(reason.ends_with("wanted no more in 5 s"), "{reason}");
+        assert!(reason.ends_with("did not reach the limit within 5 s"), "{reason}");
         fixture.end().await;
     });
 }
@@ -271,10 +271,10 @@ pub fn full_disk() {
         })
         .await;
         assert!(
-            seen.contains("the disk of n2 takes a write again"),
+            seen.contains("the disk of n2 accepts writes again"),
             "{seen}"
         );
-        assert!(seen.contains("n2 was started again"), "{seen}");
+        assert!(seen.contains("n2 was restarted"), "{seen}");
         let ballast = fixture.path("disks/n2/ballast");
         let empty = async { fs::remove_file(ballast).unwrap() };
         let full = fault(&FULL_DISK, Target::Leader, LONG);

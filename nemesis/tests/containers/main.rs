@@ -1,4 +1,4 @@
-//! Faults on containers of a real engine.
+//! Tests faults on containers in a real Docker engine.
 
 #[expect(dead_code, reason = "shared with scenarios that need more of it")]
 #[path = "../scenarios/actors.rs"]
@@ -40,7 +40,7 @@ fn main() -> ExitCode {
     }
     let trials = SCENARIOS.map(|(name, play)| {
         Trial::test(
-            format!("{name}_takes_effect_and_its_failing_is_noticed"),
+            format!("{name}_takes_effect_and_failure_is_detected"),
             move || {
                 play();
                 Ok(())

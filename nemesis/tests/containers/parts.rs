@@ -1,4 +1,4 @@
-//! Roles of this executable inside a container.
+//! The roles that this binary can play inside a container.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 pub const PART: &str = "KEYQUAKE_TEST_PART";
-/// The node's data folder.
+/// The environment variable with the node's data directory.
 pub const DATA: &str = "KEYQUAKE_TEST_DATA";
 
 pub fn play(part: &str) {
@@ -39,7 +39,7 @@ fn busy() {
     }
 }
 
-/// Says in seconds what time it is, again and again.
+/// Repeatedly prints the current time in seconds.
 fn timekeeper() {
     serve();
     loop {
@@ -49,7 +49,7 @@ fn timekeeper() {
     }
 }
 
-/// Takes memory up to a gibibyte: the limit may come late on a slow engine.
+/// Allocates up to 1 GiB, because the limit may be set late on a slow engine.
 fn hungry() {
     serve();
     let mut taken = Vec::new();
@@ -60,7 +60,7 @@ fn hungry() {
     idle();
 }
 
-/// Writes a page now and then, and ends with an error.
+/// Periodically writes a page, and exits on the first error.
 fn scribe() {
     let path = PathBuf::from(std::env::var(DATA).unwrap()).join("notes");
     let opened = OpenOptions::new().create(true).append(true).open(path);

@@ -1,4 +1,4 @@
-//! A cluster of containers, with the same interface as the one of processes.
+//! A cluster of containers, with the same interface as the process fixture.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use keyquake_cluster::{Cluster, NetworkKind};
 
 pub use crate::docker_stage::{block_on, until};
 
-/// Containers that all play one part.
+/// A cluster of containers that all play the same role.
 pub struct Fixture {
     pub cluster: Arc<Cluster>,
     inner: crate::docker_stage::Fixture,
@@ -47,7 +47,7 @@ impl Fixture {
     }
 }
 
-/// Containers are told their part by name.
+/// Returns the launch argument for a role. Containers select their role by name.
 pub fn launch_part(name: &str) -> &str {
     name
 }

@@ -1,4 +1,4 @@
-//! The cast of a test: a leader, nodes that serve, and a record of events.
+//! Test doubles for the scenarios: a fixed leader, nodes that serve, and a recorder.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -17,19 +17,19 @@ use tokio::sync::watch;
 
 use crate::stage::{Fixture, launch_part, until};
 
-/// The release that a node reports.
+/// The environment variable with the release that a node reports.
 pub const RELEASE: &str = "KEYQUAKE_TEST_RELEASE";
-/// A release that ends by itself at its start.
+/// A release that exits on startup.
 pub const BROKEN: &str = "broken";
-/// A release that reports another.
+/// A release that reports itself as a different release.
 pub const LIAR: &str = "liar";
 
-/// The records of a fault that was in force for as long as it was held.
+/// The states of a fault that stayed in effect for its whole duration.
 pub const HELD: [FaultStep; 3] = [FaultStep::Armed, FaultStep::Effective, FaultStep::Healed];
-/// The records of a fault that was never seen to be in force.
+/// The states of a fault that never took effect.
 pub const INEFFECTIVE: [FaultStep; 3] =
     [FaultStep::Armed, FaultStep::Ineffective, FaultStep::Healed];
-/// The records of a fault that lost its effect while it was held.
+/// The states of a fault that lost its effect before it was healed.
 pub const LOST: [FaultStep; 4] = [
     FaultStep::Armed,
     FaultStep::Effective,
@@ -37,7 +37,7 @@ pub const LOST: [FaultStep; 4] = [
     FaultStep::Healed,
 ];
 
-/// A node: threads that never rest, and a line in the log once it serves.
+/// Runs a fake node, whose threads wake up constantly and which logs a line once it serves.
 pub fn part_node() {
     let tick = || {
         loop {
@@ -64,7 +64,7 @@ impl LeaderFinder for Leads {
     }
 }
 
-/// Believes a node to serve when its log says so since its last start.
+/// A health check that passes if the node has logged that it serves since its last start.
 pub struct LogHealth<'a>(pub &'a Fixture);
 
 #[async_trait]
@@ -72,7 +72,7 @@ impl Health for LogHealth<'_> {
     async fn wait_ready(&self, node: u16, deadline: Instant) -> Result<(), String> {
         while !serves(self.0, node) {
             if Instant::now() > deadline {
-                return Err("it never said so".into());
+                return Err("it never logged that it serves".into());
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
@@ -94,13 +94,13 @@ fn serves(fixture: &Fixture, node: u16) -> bool {
     said.contains("out serving") && !said.contains("out silent")
 }
 
-/// A node's log since its last start.
+/// Returns a node's log since its last start.
 pub fn said(fixture: &Fixture, node: u16) -> String {
     let log = fixture.log(node);
     log.rsplit("--- started ").next().unwrap_or("").to_owned()
 }
 
-/// Observers of a store without an operator.
+/// Returns the probes for a store without an operator.
 pub fn probes<'a>(leader: &'a dyn LeaderFinder, health: &'a dyn Health) -> Probes<'a> {
     Probes {
         leader,
@@ -110,16 +110,16 @@ pub fn probes<'a>(leader: &'a dyn LeaderFinder, health: &'a dyn Health) -> Probe
     }
 }
 
-/// Sees a run in which clients do so many operations a second, and in which nodes give set answers.
+/// A mock watcher, in which clients complete operations at a fixed rate and nodes return preset responses.
 pub struct Watch {
-    /// The time of the first question.
+    /// The time of the first query.
     begun: OnceLock<Instant>,
     rate: f64,
     answers: Mutex<Vec<Result<String, String>>>,
     progress: Mutex<BTreeMap<u16, Progress>>,
 }
 
-/// Sees no events.
+/// A watcher that reports no events.
 pub static BLIND: LazyLock<Watch> = LazyLock::new(|| Watch::new(0.0, &[]));
 
 impl Watch {
@@ -156,17 +156,17 @@ impl Watcher for Watch {
         let answer = answers.get(usize::from(node));
         answer
             .cloned()
-            .unwrap_or_else(|| Err("no answer was set".to_owned()))
+            .unwrap_or_else(|| Err("no response was set".to_owned()))
     }
 
     async fn progress(&self, node: u16) -> Result<Progress, String> {
         let progress = self.progress.lock().unwrap();
         let progress = progress.get(&node).copied();
-        progress.ok_or_else(|| "it says nothing".to_owned())
+        progress.ok_or_else(|| "no response".to_owned())
     }
 }
 
-/// Keeps records, and tells once a fault has taken effect.
+/// Collects records, and signals when a fault has taken effect.
 #[derive(Debug)]
 pub struct Records {
     all: Mutex<Vec<FaultRecord>>,
@@ -178,7 +178,7 @@ impl FaultSink for Records {
     fn record(&self, record: FaultRecord) {
         let effective = record.state == FaultStep::Effective;
         self.all.lock().unwrap().push(record);
-        // Steps are over as soon as they are effective, so this must not be forgotten.
+        // A step finishes as soon as it takes effect, so the flag must stay set.
         self.effective.send_modify(|so_far| *so_far |= effective);
     }
 
@@ -212,7 +212,7 @@ impl Records {
             .collect()
     }
 
-    /// The evidence of the only record of a state.
+    /// Returns the evidence of the only record with this state.
     pub fn evidence(&self, state: FaultStep) -> String {
         let all = self.all.lock().unwrap();
         let found = all
@@ -223,7 +223,7 @@ impl Records {
         found[0].evidence.clone()
     }
 
-    /// Every state of every fault, in order.
+    /// Returns every state of every fault, in order.
     pub fn all(&self) -> Vec<(u32, FaultStep)> {
         let all = self.all.lock().unwrap();
         all.iter()
@@ -231,7 +231,7 @@ impl Records {
             .collect()
     }
 
-    /// The records of one fault of several.
+    /// Returns the states and evidence of one fault.
     pub fn of(&self, fault: u32) -> Vec<(FaultStep, String)> {
         let all = self.all.lock().unwrap();
         let own = all.iter().filter(|record| record.fault == fault);
@@ -248,7 +248,7 @@ pub async fn serving(kind: &NetworkKind, nodes: u16) -> Fixture {
     up(Fixture::new(kind, nodes, launch_part("part_node")).await).await
 }
 
-/// Waits until all nodes of a cluster serve.
+/// Starts all nodes of a cluster and waits until they serve.
 pub async fn up(fixture: Fixture) -> Fixture {
     fixture.cluster.start_all().await.unwrap();
     for node in 0..fixture.cluster.node_count() {
@@ -257,13 +257,12 @@ pub async fn up(fixture: Fixture) -> Fixture {
     fixture
 }
 
-/// A fault that begins at once.
+/// Returns a fault that starts immediately.
 pub fn fault(kind: &'static FaultKind, target: Target, hold_ms: u64) -> PlannedFault {
     PlannedFault::held(0, hold_ms, kind, target)
 }
 
-/// Carries out one fault on a cluster that n2 leads; meanwhile, once the fault is in force,
-/// `sabotage` happens.
+/// Runs one fault on a cluster that n2 leads, and runs `sabotage` once the fault has taken effect.
 pub async fn perform(
     fixture: &Fixture,
     planned: PlannedFault,
@@ -302,7 +301,7 @@ pub async fn perform_supervised(
         sabotage.await;
         std::future::pending::<()>().await;
     };
-    let report = tokio::select! { report = running => report, () = meanwhile => unreachable!("it never ends") };
+    let report = tokio::select! { report = running => report, () = meanwhile => unreachable!("never completes") };
     assert!(active.now().is_empty());
     (records, report)
 }

@@ -1,4 +1,4 @@
-//! Wrong clocks, by what the nodes themselves say.
+//! Tests clock faults against the time that the nodes themselves report.
 
 use std::io::Write;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -17,7 +17,7 @@ fn milliseconds() -> i64 {
     now.as_millis() as i64
 }
 
-/// Says what time it is, again and again.
+/// Repeatedly prints the current time.
 pub fn part_timekeeper() {
     println!("serving");
     let mut last = Instant::now();
@@ -31,7 +31,7 @@ pub fn part_timekeeper() {
     }
 }
 
-/// Asks the kernel itself, and so does the thread that only waits.
+/// Reads the clock and sleeps with raw system calls, bypassing the vDSO.
 pub fn part_asker() {
     println!("serving");
     std::io::stdout().flush().unwrap();
@@ -40,7 +40,7 @@ pub fn part_asker() {
             tv_sec: 0,
             tv_nsec: 10_000_000,
         };
-        // SAFETY: both calls read or write a time that lives until the end.
+        // SAFETY: both calls access a `timespec` that outlives them.
         unsafe {
             libc::syscall(libc::SYS_nanosleep, &raw const time, 0);
             libc::syscall(libc::SYS_clock_gettime, 0, &raw mut time);
@@ -48,7 +48,7 @@ pub fn part_asker() {
     }
 }
 
-/// By how many seconds the last time that a node has said is behind.
+/// Returns by how many seconds a node's last reported time is behind.
 fn behind(fixture: &Fixture, node: u16) -> i64 {
     let log = fixture.log(node);
     let last = log.lines().rev().find_map(|line| {
@@ -80,7 +80,7 @@ pub fn takes_effect() {
         let own = milliseconds();
         let mut is_checked = false;
         let meanwhile = async {
-            until("n2 says so", || behind(fixture, 1) >= 100).await;
+            until("n2 reports the skewed time", || behind(fixture, 1) >= 100).await;
             assert_eq!(behind(fixture, 0), 0);
             is_checked = true;
         };
@@ -88,15 +88,15 @@ pub fn takes_effect() {
         let records = holds(fixture, planned, meanwhile).await;
         assert!(is_checked);
         let effective = records.evidence(FaultStep::Effective);
-        assert!(effective.contains("last 100.000 s behind"), "{effective}");
+        assert!(effective.contains("100.000 s behind"), "{effective}");
         let healed = records.evidence(FaultStep::Healed);
-        assert!(healed.contains("n2 has the machine's clocks"), "{healed}");
-        until("n2 is right", || behind(fixture, 1) == 0).await;
+        assert!(healed.contains("n2 uses the host's clocks"), "{healed}");
+        until("n2 reports the correct time", || behind(fixture, 1) == 0).await;
         assert!((0..60_000).contains(&(milliseconds() - own)));
     });
 }
 
-/// A node that is killed meanwhile starts with the same clock.
+/// A node that is killed during the fault restarts with the same skew.
 pub fn lasts_over_a_start() {
     play("part_timekeeper", async |fixture| {
         let before = pid(fixture, 1);
@@ -108,13 +108,13 @@ pub fn lasts_over_a_start() {
                 let status = fixture.cluster.status(1);
                 status.pid().is_some_and(|pid| pid != before)
             };
-            until("n2 is started again", is_new).await;
+            until("n2 has restarted", is_new).await;
             let is_said = || {
                 let log = fixture.log(1);
                 let last_life = log.rsplit("started n2").next().unwrap_or_default();
                 last_life.contains("it is ") && behind(fixture, 1) >= 100
             };
-            until("n2 says the wrong time again", is_said).await;
+            until("n2 reports the skewed time again", is_said).await;
             is_checked = true;
         };
         let (records, _) =
@@ -125,7 +125,7 @@ pub fn lasts_over_a_start() {
     });
 }
 
-/// The suite holds a node still while it copies its files.
+/// The fault survives a freeze, which keyquake uses while it copies a node's files.
 pub fn lasts_over_a_freeze() {
     play("part_timekeeper", async |fixture| {
         let freeze = async {
@@ -143,7 +143,7 @@ pub fn monotonic_takes_effect() {
         let records = holds(fixture, planned, async {}).await;
         let effective = records.evidence(FaultStep::Effective);
         assert!(
-            effective.contains("last right, and the monotonic clock"),
+            effective.contains("accurate) and the monotonic clock"),
             "{effective}"
         );
         assert!(effective.contains(" s ahead"), "{effective}");
@@ -155,18 +155,18 @@ pub fn restored_by_another() {
         let restore = async { fixture.cluster.restore_clocks(1).await.unwrap() };
         let planned = wrong("swing", "5s", Target::Leader, LONG);
         let reason = lost(fixture, planned.clone(), restore).await;
-        let expected = "its effect was lost: n2 should read wrong clocks, but has the machine's";
+        let expected = "the fault lost its effect: n2 should read skewed clocks, but uses the host's clocks";
         assert_eq!(reason, expected);
         let end = async {
             fixture.cluster.kill(1).await.unwrap();
         };
         let reason = lost(fixture, planned.clone(), end).await;
-        let ended = format!("but is {}", Ending::Signal(9));
+        let ended = format!("but is not running ({})", Ending::Signal(9));
         assert!(reason.contains(&ended), "{reason}");
         fixture.cluster.kill(1).await.unwrap();
         let reason = never(fixture, planned).await;
         assert!(
-            reason.starts_with("the clocks of n2 can't be changed"),
+            reason.starts_with("cannot change the clocks of n2"),
             "{reason}"
         );
     });
@@ -177,7 +177,7 @@ pub fn of_a_program_that_asks_the_kernel() {
         let planned = wrong("offset", "1s", Target::Leader, LONG);
         let reason = never(fixture, planned).await;
         assert!(
-            reason.starts_with("n2 read no changed clock in 5 s"),
+            reason.starts_with("n2 did not read an intercepted clock within 5 s"),
             "{reason}"
         );
     });

@@ -1,4 +1,4 @@
-//! Full disks.
+//! Tests the `full-disk` fault.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -14,15 +14,15 @@ use crate::outcomes::{LONG, holds, lost, never};
 use crate::stage::{DATA, Fixture, block_on, launch_part};
 
 const SIZE: u64 = 8 << 20;
-/// The exit code of a scribe that can't write.
+/// The exit code of a test node whose write fails.
 const CANT_WRITE: i32 = 28;
 
-/// Writes a page now and then, and ends with an error.
+/// Periodically writes a page, and exits on the first error.
 pub fn part_scribe() {
     scribe(|| std::process::exit(CANT_WRITE));
 }
 
-/// Tries again after an error.
+/// Periodically writes a page, and ignores errors.
 pub fn part_stubborn_scribe() {
     scribe(|| {});
 }
@@ -48,7 +48,7 @@ fn scribe(on_error: impl Fn()) {
     }
 }
 
-/// Plays a scene with two nodes on small disks.
+/// Runs a scenario with two nodes on small disks.
 fn play(part: &str, scene: impl AsyncFnOnce(&Fixture)) {
     let kind = loopback::enter();
     enter_own_mounts().unwrap();
@@ -81,12 +81,12 @@ pub fn full_disk() {
         let effective = records.evidence(FaultStep::Effective);
         assert!(
             effective.starts_with("the disk of n2 was filled with ")
-                && effective.contains("failed with ENOSPC; the disk of n2 is full, n2 is running"),
+                && effective.contains("failed with ENOSPC; the disk of n2 is full (status: running"),
             "{effective}"
         );
         let healed = records.evidence(FaultStep::Healed);
         assert!(
-            healed.contains("the disk of n2 takes a write again; n2 is running"),
+            healed.contains("the disk of n2 accepts writes again; n2 is running"),
             "{healed}"
         );
         assert_eq!(pid(fixture, 1), before);
@@ -105,8 +105,8 @@ pub fn full_disk_ends() {
         let records = holds(fixture, fault(&FULL_DISK, Target::All, 700), ended).await;
         let healed = records.evidence(FaultStep::Healed);
         assert!(
-            healed.contains("the disk of n2 is full, n2 is exited with code 28")
-                && healed.contains("n2 was started again"),
+            healed.contains("the disk of n2 is full (status: exited with code 28)")
+                && healed.contains("n2 was restarted"),
             "{healed}"
         );
         let status = fixture.cluster.status(1);
@@ -129,7 +129,7 @@ pub fn full_disk_emptied() {
 pub fn no_disk() {
     loopback::play(2, async |fixture| {
         let reason = never(fixture, fault(&FULL_DISK, Target::Leader, LONG)).await;
-        let wanted = "n2 has no disk of its own; give the plan's [cluster] a `disk`";
+        let wanted = "n2 has no disk of its own; set `disk` in the plan's [cluster]";
         assert_eq!(reason, wanted);
     });
 }
@@ -137,6 +137,6 @@ pub fn no_disk() {
 pub fn no_file() {
     play("part_idle", async |fixture| {
         let reason = never(fixture, fault(&FULL_DISK, Target::Leader, LONG)).await;
-        assert_eq!(reason, "nothing of n2 lies on its disk");
+        assert_eq!(reason, "n2 has no files on its disk");
     });
 }

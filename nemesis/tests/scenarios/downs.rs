@@ -1,4 +1,4 @@
-//! Restart and crash loop, of one node and of a whole cluster.
+//! Tests `restart` and `crash-loop`, on one node and on the whole cluster.
 
 use keyquake_cluster::NodeStatus;
 use keyquake_nemesis::{CRASH_LOOP, FaultStep, KILL, PAUSE, RESTART, Target};
@@ -22,13 +22,12 @@ pub fn restart_takes_effect() {
         let records = holds(fixture, fault(&RESTART, Target::Leader, 400), async {}).await;
         assert_eq!(records.nodes(), [1]);
         let effective = format!(
-            "n2 was running (pid {before}), was asked to end, and ended by signal 15 (SIGTERM); \
-             n2 is down"
+            "n2 was running (pid {before}), was sent SIGTERM, and ended by signal 15 (SIGTERM); n2 is down"
         );
         assert_eq!(records.evidence(FaultStep::Effective), effective);
         let healed = records.evidence(FaultStep::Healed);
         assert!(
-            healed.starts_with("to the end n2 is down; healed: n2 was started again (pid "),
+            healed.starts_with("until healed: n2 is down; healed: n2 was restarted (pid "),
             "{healed}"
         );
         assert_ne!(pid(fixture, 1), before);
@@ -39,7 +38,7 @@ pub fn whole_cluster() {
     play(3, async |fixture| {
         for (name, end) in [
             (&RESTART, "ended by signal 15 (SIGTERM)"),
-            (&KILL, "was killed by our signal 9"),
+            (&KILL, "was killed with SIGKILL"),
         ] {
             let before: Vec<_> = (0..3).map(|node| pid(fixture, node)).collect();
             let all_down = async {
@@ -48,7 +47,7 @@ pub fn whole_cluster() {
             };
             let records = holds(fixture, fault(name, Target::All, 300), all_down).await;
             assert_eq!(records.nodes(), [0, 1, 2]);
-            assert_eq!(records.evidence(FaultStep::Armed), "aimed at all");
+            assert_eq!(records.evidence(FaultStep::Armed), "target: all");
             let effective = records.evidence(FaultStep::Effective);
             assert_eq!(effective.matches(end).count(), 3, "{effective}");
             for (node, before) in (0..).zip(before) {
@@ -65,9 +64,9 @@ pub fn restart_of_the_dead() {
     play(2, async |fixture| {
         terminate(fixture, 1).await;
         let reason = never(fixture, fault(&RESTART, Target::All, LONG)).await;
-        let dead = "n2 can't be stopped: it is not up (ended by signal 15 (SIGTERM))";
+        let dead = "cannot stop n2: it is not up (ended by signal 15 (SIGTERM))";
         assert!(reason.ends_with(dead), "{reason}");
-        // All nodes are up again, also those that had been down before.
+        // All nodes are up again, including the one that was already down.
         (0..2).for_each(|node| assert!(pid(fixture, node) > 0));
     });
 }
@@ -79,7 +78,7 @@ pub fn restart_undone() {
         };
         let reason = lost(fixture, fault(&RESTART, Target::Leader, LONG), revive).await;
         assert!(
-            reason.starts_with("its effect was lost: n2 should be down, but is running (pid "),
+            reason.starts_with("the fault lost its effect: n2 should be down (status: running (pid "),
             "{reason}"
         );
     });
@@ -92,12 +91,12 @@ pub fn crash_loop_takes_effect() {
         let kills: Vec<u32> = healed
             .split(" was killed ")
             .skip(1)
-            .filter_map(|rest| rest.split_once(" times by our signal 9")?.0.parse().ok())
+            .filter_map(|rest| rest.split_once(" times with SIGKILL")?.0.parse().ok())
             .collect();
         assert_eq!(kills.len(), 2, "{healed}");
         for (node, kills) in (0..).zip(kills) {
             assert!(kills >= 3, "{healed}");
-            // Each kill that the evidence counts is in the log as well.
+            // Every kill that the evidence counts also appears in the log.
             let ends = fixture.log(node).matches("ended by signal 9").count();
             assert!((kills as usize..=kills as usize + 1).contains(&ends));
             assert!(pid(fixture, node) > 0);
@@ -109,16 +108,17 @@ pub fn crash_loop_of_the_dead() {
     play(2, async |fixture| {
         terminate(fixture, 1).await;
         let reason = never(fixture, fault(&CRASH_LOOP, Target::Leader, LONG)).await;
-        let dead = "the loop of n2 has ended after 0 kills: n2 can't be killed: it is not up (ended by signal 15 (SIGTERM))";
+        let dead = "the loop on n2 stopped after 0 kills: n2 can't be killed: it is not up (ended by signal 15 \
+            (SIGTERM))";
         assert!(reason.ends_with(dead), "{reason}");
     });
 }
 
 pub fn crash_loop_broken() {
     play(2, async |fixture| {
-        // The test stops the node in one of its lives.
+        // Terminate the node between two kills.
         let interfere = async {
-            until("the node is up for a moment", || {
+            until("the node is briefly up", || {
                 match fixture.cluster.status(1) {
                     NodeStatus::Running { pid } => {
                         kill(Pid::from_raw(pid as i32), Signal::SIGTERM).is_ok()
@@ -130,7 +130,7 @@ pub fn crash_loop_broken() {
         };
         let reason = lost(fixture, fault(&CRASH_LOOP, Target::Leader, LONG), interfere).await;
         assert!(
-            reason.starts_with("its effect was lost: the loop of n2 has ended after ")
+            reason.starts_with("the fault lost its effect: the loop on n2 stopped after ")
                 && reason.contains("signal 15"),
             "{reason}"
         );

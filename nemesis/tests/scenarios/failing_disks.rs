@@ -1,4 +1,4 @@
-//! Disks that fail: errors, slow syncs, a wrong bit.
+//! Tests disk failures: errors, slow syncs and flipped bits.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -18,11 +18,10 @@ use crate::outcomes::{LONG, holds, lost, never};
 use crate::stage::{DATA, Fixture, block_on, launch_part};
 
 const BYTE: u8 = 7;
-/// The exit code of a bookkeeper with a wrong book.
+/// The exit code of a test node that finds corrupt data in its file.
 const WRONG_BOOK: i32 = 9;
 
-/// Writes a page, syncs it and reads its whole book, over and over; ends with the number of the
-/// first error.
+/// Repeatedly reads its whole file, appends a page and syncs it. Exits with the errno of the first error.
 pub fn part_bookkeeper() {
     let path = PathBuf::from(std::env::var(DATA).unwrap()).join("book");
     let end = |error: std::io::Error| -> ! { std::process::exit(error.raw_os_error().unwrap()) };
@@ -49,7 +48,7 @@ pub fn part_bookkeeper() {
     }
 }
 
-/// Writes a page over and over. After an error it stays, and writes no more.
+/// Repeatedly writes a page. After an error, it keeps running but stops writing.
 pub fn part_silent() {
     let path = PathBuf::from(std::env::var(DATA).unwrap()).join("book");
     println!("serving");
@@ -62,8 +61,7 @@ pub fn part_silent() {
     }
 }
 
-/// Writes into space that it has reserved, and reserves more; ends with the number of the first
-/// error there.
+/// Writes into preallocated space and preallocates more. Exits with the errno of the first failed allocation.
 pub fn part_reserver() {
     const PAGE: i64 = 4096;
     let path = PathBuf::from(std::env::var(DATA).unwrap()).join("book");
@@ -82,7 +80,7 @@ pub fn part_reserver() {
     }
 }
 
-/// Plays scenes, each with two new nodes on disks that can fail.
+/// Runs each scenario with two new nodes on disks that can fail.
 fn play_each<S: AsyncFnOnce(&Fixture)>(part: &str, scenes: impl IntoIterator<Item = S>) {
     let kind = loopback::enter();
     enter_own_mounts().unwrap();
@@ -103,7 +101,7 @@ fn play(part: &str, scene: impl AsyncFnOnce(&Fixture)) {
     play_each(part, [scene]);
 }
 
-/// A fault at the leader, with these fields.
+/// Returns a fault on the leader with these fields.
 fn planned(kind: &'static FaultKind, hold_ms: u64, fields: &str) -> PlannedFault {
     PlannedFault {
         details: toml::from_str(fields).unwrap(),
@@ -128,7 +126,7 @@ pub fn errors() {
             let records = holds(fixture, planned(&DISK_ERROR, 500, &fields), ended).await;
             let healed = records.evidence(FaultStep::Healed);
             assert!(
-                healed.contains("the disk of n2 works; n2 was started again"),
+                healed.contains("the disk of n2 works again; n2 was restarted"),
                 "{healed}"
             );
         }
@@ -136,7 +134,7 @@ pub fn errors() {
     play_each("part_bookkeeper", ends);
 }
 
-/// A program goes on after a short write, and does not hear of a sync without effect.
+/// A process continues after a short write, and does not notice a sync that had no effect.
 pub fn survived() {
     let lives = ["short-write", "sync-lies"].map(|error| {
         async move |fixture: &Fixture| {
@@ -148,7 +146,7 @@ pub fn survived() {
     play_each("part_bookkeeper", lives);
 }
 
-/// A full disk refuses to reserve space, and takes writes into what was reserved before.
+/// A full disk rejects new allocations, but accepts writes into preallocated space.
 pub fn reserved() {
     play("part_reserver", async |fixture| {
         let ended = async {
@@ -160,13 +158,13 @@ pub fn reserved() {
     });
 }
 
-/// A store that neither serves nor ends is started again.
+/// A store that neither serves nor exits is restarted.
 pub fn silence() {
     play("part_silent", async |fixture| {
         let failing = planned(&DISK_ERROR, 200, "error = \"no-space\"");
         let records = holds(fixture, failing, async {}).await;
         let healed = records.evidence(FaultStep::Healed);
-        assert!(healed.contains("n2 did not serve any more"), "{healed}");
+        assert!(healed.contains("n2 no longer served"), "{healed}");
     });
 }
 
@@ -190,18 +188,18 @@ pub fn slow() {
 pub fn flipped_bit() {
     play("part_bookkeeper", async |fixture| {
         let ended = async {
-            // Killed, and then ended by itself.
+            // The node is killed first, and then exits on its own.
             fixture.cluster.wait_exit(1).await.unwrap();
         };
         let flip = planned(&BIT_FLIP, 1_000, "file = \"book\"\ndraw = 11");
         let records = holds(fixture, flip, ended).await;
         let effective = records.evidence(FaultStep::Effective);
         assert!(
-            effective.contains("n2 met 1 reads with a flipped bit in `book`"),
+            effective.contains("reads with a flipped bit in `book` on n2: 1 "),
             "{effective}"
         );
         let healed = records.evidence(FaultStep::Healed);
-        assert!(healed.contains("n2 was started again"), "{healed}");
+        assert!(healed.contains("n2 was restarted"), "{healed}");
     });
 }
 
@@ -209,8 +207,8 @@ pub fn unmet() {
     play("part_bookkeeper", async |fixture| {
         let reason = never(fixture, planned(&DISK_ERROR, LONG, "file = \"ledger\"")).await;
         assert!(
-            reason.contains("n2 met no syncs that failed in `ledger`")
-                && reason.contains("name a `file` that it uses"),
+            reason.contains("n2 had no syncs that failed in `ledger`")
+                && reason.contains("set `file` to a file that the node uses"),
             "{reason}"
         );
     });
@@ -223,7 +221,7 @@ pub fn mended() {
         let reason = lost(fixture, failing, mend).await;
         assert_eq!(
             reason,
-            "its effect was lost: the disk of n2 should fail, but works"
+            "the fault lost its effect: the disk of n2 should fail, but works"
         );
     });
 }

@@ -1,5 +1,4 @@
-//! Limits of processor time and memory. A user that may not make control groups is refused, and
-//! that is tested too.
+//! Tests CPU and memory limits, including the error for a user without permission to create cgroups.
 
 use std::io::{Seek, Write};
 use std::time::Duration;
@@ -31,7 +30,7 @@ pub fn part_busy() {
     }
 }
 
-/// Takes a quarter of a gibibyte, slowly enough for the limit to be set meanwhile.
+/// Allocates 256 MiB, slowly enough for the limit to be set in the meantime.
 pub fn part_hungry() {
     serve();
     let mut taken = Vec::new();
@@ -42,7 +41,7 @@ pub fn part_hungry() {
     part_idle();
 }
 
-/// Fills the page cache, which the kernel can take back for files on a disk. `/tmp` may be in
+/// Fills the page cache, which the kernel can reclaim for files on a disk. Uses `/var/tmp` because `/tmp` may be in
 /// memory.
 pub fn part_writer() {
     let mut file = tempfile::tempfile_in("/var/tmp").unwrap();
@@ -58,7 +57,7 @@ pub fn part_writer() {
     }
 }
 
-/// Runs a schedule on two nodes that can be limited.
+/// Runs a scenario with two nodes in their own cgroups.
 fn play(part: &str, scene: impl AsyncFnOnce(&Fixture)) {
     let kind = loopback::enter();
     block_on(async {
@@ -73,12 +72,12 @@ pub fn slow_cpu() {
         let records = holds(fixture, fault(&SLOW_CPU, Target::All, 700), async {}).await;
         let effective = records.evidence(FaultStep::Effective);
         assert!(
-            effective.starts_with("n1 gets 0.02 of a core; n2 gets 0.02 of a core; n1 was held"),
+            effective.starts_with("n1 is limited to 0.02 cores; n2 is limited to 0.02 cores; n1 was throttled"),
             "{effective}"
         );
         let healed = records.evidence(FaultStep::Healed);
         assert!(
-            healed.contains("n2 gets all it wants; n1 is running"),
+            healed.contains("n2 has no CPU limit; n1 is running"),
             "{healed}"
         );
         let after = fixture.cluster.allowance(1).await.unwrap();
@@ -90,7 +89,7 @@ pub fn slow_cpu_idle() {
     play("part_idle", async |fixture| {
         let reason = never(fixture, fault(&SLOW_CPU, Target::Leader, LONG)).await;
         assert!(
-            reason.ends_with("n2 gets 0.02 of a core, but wanted no more in 5 s"),
+            reason.ends_with("n2 is limited to 0.02 cores, but was not throttled within 5 s"),
             "{reason}"
         );
         let after = fixture.cluster.allowance(1).await.unwrap();
@@ -104,7 +103,7 @@ pub fn slow_cpu_lifted() {
             fixture.cluster.limit_cpu(1, None).await.unwrap();
         };
         let reason = lost(fixture, fault(&SLOW_CPU, Target::Leader, LONG), lift).await;
-        let lost = "its effect was lost: n2 should get 0.02 of a core, but has no limit";
+        let lost = "the fault lost its effect: n2 should be limited to 0.02 cores, but has no limit";
         assert_eq!(reason, lost);
     });
 }
@@ -121,10 +120,10 @@ pub fn memory_limit_kills() {
         let records = holds(fixture, short, dead).await;
         let healed = records.evidence(FaultStep::Healed);
         assert!(
-            healed.starts_with("to the end n2 was killed by the kernel: it wanted more than "),
+            healed.starts_with("until healed: n2 was OOM-killed at its limit of "),
             "{healed}"
         );
-        assert!(healed.contains("n2 may have all it wants; n2 was started again"));
+        assert!(healed.contains("n2 has no memory limit; n2 was restarted"));
         assert_ne!(pid(fixture, 1), before);
         let after = fixture.cluster.allowance(1).await.unwrap();
         assert_eq!(after.memory, None);
@@ -138,7 +137,7 @@ pub fn memory_limit_survived() {
         let records = holds(fixture, short, async {}).await;
         let healed = records.evidence(FaultStep::Healed);
         assert!(
-            healed.starts_with("to the end n2 met its limit ") && healed.contains("and lives"),
+            healed.starts_with("until healed: n2 reached its limit ") && healed.contains("and survived"),
             "{healed}"
         );
         assert_eq!(pid(fixture, 1), before);
@@ -148,7 +147,7 @@ pub fn memory_limit_survived() {
 pub fn memory_limit_idle() {
     play("part_idle", async |fixture| {
         let reason = never(fixture, fault(&MEMORY_LIMIT, Target::Leader, LONG)).await;
-        assert!(reason.ends_with("wanted no more in 5 s"), "{reason}");
+        assert!(reason.ends_with("did not reach the limit within 5 s"), "{reason}");
     });
 }
 

@@ -1,4 +1,4 @@
-//! Partitions, of nodes that don't run: links are measured without them.
+//! Tests partitions. The nodes are not started, because links are measured without them.
 
 use keyquake_cluster::{LinkRule, NetworkKind};
 use keyquake_nemesis::{
@@ -13,7 +13,7 @@ use crate::stage::{Fixture, block_on, enter_namespace, launch_shell};
 
 const OPEN_5: &str = "n1→n2 ok, n1→n3 ok, n2→n1 ok, n2→n3 ok, n3→n1 ok, n3→n2 ok";
 
-/// Plays a scene with three nodes that are not started.
+/// Runs a scenario with three nodes that are not started.
 fn play(kind: NetworkKind, scene: impl AsyncFnOnce(&Fixture)) {
     block_on(async {
         let fixture = Fixture::new(&kind, 3, launch_shell("exec sleep 1000")).await;
@@ -61,7 +61,7 @@ pub fn all_take_effect() {
             let healed = records.evidence(FaultStep::Healed);
             assert_eq!(
                 healed,
-                format!("to the end measured: {matrix}; healed: measured: {OPEN_5}")
+                format!("until healed: measured: {matrix}; healed: measured: {OPEN_5}")
             );
         }
     });
@@ -95,15 +95,15 @@ pub fn one_way_reopened() {
     );
 }
 
-/// Opens a link directly, unknown to the fault and the cluster.
+/// Reopens a link directly, bypassing the fault and the cluster.
 fn reopened(kind: &'static FaultKind, target: Target, (from, to): (u16, u16)) {
     play(enter_namespace(), async |fixture| {
         let network = fixture.cluster.network();
         let open = async { network.set_link(from, to, LinkRule::Open).await.unwrap() };
         let reason = lost(fixture, fault(kind, target, LONG), open).await;
-        let wrong = format!("; not as wanted: n{}→n{}", from + 1, to + 1);
+        let wrong = format!("; links in the wrong state: n{}→n{}", from + 1, to + 1);
         assert!(
-            reason.starts_with("its effect was lost: measured: ") && reason.ends_with(&wrong),
+            reason.starts_with("the fault lost its effect: measured: ") && reason.ends_with(&wrong),
             "{reason}"
         );
     });
@@ -111,7 +111,7 @@ fn reopened(kind: &'static FaultKind, target: Target, (from, to): (u16, u16)) {
 
 pub fn stays_cut() {
     play(enter_namespace(), async |fixture| {
-        // Cut by another fault, so that healing this fault's cuts doesn't open it.
+        // Cut a link externally, so that healing this fault doesn't reopen it.
         let network = fixture.cluster.network();
         let cut = async { network.set_link(2, 1, LinkRule::Cut).await.unwrap() };
         let one_way = fault(&PARTITION_ONE_WAY, Target::Cuts(vec![(0, 1)]), 1_000);
@@ -127,7 +127,7 @@ pub fn stays_cut() {
         );
         assert!(!report.faults[0].effective && !report.faults[0].healed);
         let reason = records.evidence(FaultStep::HealFailed);
-        assert!(reason.ends_with("; still not as wanted: n3→n2"), "{reason}");
+        assert!(reason.ends_with("; links still in the wrong state: n3→n2"), "{reason}");
         fixture.cluster.heal_links().await.unwrap();
         assert!(fixture.cluster.probe_matrix().await.unwrap().is_all_open());
     });

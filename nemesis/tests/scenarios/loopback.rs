@@ -1,4 +1,4 @@
-//! Nodes that serve on the loopback network.
+//! Helpers for scenarios with nodes on the loopback network.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ pub fn enter() -> NetworkKind {
     enter_own_network(NetworkMode::Loopback).unwrap()
 }
 
-/// Plays a scene with so many nodes, and stops them.
+/// Runs a scenario with `nodes` serving nodes, and then stops them.
 pub fn play(nodes: u16, scene: impl AsyncFnOnce(&Fixture)) {
     let kind = enter();
     block_on(async {
@@ -23,7 +23,7 @@ pub fn play(nodes: u16, scene: impl AsyncFnOnce(&Fixture)) {
     });
 }
 
-/// Carries out one fault with this leader and these health checks.
+/// Runs one fault with this leader and these health checks.
 pub async fn perform_with(
     fixture: &Fixture,
     leader: Leads,

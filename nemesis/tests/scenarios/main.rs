@@ -1,5 +1,5 @@
-//! Each fault twice: it takes effect, and its failing is noticed; on real
-//! processes and namespaces.
+//! Tests each fault twice, on real processes and namespaces: the fault takes effect, and a missing effect is
+//! detected.
 
 #[expect(dead_code, reason = "shared with the scenarios of an operator's steps")]
 mod actors;
@@ -26,87 +26,87 @@ use self::stage::{Needs, Scenario};
 
 const ANYWHERE: &[Scenario] = &[
     ("kill_takes_effect", processes::kill_takes_effect),
-    ("kill_of_the_dead_is_noticed", processes::kill_of_the_dead),
+    ("detects_kill_of_dead_node", processes::kill_of_the_dead),
     (
-        "kill_undone_by_another_hand_is_noticed",
+        "detects_kill_undone_externally",
         processes::kill_undone,
     ),
     (
-        "kill_of_who_never_serves_again_is_noticed",
+        "detects_killed_node_that_never_serves_again",
         processes::kill_not_healed,
     ),
     ("pause_takes_effect", processes::pause_takes_effect),
-    ("pause_of_the_dead_is_noticed", processes::pause_of_the_dead),
+    ("detects_pause_of_dead_node", processes::pause_of_the_dead),
     (
-        "pause_undone_by_another_hand_is_noticed",
+        "detects_pause_undone_externally",
         processes::pause_undone,
     ),
     (
-        "pause_undone_for_a_moment_is_noticed",
+        "detects_briefly_interrupted_pause",
         processes::pause_interrupted,
     ),
     ("pause_loop_takes_effect", pause_loop::takes_effect),
     (
-        "pause_loop_of_a_node_that_ends_is_noticed",
+        "detects_exit_during_pause_loop",
         pause_loop::of_a_node_that_ends,
     ),
     ("restart_takes_effect", downs::restart_takes_effect),
     ("a_whole_cluster_is_taken_down", downs::whole_cluster),
     (
-        "restart_of_a_dead_node_is_noticed",
+        "detects_restart_of_dead_node",
         downs::restart_of_the_dead,
     ),
-    ("restart_undone_meanwhile_is_noticed", downs::restart_undone),
+    ("detects_restart_undone_externally", downs::restart_undone),
     ("crash_loop_takes_effect", downs::crash_loop_takes_effect),
     (
-        "crash_loop_of_a_dead_node_is_noticed",
+        "detects_crash_loop_of_dead_node",
         downs::crash_loop_of_the_dead,
     ),
     (
-        "crash_loop_broken_meanwhile_is_noticed",
+        "detects_interrupted_crash_loop",
         downs::crash_loop_broken,
     ),
     (
-        "limits_without_control_groups_are_noticed",
+        "detects_limits_without_cgroups",
         limits::without_groups,
     ),
     ("full_disk_takes_effect", disks::full_disk),
     (
-        "full_disk_that_ends_a_node_is_healed",
+        "full_disk_restarts_node_that_exited",
         disks::full_disk_ends,
     ),
     (
-        "full_disk_emptied_meanwhile_is_noticed",
+        "detects_full_disk_emptied_externally",
         disks::full_disk_emptied,
     ),
-    ("full_disk_without_a_disk_is_noticed", disks::no_disk),
-    ("full_disk_without_a_file_is_noticed", disks::no_file),
+    ("detects_full_disk_without_a_disk", disks::no_disk),
+    ("detects_full_disk_without_files", disks::no_file),
     ("partitions_take_effect", links::all_take_effect),
-    ("partition_one_reopened_is_noticed", links::one_reopened),
+    ("detects_reopened_partition_one", links::one_reopened),
     (
-        "partition_halves_reopened_is_noticed",
+        "detects_reopened_partition_halves",
         links::halves_reopened,
     ),
     (
-        "partition_majority_ring_reopened_is_noticed",
+        "detects_reopened_partition_majority_ring",
         links::ring_reopened,
     ),
     (
-        "partition_one_way_reopened_is_noticed",
+        "detects_reopened_partition_one_way",
         links::one_way_reopened,
     ),
-    ("a_partition_that_stays_is_noticed", links::stays_cut),
+    ("detects_partition_that_does_not_heal", links::stays_cut),
     ("a_partition_on_loopback_is_ineffective", links::on_loopback),
     (
-        "network_faults_without_a_switch_are_noticed",
+        "detects_network_fault_without_switch",
         network::no_switch,
     ),
     (
-        "a_stop_while_looking_for_the_leader_hits_no_node",
+        "stop_during_leader_lookup_hits_no_node",
         stopping::stop_while_aiming,
     ),
     (
-        "a_stop_heals_the_active_fault_at_once",
+        "stop_heals_active_fault_immediately",
         stopping::stop_heals,
     ),
     ("with_no_leader_nothing_is_hit", stopping::no_leader),
@@ -115,9 +115,9 @@ const ANYWHERE: &[Scenario] = &[
 
 const AS_ROOT: &[Scenario] = &[
     ("slow_cpu_takes_effect", limits::slow_cpu),
-    ("slow_cpu_of_an_idle_node_is_noticed", limits::slow_cpu_idle),
+    ("detects_slow_cpu_on_idle_node", limits::slow_cpu_idle),
     (
-        "slow_cpu_lifted_meanwhile_is_noticed",
+        "detects_cpu_limit_lifted_externally",
         limits::slow_cpu_lifted,
     ),
     (
@@ -129,11 +129,11 @@ const AS_ROOT: &[Scenario] = &[
         limits::memory_limit_survived,
     ),
     (
-        "memory_limit_of_an_idle_node_is_noticed",
+        "detects_memory_limit_on_idle_node",
         limits::memory_limit_idle,
     ),
     (
-        "memory_limit_lifted_meanwhile_is_noticed",
+        "detects_memory_limit_lifted_externally",
         limits::memory_limit_lifted,
     ),
 ];
@@ -142,39 +142,39 @@ const WITH_FUSE: &[Scenario] = &[
     ("disk_error_takes_effect", failing_disks::errors),
     ("disk_error_may_be_survived", failing_disks::survived),
     (
-        "a_full_disk_refuses_to_reserve_space",
+        "no_space_error_rejects_fallocate",
         failing_disks::reserved,
     ),
     (
-        "a_node_that_is_silent_after_it_is_started_again",
+        "restarts_node_that_stops_serving_after_disk_error",
         failing_disks::silence,
     ),
     ("disk_slow_takes_effect", failing_disks::slow),
     ("bit_flip_takes_effect", failing_disks::flipped_bit),
     (
-        "disk_error_that_nobody_meets_is_noticed",
+        "detects_disk_error_that_never_occurs",
         failing_disks::unmet,
     ),
     (
-        "disk_error_mended_meanwhile_is_noticed",
+        "detects_disk_error_cleared_externally",
         failing_disks::mended,
     ),
 ];
 
 const ON_X86_64: &[Scenario] = &[
     ("clock_takes_effect", clocks::takes_effect),
-    ("clock_lasts_over_a_freeze", clocks::lasts_over_a_freeze),
-    ("clock_lasts_over_a_start", clocks::lasts_over_a_start),
+    ("clock_skew_survives_freeze", clocks::lasts_over_a_freeze),
+    ("clock_skew_survives_restart", clocks::lasts_over_a_start),
     (
         "clock_that_drifts_takes_effect",
         clocks::monotonic_takes_effect,
     ),
     (
-        "clock_restored_meanwhile_is_noticed",
+        "detects_clock_restored_externally",
         clocks::restored_by_another,
     ),
     (
-        "clock_that_is_not_read_is_noticed",
+        "detects_clock_that_is_never_read",
         clocks::of_a_program_that_asks_the_kernel,
     ),
 ];
@@ -187,16 +187,16 @@ const WITH_TUN: &[Scenario] = &[
     ),
     ("network_hold_takes_effect", network::hold),
     (
-        "network_degraded_lifted_meanwhile_is_noticed",
+        "detects_delay_lifted_externally",
         network::delay_lifted,
     ),
-    ("a_loss_that_ends_is_noticed", network::loss_lifted),
+    ("detects_loss_lifted_externally", network::loss_lifted),
     (
-        "network_hold_released_meanwhile_is_noticed",
+        "detects_hold_released_externally",
         network::hold_lifted,
     ),
-    ("a_port_without_packets_is_noticed", network::port),
-    ("network_faults_of_single_answers", network::answers),
+    ("detects_port_without_traffic", network::port),
+    ("network_faults_withhold_single_responses", network::answers),
 ];
 
 fn main() -> ExitCode {

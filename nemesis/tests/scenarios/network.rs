@@ -1,5 +1,4 @@
-//! Links that a packet switch impairs, between nodes that don't run: links are measured without
-//! them.
+//! Tests links that a packet switch impairs. The nodes are not started, because links are measured without them.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -16,7 +15,7 @@ use crate::calls::{PORT, call, client, listen, serve};
 use crate::outcomes::{LONG, holds, lost, never};
 use crate::stage::{Fixture, block_on, enter_namespace, launch_shell};
 
-/// Plays a scene with three nodes on a switch, which are not started.
+/// Runs a scenario with three nodes that are connected to a switch but not started.
 fn play(scene: impl AsyncFnOnce(&Fixture, &NetworkKind)) {
     play_on(Wiring::Switch, scene);
 }
@@ -38,7 +37,7 @@ fn planned(kind: &'static FaultKind, target: Target, hold_ms: u64, fields: &str)
     }
 }
 
-/// Carries out a fault that must hold; returns the evidence of its effect and of its end.
+/// Runs a fault that must stay in effect, and returns the evidence of its effect and of its healing.
 async fn seen(fixture: &Fixture, target: Target, fields: &str) -> [String; 2] {
     let planned = planned(&NETWORK_DEGRADED, target, 50, fields);
     let records = holds(fixture, planned, async {}).await;
@@ -52,8 +51,8 @@ pub fn degraded() {
             ("delay = \"40ms\"\njitter = \"10ms\"", " ms"),
             ("loss = \"20%\"", " lost"),
             ("corrupt = \"20%\"", " lost"),
-            ("duplicate = \"20%\"", " doubled"),
-            ("reorder = \"20%\"", " overtaken"),
+            ("duplicate = \"20%\"", " duplicated"),
+            ("reorder = \"20%\"", " reordered"),
             ("bandwidth = \"1Mbit\"", " ms"),
             ("reset = \"100%\"", "none of "),
             ("loss = \"100%\"\nflap = \"100ms\"", " lost"),
@@ -64,9 +63,9 @@ pub fn degraded() {
             let begins = "a packet switch impairs n1→n2; measured: n1→n2 ";
             assert!(effective.starts_with(begins), "{fields}: {effective}");
             assert!(effective.contains(shows), "{fields}: {effective}");
-            assert!(effective.contains("11 other ways take "), "{effective}");
+            assert!(effective.contains("11 other links with "), "{effective}");
             assert!(
-                healed.contains("; healed: measured: 12 open ways"),
+                healed.contains("; healed: measured: 12 open links"),
                 "{healed}"
             );
         }
@@ -101,14 +100,14 @@ pub fn hold() {
         let held = planned(&NETWORK_HOLD, Target::Leader, 300, "");
         let records = holds(fixture, held, async {}).await;
         let healed = records.evidence(FaultStep::Healed);
-        let in_order = " datagrams that were held back arrived in order; measured: 12 open ways";
+        let in_order = ") arrived in order; measured: 12 open links";
         assert!(healed.contains(in_order), "{healed}");
         let flapping = planned(&NETWORK_HOLD, Target::Leader, 300, "flap = \"100ms\"");
         holds(fixture, flapping, async {}).await;
     });
 }
 
-/// Lets a link carry everything, unknown to the fault.
+/// Lifts the impairment of one link without the fault's knowledge.
 fn lifted(kind: &'static FaultKind, fields: &str, reason: &str) {
     play(async |fixture, _| {
         let lift = async { fixture.cluster.impair_link((1, 2), None).unwrap() };
@@ -122,12 +121,12 @@ pub fn delay_lifted() {
     lifted(
         &NETWORK_DEGRADED,
         "delay = \"50ms\"",
-        "; n2→n3 should take longer",
+        "; n2→n3 should have a higher latency",
     );
 }
 
 pub fn hold_lifted() {
-    lifted(&NETWORK_HOLD, "", "; n2→n3 should carry nothing");
+    lifted(&NETWORK_HOLD, "", "; n2→n3 should deliver no packets");
 }
 
 pub fn loss_lifted() {
@@ -147,9 +146,9 @@ pub fn port() {
             planned(&NETWORK_DEGRADED, Target::Leader, 100, &fields)
         };
         let reason = never(fixture, of("raft")).await;
-        assert_eq!(reason, "the store has no port `raft`; there are grpc");
+        assert_eq!(reason, "the store has no port `raft`; available ports: grpc");
         let reason = never(fixture, of("grpc")).await;
-        let unused = "in 5 s no packet of port `grpc` was sent there";
+        let unused = "for 5 s, no packet was sent on port `grpc` over these links";
         assert!(reason.ends_with(unused), "{reason}");
 
         let network = fixture.cluster.network();
@@ -170,7 +169,7 @@ pub fn port() {
         });
         let records = holds(fixture, of("grpc"), async {}).await;
         let healed = records.evidence(FaultStep::Healed);
-        assert!(!healed.contains("; 0 packets of the nodes"), "{healed}");
+        assert!(!healed.contains("; node packets affected: 0,"), "{healed}");
         talk.join().unwrap();
     });
 }
@@ -207,7 +206,7 @@ pub fn answers() {
         ] {
             let records = holds(fixture, of(kind, "Register", 100, more), async {}).await;
             let healed = records.evidence(FaultStep::Healed);
-            let delivered = " withheld answers waits any more";
+            let delivered = ") were released";
             assert!(healed.ends_with(delivered), "{healed}");
         }
         let release = async {
@@ -215,9 +214,9 @@ pub fn answers() {
             released.unwrap();
         };
         let reason = lost(fixture, of(&NETWORK_HOLD, "Register", LONG, ""), release).await;
-        assert!(reason.ends_with("but further ones are not"), "{reason}");
+        assert!(reason.ends_with("but the proxy no longer withholds any"), "{reason}");
         let reason = never(fixture, of(&NETWORK_HOLD, "Vote", LONG, "")).await;
-        let none = "in 10 s no node answered /store.Raft/Vote there";
+        let none = "for 10 s, no node responded to /store.Raft/Vote on these links";
         assert!(reason.ends_with(none), "{reason}");
     });
 }

@@ -1,4 +1,4 @@
-//! Carries out a fault and checks how it goes: in force to its end, never, or not to its end.
+//! Runs a fault and checks that it stays in effect, never takes effect, or loses its effect.
 
 use std::sync::Arc;
 
@@ -7,10 +7,10 @@ use keyquake_nemesis::{FaultStep, PlannedFault, ScheduleReport};
 use crate::actors::{HELD, INEFFECTIVE, LOST, Records, perform};
 use crate::stage::Fixture;
 
-/// Long enough for the test to undo the fault; one that lost its effect ends early.
+/// A duration that is long enough for a test to undo the fault. A fault that loses its effect ends early.
 pub const LONG: u64 = 30_000;
 
-/// Carries out a fault that must be in force for as long as it is held.
+/// Runs a fault that must stay in effect for its whole duration.
 pub async fn holds(
     fixture: &Fixture,
     planned: PlannedFault,
@@ -21,14 +21,14 @@ pub async fn holds(
     records
 }
 
-/// Carries out a fault that must never be in force; returns the reason.
+/// Runs a fault that must never take effect, and returns the reason.
 pub async fn never(fixture: &Fixture, planned: PlannedFault) -> String {
     let (records, report) = perform(fixture, planned, async {}).await;
     check(&records, &report, &INEFFECTIVE);
     records.evidence(FaultStep::Ineffective)
 }
 
-/// Carries out a fault that must lose its effect by `sabotage`; returns the reason.
+/// Runs a fault that must lose its effect because of `sabotage`, and returns the reason.
 pub async fn lost(
     fixture: &Fixture,
     planned: PlannedFault,

@@ -1,4 +1,4 @@
-//! Pause loops.
+//! Tests the `pause-loop` fault.
 
 use keyquake_cluster::NodeStatus;
 use keyquake_nemesis::{FaultStep, PAUSE_LOOP, Target};
@@ -15,10 +15,10 @@ pub fn takes_effect() {
         let pausing = fault(&PAUSE_LOOP, Target::Leader, 1_500);
         let records = holds(fixture, pausing, async {}).await;
         let healed = records.evidence(FaultStep::Healed);
-        let paused = healed.strip_prefix("to the end n2 was paused ");
+        let paused = healed.strip_prefix("until healed: n2 was paused ");
         let (times, end) = paused.and_then(|rest| rest.split_once(" times")).unwrap();
         assert!(times.parse::<u32>().unwrap() >= 3, "{healed}");
-        let goes_on = "; healed: n2 goes on: 0 of 2 threads stopped";
+        let goes_on = "; healed: n2 resumed: 0 of 2 threads stopped";
         assert!(end.starts_with(goes_on), "{healed}");
         assert_eq!(
             fixture.cluster.status(1),
@@ -33,7 +33,7 @@ pub fn of_a_node_that_ends() {
         let end = async { kill(Pid::from_raw(before as i32), Signal::SIGKILL).unwrap() };
         let reason = lost(fixture, fault(&PAUSE_LOOP, Target::Leader, LONG), end).await;
         assert!(
-            reason.starts_with("its effect was lost: the loop of n2 has ended after "),
+            reason.starts_with("the fault lost its effect: the loop on n2 stopped after "),
             "{reason}"
         );
         assert_ne!(pid(fixture, 1), before);

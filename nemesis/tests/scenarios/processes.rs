@@ -1,4 +1,4 @@
-//! Killed and paused nodes.
+//! Tests the `kill` and `pause` faults.
 
 use keyquake_cluster::NodeStatus;
 use keyquake_nemesis::{FaultStep, KILL, PAUSE, Target};
@@ -21,14 +21,14 @@ pub fn kill_takes_effect() {
         assert_eq!(records.nodes(), [1]);
         assert_eq!(
             records.evidence(FaultStep::Armed),
-            "aimed at the leader, which is n2"
+            "target: the leader, n2"
         );
         let effective =
-            format!("n2 was running (pid {before}), and was killed by our signal 9; n2 is down");
+            format!("n2 was running (pid {before}) and was killed with SIGKILL; n2 is down");
         assert_eq!(records.evidence(FaultStep::Effective), effective);
         let healed = records.evidence(FaultStep::Healed);
         assert!(
-            healed.starts_with("to the end n2 is down; healed: n2 was started again (pid "),
+            healed.starts_with("until healed: n2 is down; healed: n2 was restarted (pid "),
             "{healed}"
         );
         assert_ne!(pid(fixture, 1), before);
@@ -38,7 +38,7 @@ pub fn kill_takes_effect() {
 pub fn kill_of_the_dead() {
     play(2, async |fixture| {
         signal(pid(fixture, 1), Signal::SIGKILL);
-        // After the signal, the process takes a moment to end.
+        // The process does not exit immediately after the signal.
         fixture.cluster.wait_exit(1).await.unwrap();
         let reason = never(fixture, fault(&KILL, Target::Nodes(vec![1]), LONG)).await;
         assert_eq!(
@@ -56,7 +56,7 @@ pub fn kill_undone() {
         };
         let reason = lost(fixture, fault(&KILL, Target::Leader, LONG), revive).await;
         assert!(
-            reason.starts_with("its effect was lost: n2 should be down, but is running (pid "),
+            reason.starts_with("the fault lost its effect: n2 should be down (status: running (pid "),
             "{reason}"
         );
     });
@@ -77,7 +77,7 @@ pub fn kill_not_healed() {
         assert!(report.faults[0].effective && !report.faults[0].healed);
         let reason = records.evidence(FaultStep::HealFailed);
         assert!(
-            reason.ends_with("but doesn't serve: connection refused"),
+            reason.ends_with("but does not serve: connection refused"),
             "{reason}"
         );
     });
@@ -99,7 +99,7 @@ pub fn pause_takes_effect() {
         );
         let healed = records.evidence(FaultStep::Healed);
         assert!(
-            healed.contains("healed: n2 goes on: 0 of 2 threads stopped"),
+            healed.contains("healed: n2 resumed: 0 of 2 threads stopped"),
             "{healed}"
         );
         assert_eq!(status(), NodeStatus::Running { pid: paused });
@@ -125,7 +125,7 @@ pub fn pause_undone() {
         let reason = lost(fixture, fault(&PAUSE, Target::Leader, LONG), wake).await;
         assert!(
             reason.starts_with(
-                "its effect was lost: n2 should be stopped, but 0 of 2 threads stopped"
+                "the fault lost its effect: n2 should be stopped, but 0 of 2 threads stopped"
             ),
             "{reason}"
         );
@@ -144,7 +144,7 @@ pub fn pause_interrupted() {
         };
         let reason = lost(fixture, fault(&PAUSE, Target::Leader, LONG), nap).await;
         assert!(
-            reason.starts_with("its effect was lost: n2 has run meanwhile: "),
+            reason.starts_with("the fault lost its effect: n2 ran while paused: "),
             "{reason}"
         );
     });

@@ -1,4 +1,4 @@
-//! The runner itself: early ends, and the nodes that it aims at.
+//! Tests the runner itself: stopping a run early, and resolving targets.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,7 +67,7 @@ pub fn no_leader() {
         assert!(!report.faults[0].effective && report.faults[0].healed);
         assert_eq!(
             records.evidence(FaultStep::Ineffective),
-            "there was no leader for 3 s, so no node could be hit"
+            "there was no leader for 3 s, so the target could not be resolved"
         );
         assert_eq!(records.evidence(FaultStep::Healed), "nothing was applied");
         assert_eq!(pid(fixture, 0), before);
@@ -83,9 +83,9 @@ pub fn follower() {
             assert_eq!(records.nodes(), [1 - leader]);
             let armed = records.evidence(FaultStep::Armed);
             let wanted = format!(
-                "aimed at the follower after the leader n{}, which is n{}",
-                leader + 1,
-                2 - leader
+                "target: follower n{} (the leader is n{})",
+                2 - leader,
+                leader + 1
             );
             assert_eq!(armed, wanted);
         }

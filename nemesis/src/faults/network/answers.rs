@@ -1,4 +1,4 @@
-//! Withholds the answers to one method, by a proxy before each node that answers.
+//! Delays or drops the responses to one gRPC method, using a proxy in front of each responding node.
 
 use std::time::{Duration, Instant};
 
@@ -8,21 +8,22 @@ use keyquake_cluster::{AnswerCounts, Cluster, WithheldAnswers};
 use super::datagrams::end_names;
 use super::fields::Settings;
 use crate::fault::{Context, Fault};
+use crate::plural::counted;
 
-/// How long the first answer may take: a step may have to cause it.
+/// How long to wait for the first matching response. A step may have to cause it first.
 const HIT_WITHIN: Duration = Duration::from_secs(10);
-/// How long released answers may take to be delivered.
+/// How long released responses may take to be delivered.
 const DELIVERED_WITHIN: Duration = Duration::from_secs(5);
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
 pub(super) struct LateAnswers {
     method: String,
-    /// `None` for answers that wait until the fault is healed.
+    /// The delay, or `None` to hold responses until the fault is healed.
     delay: Option<Duration>,
     loss: f64,
-    /// From the node that answers to the one that has asked.
+    /// The affected links, from the responding node to the requesting node.
     links: Vec<(u16, u16)>,
-    /// The nodes that answer, and how many of their answers were withheld before.
+    /// The responding nodes, each with the number of responses that were withheld before this fault.
     made: Vec<(u16, u64)>,
 }
 
@@ -38,7 +39,7 @@ impl LateAnswers {
         }
     }
 
-    /// What this fault has withheld so far, on all links.
+    /// Returns the counts of responses that this fault has withheld so far, over all links.
     async fn counts(&self, cluster: &Cluster) -> Result<AnswerCounts, String> {
         let mut sum = AnswerCounts {
             goes_on: true,
@@ -90,7 +91,7 @@ impl Fault for LateAnswers {
         }
         let names = end_names(&self.links, cluster.clients());
         Ok(format!(
-            "a proxy withholds answers to {} on {names}",
+            "a proxy withholds responses to {} on {names}",
             self.method
         ))
     }
@@ -104,15 +105,16 @@ impl Fault for LateAnswers {
             } = counts;
             if !goes_on {
                 return Err(format!(
-                    "{withheld} answers were withheld, but further ones are not"
+                    "{} withheld, but the proxy no longer withholds any",
+                    counted(withheld, "response")
                 ));
             }
             if withheld > 0 {
-                return Ok(format!("{withheld} answers were withheld"));
+                return Ok(format!("{} withheld", counted(withheld, "response")));
             }
             if Instant::now() > deadline {
                 return Err(format!(
-                    "in {} s no node answered {} there",
+                    "for {} s, no node responded to {} on these links",
                     HIT_WITHIN.as_secs(),
                     self.method
                 ));
@@ -135,11 +137,11 @@ impl Fault for LateAnswers {
             match waiting {
                 0 => {
                     return Ok(format!(
-                        "none of {withheld} withheld answers waits any more"
+                        "all withheld responses ({withheld}) were released"
                     ));
                 }
                 _ if Instant::now() > deadline => {
-                    return Err(format!("{waiting} withheld answers still wait"));
+                    return Err(format!("withheld responses still queued: {waiting}"));
                 }
                 _ => tokio::time::sleep(LOOK_AGAIN).await,
             }

@@ -1,12 +1,14 @@
-//! Datagrams over all links, and what became of them in words.
+//! Sends probe datagrams over all links and formats the measurements.
 
 use std::time::{Duration, Instant};
 
 use keyquake_cluster::{LinkFigures, LinkProbes, node_name};
 
+use crate::plural::counted;
+
 pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(1);
 
-/// A link with its figures.
+/// A link with its measurements.
 pub(super) type Figures = ((u16, u16), LinkFigures);
 
 pub(super) async fn send(probes: &mut LinkProbes, count: u32, bytes: usize) -> Result<(), String> {
@@ -30,7 +32,7 @@ pub(super) fn measured(probes: &LinkProbes) -> Vec<Figures> {
     probes.links().map(figures).collect()
 }
 
-/// `51.2 ms, 3 of 60 lost`
+/// Formats the measurements of one link: `51.2 ms, 3 of 60 lost`.
 pub(super) fn described(figures: &LinkFigures) -> String {
     let LinkFigures {
         sent,
@@ -47,8 +49,8 @@ pub(super) fn described(figures: &LinkFigures) -> String {
     let mut text = format!("{:.1} ms", median.as_secs_f64() * 1e3);
     for (count, what) in [
         (lost, "lost"),
-        (doubled, "doubled"),
-        (overtaken, "overtaken"),
+        (doubled, "duplicated"),
+        (overtaken, "reordered"),
     ] {
         if count > 0 {
             text += &format!(", {count} of {sent} {what}");
@@ -57,22 +59,23 @@ pub(super) fn described(figures: &LinkFigures) -> String {
     text
 }
 
-/// Several links in one: `8 other ways take 0.3 ms at most`.
+/// Summarizes several links: `8 other links with at most 0.3 ms latency`.
 pub(super) fn sum_of(which: &str, links: &[&Figures]) -> String {
     let slowest = links.iter().map(|(_, one)| one.median).max();
     let slowest = slowest.unwrap_or_default().as_secs_f64() * 1e3;
-    let mut text = format!("{} {which} ways take {slowest:.1} ms at most", links.len());
+    let count = counted(links.len(), &format!("{which} link"));
+    let mut text = format!("{count} with at most {slowest:.1} ms latency");
     let silent = links.iter().filter(|(_, one)| one.arrived == 0).count() as u32;
     let lost = links.iter().map(|(_, one)| one.lost).sum();
-    for (count, what) in [(silent, "carry nothing"), (lost, "datagrams were lost")] {
+    for (count, what) in [(silent, "blocked links"), (lost, "lost datagrams")] {
         if count > 0 {
-            text += &format!(", {count} {what}");
+            text += &format!(", {what}: {count}");
         }
     }
     text
 }
 
-/// `n1→n2, n2→clients`
+/// Formats a list of links: `n1→n2, n2→clients`.
 pub(super) fn end_names(links: &[(u16, u16)], clients: u16) -> String {
     let names = links.iter().map(|link| link_name(*link, clients));
     names.collect::<Vec<_>>().join(", ")

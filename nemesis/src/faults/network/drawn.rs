@@ -1,11 +1,11 @@
-//! Random faults of the network: targets, and parameters that a cluster can live with.
+//! Generates random network faults: their targets, and parameters that a cluster can tolerate.
 
 use toml::{Table, Value};
 
 use crate::dice::Dice;
 use crate::target::Target;
 
-/// One effect, or two that go well together; each is drawn as often as the others.
+/// Single effects, and combinations that work well together. All are equally likely.
 const EFFECTS: [&[(&str, &[&str])]; 9] = [
     &[("delay", DELAYS), ("jitter", JITTERS)],
     &[("delay", DELAYS), ("jitter", JITTERS), ("loss", LOSSES)],
@@ -22,7 +22,7 @@ const JITTERS: &[&str] = &["5ms", "20ms"];
 const LOSSES: &[&str] = &["2%", "5%", "10%", "25%"];
 const FLAPS: &[&str] = &["100ms", "300ms", "700ms"];
 
-/// A node most of the time, else one way, halves, or a bridge.
+/// Picks a target: usually one node, and otherwise one directed link, two halves, or a bridge.
 pub(super) fn target(dice: &mut Dice, order: Vec<u16>) -> Target {
     match dice.below(8) {
         0..=4 => dice.one_node(order),
@@ -57,7 +57,8 @@ pub(super) fn hold(dice: &mut Dice, target: &Target) -> Table {
     details
 }
 
-/// Mostly all packets between the nodes are hit.
+/// Occasionally restricts the fault by direction, peer or connection age. Usually it affects all packets between
+/// nodes.
 fn choose_packets(details: &mut Table, dice: &mut Dice, target: &Target) {
     let is_of_nodes = !matches!(target, Target::Groups(_) | Target::Cuts(_));
     if is_of_nodes && dice.once_in(4) {

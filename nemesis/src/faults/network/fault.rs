@@ -1,4 +1,4 @@
-//! Impairs links, shows that by measuring them, and lets them carry everything again.
+//! Impairs links, verifies the impairment with probes, and restores the links.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ use super::proof::Proof;
 use crate::fault::{Context, Fault};
 use crate::planned::PlannedFault;
 
-/// How long a port may be without a packet before it is said to be unused.
+/// How long to wait for a packet on the selected port before reporting the port as unused.
 const USED_WITHIN: Duration = Duration::from_secs(5);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
@@ -21,9 +21,9 @@ pub(super) struct ImpairedLinks {
     settings: Settings,
     links: Vec<(u16, u16)>,
     cluster_size: u16,
-    /// The links that were impaired so far.
+    /// The links that have been impaired so far.
     made: Vec<(u16, u16)>,
-    /// Whether the last look has shown the impairment.
+    /// Whether the last check confirmed the impairment.
     is_shown: bool,
     probes: Option<LinkProbes>,
 }
@@ -48,7 +48,7 @@ impl ImpairedLinks {
         }
     }
 
-    /// What was done to the nodes' own packets so far.
+    /// Returns the counts of the nodes' own packets that have been affected so far.
     fn counts(&self, cluster: &Cluster) -> Result<LinkCounts, String> {
         let mut sum = LinkCounts::default();
         for &link in &self.made {
@@ -61,7 +61,7 @@ impl ImpairedLinks {
         Ok(sum)
     }
 
-    /// Waits for a packet of the nodes on the port that was named: else the fault has none to hit.
+    /// Waits for a packet from the nodes on the selected port. Without one, the fault has no effect.
     async fn uses_port(&self, cluster: &Cluster) -> Result<(), String> {
         let Some(port) = &self.settings.port else {
             return Ok(());
@@ -71,7 +71,7 @@ impl ImpairedLinks {
             if Instant::now() > deadline {
                 let seconds = USED_WITHIN.as_secs();
                 return Err(format!(
-                    "in {seconds} s no packet of port `{port}` was sent there"
+                    "for {seconds} s, no packet was sent on port `{port}` over these links"
                 ));
             }
             tokio::time::sleep(LOOK_AGAIN).await;
@@ -146,25 +146,25 @@ impl Fault for ImpairedLinks {
             seen += &show_open(probes, &self.links, &self.settings.impairment).await?;
         }
         let LinkCounts { hit, lost, reset } = counts;
-        let mut text = format!("{seen}; {hit} packets of the nodes were hit, {lost} of them lost");
+        let mut text = format!("{seen}; node packets affected: {hit}, lost: {lost}");
         if reset > 0 {
-            text += &format!(", {reset} with a reset");
+            text += &format!(", reset: {reset}");
         }
         Ok(text)
     }
 }
 
-/// The number of a port that the store has given a name.
+/// Returns the number of the store's port with this name.
 pub fn port_of(node: &NodeSpec, name: &str) -> Result<u16, String> {
     let ports = &node.addresses.ports;
     ports.get(name).copied().ok_or_else(|| {
         let known: Vec<_> = ports.keys().map(String::as_str).collect();
         let known = known.join(", ");
-        format!("the store has no port `{name}`; there are {known}")
+        format!("the store has no port `{name}`; available ports: {known}")
     })
 }
 
-/// Refuses a fault on a port that the store's nodes don't have.
+/// Rejects a fault on a port that the store's nodes don't have.
 pub fn check_port(planned: &PlannedFault, node: &NodeSpec) -> Result<(), String> {
     let port = planned.details.get("port").and_then(Value::as_str);
     let port = port.or(answers_port(planned));

@@ -1,4 +1,4 @@
-//! The fields of the faults of the network, as plans write them.
+//! Parses the plan fields of the network faults.
 
 use std::time::Duration;
 
@@ -11,11 +11,11 @@ use crate::planned::PlannedFault;
 use crate::schedule::Seconds;
 use crate::target::Target;
 
-/// A shorter delay can't be told from a busy machine.
+/// The minimum delay. A shorter one is indistinguishable from a busy host.
 const DELAY_MIN: Duration = Duration::from_millis(5);
-/// The shortest and the longest phase of a link that flaps.
+/// The minimum and maximum phase length of a flapping link.
 const FLAP: [Duration; 2] = [Duration::from_millis(50), Duration::from_secs(2)];
-/// The least and the most bits in a second that can be measured beside the nodes' own packets.
+/// The minimum and maximum bandwidth, in bits per second, that probes can measure alongside the nodes' own traffic.
 const BANDWIDTH: [u64; 2] = [64_000, 20_000_000];
 const UNITS: [(&str, u64); 2] = [("kbit", 1_000), ("Mbit", 1_000_000)];
 
@@ -25,7 +25,7 @@ const WITH: Field = Field::of::<With>("with");
 const PORT: Field = Field::of::<String>("port");
 const CONNECTIONS: Field = Field::of::<Age>("connections");
 const ANSWERS_TO: Field = Field::of::<String>("answers-to");
-/// The port for answers, unless the plan names one.
+/// The default port for `answers-to`.
 const GRPC: &str = "grpc";
 
 pub(super) const HOLD: &[Field] = &[FLAPS, WAY, WITH, PORT, CONNECTIONS, ANSWERS_TO];
@@ -46,20 +46,20 @@ pub(super) const DEGRADED: &[Field] = &[
     ANSWERS_TO,
 ];
 
-/// What happens to which packets.
+/// The impairment and the packets that it applies to.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Settings {
-    /// Without its port, which the store knows.
+    /// The impairment without its port number, which only the store knows.
     pub(super) impairment: Impairment,
     pub(super) way: Option<Way>,
     pub(super) with: With,
-    /// The store's name of a port.
+    /// The name that the store gives the port.
     pub(super) port: Option<String>,
-    /// The method of gRPC, if only answers to it are hit.
+    /// The gRPC method, if the fault only affects responses to that method.
     pub(super) answers_to: Option<String>,
 }
 
-/// The direction of packets, as the target's nodes see them.
+/// The direction of packets, from the point of view of the target nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Way {
@@ -67,7 +67,7 @@ pub(super) enum Way {
     In,
 }
 
-/// The other ends of the links that are hit.
+/// The peers at the other end of the affected links.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum With {
@@ -77,7 +77,7 @@ pub(super) enum With {
     All,
 }
 
-/// The connections that are hit.
+/// The connections that are affected.
 #[derive(Clone, Copy, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum Age {
@@ -85,11 +85,11 @@ enum Age {
     Established,
 }
 
-/// `"5%"`, as a share.
+/// A percentage such as `"5%"`, stored as a fraction.
 #[derive(Clone, Copy)]
 struct Percent(f64);
 
-/// `"1Mbit"`: bits in a second.
+/// A bandwidth such as `"1Mbit"`, stored in bits per second.
 #[derive(Clone, Copy)]
 struct Bandwidth(u64);
 
@@ -113,7 +113,7 @@ struct Written {
 }
 
 impl Settings {
-    /// Reads the fields of a fault that holds packets back, or degrades links.
+    /// Parses the fields of `network-hold` (if `hold` is set) or `network-degraded`.
     pub(super) fn of(details: &Table, hold: bool) -> Result<Settings, String> {
         let written: Written = details.clone().try_into().map_err(|e| e.to_string())?;
         let time = |time: Option<Seconds>| time.map(|Seconds(time)| time);
@@ -134,19 +134,19 @@ impl Settings {
             let effects = DEGRADED.iter().take_while(|field| field.name != FLAPS.name);
             let effects: Vec<_> = effects.map(|field| field.name).collect();
             return Err(format!(
-                "`network-degraded` must say what happens to packets: `{}`",
+                "`network-degraded` needs at least one of `{}`",
                 effects.join("`, `")
             ));
         }
         if written.delay.is_some() && impairment.delay < DELAY_MIN {
             let least = humantime::format_duration(DELAY_MIN);
-            return Err(format!("`delay` must be {least} or more"));
+            return Err(format!("`delay` must be at least {least}"));
         }
         if impairment.jitter > impairment.delay {
-            return Err("`jitter` varies `delay`, so it can't be longer".to_owned());
+            return Err("`jitter` must not be greater than `delay`".to_owned());
         }
         if impairment.reorder > 0.5 {
-            return Err("`reorder` can't be more than half of all packets".to_owned());
+            return Err("`reorder` must not be more than 50%".to_owned());
         }
         if let Some(method) = &written.answers_to {
             check_answers(method, details)?;
@@ -175,30 +175,30 @@ impl Settings {
     }
 }
 
-/// Refuses what can't be done to single answers.
+/// Rejects fields that cannot be applied to individual responses.
 fn check_answers(method: &str, details: &Table) -> Result<(), String> {
     let fits = ["delay", "loss", WAY.name, PORT.name, ANSWERS_TO.name];
     if !method.starts_with('/') {
         return Err(format!(
-            "`answers-to` is the path of a method: \"/package.Service/{method}\""
+            "`answers-to` must be the full path of a gRPC method, such as \"/package.Service/{method}\""
         ));
     }
     match details.keys().find(|name| !fits.contains(&name.as_str())) {
         Some(other) => Err(format!(
-            "`answers-to` goes with `delay`, `loss`, `way` and `port`, not with `{other}`"
+            "`answers-to` can be combined with `delay`, `loss`, `way` and `port`, but not with `{other}`"
         )),
         None => Ok(()),
     }
 }
 
-/// The store's name of the port on which a fault withholds single answers.
+/// Returns the name of the port on which a fault withholds individual responses, if it does.
 pub fn answers_port(planned: &PlannedFault) -> Option<&str> {
     let port = planned.details.get(PORT.name).and_then(Value::as_str);
     let hits_answers = planned.details.contains_key(ANSWERS_TO.name);
     hits_answers.then_some(port.unwrap_or(GRPC))
 }
 
-/// The fields in words, in the order of their kind: `delay 50ms, loss 5%`.
+/// Formats the fields in the order in which the kind declares them: `delay 50ms, loss 5%`.
 pub(super) fn describe(details: &Table, fields: &[Field], hold: bool) -> Result<String, String> {
     Settings::of(details, hold)?;
     let word = |field: &Field| {
@@ -209,20 +209,19 @@ pub(super) fn describe(details: &Table, fields: &[Field], hold: bool) -> Result<
     Ok(words.join(", "))
 }
 
-/// Links and groups say themselves which ways are meant.
+/// Rejects `way` and `with` if the target is links or groups, which already determine the affected links.
 pub(super) fn check_target(details: &Table, target: &Target) -> Result<(), String> {
     let of_nodes = [WAY.name, WITH.name].into_iter();
     let mut given = of_nodes.filter(|name| details.contains_key(*name));
     match (target, given.next()) {
         (Target::Groups(_) | Target::Cuts(_), Some(name)) => Err(format!(
-            "`{name}` goes with nodes as `target` (\"leader\", \"n2\", \"all\"), not with `{target}`"
+            "`{name}` requires nodes as the `target` (\"leader\", \"n2\", \"all\"), not `{target}`"
         )),
         _ => Ok(()),
     }
 }
 
-/// Whether a fault hits links with clients. Those of containers lead through the machine's own
-/// network.
+/// Checks whether a fault affects links to clients. With containers, those links use the host's own network.
 pub fn hits_clients(planned: &PlannedFault) -> bool {
     let with = planned.details.get(WITH.name);
     planned.kind.needs_switch && with.is_some_and(|with| with.as_str() != Some("nodes"))
@@ -235,7 +234,7 @@ impl<'de> Deserialize<'de> for Percent {
         match number {
             Some(Ok(percent)) if (1.0..=100.0).contains(&percent) => Ok(Self(percent / 100.0)),
             _ => Err(de::Error::custom(format!(
-                "`{text}` is no share of packets; write \"1%\" to \"100%\""
+                "invalid percentage `{text}`; write a value from \"1%\" to \"100%\""
             ))),
         }
     }
@@ -252,7 +251,7 @@ impl<'de> Deserialize<'de> for Bandwidth {
         match UNITS.into_iter().find_map(read) {
             Some(bits) if (least..=most).contains(&bits) => Ok(Self(bits)),
             _ => Err(de::Error::custom(format!(
-                "`{text}` is no bandwidth that can be tested; write \"64kbit\" to \"20Mbit\" (a second)"
+                "invalid bandwidth `{text}`; write a value from \"64kbit\" to \"20Mbit\" (per second)"
             ))),
         }
     }
@@ -272,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_are_read_and_described() {
+    fn parses_and_describes_fields() {
         let text =
             "bandwidth = \"1.5Mbit\"\nloss = \"5%\"\ndelay = \"50ms\"\nconnections = \"new\"";
         let expected = Settings {
@@ -292,20 +291,20 @@ mod tests {
     }
 
     #[test]
-    fn what_can_not_be_is_refused() {
+    fn rejects_invalid_fields() {
         for (text, reason) in [
             (
                 "",
-                "must say what happens to packets: `delay`, `jitter`, `loss`",
+                "needs at least one of `delay`, `jitter`, `loss`",
             ),
-            ("with = \"all\"", "must say what happens"),
-            ("loss = \"0.1%\"", "is no share of packets"),
-            ("loss = \"5\"", "is no share of packets"),
-            ("bandwidth = \"1Gbit\"", "is no bandwidth"),
-            ("bandwidth = \"1\"", "is no bandwidth"),
-            ("delay = \"1ms\"", "`delay` must be 5ms or more"),
-            ("delay = \"5ms\"\njitter = \"6ms\"", "`jitter` varies"),
-            ("reorder = \"60%\"", "half of all packets"),
+            ("with = \"all\"", "needs at least one of"),
+            ("loss = \"0.1%\"", "invalid percentage"),
+            ("loss = \"5\"", "invalid percentage"),
+            ("bandwidth = \"1Gbit\"", "invalid bandwidth"),
+            ("bandwidth = \"1\"", "invalid bandwidth"),
+            ("delay = \"1ms\"", "`delay` must be at least 5ms"),
+            ("delay = \"5ms\"\njitter = \"6ms\"", "`jitter` must not be greater"),
+            ("reorder = \"60%\"", "more than 50%"),
             (
                 "loss = \"9%\"\nflap = \"9s\"",
                 "`flap` must be from 50ms to 2s",

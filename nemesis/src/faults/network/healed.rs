@@ -1,4 +1,4 @@
-//! Shows that links are no longer impaired.
+//! Verifies that links are no longer impaired.
 
 use std::time::{Duration, Instant};
 
@@ -6,19 +6,20 @@ use keyquake_cluster::{Impairment, LinkProbes};
 
 use super::datagrams::{Figures, LOOK_AGAIN, link_name, measured, receive_for, send, sum_of};
 
-/// How long links may take to carry everything again.
+/// How long links may take to recover.
 const OPEN_WITHIN: Duration = Duration::from_secs(10);
-/// How long the datagrams of one measurement are waited for.
+/// How long to wait for the datagrams of one measurement.
 const ARRIVE_WITHIN: Duration = Duration::from_millis(100);
 
-/// Waits until datagrams show that every link carries everything, and these links no longer late.
+/// Waits until probes show that no link loses packets, and that `links` no longer delay them.
 pub(super) async fn show_open(
     probes: &mut LinkProbes,
     links: &[(u16, u16)],
     was: &Impairment,
 ) -> Result<String, String> {
     const DATAGRAMS: u32 = 10;
-    // A busy machine delays datagrams, too: on all links, and not always.
+    // A busy host delays datagrams too, but intermittently and on all links. So compare with the other links, and
+    // accept a link once it has been fast in any round.
     let mut late = links.to_vec();
     late.retain(|_| !was.delay.is_zero());
     let deadline = Instant::now() + OPEN_WITHIN;
@@ -46,14 +47,13 @@ pub(super) async fn show_open(
         }
         if Instant::now() > deadline {
             return Err(format!(
-                "measured: {seen}; they should carry everything at once"
+                "measured: {seen}; all links should deliver every packet without delay"
             ));
         }
     }
 }
 
-/// Waits until datagrams that were held back arrive on every link, and shows that they kept their
-/// order.
+/// Waits until the held datagrams arrive on every link, and checks that they are in order.
 pub(super) async fn show_released(
     probes: &mut LinkProbes,
     links: &[(u16, u16)],
@@ -67,7 +67,7 @@ pub(super) async fn show_released(
             None => break,
             Some(link) if Instant::now() > deadline => {
                 let name = link_name(*link, clients);
-                return Err(format!("what was held back on {name} has not arrived"));
+                return Err(format!("the datagrams held on {name} have not arrived"));
             }
             Some(_) => {}
         }
@@ -77,9 +77,9 @@ pub(super) async fn show_released(
         true => {
             let all: usize = late.iter().map(Vec::len).sum();
             Ok(format!(
-                "{all} datagrams that were held back arrived in order"
+                "all held datagrams ({all}) arrived in order"
             ))
         }
-        false => Err("datagrams that were held back arrived out of order".to_owned()),
+        false => Err("the held datagrams arrived out of order".to_owned()),
     }
 }

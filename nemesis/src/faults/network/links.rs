@@ -1,4 +1,4 @@
-//! The links that a target means. The clients are the end behind the last node.
+//! Resolves a target to links. The clients are the endpoint whose index follows the last node.
 
 use super::fields::{Settings, Way, With};
 use crate::fault::ResolvedTarget;
@@ -27,17 +27,17 @@ pub(super) fn links(resolved: &ResolvedTarget<'_>, settings: &Settings) -> Vec<(
     }
 }
 
-/// Refuses groups that leave no link to be hit.
+/// Rejects groups that have no links between them.
 pub(super) fn check(target: &Target) -> Result<(), String> {
     match target {
         Target::Groups(groups) if between(groups).is_empty() => Err(format!(
-            "the links between groups are hit, and there are none: all nodes of `{target}` share one"
+            "`{target}` selects no links, because every two of its nodes share a group"
         )),
         _ => Ok(()),
     }
 }
 
-/// The links between nodes that have no group in common. So a node in two groups is a bridge.
+/// Returns the links between nodes that have no group in common. A node in two groups therefore acts as a bridge.
 fn between(groups: &[Vec<u16>]) -> Vec<(u16, u16)> {
     let mut named = groups.concat();
     named.sort_unstable();
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_has_links_with_nodes_and_clients() {
+    fn selects_links_by_direction_and_peer() {
         let of = |way, with| {
             let settings = Settings {
                 way,
@@ -100,7 +100,7 @@ mod tests {
         let ring = of(&[&[0, 1], &[1, 2], &[2, 3], &[3, 4], &[4, 0]]);
         assert_eq!(ring.len(), 10);
         let one = Target::Groups(vec![vec![0, 1, 2], vec![1, 2]]);
-        assert!(check(&one).unwrap_err().contains("share one"));
+        assert!(check(&one).unwrap_err().contains("share a group"));
         assert_eq!(
             hit(&Target::Cuts(vec![(2, 0)]), &[], Settings::default()),
             [(2, 0)]

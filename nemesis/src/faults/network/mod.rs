@@ -1,7 +1,7 @@
-//! `network-degraded` and `network-hold`: links that carry packets late, not at all, or badly.
+//! `network-degraded` and `network-hold`: links that delay, drop or corrupt packets.
 //!
-//! All packets of the nodes lead through a packet switch then. A target says which links are hit,
-//! and the fields say what happens to which of their packets.
+//! With these faults, all of the nodes' packets pass through a packet switch. The target selects the links, and the
+//! fields select the packets and what happens to them.
 
 mod answers;
 mod datagrams;
@@ -22,13 +22,13 @@ use crate::target::Targets;
 pub use fault::{check_port, port_of};
 pub use fields::{answers_port, hits_clients};
 
-/// What both kinds have in common.
+/// The properties that both kinds share.
 const NETWORK: FaultKind = FaultKind {
-    needs: "network namespaces (root, or unprivileged user namespaces) and /dev/net/tun, 2 nodes",
+    needs: "network namespaces (root, or unprivileged user namespaces), /dev/net/tun, and at least 2 nodes",
     nodes_min: 2,
     needs_links: true,
     needs_switch: true,
-    // Stored seeds were drawn without these faults.
+    // Stored schedules were generated without these faults.
     only_by_name: true,
     targets: Targets {
         fits: |_| true,
@@ -46,8 +46,11 @@ const NETWORK: FaultKind = FaultKind {
 
 pub static NETWORK_DEGRADED: FaultKind = FaultKind {
     name: "network-degraded",
-    does: "lets links carry packets late (`delay`, `jitter`), lose some (`loss`), deliver them twice (`duplicate`), in another order (`reorder`) or with a wrong bit (`corrupt`), reset connections (`reset`), or carry only so many bits a second (`bandwidth`)",
-    proves: "datagrams between all ends show the delay, the losses and the rest on the links that are hit, and arrive on all others; healed: all arrive, and at once",
+    does: "makes links delay packets (`delay`, `jitter`), drop them (`loss`), duplicate them (`duplicate`), reorder \
+        them (`reorder`) or flip a bit in them (`corrupt`), reset connections (`reset`), or limit their bandwidth \
+        (`bandwidth`)",
+    proves: "probe datagrams between all endpoints show the impairment on the affected links and arrive on all others; \
+         after healing, all of them arrive without delay",
     draw_details: drawn::degraded,
     fields: fields::DEGRADED,
     describe: |details| fields::describe(details, fields::DEGRADED, false),
@@ -56,8 +59,9 @@ pub static NETWORK_DEGRADED: FaultKind = FaultKind {
 
 pub static NETWORK_HOLD: FaultKind = FaultKind {
     name: "network-hold",
-    does: "keeps back all packets on links, and delivers them in their order when healed",
-    proves: "no datagram arrives on the links that are hit, and some do on all others; healed: those that were kept back arrive in their order, and new ones at once",
+    does: "holds all packets on the affected links; on healing, delivers them in order",
+    proves: "no probe datagram arrives on the affected links, and some arrive on every other link; after healing, \
+        the held datagrams arrive in order and new ones without delay",
     draw_details: drawn::hold,
     fields: fields::HOLD,
     describe: |details| fields::describe(details, fields::HOLD, true),
@@ -73,7 +77,7 @@ pub(super) fn hold(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
 }
 
 fn fault(resolved: &ResolvedTarget<'_>, hold: bool) -> Box<dyn Fault> {
-    // The plan was checked, so its fields can be read.
+    // The plan has been validated, so its fields parse.
     let settings = Settings::of(resolved.details, hold).unwrap_or_default();
     let links = links::links(resolved, &settings);
     match settings.answers_to.clone() {

@@ -1,4 +1,4 @@
-//! Shows what links do to packets, by datagrams between all ends.
+//! Verifies an impairment by sending probe datagrams between all endpoints.
 
 use std::time::{Duration, Instant};
 
@@ -6,39 +6,39 @@ use keyquake_cluster::{Impairment, LinkFigures, LinkProbes};
 
 use super::datagrams::{Figures, described, link_name, measured, receive_for, send, sum_of};
 
-/// How long the effect on a link may take to show. Rare ones have the time that they need.
+/// How long to wait for evidence of the impairment. This leaves enough time for rare effects.
 const SHOWN_WITHIN: Duration = Duration::from_secs(10);
-/// How long nothing must arrive on a link that carries nothing.
+/// How long nothing may arrive on a link before it counts as blocked.
 const SILENT_FOR: Duration = Duration::from_millis(50);
 /// The time between two bursts of datagrams.
 const PAUSE: Duration = Duration::from_millis(10);
-/// An effect that hits one datagram in `n` is missing if none of so many times `n` shows it. That
-/// happens by chance once in a million times.
+/// An effect that hits one datagram in `n` counts as missing after `TRIES * n` unaffected datagrams. That happens by
+/// chance about once in a million times.
 const TRIES: f64 = 14.0;
-/// The length of the headers of a datagram.
+/// The size of a datagram's IP and UDP headers, in bytes.
 const HEADERS: usize = 28;
-/// The time that a link with little bandwidth needs for one burst.
+/// The time that one burst takes on a bandwidth-limited link.
 const BURST: Duration = Duration::from_millis(20);
 
-/// The links that should be impaired, among all others.
+/// Verifies that `links` are impaired and that all other links work.
 pub(super) struct Proof<'a> {
     pub(super) links: &'a [(u16, u16)],
     pub(super) impairment: &'a Impairment,
-    /// The position of the clients' end.
+    /// The endpoint index of the clients.
     pub(super) clients: u16,
 }
 
-/// Why the figures so far don't show the impairment.
+/// The reason why the measurements so far do not confirm the impairment.
 #[derive(Debug, PartialEq)]
 enum Doubt {
-    /// More datagrams may show it.
+    /// More datagrams may still confirm the impairment.
     NotYet(String),
-    /// The figures show that it is not in force.
+    /// The measurements show that the impairment is not in effect.
     Refuted(String),
 }
 
 impl Proof<'_> {
-    /// Sends datagrams until they show the impairment, or that it is not in force.
+    /// Sends datagrams until they confirm or refute the impairment.
     pub(super) async fn show(&self, probes: &mut LinkProbes) -> Result<String, String> {
         let (count, bytes) = self.burst();
         let begun = Instant::now();
@@ -60,7 +60,7 @@ impl Proof<'_> {
         }
     }
 
-    /// The number of datagrams that are sent in one go over each link, and their length.
+    /// Returns the number of datagrams per link in one burst, and their size.
     fn burst(&self) -> (u32, usize) {
         let Some(bandwidth) = self.impairment.bandwidth else {
             return (if self.impairment.hold { 1 } else { 10 }, 0);
@@ -71,7 +71,7 @@ impl Proof<'_> {
         (count as u32, (all / count).saturating_sub(HEADERS))
     }
 
-    /// The time that a burst takes by the bandwidth of the link.
+    /// Returns the time that a burst takes at the link's bandwidth.
     fn burst_time(&self, count: u32, bytes: usize) -> Duration {
         let bits = (count as usize * (bytes + HEADERS) * 8) as f64;
         let bandwidth = self.impairment.bandwidth.map(|bandwidth| bandwidth as f64);
@@ -91,7 +91,7 @@ impl Proof<'_> {
         hold || [loss, corrupt, reset].iter().any(|share| *share >= 1.0)
     }
 
-    /// Why the figures don't show the impairment; `None` if they do.
+    /// Returns why the measurements do not confirm the impairment, or `None` if they do.
     fn doubt(&self, all: &[Figures], elapsed: Duration) -> Option<Doubt> {
         let (hit, others): (Vec<&Figures>, Vec<_>) =
             all.iter().partition(|(link, _)| self.links.contains(link));
@@ -99,7 +99,7 @@ impl Proof<'_> {
         let silent = others.iter().find(|(_, figures)| figures.arrived == 0);
         let silent = silent.map(|(link, _)| {
             let name = link_name(*link, self.clients);
-            Doubt::NotYet(format!("{name} should carry everything"))
+            Doubt::NotYet(format!("{name} should deliver every packet"))
         });
         of_link.or_else(|| self.doubt_of_shares(&hit)).or(silent)
     }
@@ -111,15 +111,15 @@ impl Proof<'_> {
         let Impairment { delay, jitter, .. } = *self.impairment;
         if let Some(flap) = self.impairment.flap {
             let late = if self.impairment.hold { flap } else { delay } / 2;
-            // Packets pass while the impairment rests.
+            // Packets pass normally between the impaired phases.
             let has_rest = figures.arrived > 0 && (late.is_zero() || figures.fastest < late);
             let has_phase = match self.loses_all() && !self.impairment.hold {
                 true => figures.lost > 0,
                 false => figures.slowest >= late,
             };
             return match (has_rest, has_phase) {
-                (false, _) => not_yet("should carry packets at once now and then"),
-                (true, false) => not_yet("should be impaired now and then"),
+                (false, _) => not_yet("should intermittently deliver packets without delay"),
+                (true, false) => not_yet("should be intermittently impaired"),
                 (true, true) => None,
             };
         }
@@ -127,30 +127,30 @@ impl Proof<'_> {
             return match figures.arrived {
                 0 if elapsed < SILENT_FOR => not_yet("may only be slow"),
                 0 => None,
-                _ => refuted("should carry nothing"),
+                _ => refuted("should deliver no packets"),
             };
         }
         if figures.arrived == 0 {
-            return not_yet("should carry some packets");
+            return not_yet("should deliver some packets");
         }
         if figures.fastest < delay.saturating_sub(jitter) {
-            return refuted("should take longer");
+            return refuted("should have a higher latency");
         }
         if figures.slowest < delay / 2 {
-            return not_yet("should take longer");
+            return not_yet("should have a higher latency");
         }
         let (count, bytes) = self.burst();
         let least = self.burst_time(count, bytes).mul_f64(0.8);
         if figures.slowest < least {
             return match figures.arrived < figures.sent {
-                true => not_yet("should carry less at a time"),
-                false => refuted("should carry less at a time"),
+                true => not_yet("should have a lower bandwidth"),
+                false => refuted("should have a lower bandwidth"),
             };
         }
         None
     }
 
-    /// Looks for the effects that hit only some packets.
+    /// Checks the effects that apply to only a fraction of the packets.
     fn doubt_of_shares(&self, hit: &[&Figures]) -> Option<Doubt> {
         let Impairment {
             loss,
@@ -165,13 +165,13 @@ impl Proof<'_> {
         }
         let sum = |of: fn(&LinkFigures) -> u32| hit.iter().map(|(_, one)| of(one)).sum::<u32>();
         let (arrived, lost) = (sum(|one| one.arrived), sum(|one| one.lost));
-        // The rest is still on its way; so are missing ones, if others have overtaken them.
+        // The other datagrams are still in flight. So are the missing ones, if later datagrams have overtaken them.
         let in_order = if lost == 0 { arrived } else { 0 };
         [
-            // A receiver throws away packets with a wrong checksum, and datagrams get no reset.
+            // A receiver drops packets with a bad checksum, and UDP has no resets, so both appear as losses.
             (loss + corrupt + reset, lost, arrived, "lost"),
-            (duplicate, sum(|one| one.doubled), arrived, "doubled"),
-            (reorder, sum(|one| one.overtaken), in_order, "overtaken"),
+            (duplicate, sum(|one| one.doubled), arrived, "duplicated"),
+            (reorder, sum(|one| one.overtaken), in_order, "reordered"),
         ]
         .into_iter()
         .find(|(share, seen, ..)| *share > 0.0 && *seen == 0)
@@ -184,7 +184,7 @@ impl Proof<'_> {
         })
     }
 
-    /// The figures of the links that are hit, and the slowest of all others.
+    /// Formats the measurements of the affected links, and the highest latency of the other links.
     fn evidence(&self, all: &[Figures]) -> String {
         let (hit, others): (Vec<&Figures>, Vec<_>) =
             all.iter().partition(|(link, _)| self.links.contains(link));
@@ -197,7 +197,7 @@ impl Proof<'_> {
         let hit = hit.iter().map(|(link, figures)| {
             let mut figures = *figures;
             if loss + corrupt + reset == 0.0 {
-                // What is missing was overtaken, and is still on its way.
+                // Without losses, a missing datagram was overtaken and is still in flight.
                 figures.lost = 0;
             }
             format!("{} {}", link_name(*link, self.clients), described(&figures))

@@ -1,10 +1,11 @@
-//! What figures of links show.
+//! Tests for the interpretation of link measurements.
 
 use super::*;
 
 const MS: Duration = Duration::from_millis(1);
 
-/// Figures of a link that carries ten datagrams at once, and those of the one that is hit.
+/// Evaluates the measurements `hit` of an impaired link, alongside a healthy link that delivers ten datagrams without
+/// delay.
 fn doubt(impairment: Impairment, hit: LinkFigures) -> Option<Doubt> {
     let proof = Proof {
         links: &[(0, 1)],
@@ -44,20 +45,20 @@ fn refutes(impairment: Impairment, hit: LinkFigures, what: &str) {
 }
 
 #[test]
-fn a_link_that_carries_all_at_once_is_not_impaired() {
+fn healthy_link_refutes_impairment() {
     let none = Impairment::default();
     let late = Impairment {
         delay: MS * 50,
         jitter: MS * 10,
         ..none.clone()
     };
-    refutes(late.clone(), after(39), "n1→n2 should take longer");
+    refutes(late.clone(), after(39), "n1→n2 should have a higher latency");
     assert_eq!(doubt(late, after(40)), None);
     let held = Impairment {
         hold: true,
         ..none.clone()
     };
-    refutes(held.clone(), after(1), "n1→n2 should carry nothing");
+    refutes(held.clone(), after(1), "n1→n2 should deliver no packets");
     assert_eq!(doubt(held, LinkFigures::default()), None);
     let narrow = Impairment {
         bandwidth: Some(1_000_000),
@@ -66,13 +67,13 @@ fn a_link_that_carries_all_at_once_is_not_impaired() {
     refutes(
         narrow.clone(),
         after(9),
-        "n1→n2 should carry less at a time",
+        "n1→n2 should have a lower bandwidth",
     );
     assert_eq!(doubt(narrow, after(20)), None);
 }
 
 #[test]
-fn what_hits_some_packets_needs_many() {
+fn refuting_random_loss_needs_many_datagrams() {
     let loss = Impairment {
         loss: 0.1,
         ..Impairment::default()
@@ -100,7 +101,7 @@ fn what_hits_some_packets_needs_many() {
 }
 
 #[test]
-fn a_datagram_that_others_overtake_may_still_come() {
+fn overtaken_datagram_may_still_arrive() {
     let reorder = Impairment {
         reorder: 0.3,
         ..Impairment::default()
@@ -110,7 +111,7 @@ fn a_datagram_that_others_overtake_may_still_come() {
         arrived: 60,
         ..all_at_once()
     };
-    refutes(reorder.clone(), many, "some datagrams should be overtaken");
+    refutes(reorder.clone(), many, "some datagrams should be reordered");
     let some_missing = LinkFigures {
         arrived: 50,
         lost: 10,
@@ -154,7 +155,7 @@ fn a_flapping_link_shows_both_phases() {
 }
 
 #[test]
-fn another_link_that_carries_nothing_is_noticed() {
+fn detects_blocked_link_outside_the_target() {
     let cut = Impairment::cut();
     let proof = Proof {
         links: &[(0, 1)],
@@ -163,6 +164,6 @@ fn another_link_that_carries_nothing_is_noticed() {
     };
     let none = LinkFigures::default();
     let doubt = proof.doubt(&[((0, 1), none), ((2, 0), none)], SILENT_FOR);
-    let text = "clients→n1 should carry everything".to_owned();
+    let text = "clients→n1 should deliver every packet".to_owned();
     assert_eq!(doubt, Some(Doubt::NotYet(text)));
 }
