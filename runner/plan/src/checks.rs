@@ -1,4 +1,4 @@
-//! Checks a plan against what the store and the workloads can do, before a run creates anything.
+//! Checks a plan against the capabilities of the store and the workloads, before a run creates anything.
 
 use anyhow::{Context, anyhow, ensure};
 use keyquake_cluster::node_name;
@@ -8,10 +8,10 @@ use keyquake_operator::{Call, FlagChange, ROLL, ROTATE_KEY, Release, Roll, Setup
 use crate::{Encryption, Plan, names};
 
 impl Plan {
-    /// Refuses a plan that no machine could run.
+    /// Rejects a plan that could not run on any host.
     ///
     /// # Errors
-    /// The first mistake in the plan, and how to correct it.
+    /// Describes the first mistake in the plan and how to fix it.
     pub fn check(&self) -> anyhow::Result<()> {
         self.validate()?;
         let system = keyquake_systems::system(self.cluster.system);
@@ -21,7 +21,7 @@ impl Plan {
         let level = self.cluster.encryption;
         ensure!(
             system.has_rollout() || [Encryption::Off, Encryption::Storage].contains(&level),
-            "{} encrypts its disk or not, and has no encryption `{level}`: use `storage`",
+            "{} only supports disk encryption on or off, not encryption `{level}`; use `storage`",
             self.cluster.system
         );
         let maintenance = system.maintenance(&[]);
@@ -33,7 +33,7 @@ impl Plan {
                 .with_context(refused)?;
             ensure!(
                 step.kind != &ROTATE_KEY || level != Encryption::Off,
-                "{}: there is no key to turn: add encryption = \"storage\" to [cluster]",
+                "{}: there is no key to rotate; add encryption = \"storage\" to [cluster]",
                 refused()
             );
         }
@@ -62,10 +62,10 @@ fn parse(word: &str) -> anyhow::Result<Release> {
     })
 }
 
-/// The beginning of an error about a step: its place in the plan.
+/// Returns the prefix of an error about a step, which identifies the step in the plan.
 pub fn place(number: usize, step: &PlannedFault) -> String {
     let (number, title, begins) = (number + 1, step.title(), step.begins());
-    format!("fault {number} of the schedule (`{title}` {begins}) can't be")
+    format!("fault {number} of the schedule (`{title}` {begins}) is invalid")
 }
 
 pub fn rolls(plan: &Plan) -> impl Iterator<Item = (usize, &PlannedFault, Roll)> {
@@ -79,11 +79,12 @@ struct NodeState {
     name: String,
     release: Release,
     setup: Setup,
-    /// Whether the plan sets flags one by one. That tests how a release treats them, so unknown flags are allowed.
+    /// Whether the plan sets individual flags. That tests how a release handles them, so unsupported flags are
+    /// allowed.
     one_by_one: bool,
 }
 
-/// Follows each node through the plan. It must never get flags that its release doesn't know.
+/// Tracks each node through the plan, and checks that it never gets flags that its release doesn't support.
 fn check_releases(plan: &Plan) -> anyhow::Result<()> {
     let mut states = initial_states(plan)?;
     for (number, step, roll) in rolls(plan) {
@@ -123,8 +124,8 @@ fn check_flags(state: &NodeState) -> anyhow::Result<()> {
     );
     ensure!(
         !given || state.one_by_one || release >= first,
-        "{node} would have the flags of encryption on release {release}, which has them from \
-         {first} on; add encryption = \"off\", or name the flags one by one"
+        "{node} would get encryption flags on release {release}, but they require {first} or later; add encryption \
+         = \"off\", or set the flags individually"
     );
     Ok(())
 }
@@ -138,8 +139,7 @@ fn initial_states(plan: &Plan) -> anyhow::Result<Vec<NodeState>> {
         if let Some(needed) = level.changes().iter().copied().map(Call::needs).max() {
             ensure!(
                 release >= needed,
-                "encryption {level} needs release {needed} or later on every node, and {name} has \
-                 {release}"
+                "encryption {level} needs release {needed} or later on every node, but {name} has {release}"
             );
         }
         Ok(NodeState {

@@ -1,4 +1,4 @@
-//! The size of the nodes' disks, as a plan writes it: `256MiB`.
+//! The size of the nodes' disks, in the format that plans use: `256MiB`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 const UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
-/// The smallest disk: a store needs some space to start.
+/// The minimum disk size. A store needs some space to start.
 const LEAST: u64 = 1 << 20;
 
 /// The size of a node's disk.
@@ -15,10 +15,10 @@ const LEAST: u64 = 1 << 20;
 pub struct DiskSize(u64);
 
 impl DiskSize {
-    /// The size for `--faults full-disk`, which has no plan to set one.
+    /// The size used with `--faults full-disk`, where there is no plan file to set one.
     pub const DEFAULT: DiskSize = DiskSize(256 << 20);
 
-    /// The size in bytes.
+    /// Returns the size in bytes.
     pub fn bytes(self) -> u64 {
         self.0
     }
@@ -35,7 +35,7 @@ impl FromStr for DiskSize {
         size.filter(|&bytes| bytes >= LEAST)
             .map(DiskSize)
             .ok_or_else(|| {
-                format!("{text:?} is no size of a disk; write a number of KiB, MiB or GiB, 1MiB or more: \"256MiB\"")
+                format!("invalid disk size {text:?}; write at least 1MiB in KiB, MiB or GiB, such as \"256MiB\"")
             })
     }
 }
@@ -70,7 +70,7 @@ mod tests {
     use crate::Plan;
 
     #[test]
-    fn sizes_are_read_and_written_alike() {
+    fn sizes_round_trip() {
         for text in ["256MiB", "1GiB", "1536KiB"] {
             assert_eq!(text.parse::<DiskSize>().unwrap().to_string(), text);
         }
@@ -85,12 +85,12 @@ mod tests {
             "99999999999GiB",
         ] {
             let error = text.parse::<DiskSize>().unwrap_err();
-            assert!(error.contains("is no size of a disk"), "{error}");
+            assert!(error.contains("invalid disk size"), "{error}");
         }
     }
 
     #[test]
-    fn a_disk_that_is_to_be_full_must_have_a_size() {
+    fn full_disk_requires_a_disk_size() {
         let plan = |disk: &str| {
             Plan::parse(&format!(
                 "format = 1\nseed = 1\ntime = \"9s\"\n\
@@ -105,6 +105,6 @@ mod tests {
         assert_eq!(sized.cluster.disk.unwrap().bytes(), 64 << 20);
         assert!(sized.to_toml().unwrap().contains("disk = \"64MiB\""));
         let error = format!("{:#}", plan("disk = \"64\"").unwrap_err());
-        assert!(error.contains("is no size of a disk"), "{error}");
+        assert!(error.contains("invalid disk size"), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! How far a cluster is encrypted before the workloads begin.
+//! The encryption level of a cluster at the start of the workloads.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use clap::ValueEnum;
 use keyquake_operator::Call;
 use serde::{Deserialize, Serialize};
 
-/// How far a cluster is encrypted when the workloads begin.
+/// The encryption level of a cluster when the workloads start.
 #[derive(
     Clone,
     Copy,
@@ -26,16 +26,16 @@ pub enum Encryption {
     /// No keys
     #[default]
     Off,
-    /// Nodes have their flags and the first keys; data is in the clear
+    /// Nodes have encryption flags and initial keys, but data is still plaintext
     Keys,
     /// Values are encrypted on disk
     Storage,
-    /// Entries of the Raft log are encrypted too
+    /// Raft log entries are encrypted too
     Raft,
 }
 
 impl Encryption {
-    /// The calls that bring a new cluster to this level, in order.
+    /// Returns the calls that take a new cluster to this level, in order.
     pub fn changes(self) -> &'static [Call] {
         const ALL: [Call; 3] = [
             Call::Bootstrap,

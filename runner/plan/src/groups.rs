@@ -1,4 +1,4 @@
-//! What a plan can say of Raft groups, and what a cluster of several can't do.
+//! Validates the Raft group settings of a plan, and rejects features that need a single group.
 
 use anyhow::{Context, bail, ensure};
 use keyquake_nemesis::{PlannedFault, Target};
@@ -8,11 +8,11 @@ use keyquake_systems::{GROUPS_MAX, Sharding};
 use super::checks::place;
 use super::{ClusterPlan, Encryption, Plan};
 
-/// Why the log can't be encrypted.
-const NO_RAFT_CUTOVER: &str = "the store refuses the raft cutover with more than one Raft group";
+/// The reason why the log can't be encrypted with several groups.
+const NO_RAFT_CUTOVER: &str = "the store rejects the raft cutover with more than one Raft group";
 
 impl ClusterPlan {
-    /// Which group has which keys.
+    /// Returns the assignment of keys to groups.
     pub fn sharding(&self) -> Sharding {
         let mut sharding = Sharding::in_turn(self.groups);
         sharding.slots = self.slots.unwrap_or(sharding.slots);
@@ -25,28 +25,28 @@ pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
     let groups = cluster.groups;
     ensure!(
         (1..=GROUPS_MAX).contains(&groups),
-        "a cluster has 1 to {GROUPS_MAX} Raft groups, not {groups}"
+        "`groups` must be from 1 to {GROUPS_MAX}, not {groups}"
     );
     for group in cluster.slots.into_iter().flatten() {
-        check_group(group, groups).context("`slots` can't be used")?;
+        check_group(group, groups).context("invalid `slots`")?;
     }
     ensure!(
         cluster.leaders == Leaders::Together || (groups > 1 && cluster.nodes > 1),
-        "leaders can be apart only with several Raft groups and several nodes: add `groups = 2`"
+        "`leaders = \"apart\"` needs several Raft groups and several nodes; add `groups = 2`"
     );
     if groups > 1 {
         ensure!(
             keyquake_systems::system(cluster.system).has_raft_groups(),
-            "{} has one Raft group: leave `groups` out",
+            "{} supports only one Raft group; remove `groups`",
             cluster.system
         );
         ensure!(
             cluster.encryption != Encryption::Raft,
-            "{NO_RAFT_CUTOVER}: use encryption `storage`, or one group"
+            "{NO_RAFT_CUTOVER}; use encryption `storage`, or one group"
         );
         ensure!(
             cluster.spares == 0,
-            "members can't be changed with several Raft groups: leave `spares` out"
+            "membership changes are not supported with several Raft groups; remove `spares`"
         );
     }
     for (number, step) in plan.faults.iter().enumerate() {
@@ -64,7 +64,7 @@ fn check_entry(entry: &PlannedFault, groups: u16) -> anyhow::Result<()> {
         return Ok(());
     }
     if [&MEMBER, &ROLL, &SAVE].contains(&entry.kind) {
-        bail!("`{}` needs a cluster of one Raft group", entry.kind);
+        bail!("`{}` needs a cluster with a single Raft group", entry.kind);
     }
     let call = CallRequest::of(entry).map(|request| request.call);
     ensure!(call != Some(Call::EnableRaftEnvelope), NO_RAFT_CUTOVER);
@@ -74,7 +74,7 @@ fn check_entry(entry: &PlannedFault, groups: u16) -> anyhow::Result<()> {
 fn check_group(group: u16, groups: u16) -> anyhow::Result<()> {
     ensure!(
         (1..=groups).contains(&group),
-        "there is no Raft group {group}: the cluster has {groups}; `groups` in [cluster] gives it more"
+        "there is no Raft group {group}: the cluster has {groups}; set `groups` in [cluster] to add more"
     );
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The plan: everything that a run does, in one file that people can read and change (`docs/command-line.md`).
+//! The plan: a human-editable file that describes everything a run does (see `docs/command-line.md`).
 
 #[doc(hidden)]
 pub mod checks;
@@ -35,28 +35,28 @@ pub use self::must::{Expected, Frequency, Must};
 pub use self::programs::Programs;
 pub use self::runtime::RuntimeName;
 
-/// The version of the plan's format that this binary writes and reads.
+/// The version of the plan format that this binary reads and writes.
 pub const FORMAT: u32 = 1;
 
-/// A whole plan, as in `plan.toml`.
+/// A complete plan, as stored in `plan.toml`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plan {
-    /// Version of this file's format.
+    /// The version of the file format.
     pub format: u32,
     /// The seed of all random choices in the run.
     pub seed: u64,
     /// How long the workloads run.
     #[serde(with = "duration_text")]
     pub time: Duration,
-    /// Faults that were asked for by name and that the schedule has no time for. They make the run inconclusive.
+    /// The requested faults that did not fit in the schedule. They make the run inconclusive.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub untried: Vec<String>,
     /// The nodes, and how they are started.
     pub cluster: ClusterPlan,
     /// The workloads of the clients.
     pub workloads: Vec<WorkloadOptions>,
-    /// Faults and steps, in the order in which they begin.
+    /// The faults and steps, in chronological order.
     #[serde(
         default,
         skip_serializing_if = "Vec::is_empty",
@@ -74,18 +74,18 @@ pub struct Plan {
 pub struct ClusterPlan {
     /// The store under test.
     pub system: SystemName,
-    /// Number of nodes: n1, n2, ….
+    /// The number of nodes, which are named n1, n2, ….
     pub nodes: u16,
-    /// Number of further nodes that `member` steps can add. Their names follow the others'.
+    /// The number of spare nodes that `member` steps can add. They are numbered after the members.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub spares: u16,
-    /// Whether the id of the first spare shares its 16 bits with n1's.
+    /// Whether the 16-bit ID of the first spare collides with that of n1.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub collide: bool,
-    /// Number of Raft groups. Every node is in all of them.
+    /// The number of Raft groups. Every node is a member of all of them.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub groups: u16,
-    /// The group of the keys with each remainder of 4. Left out, the groups take turns.
+    /// The Raft group of each of the four key slots. By default, slots are assigned round-robin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slots: Option<[u16; SLOTS]>,
     /// Where the leaders of several groups are kept: `together` or `apart`.
@@ -100,26 +100,28 @@ pub struct ClusterPlan {
     /// The release of all nodes that `releases` doesn't name.
     #[serde(default = "default_release")]
     pub release: String,
-    /// How far the cluster is encrypted when the workloads begin.
+    /// The encryption level of the cluster when the workloads start.
     #[serde(default)]
     pub encryption: Encryption,
-    /// The first port on loopback. Left out, free ports are found.
+    /// The first port to use on the loopback network. By default, free ports are chosen.
     #[serde(default, alias = "first-port", skip_serializing_if = "Option::is_none")]
     pub first_port: Option<u16>,
-    /// Entries after which a node takes a snapshot and cuts its log. Left out, the store's default.
+    /// The number of entries after which a node takes a snapshot and compacts its log. If omitted, the store's
+    /// default applies.
     #[serde(
         rename = "snapshot-every",
         default,
         skip_serializing_if = "Option::is_none"
     )]
     pub snapshot_every: Option<u64>,
-    /// The size of each node's disk (`256MiB`), which `full-disk` needs. Left out, the data is in the run's folder.
+    /// The size of each node's disk (`256MiB`), which `full-disk` requires. If omitted, data is stored in the run
+    /// directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk: Option<DiskSize>,
-    /// Seeded bugs of the reference store to switch on.
+    /// The seeded bugs to enable in the reference store.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bugs: Vec<String>,
-    /// The releases of single nodes.
+    /// The releases of individual nodes, by node name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub releases: BTreeMap<String, String>,
 }
@@ -168,25 +170,25 @@ fn is_together(leaders: &Leaders) -> bool {
     *leaders == Leaders::Together
 }
 
-/// The release of the reference store if a plan names none.
+/// Returns the default release of the reference store.
 pub fn default_release() -> String {
     Release::NEWEST.to_string()
 }
 
 impl Plan {
-    /// Reads a plan from a file, and refuses one that contradicts itself.
+    /// Reads a plan from a file, and rejects it if it is inconsistent.
     pub fn read(path: &Path) -> anyhow::Result<Plan> {
         let text = text_file::read(path)
             .with_context(|| format!("failed to read the plan {}", path.display()))?;
-        // The plan may name the file of a store.
+        // The plan may refer to a store file by a relative path.
         let folder = path.parent().unwrap_or(Path::new(""));
         let plan = in_folder(folder, || Plan::parse(&text));
-        plan.with_context(|| format!("the plan {} can't be used", path.display()))
+        plan.with_context(|| format!("invalid plan {}", path.display()))
     }
 
-    /// Reads a plan from its text.
+    /// Parses and validates a plan.
     pub fn parse(text: &str) -> anyhow::Result<Plan> {
-        // The version is read first, as all other fields of a newer plan may differ.
+        // Read the version first, because all other fields may differ in a newer format.
         #[derive(Deserialize)]
         struct Head {
             format: u32,
@@ -194,7 +196,8 @@ impl Plan {
         let head: Head = toml::from_str(text).map_err(|error| names::unknown_in_file(&error))?;
         ensure!(
             head.format <= FORMAT,
-            "it has format {}, and this keyquake reads up to {FORMAT}; use the version that wrote it, or a newer one",
+            "the plan has format {}, but this keyquake only supports formats up to {FORMAT}; use the version that \
+             wrote it, or a newer one",
             head.format
         );
         let plan: Plan = toml::from_str(text).map_err(|error| names::unknown_in_file(&error))?;
@@ -203,15 +206,15 @@ impl Plan {
         Ok(plan)
     }
 
-    /// The plan as the text of `plan.toml`.
+    /// Serializes the plan as the contents of `plan.toml`.
     pub fn to_toml(&self) -> anyhow::Result<String> {
         Ok(toml::to_string(self)?)
     }
 
-    /// Whether the cluster has encryption keys at any time of the run.
+    /// Checks whether the cluster has encryption keys at any time during the run.
     pub fn needs_keys(&self) -> bool {
         let turns = |step: &PlannedFault| {
-            // A roll may name a KEK or sidecar, so the run must have made it.
+            // A roll may refer to a KEK or sidecar, so the run must create these files.
             let names =
                 |roll: Roll| roll.flags != FlagChange::default() || !roll.tampers.is_empty();
             CallRequest::of(step).is_some() || Roll::of(step).is_some_and(names)
@@ -219,22 +222,22 @@ impl Plan {
         self.cluster.encryption != Encryption::Off || self.faults.iter().any(turns)
     }
 
-    /// The number of first members and spares.
+    /// Returns the number of initial members plus spares.
     pub fn all_nodes(&self) -> u16 {
         self.cluster.nodes + self.cluster.spares
     }
 
-    /// Whether a fault of the plan cuts links between nodes.
+    /// Checks whether any fault cuts links between nodes.
     pub fn needs_links(&self) -> bool {
         self.faults.iter().any(|planned| planned.kind.needs_links)
     }
 
-    /// Whether a fault of the plan needs a packet switch between the nodes.
+    /// Checks whether any fault needs a packet switch between the nodes.
     pub fn needs_switch(&self) -> bool {
         self.faults.iter().any(|planned| planned.kind.needs_switch)
     }
 
-    /// The way from node to node that the plan's faults need. The nodes know their ports by name.
+    /// Returns the network wiring that the plan's faults need. `nodes` is used to resolve port names.
     pub fn wiring(&self, nodes: &[NodeSpec]) -> Wiring {
         let name = self.faults.iter().find_map(answers_port);
         let port = name.zip(nodes.first());
@@ -245,17 +248,17 @@ impl Plan {
         }
     }
 
-    /// Whether a fault of the plan limits a node's processor or memory.
+    /// Checks whether any fault limits a node's CPU or memory.
     pub fn needs_groups(&self) -> bool {
         self.faults.iter().any(|planned| planned.kind.needs_groups)
     }
 
-    /// Whether clocks of nodes are changed.
+    /// Checks whether any fault changes the clocks of nodes.
     pub fn needs_clocks(&self) -> bool {
         self.faults.iter().any(|planned| planned.kind.needs_clocks)
     }
 
-    /// Whether a fault of the plan needs disks that can lose their power, or waits for a step on a disk.
+    /// Checks whether any fault needs disks that can lose power, or is triggered by a file operation.
     pub fn needs_power(&self) -> bool {
         self.faults.iter().any(|planned| {
             let trigger = planned.when.as_ref().map(|when| &when.trigger);
@@ -263,32 +266,32 @@ impl Plan {
         })
     }
 
-    /// Whether this process mounts disks for the nodes, and so needs mounts of its own
+    /// Checks whether this process mounts disks for the nodes, and therefore needs its own mount namespace
     /// ([`enter_own_mounts`](keyquake_cluster::enter_own_mounts)).
     pub fn mounts_disks(&self) -> bool {
         (self.cluster.disk.is_some() || self.needs_power()) && self.cluster.runtime.is_process()
     }
 
-    /// Refuses a plan that contradicts itself. [`Plan::check`] also compares it with store and workloads.
+    /// Rejects an inconsistent plan. [`Plan::check`] also checks the plan against the store and the workloads.
     fn validate(&self) -> anyhow::Result<()> {
         let nodes = self.cluster.nodes;
         ensure!(
             self.cluster.runtime.is_process()
                 || (self.cluster.network == NetworkMode::Auto && self.cluster.first_port.is_none()),
-            "with runtime docker, Docker makes the network: leave out network and first-port"
+            "Docker manages the network with runtime docker; remove network and first-port"
         );
         ensure!(
             (1..=9).contains(&nodes),
-            "a cluster has 1 to 9 nodes, not {nodes}"
+            "a cluster must have 1 to 9 nodes, not {nodes}"
         );
         let spares = self.cluster.spares;
         ensure!(
             spares <= 9 - nodes,
-            "{nodes} nodes and {spares} spares are more than the 9 that a cluster can have"
+            "a cluster can have at most 9 nodes including spares, not {nodes} + {spares}"
         );
         ensure!(
             !self.cluster.collide || spares > 0,
-            "`collide` is for the first spare node, and there is none: add `spares = 1`"
+            "`collide` applies to the first spare node, but there is none; add `spares = 1`"
         );
         groups::check(self)?;
         let all = nodes + spares;
@@ -299,7 +302,7 @@ impl Plan {
         );
         ensure!(
             !self.workloads.is_empty(),
-            "there is no workload, so nothing could be judged; name one: {}",
+            "the plan has no workload, so there is nothing to check; add one of: {}",
             Workload::names().join(", ")
         );
         let names: BTreeSet<_> = self
@@ -309,7 +312,8 @@ impl Plan {
             .collect();
         ensure!(
             names.len() == self.workloads.len(),
-            "a workload is in the plan twice; it can be there once for each protocol, and once more with `large-values`"
+            "the plan has a duplicate workload; each may appear once per protocol, and once more with \
+             `large-values`"
         );
         for node in self.cluster.releases.keys() {
             let known = (0..all)
@@ -322,34 +326,34 @@ impl Plan {
         }
         ensure!(
             self.cluster.snapshot_every != Some(0),
-            "snapshot-every counts entries of the log, so it must be 1 or more"
+            "snapshot-every is a number of log entries and must be at least 1"
         );
         let fills = |planned: &&PlannedFault| planned.kind.needs_disks;
         if let (Some(planned), None) = (self.faults.iter().find(fills), self.cluster.disk) {
             anyhow::bail!(
-                "{} needs disks that can be full: put disk = \"256MiB\" into [cluster]",
+                "{} needs disks of a fixed size; add disk = \"256MiB\" to [cluster]",
                 planned.kind
             );
         }
         ensure!(
             self.cluster.runtime.is_process() || !self.faults.iter().any(hits_clients),
-            "clients of containers use the machine's own network, so their links can't be impaired: leave out \
+            "links to clients cannot be impaired with containers, because clients use the host's network; remove \
              `with`, or use runtime process"
         );
         let ports: BTreeSet<_> = self.faults.iter().filter_map(answers_port).collect();
         ensure!(
             ports.len() < 2,
-            "faults with `answers-to` must all be about one port, not {}",
+            "all faults with `answers-to` must use the same port, not {}",
             ports.into_iter().collect::<Vec<_>>().join(" and ")
         );
         let end = keyquake_nemesis::validate(&self.faults, nodes, spares)?;
         ensure!(
             end <= self.time,
-            "the last fault is held until {}, after the end of the run at {}{}",
+            "the last fault lasts until {}, but the run ends at {}{}",
             humantime::format_duration(end),
             humantime::format_duration(self.time),
             match self.faults.iter().any(|fault| fault.when.is_some()) {
-                true => "; a trigger may come as late as its `within`, by default 10s",
+                true => "; a trigger may fire as late as its `within` (10s by default)",
                 false => "",
             }
         );

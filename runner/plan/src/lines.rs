@@ -1,4 +1,4 @@
-//! The lines of a plan's faults, for errors that are found only after the file was parsed.
+//! Finds the line numbers of a plan's faults, for errors that are only detected after parsing.
 
 use keyquake_nemesis::ScheduleError;
 use serde::Deserialize;
@@ -9,7 +9,7 @@ struct Faults {
     faults: Vec<toml::Spanned<IgnoredAny>>,
 }
 
-/// Adds the line of the fault that the error is about.
+/// Adds the line number of the fault to which the error refers.
 pub(super) fn with_line(error: anyhow::Error, text: &str) -> anyhow::Error {
     let number = match error.downcast_ref::<ScheduleError>() {
         Some(ScheduleError { number, .. }) => *number,
@@ -21,7 +21,7 @@ pub(super) fn with_line(error: anyhow::Error, text: &str) -> anyhow::Error {
     }
 }
 
-/// The line of the fault of this number; both count from 1.
+/// Returns the line of the fault with this number. Both are one-based.
 fn line_of(text: &str, number: usize) -> Option<usize> {
     let faults = toml::from_str::<Faults>(text).ok()?.faults;
     let start = faults.get(number.checked_sub(1)?)?.span().start;
@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_are_found_in_both_spellings() {
+    fn finds_lines_of_inline_and_table_faults() {
         let inline = "format = 1\nfaults = [\n  { a = 1 },\n\n  { a = 2 },\n]\n";
         let tables = "[[faults]]\na = 1\n\n# more\n[[faults]]\na = 2\n";
         assert_eq!(line_of(inline, 2), Some(5));

@@ -1,5 +1,5 @@
-//! `[must]`: the outcome of a plan that was saved for a bug. It must show the bug on some releases, and be valid
-//! from the mended one on.
+//! `[must]`: the expected outcome of a plan that was saved for a bug. The plan must reproduce the bug on some
+//! releases, and be valid from the fixed release onwards.
 
 use std::cmp::Ordering;
 
@@ -7,27 +7,27 @@ use serde::{Deserialize, Serialize};
 
 use super::version::{self, compare};
 
-/// The expected outcome of a plan. `keyquake replay` checks it, `keyquake run` doesn't.
+/// The expected outcome of a plan. `keyquake replay` checks it, but `keyquake run` doesn't.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Must {
-    /// The finding: `F-3k9q`.
+    /// The ID of the finding, such as `F-3k9q`.
     pub show: String,
-    /// The finding in words, for a reader of the file.
+    /// A description of the finding, for readers of the file.
     #[serde(default)]
     pub what: String,
-    /// The releases that must show the finding.
+    /// The releases that must reproduce the finding.
     #[serde(default)]
     pub on: Vec<String>,
     /// The first release on which every run must be valid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub valid_from: Option<String>,
-    /// How often the plan showed the finding on a release that has the bug.
+    /// How often the plan reproduced the finding on a release that has the bug.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub frequency: Option<Frequency>,
 }
 
-/// How many trials of a plan showed its finding.
+/// How many trials of a plan reproduced its finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, try_from = "FrequencyText")]
 pub struct Frequency {
@@ -48,25 +48,25 @@ impl TryFrom<FrequencyText> for Frequency {
     fn try_from(FrequencyText { shown, trials }: FrequencyText) -> Result<Frequency, String> {
         Frequency::new(shown, trials).ok_or_else(|| {
             format!(
-                "a finding can't come in {shown} of {trials} trials: `frequency` has the trials that were made, and \
-                 how many of them showed it"
+                "invalid `frequency` of {shown} of {trials} trials: `trials` must be at least 1, and `shown` must \
+                 not exceed it"
             )
         })
     }
 }
 
 impl Frequency {
-    /// `None` without trials, or if `shown` is more than `trials`.
+    /// Returns `None` if there are no trials, or if `shown` exceeds `trials`.
     pub fn new(shown: u32, trials: u32) -> Option<Frequency> {
         (trials > 0 && shown <= trials).then_some(Frequency { shown, trials })
     }
 
-    /// Trials that showed the finding.
+    /// Returns the number of trials that reproduced the finding.
     pub fn shown(self) -> u32 {
         self.shown
     }
 
-    /// All trials.
+    /// Returns the total number of trials.
     pub fn trials(self) -> u32 {
         self.trials
     }
@@ -75,16 +75,16 @@ impl Frequency {
 /// The expected outcome on one release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expected {
-    /// At least one trial shows the finding.
+    /// At least one trial reproduces the finding.
     Shows,
     /// Every trial is valid.
     Valid,
-    /// The plan says nothing about this release.
+    /// The plan has no expectation for this release.
     Anything,
 }
 
 impl Must {
-    /// The expected outcome on this release.
+    /// Returns the expected outcome on this release.
     ///
     /// # Errors
     /// The release can't be compared with `valid-from`.
@@ -101,7 +101,7 @@ impl Must {
         })
     }
 
-    /// Refuses a `valid-from` that no other release can be compared with.
+    /// Rejects a `valid-from` that can't be compared with any other release.
     ///
     /// # Errors
     /// The name has no version, stage or date.
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bug_is_expected_where_it_is_and_nowhere_after_its_mending() {
+    fn expects_bug_on_listed_releases_and_not_after_the_fix() {
         let must = Must {
             show: "F-3k9q".to_owned(),
             what: String::new(),
@@ -128,7 +128,7 @@ mod tests {
         assert_eq!(expected, [anything, shows, anything, valid, valid]);
     }
     #[test]
-    fn a_mending_holds_for_later_versions_and_not_for_unknown_ones() {
+    fn fix_applies_to_later_versions_but_not_to_unordered_names() {
         let must = Must {
             show: "F-3k9q".to_owned(),
             what: String::new(),

@@ -1,11 +1,11 @@
-//! Errors for unknown names: the nearest known one, and where all are listed.
+//! Builds errors for unknown names that suggest the closest known name.
 
 use std::fmt::Display;
 
 use anyhow::anyhow;
 use keyquake_systems::text_file;
 
-/// The error for an unknown name, with the nearest known one.
+/// Returns the error for an unknown name, with the closest known name as a suggestion.
 pub fn unknown(error: impl Display, word: &str, names: &[&str]) -> anyhow::Error {
     match nearest(word, names.iter().copied()) {
         Some(meant) => anyhow!("{error}; did you mean `{meant}`?"),
@@ -13,8 +13,8 @@ pub fn unknown(error: impl Display, word: &str, names: &[&str]) -> anyhow::Error
     }
 }
 
-/// The same for the error of a file's parser, which lists the names itself: ``unknown variant
-/// `kil`, expected one of `kill`, `pause` ``.
+/// Adds a suggestion to a parser error that lists the known names itself, such as
+/// ``unknown variant `kil`, expected one of `kill`, `pause` ``.
 pub fn unknown_in_file(error: &toml::de::Error) -> anyhow::Error {
     let text = text_file::with_short_lines(&error.to_string());
     match nearest_listed(error.message()) {
@@ -24,9 +24,9 @@ pub fn unknown_in_file(error: &toml::de::Error) -> anyhow::Error {
 }
 
 fn nearest_listed(message: &str) -> Option<&str> {
-    let listed = [", expected ", "; there are "];
+    let listed = [", expected ", "; expected one of ", "; there are "];
     let (unknown, listed) = listed.iter().find_map(|list| message.split_once(list))?;
-    // "expected u64" names a type, and no word to write.
+    // "expected u64" names a type, not a value to suggest.
     if message.contains(", expected ") && !listed.contains('`') {
         return None;
     }
@@ -36,8 +36,8 @@ fn nearest_listed(message: &str) -> Option<&str> {
     nearest(word, names.filter(|name| !between.contains(name)))
 }
 
-/// The name that was meant: one that holds the word or is held by it, else the one that takes the
-/// fewest changes.
+/// Returns the closest name. A name that contains the word, or is contained in it, is preferred. Otherwise the
+/// smallest edit distance wins.
 fn nearest<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let word = word.to_lowercase();
     names.min_by_key(|name| {
@@ -54,7 +54,7 @@ mod tests {
     const NAMES: [&str; 5] = ["kill", "pause", "crash-loop", "full-disk", "lost-write"];
 
     #[test]
-    fn the_nearest_name_is_the_one_that_was_meant() {
+    fn suggests_closest_name() {
         for (word, meant) in [
             ("kil", "kill"),
             ("PAUSE", "pause"),
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_parser_lists_is_looked_through() {
+    fn suggests_name_from_parser_error() {
         for (message, meant) in [
             (
                 "unknown field `nods`, expected one of `system`, `nodes`",
@@ -80,7 +80,7 @@ mod tests {
                 Some("append"),
             ),
             (
-                "there is no fault `kil`; there are pause, kill, crash-loop",
+                "unknown fault `kil`; expected one of pause, kill, crash-loop",
                 Some("kill"),
             ),
             ("missing field `seed`", None),

@@ -1,17 +1,17 @@
-//! The programs and images of a store that is not built in.
+//! The binaries and images of an external store.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use keyquake_docker::ImageSource;
 
-/// Programs or images: for single releases, and one for all others.
+/// The binaries or images of individual releases, and a default for all other releases.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Programs(Vec<(Option<String>, ImageSource)>);
 
 impl Programs {
-    /// Adds the source of a release; `None` stands for all releases without an own one. False if the release has a
-    /// source already.
+    /// Adds the source of a release, or the default source if `release` is `None`. Returns false if the release
+    /// already has a source.
     pub fn add(&mut self, release: Option<&str>, source: ImageSource) -> bool {
         let is_new = self.position(release).is_none();
         if is_new {
@@ -20,24 +20,24 @@ impl Programs {
         is_new
     }
 
-    /// The source of a release.
+    /// Returns the source of a release, falling back to the default.
     pub fn of(&self, release: &str) -> Option<&ImageSource> {
         let known = self.position(Some(release)).or(self.position(None));
         known.map(|known| &self.0[known].1)
     }
 
-    /// Whether a release has a source of its own.
+    /// Checks whether a release has its own source.
     pub fn names(&self, release: &str) -> bool {
         self.position(Some(release)).is_some()
     }
 
-    /// All sources in the order in which they were added.
+    /// Returns all sources in the order in which they were added.
     pub fn all(&self) -> impl Iterator<Item = (Option<&str>, &ImageSource)> {
         let all = self.0.iter();
         all.map(|(release, source)| (release.as_deref(), source))
     }
 
-    /// The programs, as the store's launcher takes them.
+    /// Returns the binaries in the form that the store's launcher needs.
     pub fn files(&self, images: bool) -> keyquake_systems::Programs {
         let (by_release, other) = self.by_release(|source| match source {
             ImageSource::Program(path) => Some(path.clone()),
@@ -50,7 +50,7 @@ impl Programs {
         }
     }
 
-    /// The sources of single releases, and that of all others.
+    /// Returns the sources of individual releases and the default source, converted with `convert`.
     pub fn by_release<T>(
         &self,
         convert: impl Fn(&ImageSource) -> Option<T>,

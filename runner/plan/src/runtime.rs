@@ -1,23 +1,23 @@
-//! Processes or containers.
+//! The runtime of a cluster: processes or containers.
 
 use std::fmt;
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
-/// What runs the nodes of a cluster.
+/// How the nodes of a cluster are run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum RuntimeName {
-    /// Processes of this machine
+    /// Processes on this host
     #[default]
     Process,
-    /// Containers of this machine's Docker engine
+    /// Containers in this host's Docker engine
     Docker,
 }
 
 impl RuntimeName {
-    /// Whether nodes are processes, which is the default of a plan.
+    /// Checks whether nodes run as processes, which is the default.
     pub fn is_process(&self) -> bool {
         *self == RuntimeName::Process
     }

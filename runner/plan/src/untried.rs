@@ -1,4 +1,4 @@
-//! Faults that were asked for by name and that a schedule has no time for. A run without them can't be valid.
+//! Tracks requested faults that did not fit in the schedule. A run without them can't be valid.
 
 use std::collections::BTreeSet;
 
@@ -8,19 +8,19 @@ use keyquake_operator::CATALOGUE;
 
 use super::Plan;
 
-/// The word of `--faults` for an operator's steps.
+/// The value of `--faults` that selects operator steps.
 pub const OPERATOR: &str = "operator";
-/// The word of `--faults` for a run without faults.
+/// The value of `--faults` that selects a run without faults.
 pub const NONE: &str = "none";
 
-/// The words of `--faults` that no fault or step of the schedule fulfils.
+/// Returns the values of `--faults` that no fault or step in the schedule covers.
 pub fn of(words: &[String], schedule: &[PlannedFault]) -> Vec<String> {
     let untried = words.iter().filter(|word| !is_tried(word, schedule));
     untried.cloned().collect()
 }
 
-/// Whether a fault or step of the schedule fulfils the word. For a family such as `partition`, one member is
-/// enough.
+/// Checks whether a fault or step in the schedule covers this value of `--faults`. For a family such as `partition`,
+/// one of its faults is enough.
 fn is_tried(word: &str, schedule: &[PlannedFault]) -> bool {
     if word == OPERATOR {
         return schedule.iter().any(|planned| planned.kind.step);
@@ -30,7 +30,8 @@ fn is_tried(word: &str, schedule: &[PlannedFault]) -> bool {
 }
 
 impl Plan {
-    /// Names the faults that were asked for and are not in the schedule, and a `--time` that is long enough.
+    /// Returns a message that lists the requested faults that are missing from the schedule, and suggests a long
+    /// enough `--time`.
     pub fn untried_message(&self) -> Option<String> {
         let untried = of(&self.untried, &self.faults);
         if untried.is_empty() {
@@ -39,17 +40,17 @@ impl Plan {
         let time = humantime::format_duration(self.time);
         let enough = match time_for_all(self, &untried) {
             Some(seconds) => format!("--time {seconds}s is enough"),
-            None => "give it more (--time)".to_owned(),
+            None => "increase --time".to_owned(),
         };
         Some(format!(
-            "not tried, though asked for by name: `{}`; {time} is too short for that, {enough}",
+            "requested but not injected: `{}`; the run time of {time} is too short; {enough}",
             untried.join("`, `")
         ))
     }
 }
 
-/// The seconds in which every seed tries the faults of the plan and the untried ones. `None` with an operator: the
-/// time of its steps varies.
+/// Returns the duration in seconds in which every seed schedules both the plan's faults and the untried ones. Returns
+/// `None` with operator steps, because their duration varies.
 pub fn time_for_all(plan: &Plan, untried: &[String]) -> Option<u64> {
     let steps = |planned: &PlannedFault| planned.kind.step;
     if untried.iter().any(|word| word == OPERATOR) || plan.faults.iter().any(steps) {

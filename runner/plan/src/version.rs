@@ -6,7 +6,7 @@ use anyhow::{Context, ensure};
 
 /// The name of the newest release.
 const HEAD: &str = "head";
-/// Names of pre-releases, oldest first.
+/// The labels of pre-releases, oldest first.
 const BEFORE: [&[&str]; 5] = [
     &["dev", "snapshot", "nightly"],
     &["alpha", "a"],
@@ -18,18 +18,18 @@ const BEFORE: [&[&str]; 5] = [
 const FIRST_YEAR: u64 = 1970;
 const LAST_YEAR: u64 = 2199;
 
-/// The parts of a release's name that order it.
+/// The parts of a release name that determine its order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
     /// The text before the numbers: `release` in `release-1.9`.
     title: String,
-    /// The numbers without final zeros: 1.10 equals 1.10.0.
+    /// The numbers without trailing zeros, so that 1.10 equals 1.10.0.
     numbers: Vec<u64>,
     /// The letter of a stage: `a` in `7a`.
     letter: Option<char>,
-    /// Place in [`BEFORE`] and numbers of a pre-release such as `rc1`.
+    /// For a pre-release such as `rc1`, the index of its label in [`BEFORE`] and its numbers.
     before: Option<(usize, Vec<u64>)>,
-    /// Commits since that release, as `git describe` counts them.
+    /// The number of commits since that release, as counted by `git describe`.
     commits: u64,
 }
 
@@ -42,10 +42,10 @@ enum Scheme {
 }
 
 impl Version {
-    /// Parses the name of a release; `None` if it has no version, stage or date.
+    /// Parses a release name. Returns `None` if it has no version, stage or date.
     fn of(name: &str) -> Option<Version> {
         let name = name.trim().to_ascii_lowercase();
-        // The text after a plus names the build, which has no order.
+        // The text after a plus sign is build metadata, which does not affect the order.
         let (name, commits) = without_commits(name.split('+').next()?);
         let first = name.find(|letter: char| letter.is_ascii_digit())?;
         let (title, mut rest) = name.split_at(first);
@@ -89,7 +89,7 @@ impl Version {
         }
     }
 
-    /// `None` if the names follow different schemes.
+    /// Compares two versions, or returns `None` if they follow different schemes.
     fn compare(&self, other: &Version) -> Option<Ordering> {
         if self.title != other.title || self.scheme() != other.scheme() {
             return None;
@@ -103,7 +103,7 @@ impl Version {
     }
 }
 
-/// Parses the number at the beginning of `text`, and removes it there.
+/// Parses the number at the start of `text` and advances `text` past it.
 fn number(text: &mut &str) -> Option<u64> {
     let end = text.find(|letter: char| !letter.is_ascii_digit());
     let (digits, rest) = text.split_at(end.unwrap_or(text.len()));
@@ -111,14 +111,14 @@ fn number(text: &mut &str) -> Option<u64> {
     digits.parse().ok()
 }
 
-/// The text after a separator, if it begins with a digit.
+/// Returns the text after a separator, if it starts with a digit.
 fn separated(text: &str) -> Option<&str> {
     let next = text.strip_prefix(['.', '-', '_'])?;
     next.starts_with(|letter: char| letter.is_ascii_digit())
         .then_some(next)
 }
 
-/// Splits a name by `git describe`, such as `v1.9-14-g2414721`, into the tag and the commits since.
+/// Splits `git describe` output, such as `v1.9-14-g2414721`, into the tag and the number of commits since.
 fn without_commits(name: &str) -> (&str, u64) {
     let name = name.strip_suffix("-dirty").unwrap_or(name);
     let described = name.rsplit_once("-g").and_then(|(tag, commit)| {
@@ -129,7 +129,7 @@ fn without_commits(name: &str) -> (&str, u64) {
     described.unwrap_or((name, 0))
 }
 
-/// Parses a pre-release such as `-rc.1` into the place of its word in [`BEFORE`], and its numbers.
+/// Parses a pre-release such as `-rc.1` into the index of its label in [`BEFORE`] and its numbers.
 fn candidate(text: &str) -> Option<(usize, Vec<u64>)> {
     let text = text.trim_start_matches(['-', '.', '_', '~']);
     let end = text.find(|letter: char| !letter.is_ascii_lowercase());
@@ -171,27 +171,27 @@ pub fn compare(one: &str, other: &str) -> anyhow::Result<Ordering> {
     let order = order.and_then(|(one, other)| one.compare(&other));
     order.with_context(|| {
         format!(
-            "it can't be told whether release `{one}` is older or newer than `{other}`: releases are put in order \
-             by their numbers (`v1.9`, `v1.10`), stages (`7a`, `7b`) or dates (`2026-12-22`), and `{HEAD}` is the newest"
+            "cannot determine whether release `{one}` is older or newer than `{other}`: releases are ordered by \
+             version (`v1.9`, `v1.10`), stage (`7a`, `7b`) or date (`2026-12-22`), and `{HEAD}` is the newest"
         )
     })
 }
 
-/// Refuses a name that can't be compared with any other release.
+/// Rejects a name that can't be compared with any other release.
 ///
 /// # Errors
-/// It has no version, stage or date.
+/// The name has no version, stage or date.
 pub fn check(name: &str) -> anyhow::Result<()> {
     let is_known = name.eq_ignore_ascii_case(HEAD) || Version::of(name).is_some();
     ensure!(
         is_known,
-        "release `{name}` has no place among others: name it by number (`v1.10`), stage (`7b`) or date \
-         (`2026-12-22`), or `{HEAD}`"
+        "release `{name}` cannot be ordered; name it by version (`v1.10`), stage (`7b`) or date (`2026-12-22`), or \
+         use `{HEAD}`"
     );
     Ok(())
 }
 
-/// The newest of these releases. An error if two names can't be compared.
+/// Returns the newest of these releases. Fails if two names can't be compared.
 pub fn newest<'a>(mut names: impl Iterator<Item = &'a str>) -> anyhow::Result<Option<&'a str>> {
     let Some(first) = names.next() else {
         return Ok(None);
@@ -208,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn releases_follow_each_other_part_by_part() {
+    fn orders_releases_by_component() {
         let in_order: [&[&str]; 7] = [
             &[
                 "v1.2.3",
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn names_without_an_order_are_refused() {
+    fn rejects_incomparable_names() {
         for (one, other) in [
             ("main", "v1.9"),
             ("unnamed", "6f"),
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_of_some_is_found() {
+    fn finds_newest_release() {
         let newest = |names: &[&'static str]| newest(names.iter().copied());
         assert_eq!(newest(&["6a", "6b", "6b"]).unwrap(), Some("6b"));
         assert_eq!(newest(&["v1.10", "v1.9"]).unwrap(), Some("v1.10"));

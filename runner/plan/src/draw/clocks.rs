@@ -1,20 +1,20 @@
-//! Lets drawn faults of clocks last over the next fault. A wrong clock does harm mostly together with another one: a lease
-//! is too long only for a leader that is cut off.
+//! Extends generated clock faults over the next fault. Clock skew mostly does harm in combination with another fault.
+//! For example, an overlong lease only matters if the leader is isolated.
 
 use std::time::Duration;
 
 use keyquake_nemesis::{PlannedFault, planned_clock_change};
 
-/// The clocks are healed this long after the other fault, which is less than the calm before the next one.
+/// The clocks are healed this long after the other fault. This is shorter than the fault-free period that follows.
 const HEALED_AFTER: Duration = Duration::from_millis(500);
 
-/// Takes a schedule of faults that come one after another.
+/// Extends the clock faults in a schedule of consecutive faults.
 pub fn over_next_faults(schedule: &mut [PlannedFault]) {
     for place in 1..schedule.len() {
         let next = &schedule[place];
         let (end, is_of_clocks) = (next.at + next.hold, next.kind.needs_clocks);
         let planned = &mut schedule[place - 1];
-        // Healing a fast monotonic clock takes longer the longer it was fast, and would hold up the schedule.
+        // The longer a monotonic clock has run fast, the longer it takes to heal, which would delay the schedule.
         let heals_at_once =
             planned_clock_change(planned).is_some_and(|change| change.monotonic_drift <= 0.0);
         if heals_at_once && !is_of_clocks {
@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_faults_of_clocks_last_over_another() {
+    fn only_clock_faults_overlap_the_next_fault() {
         let mut overlaps = 0;
         for seed in 0..50 {
             let mut schedule = draw(

@@ -1,4 +1,5 @@
-//! Forecasts what a plan brings about in the store, by the plan alone, so that plans can be chosen by it.
+//! Estimates the events that a plan will cause in the store, without running it. The estimates are used to choose
+//! between plans.
 
 use std::time::Duration;
 
@@ -7,26 +8,26 @@ use keyquake_operator::{MEMBER, Member, ROLL, Roll, SAVE, TRANSFER};
 
 use crate::{Encryption, Plan};
 
-/// About how often a run has each event.
+/// The estimated number of each event in a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct ExpectedEvents {
     pub elections: f64,
-    /// Snapshots that bring a node up to date.
+    /// Snapshots that are sent to a lagging node.
     pub snapshots_sent: f64,
     /// Starts of nodes that have keys.
     pub restarts_with_keys: f64,
-    /// Starts on another release in a cluster that has keys.
+    /// Starts on a different release in a cluster that has keys.
     pub rolls_with_keys: f64,
-    /// Nodes that were away and get the entries that they have missed.
+    /// Nodes that catch up from the log after being down or isolated.
     pub catch_ups: f64,
-    /// Steps that are taken while a fault is in force.
+    /// Steps that run while a fault is active.
     pub steps_in_faults: f64,
-    /// Changes of keys that a node learns of by a snapshot.
+    /// Key changes that a node receives through a snapshot.
     pub keys_by_snapshot: f64,
 }
 
 impl ExpectedEvents {
-    /// Each event with its number.
+    /// Returns the name and count of each event.
     pub fn counts(&self) -> [(&'static str, f64); 7] {
         [
             ("elections", self.elections),
@@ -39,13 +40,14 @@ impl ExpectedEvents {
         ]
     }
 
-    /// The value of a plan: some of each event are worth more than many of one.
+    /// Returns the score of a plan. A few of every event score higher than many of one.
     fn worth(&self) -> f64 {
         self.counts().iter().map(|(_, count)| count.sqrt()).sum()
     }
 }
 
-/// The plan that tries all that was asked for, or most of it, and brings about most; the first one of equals.
+/// Returns the plan that omits the fewest requested faults and, among those, has the highest score. The first plan
+/// wins a tie.
 pub fn most_eventful(plans: impl Iterator<Item = Plan>) -> Option<Plan> {
     let mut best: Option<(usize, f64, Plan)> = None;
     for plan in plans {
@@ -60,14 +62,15 @@ pub fn most_eventful(plans: impl Iterator<Item = Plan>) -> Option<Plan> {
     best.map(|(_, _, plan)| plan)
 }
 
-/// The events that a run of the plan will have. Calls count as accepted, and half of all operations as writes.
+/// Estimates the events in a run of the plan. Assumes that all calls are accepted and that half of all operations are
+/// writes.
 pub fn expected_events(plan: &Plan) -> ExpectedEvents {
     let nodes = f64::from(plan.cluster.nodes.max(1));
     let rate: f64 = plan.workloads.iter().map(|workload| workload.rate).sum();
     let mut has_keys = plan.cluster.encryption != Encryption::Off;
     let mut events = ExpectedEvents::default();
     let mut fault_until = Duration::ZERO;
-    // Until when a node is away, and how probably it gets a snapshot then.
+    // The time until which a node is down or isolated, and the probability that it then needs a snapshot.
     let mut away = (Duration::ZERO, 0.0);
     for planned in &plan.faults {
         let (hit, leader) = nodes_hit(planned, nodes);
@@ -78,7 +81,7 @@ pub fn expected_events(plan: &Plan) -> ExpectedEvents {
                 events.keys_by_snapshot += away.1;
             }
         } else if planned.when.is_some() {
-            // It hits the call before it.
+            // A triggered fault hits the preceding call.
             events.steps_in_faults += 1.0;
         } else {
             fault_until = planned.at + planned.hold;
@@ -117,13 +120,13 @@ pub fn expected_events(plan: &Plan) -> ExpectedEvents {
     events
 }
 
-/// Whether an operator's call makes a key, or turns one on.
+/// Checks whether an admin call creates or activates a key.
 fn changes_keys(call: &str) -> bool {
     let starts = ["bootstrap", "enable-", "rotate-"];
     starts.iter().any(|start| call.starts_with(start))
 }
 
-/// How many nodes an entry hits, and how probably the leader is among them.
+/// Returns how many nodes an entry hits, and the probability that the leader is among them.
 fn nodes_hit(planned: &PlannedFault, nodes: f64) -> (f64, f64) {
     let some = |count: usize| (count as f64, (count as f64 / nodes).min(1.0));
     match &planned.target {
@@ -131,7 +134,7 @@ fn nodes_hit(planned: &PlannedFault, nodes: f64) -> (f64, f64) {
         Target::Follower => (1.0, 0.0),
         Target::All => (nodes, 1.0),
         Target::Nodes(named) => some(named.len()),
-        // The smaller group has no leader for long.
+        // The smaller group cannot keep a leader.
         Target::Groups(groups) => some(groups.iter().map(Vec::len).min().unwrap_or_default()),
         Target::Cuts(_) => some(1),
     }
@@ -151,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn what_hits_the_leader_or_lasts_long_brings_about_more() {
+    fn counts_events_of_faults_and_steps() {
         let events = expected_events(&plan(
             "{ at = \"1s\", for = \"2s\", fault = \"kill\", target = \"leader\" },\n\
              { at = \"2s\", fault = \"admin\", call = \"rotate-storage\" },\n\
@@ -172,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_that_misses_nothing_comes_before_one_that_does_more() {
+    fn prefers_complete_plan_over_more_eventful_one() {
         let quiet = plan("");
         let pause = plan("{ at = \"1s\", for = \"1s\", fault = \"pause\", target = \"n1\" },\n");
         let all = [quiet.clone(), pause.clone(), pause.clone()];

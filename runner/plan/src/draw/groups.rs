@@ -1,4 +1,5 @@
-//! What is drawn for a cluster of several Raft groups: faults at the leaders of further groups, and an operator's steps.
+//! Generates faults and steps for a cluster with several Raft groups: faults on the leaders of the other groups, and
+//! operator steps.
 
 use std::time::Duration;
 
@@ -11,14 +12,14 @@ use toml::Table;
 use crate::{ClusterPlan, Encryption};
 
 const KEY: [u8; 32] = *b"faults and steps of raft groups ";
-/// A step comes so long before a fault, which meets its effects while they are new.
+/// How long before a fault a step is placed, so that the fault hits while the step's effects are fresh.
 const BEFORE_FAULT: Duration = Duration::from_millis(300);
-/// Between the steps of a run without faults.
+/// The interval between steps in a run without faults.
 const STEP_EVERY: Duration = Duration::from_millis(2 * CALM.1);
-/// The letters at which ranges are split: those in the names of keys.
+/// The characters at which ranges are split. They are the ones that occur in key names.
 const KINDS: &str = "abcdehlrstz";
 
-/// Aims each fault at the leader of a random group, in place of the first one's.
+/// Retargets each fault on the leader of group 1 to the leader of a random group.
 pub fn aim_at_groups(faults: &mut [PlannedFault], groups: u16, seed: u64) {
     let mut dice = Dice::new(KEY, seed);
     for fault in faults.iter_mut().filter(|one| one.target == Target::Leader) {
@@ -29,7 +30,7 @@ pub fn aim_at_groups(faults: &mut [PlannedFault], groups: u16, seed: u64) {
     }
 }
 
-/// Puts a step before each fault: a split, a transfer of a group's leadership, or a change of the storage key.
+/// Inserts a step before each fault: a split, a leadership transfer in a group, or a change of the storage key.
 pub fn with_steps(
     faults: Vec<PlannedFault>,
     cluster: &ClusterPlan,

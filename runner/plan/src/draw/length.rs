@@ -1,4 +1,4 @@
-//! The length of a drawn run: without `--time`, long enough for each fault that was named.
+//! Chooses the duration of a generated run. Without `--time`, the run is long enough for every requested fault.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,23 +6,23 @@ use std::time::Duration;
 use super::{CANDIDATES, Machine, PlanOptions, plan_that_takes, random_seed};
 use crate::{Plan, Programs, untried};
 
-/// The default length of a run.
+/// The default duration of a run.
 pub(super) const USUAL: Duration = Duration::from_secs(30);
-/// Longer runs are tried in steps of these seconds, up to [`LONGEST`].
+/// Longer durations are tried in increments of this many seconds, up to [`LONGEST`].
 const STEP: u64 = 5;
 const LONGEST: u64 = 600;
 
-/// A drawn plan, with a note on its length.
+/// A generated plan, with a note about its duration.
 pub struct PlanWithNote {
     pub plan: Plan,
-    /// Says that the run is longer than usual, or too short for the faults that were named.
+    /// Explains that the run is longer than the default, or too short for the requested faults.
     pub note: Option<String>,
 }
 
-/// Draws the plan of a seed. Without `--time`, it is long enough for the faults that were named.
+/// Generates the plan for a seed. Without `--time`, the plan is long enough for the requested faults.
 ///
 /// # Errors
-/// The options contradict each other, or the store or machine can't do what they ask.
+/// The options contradict each other, or the store or the host does not support them.
 pub fn plan(
     shape: &PlanOptions,
     programs: &Programs,
@@ -46,11 +46,11 @@ pub fn plan(
         (None, Some(longer)) => {
             let needed = humantime::format_duration(longer.time);
             let note =
-                format!("the run takes {needed}: the usual {time} is too short for {missing}");
+                format!("the run takes {needed}, because the default of {time} is too short for {missing}");
             (longer, note)
         }
         (Some(_), Some(longer)) => {
-            // With an operator's steps, no time is enough for every seed.
+            // With operator steps, no duration is enough for every seed.
             let enough = untried::time_for_all(&plan, &plan.untried);
             let enough = enough.map_or_else(
                 || {
@@ -60,15 +60,15 @@ pub fn plan(
                 |seconds| format!("--time {seconds}s is enough"),
             );
             let note = format!(
-                "warning: {time} is too short for {missing}, so the run will be inconclusive; {enough}, and without \
-                 --time a run is as long as it must be"
+                "warning: {time} is too short for {missing}, so the run will be inconclusive; {enough}, or omit \
+                 --time to choose the duration automatically"
             );
             (plan, note)
         }
         (_, None) => {
             let note = format!(
-                "warning: no schedule of this seed has {missing}, so the run will be inconclusive; name fewer faults, or \
-                 another --seed"
+                "warning: no schedule for this seed includes {missing}, so the run will be inconclusive; request \
+                 fewer faults, or use another --seed"
             );
             (plan, note)
         }

@@ -1,4 +1,5 @@
-//! A fault that lasts longer than a store may take to recover, so that the nodes that it leaves alone have to serve.
+//! Extends one fault beyond the time that a store may take to recover, so that the unaffected nodes must serve during
+//! it.
 
 use std::time::Duration;
 
@@ -8,8 +9,8 @@ use keyquake_nemesis::{PlannedFault, Target};
 const HOLD: Duration = Duration::from_secs(9);
 const CALM: Duration = Duration::from_secs(1);
 
-/// Holds the first fault that keeps one node away for [`HOLD`], and leaves out those that would begin meanwhile; `None` if
-/// there is no time.
+/// Extends the first fault that isolates a single node to [`HOLD`], and drops the faults that would overlap it.
+/// Returns `None` if there is not enough time.
 pub fn with_long_fault(faults: &[PlannedFault], time: Duration) -> Option<Vec<PlannedFault>> {
     let end = Duration::from_millis(last_heal(time));
     let hits_one = |target: &Target| match target {
@@ -36,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_fault_lasts_and_none_begins_meanwhile() {
+    fn extends_one_fault_and_drops_overlapping_ones() {
         let time = Duration::from_secs(30);
         let fault = |at, kind| PlannedFault::held(at, 2_000, kind, Target::Leader);
         let drawn = [

@@ -31,23 +31,25 @@ pub use self::length::plan;
 pub use self::options::PlanOptions;
 use self::upkeep::Upkeep;
 
-/// The schedules from which that of a run is chosen.
+/// The number of candidate schedules from which a run's schedule is chosen.
 const CANDIDATES: u64 = 8;
-/// The release of a program for which none was named.
+/// The release name of a binary that was given without one.
 pub const UNNAMED_RELEASE: &str = "unnamed";
 
-/// The faults that a machine allows.
+/// The host capabilities that determine which faults can be injected.
 #[derive(Clone, Copy)]
 pub struct Machine<'a> {
-    /// The network of its runs; `None` allows all faults.
+    /// The network that runs use. `None` allows all faults.
     pub network: Option<&'a NetworkKind>,
-    /// Whether processes can [lose their power](keyquake_cluster::can_lose_power).
+    /// Whether processes can [lose power](keyquake_cluster::can_lose_power).
     pub power: bool,
 }
 
-/// Draws the plan of a seed, for a choice among plans of many seeds. `tried` counts the [outcomes](expected_outcomes) of an operator's steps in earlier
-/// plans; this plan prefers rare ones. If no faults are named, the machine's are drawn. `programs` has the releases
-/// of a store that is not built in.
+/// Generates the plan for a seed, as one candidate among the plans of many seeds.
+///
+/// `tried` counts the [outcomes](expected_outcomes) of operator steps in earlier plans, and this plan prefers the
+/// rare ones. If no faults are requested, all that the host supports are used. `programs` has the releases of an
+/// external store.
 pub fn plan_beside(
     shape: &PlanOptions,
     programs: &Programs,
@@ -69,7 +71,7 @@ fn random_seed() -> u64 {
     u64::from(rand::random::<u32>())
 }
 
-/// Draws the plan of a seed: of so many schedules the one that brings about most.
+/// Generates `candidates` schedules for a seed, and returns the plan with the most eventful one.
 fn plan_that_takes(
     time: Duration,
     (seed, candidates): (u64, u64),
@@ -129,7 +131,7 @@ fn plan_that_takes(
         faults: Vec::new(),
         must: None,
     };
-    // The rules of the rollout are about other stores than those that a file describes.
+    // The rollout rules do not apply to stores defined by a store file.
     let maintenance = store.maintenance(&[]);
     let upkeep = maintenance.as_deref().filter(|_| operator);
     let upkeep = upkeep.map(|store| Upkeep::of(&plan.cluster, store));
@@ -161,7 +163,7 @@ fn plan_that_takes(
         false => None,
     };
     let has_long_fault = !operator && variety::has_long_fault(seed);
-    // The upper half of the seed is left to the candidates: what has to take turns follows the lower half.
+    // Candidates differ only in the upper half of the seed. Choices that must cycle across seeds use the lower half.
     let with_schedule = |candidate: u64| {
         let seed = seed.wrapping_add(candidate << 32);
         let mut faults = match &initial_cluster {
@@ -206,7 +208,7 @@ fn plan_that_takes(
     Ok(plan)
 }
 
-/// The outcomes that the rollout's rules expect of the plan's steps; empty for unknown releases.
+/// Returns the outcomes that the rollout rules expect of the plan's steps. The set is empty for unknown releases.
 pub fn expected_outcomes(plan: &Plan) -> BTreeSet<String> {
     let beginning = operator::initial_cluster(
         &plan.cluster,
@@ -218,7 +220,7 @@ pub fn expected_outcomes(plan: &Plan) -> BTreeSet<String> {
     beginning.map(outcomes).unwrap_or_default()
 }
 
-/// The kinds of fault that each word means: several for a family such as `partition`, none for `none`.
+/// Returns the fault kinds that each name selects: several for a family such as `partition`, and none for `none`.
 fn kinds(words: &[String], nodes: u16) -> anyhow::Result<Vec<Vec<&'static FaultKind>>> {
     if words.iter().any(|word| word == NONE) {
         ensure!(
@@ -236,13 +238,13 @@ fn kinds(words: &[String], nodes: u16) -> anyhow::Result<Vec<Vec<&'static FaultK
         let needed = all.iter().map(|kind| kind.nodes_min).min();
         ensure!(
             needed.is_none_or(|needed| nodes >= needed),
-            "`{word}` needs at least {} nodes, the cluster has {nodes}: give it more (--nodes), or leave `{word}` out",
+            "`{word}` needs at least {} nodes, but the cluster has {nodes}; increase --nodes, or remove `{word}`",
             needed.unwrap_or_default()
         );
         if let Some(name) = all.iter().find(|name| name.step) {
             anyhow::bail!(
-                "`{name}` is a step and can't be drawn by itself: `{OPERATOR}` draws all steps, or write it into a \
-                 plan (docs/faults.md)"
+                "`{name}` is an operator step and cannot be generated on its own; use `{OPERATOR}` to generate all \
+                 steps, or write the step in a plan (docs/faults.md)"
             );
         }
         names.push(all);
@@ -250,7 +252,7 @@ fn kinds(words: &[String], nodes: u16) -> anyhow::Result<Vec<Vec<&'static FaultK
     Ok(names)
 }
 
-/// Parses `RELEASE` and `n1=RELEASE,n2=OTHER` into the release of all nodes and those of single ones.
+/// Parses `RELEASE` and `n1=RELEASE,n2=OTHER` into the default release and the per-node releases.
 fn releases(words: &[String]) -> anyhow::Result<(Option<String>, BTreeMap<String, String>)> {
     let mut all = None;
     let mut some = BTreeMap::new();
@@ -263,19 +265,19 @@ fn releases(words: &[String]) -> anyhow::Result<(Option<String>, BTreeMap<String
             }
             None => ensure!(
                 all.replace(word.clone()).is_none(),
-                "--release gives two releases for all nodes"
+                "--release specifies more than one release for all nodes"
             ),
         }
     }
     Ok((all, some))
 }
 
-/// The newest release, if each member's was named. Nodes that join later get it.
+/// Returns the newest release if every member was given its own. Nodes that join later use it.
 fn newest_of_all(releases: &BTreeMap<String, String>, nodes: u16) -> Option<String> {
     let mut members = (0..nodes).map(node_name);
     let are_named = members.all(|node| releases.contains_key(&node));
     let mut names = releases.values().map(String::as_str);
-    // Names without an order are no error here: they are refused where the order matters.
+    // Names that cannot be ordered are not an error here. They are rejected where the order matters.
     let newest = newest(names.clone()).unwrap_or_else(|_| names.next_back());
     newest.filter(|_| are_named).map(str::to_owned)
 }
@@ -303,11 +305,11 @@ fn workloads(
     };
     ensure!(
         !chosen.is_empty(),
-        "{} does not speak `{}`: leave --protocol out, or name another one",
+        "{} does not support the protocol `{}`; omit --protocol, or choose another",
         shape.cluster.system,
         shape.protocol.as_deref().unwrap_or_default()
     );
-    // With a ramp of megabyte values, any store would become slower.
+    // Any store would slow down under a ramp of megabyte-sized values.
     let has_large = chosen.iter().any(|options| options.large_values);
     let load = match variety::load(seed) {
         Load::Ramp if has_large => Load::Steady,
@@ -319,7 +321,7 @@ fn workloads(
             options.rate = shape.rate.unwrap_or(options.rate);
             options.clients = shape.clients.unwrap_or(options.clients);
             if store.reads_late_at_followers() {
-                // Clients elsewhere would see older values by design.
+                // Clients of other nodes would see stale values by design.
                 options.target = Target::Leader;
             } else {
                 options.readers = 1;
@@ -338,14 +340,14 @@ fn workloads(
         .collect()
 }
 
-/// The names in a comma-separated option, trimmed. An empty option is an error: in a script, it is mostly an unset
-/// variable.
+/// Returns the trimmed names in a comma-separated option. An empty option is an error, because in a script it usually
+/// means an unset variable.
 fn list(option: &str, words: &[String]) -> anyhow::Result<Vec<String>> {
     let names = words.iter().map(|word| word.trim());
     let names: Vec<_> = names.filter(|name| !name.is_empty()).collect();
     ensure!(
         words.is_empty() || !names.is_empty(),
-        "{option} is empty: name something, or leave it out"
+        "{option} is empty; give it a value, or omit it"
     );
     Ok(names.into_iter().map(str::to_owned).collect())
 }
@@ -353,7 +355,7 @@ fn list(option: &str, words: &[String]) -> anyhow::Result<Vec<String>> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn blanks_and_a_last_comma_are_fine_and_nothing_is_not() {
+    fn list_allows_blanks_and_trailing_comma_but_not_empty() {
         let list = |text: &str| {
             let words: Vec<_> = text.split(',').map(str::to_owned).collect();
             super::list("--faults", &words)

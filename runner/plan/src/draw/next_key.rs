@@ -1,4 +1,4 @@
-//! A store that a file describes and that encrypts its disks turns its key once in a drawn plan.
+//! Adds one key rotation to the generated plan of an encrypted store that is defined by a store file.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use keyquake_operator::ROTATE_KEY;
 
 use crate::{Encryption, Plan};
 
-/// Time for three nodes to start one after another, and for clients to go on.
+/// The time for three nodes to restart in turn, and for clients to resume.
 const TAKES: Duration = Duration::from_secs(6);
 
 pub fn can_be_turned(plan: &Plan) -> bool {
@@ -16,8 +16,8 @@ pub fn can_be_turned(plan: &Plan) -> bool {
     has_keys && plan.cluster.encryption != Encryption::Off && plan.time > TAKES
 }
 
-/// The change of keys comes last: a node that does not start with its next key stays down, and another fault could leave
-/// the cluster without a majority then. It takes the place of the faults that would last until later.
+/// Appends the key rotation, replacing the faults that would overlap it. It comes last because a node that fails to
+/// start with its next key stays down, and another fault could then cost the cluster its majority.
 pub fn turn_at_the_end(plan: &mut Plan) {
     let latest = plan.time - TAKES;
     plan.faults.retain(|fault| fault.at + fault.hold <= latest);

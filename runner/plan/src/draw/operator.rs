@@ -1,4 +1,4 @@
-//! The first state of the cluster, as the model of the rollout needs it to draw an operator's steps.
+//! Builds the initial cluster state that the rollout model needs to generate operator steps.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +9,16 @@ use crate::names::unknown;
 use crate::untried::{NONE, OPERATOR};
 use crate::{ClusterPlan, Encryption, Programs};
 
-/// The words of `--faults` that name no single fault.
+/// The values of `--faults` that do not name a single fault.
 pub(super) const OTHER_WORDS: [&str; 4] = [OPERATOR, "partition", "network", NONE];
 
-/// Spares for the operator's changes of members: one, unless the cluster has nine nodes already.
+/// Returns the number of spares for membership changes: one, unless the cluster already has nine nodes.
 pub(super) fn spares(nodes: u16) -> u16 {
     u16::from(nodes < 9)
 }
 
-/// The cluster before the first step. A store that is not built in can be rolled to the releases that have a
-/// program or image.
+/// Returns the state of the cluster before the first step. An external store can only be rolled to releases that have
+/// a binary or image.
 pub(super) fn initial_cluster(
     cluster: &ClusterPlan,
     programs: &Programs,
@@ -64,7 +64,7 @@ pub(super) fn initial_cluster(
 pub(super) fn without(words: &[String], operator: bool) -> anyhow::Result<Vec<Call>> {
     ensure!(
         words.is_empty() || operator,
-        "--without leaves calls out of an operator's schedule, and none is drawn: add `{OPERATOR}` to --faults"
+        "--without only applies to generated operator steps; add `{OPERATOR}` to --faults"
     );
     let names = Call::ALL.map(Call::as_str);
     let call = |word: &String| {
@@ -74,23 +74,23 @@ pub(super) fn without(words: &[String], operator: bool) -> anyhow::Result<Vec<Ca
     words.iter().map(call).collect()
 }
 
-/// Parses the name of a stage. The rules of the rollout say nothing about other names, such as `head`.
+/// Parses the name of a rollout stage. The rollout rules do not cover other names, such as `head`.
 fn stage(word: &str) -> anyhow::Result<Release> {
     let release = word.parse::<Release>().ok();
     let release = release.filter(|release| release.as_str() == word);
     let stages = || Release::ALL.map(Release::as_str).join(", ");
     release.with_context(|| {
         format!(
-            "an operator's steps can't be drawn for release `{word}`: the rules of the \
-             rollout know only the stages {}; name the release after its stage (--release {} for the \
-             newest), or leave `{OPERATOR}` out",
+            "cannot generate operator steps for release `{word}`, because the rollout rules only cover the stages \
+             {}; name the release after its stage (--release {} for the newest), or remove `{OPERATOR}` from \
+             --faults",
             stages(),
             Release::NEWEST
         )
     })
 }
 
-/// Splits `--faults` into whether it has `operator`, and the other words.
+/// Returns whether `--faults` includes `operator`, and its other values.
 pub(super) fn split(words: &[String]) -> anyhow::Result<(bool, Vec<String>)> {
     let (operator, others): (Vec<_>, Vec<_>) =
         words.iter().cloned().partition(|word| word == OPERATOR);

@@ -1,5 +1,5 @@
-//! An operator's steps on a store that a file describes: its tasks, changes of its members, and its next key. They come
-//! one at a time, each between two faults.
+//! Generates operator steps for a store defined by a store file: tasks, membership changes and key rotations. The
+//! steps alternate with faults and never overlap.
 
 use std::time::Duration;
 
@@ -15,16 +15,16 @@ use crate::untried::OPERATOR;
 use crate::{ClusterPlan, Encryption};
 
 const FIRST: Duration = Duration::from_secs(2);
-/// The time of a step: a member is replaced in it if the machine is quiet.
+/// The time reserved for a step. It is enough to replace a member on an idle host.
 const TAKES: Duration = Duration::from_secs(7);
-/// Between a fault and the next step.
+/// The gap between a fault and the next step.
 const CALM: Duration = Duration::from_secs(2);
 const KEY: [u8; 32] = *b"upkeep of a store by its file   ";
 
-/// The steps that the store of a cluster has.
+/// The steps that a cluster's store supports.
 pub struct Upkeep {
     nodes: u16,
-    /// The node that is added and removed in turn; `None` if the store can't do that.
+    /// The node that is alternately added and removed, or `None` if the store does not support this.
     spare: Option<u16>,
     replaces: bool,
     tasks: Vec<String>,
@@ -32,8 +32,10 @@ pub struct Upkeep {
 }
 
 impl Upkeep {
+    /// Determines the steps that the store supports.
+    ///
     /// # Errors
-    /// If the store has no step at all.
+    /// The store supports no steps at all.
     pub fn of(cluster: &ClusterPlan, store: &dyn Maintenance) -> anyhow::Result<Upkeep> {
         let has = |change| {
             store
@@ -44,14 +46,15 @@ impl Upkeep {
         let upkeep = Upkeep {
             nodes: cluster.nodes,
             spare: (can_remove && spares(cluster.nodes) > 0).then_some(cluster.nodes),
-            // Two members are no majority without the third.
+            // With only two members, removing one would leave no majority.
             replaces: can_remove && cluster.nodes > 2,
             tasks: store.tasks().into_iter().map(str::to_owned).collect(),
             has_keys: store.has_keys() && cluster.encryption != Encryption::Off,
         };
         ensure!(
             can_remove || upkeep.has_keys || !upkeep.tasks.is_empty(),
-            "{} has no steps: the file that describes it has neither [tasks] nor [members]; leave `{OPERATOR}` out",
+            "{} has no operator steps, because its store file has neither [tasks] nor [members]; remove \
+             `{OPERATOR}` from --faults",
             cluster.system
         );
         Ok(upkeep)
@@ -61,7 +64,7 @@ impl Upkeep {
         u16::from(self.spare.is_some())
     }
 
-    /// Draws steps, and puts each before one of the faults. Faults without time are left out.
+    /// Generates steps and inserts one before each fault. Faults that no longer fit in the run are dropped.
     pub fn between(
         &self,
         faults: Vec<PlannedFault>,
@@ -138,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_added_before_it_is_removed_and_steps_stand_between_faults() {
+    fn adds_spare_before_removing_it_and_alternates_steps_with_faults() {
         let upkeep = upkeep("etcd").unwrap();
         assert_eq!(upkeep.spares(), 1);
         let mut drawn = std::collections::BTreeSet::new();
@@ -161,8 +164,8 @@ mod tests {
     }
 
     #[test]
-    fn a_store_without_steps_is_named() {
+    fn rejects_store_without_steps() {
         let error = upkeep("redis").err().unwrap().to_string();
-        assert!(error.starts_with("redis has no steps"), "{error}");
+        assert!(error.starts_with("redis has no operator steps"), "{error}");
     }
 }

@@ -1,5 +1,5 @@
-//! Load, snapshots and workloads of a drawn plan. Sixteen seeds in a row have every combination of load and
-//! snapshots, and eight every workload and protocol.
+//! Chooses the load, snapshot interval and workloads of a generated plan. Sixteen consecutive seeds cover every
+//! combination of load and snapshot interval, and eight cover every workload and protocol.
 
 use std::time::Duration;
 
@@ -9,51 +9,52 @@ use keyquake_workloads::{
 };
 
 const LOADS: [Load; 4] = [Load::Steady, Load::Bursts, Load::Ramp, Load::Pauses];
-/// Entries between snapshots; `None` is the store's default. With a few hundred, a node that was away for some seconds gets
-/// a snapshot in place of the entries that it has missed.
+/// The numbers of entries between snapshots, where `None` is the store's default. With a few hundred, a node that was
+/// down for a few seconds receives a snapshot instead of the entries that it missed.
 const SNAPSHOTS_EVERY: [Option<u64>; 4] = [None, Some(200), Some(500), Some(3_000)];
-/// Shorter runs have registers and lists only: other workloads would do too little to judge.
+/// Shorter runs only use the register and list workloads. The others would complete too few operations to check.
 const LONG_ENOUGH: Duration = Duration::from_secs(10);
-/// Number of workloads beside registers and lists. More would starve each other.
+/// The number of workloads in addition to registers and lists. More would starve each other.
 const FURTHER: usize = 2;
-/// Operations per second on registers over a second protocol: enough to see a stale value.
+/// The operations per second on registers over a second protocol. This is enough to observe a stale value.
 const SECOND_RATE: f64 = 100.0;
-/// Operations per second on registers with values of up to 12 MB.
+/// The operations per second on registers with values of up to 12 MB.
 const LARGE_RATE: f64 = 20.0;
-/// The longest value in bytes where disks are copied at each step: a run may keep 1 GiB of copies.
+/// The maximum value size in bytes if disks are copied at each step. A run may keep 1 GiB of copies.
 pub const LONGEST_COPIED: u64 = 1 << 20;
-/// The longest value in bytes on disks that can lose their power. These are slow, and a leader that stores longer ones there
-/// is taken for dead.
+/// The maximum value size in bytes on disks that can lose power. These disks are slow, and a leader that writes
+/// larger values to them is presumed dead.
 pub const LONGEST_SYNCED: u64 = 2 << 20;
-/// Connections that hang up at once, in every second plan.
+/// The number of connections that disconnect immediately, in every second plan.
 const QUITTERS: u32 = 300;
 
 fn pick<T: Copy>(of: [T; 4], number: u64) -> T {
     of[(number % 4) as usize]
 }
 
-/// How the load changes. It is the same for all workloads, so that the whole cluster has quiet times.
+/// Returns the load pattern. All workloads use the same one, so that the whole cluster has idle periods.
 pub fn load(seed: u64) -> Load {
     pick(LOADS, seed)
 }
 
-/// Entries after which nodes take a snapshot.
+/// Returns the number of entries between snapshots.
 pub fn snapshot_every(seed: u64, system: SystemName) -> Option<u64> {
     let store = keyquake_systems::system(system);
     pick(SNAPSHOTS_EVERY, seed / 4).filter(|_| store.takes_snapshots())
 }
 
-/// Whether one fault of the run lasts long: in half of all seeds, with every load.
+/// Checks whether the run has one long fault. This holds for half of all seeds, with every load pattern.
 pub fn has_long_fault(seed: u64) -> bool {
     seed.count_ones().is_multiple_of(2)
 }
 
-/// Whether the id of the first spare shares its 16 bits with a member's. A store with keys must refuse it.
+/// Checks whether the 16-bit ID of the first spare collides with that of a member. A store with keys must reject such
+/// a spare.
 pub fn collides(seed: u64, spares: u16) -> bool {
     spares > 0 && (seed / 16).is_multiple_of(4)
 }
 
-/// Connections of this workload that hang up without waiting for an answer.
+/// Returns how many of this workload's connections disconnect without waiting for a response.
 pub fn quitters(seed: u64, options: &WorkloadOptions) -> u32 {
     let is_turn = (seed / 2).is_multiple_of(2);
     match options.name == &APPEND && is_turn {
@@ -62,8 +63,8 @@ pub fn quitters(seed: u64, options: &WorkloadOptions) -> u32 {
     }
 }
 
-/// The workloads if none is named: registers, lists, deletions, inserts and two others in turn, and for most seeds registers
-/// once more, over a second protocol or with large values.
+/// Returns the default workloads: registers, lists, deletions, inserts, and two others that rotate with the seed.
+/// Most seeds add a second register workload, over another protocol or with large values.
 pub fn workloads(
     seed: u64,
     time: Duration,
@@ -77,7 +78,7 @@ pub fn workloads(
     let all = WORKLOADS.iter().copied();
     let mut possible = Vec::from_iter(all.map(WorkloadOptions::of));
     for options in &mut possible {
-        // Stores with a protocol of their own offer it in place of Redis'.
+        // A store with its own protocol offers it instead of RESP.
         let usual = [options.protocol, Protocol::Resp];
         let usual = usual.into_iter().find(|&protocol| {
             can(&WorkloadOptions {
@@ -112,7 +113,7 @@ pub fn workloads(
         rate: LARGE_RATE,
         ..WorkloadOptions::of(&REGISTER)
     });
-    // Only values that are uploaded in several parts may be longer.
+    // Only multipart uploads support larger values.
     let in_parts = WorkloadOptions {
         protocol: Protocol::S3,
         large_values: true,
@@ -122,10 +123,11 @@ pub fn workloads(
     };
     second.extend(Some(in_parts).filter(can));
     second.retain(|_| protocol.is_none());
-    // One turn more than there are choices: that plan has no second register workload.
+    // The cycle has one more position than there are choices. At that position, the plan has no second register
+    // workload.
     let turn = (seed % (second.len() as u64 + 1)) as usize;
     chosen.extend(second.get(turn).cloned());
-    // Registers and lists alone set the total rate, so that small machines can run all workloads too.
+    // Scale the total rate to that of registers and lists alone, so that small hosts can run all workloads too.
     let rate = |of: &[WorkloadOptions]| of.iter().map(|options| options.rate).sum::<f64>();
     let share = basic_rate / rate(&chosen);
     for options in &mut chosen {
