@@ -1,4 +1,4 @@
-//! The ID and the meaning of each invariant.
+//! The ID, short name and description of each invariant.
 
 use crate::names::named_enum;
 
@@ -47,109 +47,168 @@ named_enum! {
 }
 
 impl Invariant {
-    /// The invariants of registers and lists. One defect can violate any of them first.
+    /// The invariants on client operations on registers and lists. A single bug may violate any of them first.
     pub const OF_CLIENTS: [Self; 4] = [Self::Lin, Self::Sser, Self::Dur, Self::Err];
     /// The invariants that check the run itself and not the store.
     pub const OF_SUITE: [Self; 2] = [Self::SelfHistory, Self::SelfNonempty];
+
+    /// Returns the short name that is shown next to the ID. Unlike the ID, it may change between versions.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Lin => "Linearizability",
+            Self::Sser => "Strict serializability",
+            Self::Obj => "Object linearizability",
+            Self::GroupAtomic => "Cross-group atomicity",
+            Self::GroupOrder => "Cross-group order",
+            Self::Dur => "Durability",
+            Self::Avail => "Availability",
+            Self::Err => "Definite failures",
+            Self::RolRestart => "Node restarts",
+            Self::RolGate => "Encryption gate",
+            Self::RolInert => "6a stays inert",
+            Self::RolHalt => "Halt on apply",
+            Self::RolRecover => "Recovery after halt",
+            Self::RolCapable => "Capability check",
+            Self::RolRefuse => "Startup guards",
+            Self::RolBarrier => "Cutover barrier",
+            Self::RolIdempotent => "Idempotent key changes",
+            Self::RolStartupRotate => "Rotation on startup",
+            Self::RolMember => "Member admission",
+            Self::RolDowngrade => "Downgrade safety",
+            Self::Conv => "Replica convergence",
+            Self::EncPlain => "No plaintext",
+            Self::EncNonce => "Nonce uniqueness",
+            Self::EncNonceForm => "Nonce format",
+            Self::EncOpen => "Envelope decryption",
+            Self::EncBoundary => "Cutover boundary",
+            Self::EncAgree => "Sidecar agreement",
+            Self::EncSidecarDurable => "Sidecar durability",
+            Self::EncKeysSecret => "Key secrecy",
+            Self::EncOrder => "Key lifecycle order",
+            Self::EncSidecarMono => "Sidecar monotonicity",
+            Self::EncEpoch => "Fresh epochs",
+            Self::EncRegistry => "Writer registry",
+            Self::EncRotate => "Key rotation",
+            Self::EncRetire => "Key retirement",
+            Self::EncOneWay => "Irreversible phases",
+            Self::SelfHistory => "History integrity",
+            Self::SelfNonempty => "Meaningful run",
+        }
+    }
 
     /// Returns a one-line description of the property.
     pub const fn meaning(self) -> &'static str {
         match self {
             Self::Lin => {
-                "every register behaves as if its operations ran one at a time, in real-time order"
+                "operations on each register appear to take effect atomically, in real-time order"
             }
             Self::Sser => {
-                "list-append transactions behave as if they ran one at a time, in real-time order"
+                "list-append transactions appear to run one at a time, in real-time order"
             }
             Self::Obj => {
-                "counters, collections, expiring strings, queues, accounts and groups of registers behave as if their \
-                 operations ran one at a time, in real-time order"
+                "operations on counters, collections, expiring strings, queues, accounts and groups of registers \
+                 appear to take effect atomically, in real-time order"
             }
             Self::GroupAtomic => {
-                "a transaction over several Raft groups takes effect in all or in none, and no other one sees a part \
-                 of it"
+                "a transaction that spans several Raft groups takes effect in all of them or in none, and no other \
+                 transaction observes a partial result"
             }
-            Self::GroupOrder => "the transactions of all Raft groups have one order, in real time",
-            Self::Dur => "every acknowledged write is still there after all faults are healed",
+            Self::GroupOrder => "the transactions of all Raft groups have a single order that respects real time",
+            Self::Dur => "every acknowledged write is still present after all faults are healed",
             Self::Avail => {
-                "once a fault is healed, operations succeed again within the recovery bound, and as fast as before"
+                "after a fault is healed, operations succeed again within the recovery limit and are as fast as \
+                 before"
             }
-            Self::Err => "an operation answered with a definite error took no effect",
+            Self::Err => "an operation that returned a definite error had no effect",
             Self::RolRestart => {
-                "nodes stay up unless a fault ends them, and a killed node serves again after its restart"
+                "nodes exit only because of an injected fault, and a killed node serves again after its restart"
             }
             Self::RolGate => {
-                "a change of keys on a node that lacks flag, KEK or sidecar path is refused by name, and nothing is \
-                 changed"
+                "a node without the encryption flag, a KEK or a sidecar path rejects key changes with the expected \
+                 error and changes nothing"
             }
-            Self::RolInert => "no flag makes a cluster of 6a nodes commit a change of keys",
+            Self::RolInert => "a cluster of 6a nodes never commits a key change, regardless of its flags",
             Self::RolHalt => {
-                "a node that can't apply a change of keys halts at its index, and again on every start of the same \
-                 release"
+                "a node that cannot apply a key change halts at that log index, and halts again on every restart \
+                 with the same release"
             }
             Self::RolRecover => {
-                "a halted node, started on a release and with flags that can, catches up and serves"
+                "a halted node catches up and serves after it restarts with a release and flags that support the \
+                 key change"
             }
             Self::RolCapable => {
-                "a cutover with a member that is not capable or can't be asked is refused by name, and nothing is \
-                 changed"
+                "a cutover is rejected with the expected error, and changes nothing, if any member is unreachable \
+                 or not capable of encryption"
             }
             Self::RolRefuse => {
-                "a startup guard trips exactly on its trigger, with its name, and changes nothing that a later start \
-                 reads"
+                "a startup guard fires exactly when its condition holds, reports the expected error, and changes \
+                 nothing that a later start reads"
             }
             Self::RolBarrier => {
-                "during the raft cutover accepted writes are kept, refused ones leave nothing, and it always ends"
+                "the Raft cutover preserves accepted writes, leaves no trace of rejected writes, and always \
+                 finishes"
             }
             Self::RolIdempotent => {
-                "a change of keys that is repeated leaves one set of keys and loses nothing"
+                "repeating a key change leaves a single set of keys and loses nothing"
             }
             Self::RolStartupRotate => {
-                "rotate-on-startup rotates at most once for each leadership, and never keeps a node from starting"
+                "rotate-on-startup rotates the key at most once per period of leadership, and never prevents a \
+                 node from starting"
             }
             Self::RolMember => {
-                "a newcomer that is not capable or not registered is refused, and a capable one joins"
+                "a joining node is rejected if it is unregistered or not capable of encryption, and a capable node \
+                 can join"
             }
-            Self::RolDowngrade => "an unsafe downgrade is refused by the store or reported here",
+            Self::RolDowngrade => {
+                "an unsafe downgrade is either rejected by the store or reported under this invariant"
+            }
             Self::Conv => {
-                "all replicas have the same state at the end, as far as they have applied the log"
+                "at the end of the run, all replicas have the same state up to the log index that they have applied"
             }
             Self::EncPlain => {
-                "no value written after a cutover stands in the clear where it reaches, in any byte of any file"
+                "no value written after a cutover appears in plaintext anywhere in the files that the cutover \
+                 covers"
             }
             Self::EncNonce => {
-                "no key and nonce seal two different things, on all nodes and at all times that were looked at"
+                "no key and nonce pair encrypts two different messages, across all nodes and all inspected disk \
+                 copies"
             }
             Self::EncNonceForm => {
-                "every nonce is of its writer's id, an epoch that was persisted, and a count"
+                "every nonce consists of the writer's ID, a persisted epoch and a counter"
             }
             Self::EncOpen => {
-                "every envelope opens with the key that it names and the binding of its place"
+                "every envelope decrypts with the key that it names and the associated data of its location"
             }
             Self::EncBoundary => {
-                "entries of the log are envelopes above the cutover and only there, and all agree on it"
+                "log entries are encrypted after the cutover index and only there, and all nodes agree on that \
+                 index"
             }
-            Self::EncAgree => "sidecars of the same applied index say the same, whenever that was",
+            Self::EncAgree => {
+                "sidecars with the same applied index have the same contents, regardless of when they were copied"
+            }
             Self::EncSidecarDurable => {
-                "an acknowledged change of keys is in a sidecar by then, and a sidecar is always whole"
+                "a key change is written to a sidecar before it is acknowledged, and a sidecar is never partially \
+                 written"
             }
-            Self::EncKeysSecret => "no bare key stands in any file, log or answer",
+            Self::EncKeysSecret => "no plaintext key appears in any file, log or response",
             Self::EncOrder => {
-                "keys come before what is done with them, and a second bootstrap never replaces them"
+                "keys are created before they are used, and a second bootstrap never replaces them"
             }
-            Self::EncSidecarMono => "what a sidecar says never goes back",
+            Self::EncSidecarMono => "the state recorded in a sidecar never regresses",
             Self::EncEpoch => {
-                "a process seals under an epoch above those of earlier ones, and registers it"
+                "each process encrypts with a higher epoch than all earlier processes of its node, and registers \
+                 that epoch"
             }
             Self::EncRegistry => {
-                "the registry has one writer per row, of every member that seals, and its epochs only grow"
+                "the writer registry has one writer per row and a row for every member that encrypts, and its \
+                 epochs only increase"
             }
-            Self::EncRotate => "what a node writes after a rotation is sealed under the new key",
-            Self::EncRetire => "no key is dropped while something is sealed under it",
-            Self::EncOneWay => "once on, no phase goes off again",
-            Self::SelfHistory => "the suite's own record is whole and well-formed",
+            Self::EncRotate => "everything that a node writes after a key rotation is encrypted with the new key",
+            Self::EncRetire => "no key is dropped while data is still encrypted with it",
+            Self::EncOneWay => "an encryption phase is never disabled after it was enabled",
+            Self::SelfHistory => "the history that keyquake recorded is complete and well-formed",
             Self::SelfNonempty => {
-                "enough operations succeeded and the planned faults took effect, so a verdict means something"
+                "enough operations succeeded and the planned faults took effect, so the verdict is meaningful"
             }
         }
     }
@@ -158,4 +217,39 @@ impl Invariant {
 /// Returns the description of the invariant with this ID, if this version defines it.
 pub fn meaning(id: &str) -> Option<&'static str> {
     Invariant::parse(id).map(Invariant::meaning)
+}
+
+/// Returns the short name of the invariant with this ID, if this version defines it.
+pub fn name(id: &str) -> Option<&'static str> {
+    Invariant::parse(id).map(Invariant::name)
+}
+
+/// Returns an ID followed by its short name: "LIN (Linearizability)". An unknown ID is returned unchanged.
+pub fn label(id: &str) -> String {
+    name(id).map_or_else(|| id.to_owned(), |name| format!("{id} ({name})"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::{Invariant, label, name};
+
+    #[test]
+    fn names_are_short_and_unique() {
+        let mut seen = BTreeSet::new();
+        for invariant in Invariant::ALL {
+            let words = invariant.name().split_whitespace().count();
+            assert!((1..=4).contains(&words), "{invariant}");
+            assert!(seen.insert(invariant.name()), "{invariant}");
+        }
+    }
+
+    #[test]
+    fn looks_up_names_by_id() {
+        assert_eq!(name("ROL-GATE"), Some("Encryption gate"));
+        assert_eq!(name("set-full"), None);
+        assert_eq!(label("LIN"), "LIN (Linearizability)");
+        assert_eq!(label("set-full"), "set-full");
+    }
 }
