@@ -1,5 +1,5 @@
-//! Writes sample reports (valid, violated, inconclusive, one operation only), to look
-//! at while changing the page: `cargo run --release -p keyquake-results --example sample_reports -- DIR`.
+//! Writes sample reports (valid, violated, inconclusive, and a single operation) for previewing changes to the page:
+//! `cargo run --release -p keyquake-results --example sample_reports -- DIR`.
 
 #[path = "../tests/results/support.rs"]
 mod support;
@@ -13,7 +13,7 @@ use keyquake_results::Report;
 
 fn main() -> std::io::Result<()> {
     let Some(folder) = env::args_os().nth(1).map(PathBuf::from) else {
-        eprintln!("give the folder to write the sample reports to");
+        eprintln!("usage: sample_reports DIR");
         std::process::exit(2);
     };
     fs::create_dir_all(&folder)?;
@@ -72,7 +72,7 @@ fn write(
     Ok(())
 }
 
-/// A stale read and a lost append, told about real operations of the history.
+/// Returns a verdict with a stale read and a lost append that refer to actual operations in `events`.
 fn broken(events: &[Event]) -> Judgement {
     let invocations = |wanted: fn(&Action) -> bool| {
         events.iter().filter_map(move |event| match event {
@@ -109,12 +109,12 @@ fn broken(events: &[Event]) -> Judgement {
     let mut all = support::violated(vec![support::finding(
         "stale-read",
         ops,
-        "Read of 2114 by process 3 on n2 began at 11.902 s, after the write of 2120 by process 1 on n1 had completed at 11.640 s.\nA read may not return a value that was overwritten before it began.",
+        "Read of 2114 by process 3 on n2 started at 11.902 s, after the write of 2120 by process 1 on n1 had completed at 11.640 s.\nA read may not return a value that was overwritten before it started.",
     )]);
     let cycle = support::finding(
         "G-single-realtime",
         lost.into_iter().chain(txns).collect(),
-        "T1 appended 9 to key 4; T2 began after T1 had completed, and did not see it; T2 read key 5 before T1 appended to it.",
+        "T1 appended 9 to key 4; T2 started after T1 had completed, and did not see it; T2 read key 5 before T1 appended to it.",
     );
     all.invariants[1] = support::invariant(
         "SSER",

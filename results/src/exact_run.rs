@@ -1,4 +1,4 @@
-//! What repeats a run of an emulated machine byte for byte.
+//! The data needed to reproduce a run in an emulated VM byte for byte.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,20 +8,21 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExactRun {
-    /// The machine's seed, which is not the plan's.
+    /// The seed of the VM, which is independent of the plan's seed.
     pub seed: ExactSeed,
-    /// Kernel, programs and libraries in the machine. Another one makes other runs.
+    /// Identifies the kernel, binaries and libraries in the VM. The same seed produces a different run in a different
+    /// VM.
     pub machine: String,
-    /// The digest of all that the run left, before it was judged.
+    /// The digest of the run's entire output, taken before the run was checked.
     pub digest: String,
 }
 
-/// The seed of an emulated machine: `17`, or `17@2.8s:5`, which goes on with 5 after 2.8 seconds of the run.
+/// The seed of an emulated VM: `17`, or `17@2.8s:5`, which switches to seed 5 at 2.8 seconds into the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct ExactSeed {
     pub first: u64,
-    /// Another seed, and the time from which on it counts.
+    /// The time at which the seed changes, and the new seed.
     pub then: Option<(Duration, u64)>,
 }
 
@@ -57,7 +58,7 @@ impl FromStr for ExactSeed {
             })
         };
         read().ok_or_else(|| {
-            format!("{text} is no seed of an emulated machine: write 17, or 17@2.8s:5")
+            format!("{text} is not a valid seed for an exact run; expected a form such as 17 or 17@2.8s:5")
         })
     }
 }
@@ -81,14 +82,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_is_read_as_it_is_written() {
+    fn seed_round_trips() {
         for text in ["17", "17@2.8s:5", "0@0.01s:18446744073709551615"] {
             let seed: ExactSeed = text.parse().unwrap();
             assert_eq!(seed.to_string(), text);
         }
         for wrong in ["", "x", "-1", "17@", "17@2.8:5", "17@-1s:5", "17@2s:"] {
             let error = wrong.parse::<ExactSeed>().unwrap_err();
-            assert!(error.contains("is no seed"), "{error}");
+            assert!(error.contains("is not a valid seed"), "{error}");
         }
     }
 }

@@ -1,12 +1,11 @@
 //! The run store and its reports.
 //!
-//! A run is a folder: [`Runs`] makes, finds and lists them, [`RunFolder`] reads and writes the
-//! files inside. [`Report`] turns a history and its judgement into a page, a JUnit file, and a few
-//! lines for the terminal.
+//! Each run is a directory. [`Runs`] creates, finds and lists runs, and [`RunFolder`] reads and writes the files of
+//! one run. [`Report`] turns a history and its verdict into an HTML page, a JUnit file and a terminal summary.
 
 #![allow(
     missing_docs,
-    reason = "an internal crate: a comment says more than a name, or is left out"
+    reason = "this crate is internal, and items whose names are self-explanatory have no doc comment"
 )]
 
 mod exact_run;
@@ -15,7 +14,7 @@ mod run_info;
 mod store;
 
 pub use exact_run::{ExactRun, ExactSeed};
-pub use keyquake_invariants::meaning;
+pub use keyquake_invariants::{label as invariant_label, meaning, name as invariant_name};
 pub use report::{
     Collected, Completion, Counts, InvariantLine, Report, STYLE, Summary, TimeChart, chart,
     counted, counterexample, document, fault_status, fault_targets, invariant_cells,

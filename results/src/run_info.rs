@@ -1,7 +1,6 @@
-//! `run.json`: what a person needs to understand and repeat a run.
+//! `run.json`: the metadata needed to understand and repeat a run.
 //!
-//! It is written when a run begins, so that a killed run has one, and again
-//! when it ends.
+//! The file is written at the start of a run, so that a killed run has one, and again at the end.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -9,24 +8,24 @@ use serde::{Deserialize, Serialize};
 use crate::counted;
 use crate::exact_run::ExactRun;
 
-/// The version of `run.json` that this code writes, and the newest it reads.
+/// The version of `run.json` that this code writes, and the newest that it can read.
 pub const RUN_FORMAT: u32 = 1;
 
-/// What a run was made of and where it ran. Field order is the file's order.
+/// The configuration and environment of a run. The fields are serialized in this order.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RunInfo {
-    /// Version of this file; see [`RUN_FORMAT`].
+    /// The version of the file format. See [`RUN_FORMAT`].
     pub format: u32,
-    /// The run's id, which is also its folder's name.
+    /// The ID of the run, which is also the name of its directory.
     pub id: String,
-    /// Where everything random in the run came from.
+    /// The seed of all random choices in the run.
     pub seed: u64,
-    /// The one command line that repeats the run.
+    /// The command line that repeats the run.
     pub command: String,
-    /// The store under test, as plans spell it.
+    /// The store under test, as it is named in plans.
     pub system: String,
-    /// Seeded bugs of the reference store that were switched on. In files from before this field, they stand in
-    /// the plan alone.
+    /// The seeded bugs that were enabled in the reference store. Runs from before this field existed list them only
+    /// in the plan.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bugs: Vec<String>,
     /// The nodes, in the order of the node numbers in the history.
@@ -34,89 +33,89 @@ pub struct RunInfo {
     /// The number of Raft groups, if there are several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<u16>,
-    /// What ran the nodes: `process` or `docker`.
+    /// The runtime of the nodes: `process` or `docker`.
     #[serde(default = "process")]
     pub runtime: String,
-    /// Where the nodes lived, and what that cost.
+    /// The network of the nodes, and its limitations.
     pub network: NetworkInfo,
     pub host: HostInfo,
-    /// Every program that the plan starts as a node, rolls included.
+    /// Every binary that the plan starts as a node, including those of rolling upgrades.
     pub binaries: Vec<BinaryInfo>,
-    /// Every image that the plan starts nodes in, rolls included; none on processes.
+    /// Every image that the plan starts nodes in, including those of rolling upgrades. Empty for the process runtime.
     #[serde(default)]
     pub images: Vec<ImageInfo>,
-    /// The run's keys; `None` if it has none.
+    /// The encryption setup, or `None` if the run has no keys.
     #[serde(default)]
     pub encryption: Option<EncryptionInfo>,
     pub started: Timestamp,
-    /// How long each phase took, in order. Empty until the run has ended.
+    /// The duration of each phase, in order. Empty until the run has finished.
     #[serde(default)]
     pub phases: Vec<PhaseTiming>,
-    /// Why the run ended before its time (`Ctrl-C`, …), if it did.
+    /// The reason why the run stopped early, such as `Ctrl-C`.
     #[serde(default)]
     pub ended_early: Option<String>,
-    /// The emulated machine that made the run; `None` for a real one.
+    /// The emulated VM of an exact run, or `None` for a run on real hardware.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exact: Option<ExactRun>,
-    /// The version of keyquake that made the run.
+    /// The version of keyquake that recorded the run.
     pub suite_version: String,
 }
 
-/// The runtime of runs from before there was a choice.
+/// Returns the runtime of runs from before the `runtime` field existed.
 fn process() -> String {
     "process".to_owned()
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInfo {
-    /// Its name (`n1`).
+    /// The name of the node, such as `n1`.
     pub id: String,
     pub release: String,
 }
 
-/// Where the nodes lived.
+/// The network that the nodes ran in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetworkInfo {
     /// `namespace`, `loopback` or `container`.
     pub kind: String,
-    /// What this kind cost the run, in a sentence (which faults are missing, and why).
+    /// A sentence that explains which faults this kind of network ruled out, and why.
     #[serde(default)]
     pub cost: Option<String>,
 }
 
-/// Facts of the machine that can matter to a run.
+/// The properties of the host that can affect a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostInfo {
     pub kernel: String,
-    /// The model of its processor, if it says that.
+    /// The CPU model, if the host reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub processor: Option<String>,
-    /// Processor cores the suite may use.
+    /// The number of CPU cores available to keyquake.
     pub cores: u32,
     pub memory_bytes: u64,
-    /// The user the suite ran as.
+    /// The user that keyquake ran as.
     pub user: String,
 }
 
 impl HostInfo {
-    /// What has to be equal for times to be compared: "AMD EPYC 7B13, 2 cores, 24 GB". `None` if the processor is not
-    /// known, as in files from before it was written down.
+    /// Describes the hardware, which must match for timings to be comparable: "AMD EPYC 7B13, 2 cores, 24 GB".
+    /// Returns `None` if the CPU model is unknown, as in files from before it was recorded.
     pub fn kind(&self) -> Option<String> {
         let processor = self.processor.as_ref()?;
-        // The kernel keeps some memory for itself, and not the same on each machine.
+        // Round to whole gigabytes, because the amount of memory that the kernel reserves varies between hosts.
         let memory = self.memory_bytes as f64 / f64::from(1 << 30);
         let cores = counted(self.cores.into(), "core");
         Some(format!("{processor}, {cores}, {memory:.0} GB"))
     }
 }
 
-/// A program that was started as a node.
+/// A binary that was started as a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BinaryInfo {
     pub path: String,
-    /// `sha256:` and 64 hex digits; see [`crate::digest_file`].
+    /// `sha256:` followed by 64 hex digits. See [`crate::digest_file`].
     pub digest: String,
-    /// The releases that it stood for.
+    /// The releases that the binary was used for.
     #[serde(default)]
     pub releases: Vec<String>,
 }
@@ -124,35 +123,35 @@ pub struct BinaryInfo {
 /// An image that nodes were started in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImageInfo {
-    /// The release that it stood for.
+    /// The release that the image was used for.
     pub release: String,
     pub name: String,
-    /// Its id: `sha256:` and 64 hex digits.
+    /// The image ID: `sha256:` followed by 64 hex digits.
     pub id: String,
-    /// What registries know it as (`name@sha256:…`); none if it never was in one.
+    /// The repository digests (`name@sha256:…`). Empty if the image was never in a registry.
     #[serde(default)]
     pub digests: Vec<String>,
 }
 
-/// The keys of a run, and how they came into force before the workloads began. Paths are from
-/// the run's folder.
+/// The keys of a run, and the steps that activated them before the workloads started. Paths are relative to the run
+/// directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EncryptionInfo {
-    /// How far the cluster was taken (`off`, `keys`, `storage`, `raft`).
+    /// The encryption level that was set up: `off`, `keys`, `storage` or `raft`.
     pub level: String,
-    /// The key-encryption key, which opens everything.
+    /// The path of the key-encryption key, which unwraps all other keys.
     pub kek: String,
-    /// Each node's sidecar, in the order of the nodes.
+    /// The path of each node's sidecar, in node order.
     pub sidecars: Vec<String>,
-    /// The changes made at the start, in order; those of the plan stand in the history.
+    /// The key changes made during setup, in order. Key changes from the plan are recorded in the history instead.
     #[serde(default)]
     pub steps: Vec<KeyStep>,
 }
 
-/// A change of keys that the store accepted.
+/// A key change that the store accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyStep {
-    /// Which (`bootstrap`, `enable-storage-envelope`, …).
+    /// The name of the change, such as `bootstrap` or `enable-storage-envelope`.
     pub change: String,
     pub applied_index: u64,
 }
@@ -165,7 +164,7 @@ pub struct PhaseTiming {
 }
 
 impl RunInfo {
-    /// The name of a node by its number in the history (0 is the first).
+    /// Returns the name of a node, given its zero-based index in the history.
     pub fn node_name(&self, node: u16) -> String {
         match self.nodes.get(usize::from(node)) {
             Some(info) => info.id.clone(),
@@ -173,7 +172,8 @@ impl RunInfo {
         }
     }
 
-    /// "seeded bug stale-read", which tells the run from those of real stores; `None` without one.
+    /// Returns a label such as "seeded bug stale-read", which distinguishes the run from runs of real stores, or
+    /// `None` if no bug is enabled.
     pub fn seeded_bugs(&self) -> Option<String> {
         let names = self.bugs.join(", ");
         match self.bugs.len() {
@@ -183,7 +183,7 @@ impl RunInfo {
         }
     }
 
-    /// The releases in the run: one word when all nodes have the same, else one per node.
+    /// Returns the release if all nodes have the same one, and otherwise a list with the release of each node.
     pub fn releases(&self) -> String {
         match self.nodes.split_first() {
             Some((first, rest)) if rest.iter().all(|node| node.release == first.release) => {

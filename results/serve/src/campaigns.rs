@@ -1,4 +1,4 @@
-//! The campaigns of a results folder, from the summaries that they leave there: data, or Markdown of earlier versions.
+//! Reads the campaign summaries in a results directory: JSON, or Markdown if an earlier version wrote them.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,19 +13,19 @@ use keyquake_campaigns::campaign::stored::StoredSummary;
 use keyquake_campaigns::campaign::summary::CampaignSummary;
 use keyquake_judge::Verdict;
 
-/// A campaign as its own summary tells it.
+/// A campaign, as recorded in its summary.
 pub struct StoredCampaign {
     pub began: Timestamp,
-    /// The job of many machines that it is.
+    /// The name of the job, if this is the merged summary of a sharded job.
     pub job: Option<String>,
-    /// The job that it is a part of.
+    /// The name of the job, if this is the summary of one of its shards.
     of_job: Option<String>,
-    /// When its summary was written last.
+    /// The time at which the summary was last written.
     pub ended: Timestamp,
     pub verdict: Verdict,
-    /// The verdict with its reason, and the numbers of trials.
+    /// The verdict with its reason, and the trial counts.
     pub headline: Vec<String>,
-    /// All tables but those of findings.
+    /// All tables of the summary except those that list findings.
     pub tables: Vec<StoredTable>,
 }
 
@@ -35,11 +35,11 @@ pub struct StoredTable {
     pub rows: Vec<Vec<String>>,
 }
 
-/// The latest comes first.
+/// Returns all campaigns, newest first.
 pub fn read(results: &Path) -> Vec<StoredCampaign> {
     let files = fs::read_dir(results.join(SUMMARIES)).into_iter().flatten();
     let files = files.flatten().filter(|file| {
-        // A link may lead out of the folder.
+        // Skip symbolic links, which may point outside the results directory.
         file.file_type().is_ok_and(|kind| kind.is_file())
     });
     let paths = files.map(|file| file.path().with_extension(""));
@@ -52,7 +52,7 @@ pub fn read(results: &Path) -> Vec<StoredCampaign> {
         }
     };
     let mut campaigns: Vec<StoredCampaign> = names.iter().filter_map(campaign).collect();
-    // A machine's own part is in the summary of the whole job.
+    // Hide a shard's summary if the merged summary of its job is present.
     let jobs = campaigns.iter().filter_map(|campaign| campaign.job.clone());
     let jobs: BTreeSet<String> = jobs.collect();
     campaigns.retain(|one| one.of_job.as_ref().is_none_or(|job| !jobs.contains(job)));
@@ -62,7 +62,7 @@ pub fn read(results: &Path) -> Vec<StoredCampaign> {
         .iter_mut()
         .filter(|campaign| campaign.job.is_none())
     {
-        // Files that were copied are younger than the next campaign.
+        // A copied file can have a modification time later than the start of the next campaign.
         campaign.ended = campaign.ended.min(next);
         next = campaign.began;
     }
@@ -89,7 +89,7 @@ fn of_data(stored: StoredSummary<CampaignSummary>) -> StoredCampaign {
     }
 }
 
-/// Reads the summary of a version that stored only Markdown. No other code in `serve` takes facts from prose.
+/// Reads a summary from a version that stored only Markdown. This is the only code in `serve` that parses prose.
 fn of_markdown(path: &Path) -> Option<StoredCampaign> {
     let name = path.file_name()?.to_str()?.strip_suffix(".md")?;
     let began = DateTime::strptime("%Y%m%dT%H%M%SZ", name).ok()?;
@@ -132,7 +132,7 @@ fn table(section: &str) -> Option<StoredTable> {
     })
 }
 
-/// `| a | b \| c |`
+/// Splits a Markdown table row such as `| a | b \| c |` into its cells.
 fn cells(line: &str) -> Vec<String> {
     let line = line.trim_start_matches("| ").trim_end_matches(" |");
     let cells = line.split(" | ").map(|cell| cell.replace("\\|", "|"));
@@ -149,7 +149,7 @@ mod tests {
     use keyquake_campaigns::findings::known::KnownFindings;
 
     #[test]
-    fn the_summary_of_a_campaign_is_read_back() {
+    fn reads_markdown_summaries() {
         let folder = tempfile::tempdir().unwrap();
         let campaigns = folder.path().join(SUMMARIES);
         fs::create_dir(&campaigns).unwrap();
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn the_data_of_a_campaign_comes_before_its_markdown() {
+    fn prefers_json_to_markdown() {
         let folder = tempfile::tempdir().unwrap();
         let began = "2026-12-01T22:04:00Z".parse().unwrap();
         let (notes, known) = (CampaignNotes::default(), KnownFindings::default());
@@ -210,7 +210,7 @@ mod tests {
         assert_eq!(campaign.ended, summary.ended);
         assert_eq!(campaign.headline[0], "inconclusive: no trial was run");
         assert_eq!(campaign.tables[0].rows, [["no trial was run"]]);
-        // A later version's data is left alone.
+        // JSON in a newer format is ignored.
         fs::write(file("json"), "{\"format\": 2}").unwrap();
         assert_eq!(read(folder.path())[0].headline, ["torn"]);
     }

@@ -1,4 +1,4 @@
-//! Two runs side by side: verdicts, operations, speed and errors.
+//! Compares two runs by verdicts, operation counts, performance and errors.
 
 use elle_rs::history::Kind;
 use keyquake_campaigns::gate::speed::percentile_ms;
@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::recording::Recording;
 use super::site::OpenRun;
 
-/// A line of the comparison for one run.
+/// One run's value in one row of the comparison.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Fact {
     pub group: &'static str,
@@ -18,19 +18,23 @@ pub struct Fact {
     pub value: String,
 }
 
-/// What two runs say in the same place.
+/// A row of the comparison, with the values of both runs.
 pub struct ComparedLine<'a> {
     pub name: &'a str,
     pub values: [&'a str; 2],
 }
 
-/// All that is compared of a run. Speed and errors are missing if its data was removed.
+/// Returns the compared values of a run. Performance and errors are missing if the run's data was removed.
 pub fn facts(open: &OpenRun) -> Vec<Fact> {
     let info = open.run.info.as_ref();
-    facts_of(info, open.judgement.as_ref(), &open.recording)
+    let mut facts = facts_of(info, open.judgement.as_ref(), &open.recording);
+    for fact in facts.iter_mut().filter(|fact| fact.group == "Verdicts") {
+        fact.name = keyquake_results::invariant_label(&fact.name);
+    }
+    facts
 }
 
-/// The same of a run that no site has opened.
+/// Like [`facts`], for a run that was not opened through a site. Invariants are identified by their ID alone.
 pub fn facts_of(
     info: Option<&RunInfo>,
     judgement: Option<&Judgement>,
@@ -73,7 +77,7 @@ pub fn facts_of(
     facts
 }
 
-/// Successful operations until the keys were read back.
+/// Summarizes the throughput and latency of the successful operations before the final reads.
 fn speed(run: &Recording, operations: &[Completion]) -> Option<String> {
     let collected = &run.collected;
     let until = collected.events.final_ns.unwrap_or(collected.end_ns);
@@ -85,14 +89,14 @@ fn speed(run: &Recording, operations: &[Completion]) -> Option<String> {
     waits.sort_unstable();
     let seconds = until.saturating_sub(from).max(1) as f64 / 1e9;
     Some(format!(
-        "{:.0} a second, median {:.1} ms, 99 % below {:.1} ms",
+        "{:.0} op/s, p50 {:.1} ms, p99 {:.1} ms",
         waits.len() as f64 / seconds,
         percentile_ms(&waits, 50)?,
         percentile_ms(&waits, 99)?
     ))
 }
 
-/// The lines of both runs, by group. What one of them lacks is a dash.
+/// Returns the rows of the comparison by group. A value that one run does not have is shown as a dash.
 pub fn side_by_side<'a>(
     one: &'a [Fact],
     other: &'a [Fact],

@@ -1,4 +1,4 @@
-//! Writes the pages as files, for a bucket or the artefacts of CI.
+//! Exports the pages as static files, for a bucket or for CI artifacts.
 
 use std::fs::{self, File};
 use std::io;
@@ -15,10 +15,10 @@ use super::layout::{Medium, Page};
 use super::pages;
 use super::site::Site;
 
-/// Writes all pages into a folder, which may hold earlier ones, and gives the path of the first.
+/// Writes all pages to a directory, which may contain an earlier export, and returns the path of the index page.
 pub fn write(site: &Arc<Site>, folder: &Path) -> anyhow::Result<PathBuf> {
     site.read();
-    let (overview, _) = site.overview().context("the runs can't be read")?;
+    let (overview, _) = site.overview().context("failed to read the runs")?;
     let write = |address: &[&str]| -> anyhow::Result<()> {
         let page = pages::page(site, &overview, address, &[], Medium::Files)?;
         page.map_or(Ok(()), |page| store(folder, address, &page))
@@ -33,7 +33,7 @@ pub fn write(site: &Arc<Site>, folder: &Path) -> anyhow::Result<PathBuf> {
         let written = written.and_then(|()| copy_files(site, run, folder));
         let facts = written.and_then(|()| Ok(facts(&site.open_run(run)?)));
         let facts = facts.unwrap_or_else(|error| {
-            eprintln!("warning: {} has no page: {}", run.id(), with_causes(&error));
+            eprintln!("warning: failed to export the page of run {}: {}", run.id(), with_causes(&error));
             Vec::new()
         });
         (run.id(), facts)
@@ -53,7 +53,7 @@ fn store(folder: &Path, address: &[&str], page: &Page) -> anyhow::Result<()> {
     written.with_context(|| format!("failed to write {}", path.display()))
 }
 
-/// The files that the page of a run links to.
+/// Copies the files that the page of a run links to.
 fn copy_files(site: &Site, run: &IndexedRun, folder: &Path) -> anyhow::Result<()> {
     for (name, _) in pages::FILES {
         let Ok(mut file) = site.results.open_file(run.id(), Path::new(name)) else {

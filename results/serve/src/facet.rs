@@ -1,4 +1,4 @@
-//! The properties that lists of runs are filtered by: verdict, broken invariant, release, fault, workload.
+//! The properties that runs can be filtered by: verdict, violated invariant, release, fault and workload.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ impl Facet {
         Facet::Workload,
     ];
 
-    /// Its name in addresses.
+    /// Returns the name of the facet's URL query parameter.
     pub fn name(self) -> &'static str {
         match self {
             Facet::Verdict => "verdict",
@@ -32,10 +32,18 @@ impl Facet {
         }
     }
 
+    /// Returns one of the facet's values as it is displayed. An invariant's ID is followed by its name.
+    pub fn value_label(self, value: &str) -> String {
+        match self {
+            Facet::Invariant => keyquake_results::invariant_label(value),
+            _ => value.to_owned(),
+        }
+    }
+
     pub fn label(self) -> &'static str {
         match self {
             Facet::Verdict => "Verdict",
-            Facet::Invariant => "Broken invariant",
+            Facet::Invariant => "Violated invariant",
             Facet::Release => "Release",
             Facet::Fault => "Fault or step",
             Facet::Workload => "Workload",

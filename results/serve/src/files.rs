@@ -1,4 +1,4 @@
-//! Files of a results folder. No path and no link leads out of it.
+//! Opens files in a results directory, and rejects paths and symbolic links that lead outside it.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -16,7 +16,7 @@ const READ_ONLY: OFlag = OFlag::O_RDONLY
     .union(OFlag::O_CLOEXEC)
     .union(OFlag::O_NONBLOCK);
 
-/// The parts of a run's folder that are shown: neither its keys nor the data of its nodes.
+/// The entries of a run directory that may be served. Keys and node data directories are deliberately excluded.
 const SHOWN: [&str; 11] = [
     "audit.json",
     "certificates",
@@ -31,25 +31,25 @@ const SHOWN: [&str; 11] = [
     "verdict.json",
 ];
 
-/// The folders with files that pages quote.
+/// The subdirectories of a run whose files are quoted on pages.
 const READ: [&str; 4] = ["", "evidence", "histories", "logs"];
 
-/// A results folder that is open.
-pub struct ResultsFolder {
-    /// Without links.
+/// An open results directory.
+pub struct ResultsDir {
+    /// The canonical path.
     path: PathBuf,
     open: File,
 }
 
-impl ResultsFolder {
-    pub fn open(path: &Path) -> anyhow::Result<ResultsFolder> {
-        let open = || -> io::Result<ResultsFolder> {
+impl ResultsDir {
+    pub fn open(path: &Path) -> anyhow::Result<ResultsDir> {
+        let open = || -> io::Result<ResultsDir> {
             let path = path.canonicalize()?;
             let open = File::open(&path)?;
-            Ok(ResultsFolder { path, open })
+            Ok(ResultsDir { path, open })
         };
         let folder = open().with_context(|| format!("failed to open {}", path.display()))?;
-        ensure!(folder.path.is_dir(), "{} is no folder", path.display());
+        ensure!(folder.path.is_dir(), "{} is not a directory", path.display());
         Ok(folder)
     }
 
@@ -57,8 +57,8 @@ impl ResultsFolder {
         &self.path
     }
 
-    /// Opens a file of a run, by its path from the run's folder. The kernel refuses whatever leads out of the
-    /// results folder, also if a link is exchanged in the meantime.
+    /// Opens a file by its path relative to the run directory. The kernel rejects any path that resolves outside the
+    /// results directory, even if a symbolic link is swapped concurrently.
     pub fn open_file(&self, run: &str, path: &Path) -> anyhow::Result<File> {
         let mut parts = path.components();
         let is_plain = parts.all(|part| matches!(part, Component::Normal(_)));
@@ -66,7 +66,7 @@ impl ResultsFolder {
         let first = path.iter().next().and_then(|first| first.to_str());
         let is_shown = first.is_some_and(|first| SHOWN.contains(&first));
         if !is_shown || !is_plain || !is_name {
-            return Err(anyhow!("{} is not shown", path.display()));
+            return Err(anyhow!("{} is not among the files that are served", path.display()));
         }
         let how = OpenHow::new()
             .flags(READ_ONLY)
@@ -80,7 +80,7 @@ impl ResultsFolder {
         file.with_context(|| format!("failed to open {}", path.display()))
     }
 
-    /// Opens a path one component at a time, and follows no symbolic link.
+    /// Opens a path one component at a time, without following symbolic links.
     fn open_without_links(&self, path: &Path) -> io::Result<File> {
         path.iter()
             .try_fold(self.open.try_clone()?, |parent, name| {
@@ -88,7 +88,8 @@ impl ResultsFolder {
             })
     }
 
-    /// An error if the run, or a file that pages read, is a link out of the results folder.
+    /// Fails if the run directory, or a file that pages read, is a symbolic link to a location outside the results
+    /// directory.
     pub fn check(&self, run: &RunFolder) -> anyhow::Result<()> {
         self.check_link(run.path())?;
         for folder in READ {
@@ -110,7 +111,7 @@ impl ResultsFolder {
         };
         ensure!(
             !leads_out,
-            "{} is a link out of the results folder, so nothing of this run is read",
+            "{} is a link to a location outside the results directory, so this run is not read",
             path.file_name().unwrap_or_default().display()
         );
         Ok(())
@@ -126,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_shown_files_inside_the_folder_are_opened() {
+    fn opens_only_served_files_inside_results_dir() {
         let dir = tempfile::tempdir().unwrap();
         let (root, outside) = (dir.path().join("runs"), dir.path().join("secret"));
         fs::create_dir_all(root.join("a/logs")).unwrap();
@@ -144,7 +145,7 @@ mod tests {
         symlink(&outside, root.join("b/logs/n1.log")).unwrap();
         symlink("n1.log", root.join("a/logs/n2.log")).unwrap();
         symlink(dir.path(), root.join("c")).unwrap();
-        let folder = ResultsFolder::open(&root).unwrap();
+        let folder = ResultsDir::open(&root).unwrap();
         let is_opened = |run: &str, path: &str| folder.open_file(run, Path::new(path)).is_ok();
         for path in ["run.json", "logs/n1.log", "logs/n2.log"] {
             assert!(is_opened("a", path), "{path}");
@@ -168,6 +169,6 @@ mod tests {
         let run = |id: &str| Runs::at(folder.path()).find(id).unwrap();
         assert!(folder.check(&run("a")).is_ok());
         let error = folder.check(&run("b")).unwrap_err().to_string();
-        assert!(error.contains("n1.log is a link out of"), "{error}");
+        assert!(error.contains("n1.log is a link to a location outside"), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! Narrows a list of runs down by their facets and by words.
+//! Filters a list of runs by facets and search terms.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use memchr::memmem::Finder;
 use super::facet::Facet;
 use super::index::IndexedRun;
 
-/// The choice of a reader.
+/// The filter that the user selected.
 #[derive(Clone, Debug, Default)]
 pub struct RunFilter {
     pub facets: BTreeMap<Facet, String>,
@@ -31,7 +31,7 @@ impl RunFilter {
         }
     }
 
-    /// The same choice as a query, to go on with.
+    /// Returns the filter as query parameters, for links that preserve it.
     pub fn query(&self) -> Vec<(&'static str, &str)> {
         let facets = self.facets.iter();
         let facets = facets.map(|(facet, value)| (facet.name(), value.as_str()));
@@ -39,7 +39,7 @@ impl RunFilter {
         facets.chain(text).collect()
     }
 
-    /// The runs that have all that is wanted.
+    /// Returns the runs that match every facet and search term.
     pub fn choose<'a>(&self, runs: &'a [Arc<IndexedRun>]) -> Vec<&'a Arc<IndexedRun>> {
         let facets = self.facets.iter();
         let facets: Vec<(Facet, String)> = facets

@@ -1,4 +1,4 @@
-//! All runs of a results folder in memory. A run is read again only if its files have changed.
+//! An in-memory index of all runs in a results directory. A run is reloaded only when its files change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -17,9 +17,9 @@ use rayon::prelude::*;
 use serde::Deserialize;
 
 use super::facet::Facet;
-use super::files::ResultsFolder;
+use super::files::ResultsDir;
 
-/// The part of a run that lists, filters and findings need.
+/// The data of a run that lists, filters and findings need.
 pub struct IndexedRun {
     pub folder: RunFolder,
     pub verdict: Option<Verdict>,
@@ -27,14 +27,14 @@ pub struct IndexedRun {
     pub info: Option<RunInfo>,
     pub has_data: bool,
     pub facets: BTreeSet<(Facet, String)>,
-    /// All words about it in lower case.
+    /// The searchable text, in lowercase.
     pub text: String,
-    /// `None` for a run without a verdict, and until it was read.
+    /// `None` if the run has no verdict, or its trial record has not been loaded yet.
     pub trial: Option<TrialRecord>,
-    /// Why a part of it is not shown.
-    pub trouble: Option<String>,
-    /// Whether its files lead out of the results folder, so that none is read.
-    is_closed: bool,
+    /// The error that prevented part of the run from being read.
+    pub problem: Option<String>,
+    /// Whether the run has a link to a location outside the results directory. If so, none of its files are read.
+    has_unsafe_link: bool,
 }
 
 impl IndexedRun {
@@ -48,47 +48,48 @@ impl IndexedRun {
     }
 }
 
-/// The times at which the files of a run were changed. Each file is replaced as a whole, which changes the folder.
+/// The modification times of a run's directory and files. Files are replaced by renaming, which also updates the
+/// directory.
 type Version = [Option<SystemTime>; 3];
 
-/// A run as it was read last.
+/// A cached run.
 struct Known {
     version: Version,
     run: Arc<IndexedRun>,
-    /// Whether its trial was looked for.
+    /// Whether no further attempt to load its trial record is needed.
     is_complete: bool,
 }
 
 pub struct RunIndex {
-    results: Arc<ResultsFolder>,
+    results: Arc<ResultsDir>,
     runs: BTreeMap<String, Known>,
-    /// The ledger's records, with those of removed folders.
+    /// The records in the ledger, including those of deleted runs.
     recorded: BTreeMap<String, TrialRecord>,
 }
 
-/// The part of a plan that tells runs apart. Plans of all versions have it.
+/// The fields of a plan that runs are filtered by. They exist in every version of the plan format.
 #[derive(Default, Deserialize)]
-struct PlanWords {
+struct PlanFacets {
     #[serde(default)]
-    workloads: Vec<WorkloadWord>,
+    workloads: Vec<WorkloadFacet>,
     #[serde(default)]
-    faults: Vec<FaultWord>,
+    faults: Vec<FaultFacet>,
 }
 
 #[derive(Deserialize)]
-struct WorkloadWord {
+struct WorkloadFacet {
     name: String,
 }
 
 #[derive(Deserialize)]
-struct FaultWord {
+struct FaultFacet {
     fault: String,
-    /// Of a step that sends a call.
+    /// The name of the call, if this is an operator step that sends one.
     call: Option<String>,
 }
 
 impl RunIndex {
-    pub fn new(results: Arc<ResultsFolder>) -> RunIndex {
+    pub fn new(results: Arc<ResultsDir>) -> RunIndex {
         let ledger = results.path().join(FOLDER).join("ledger.redb");
         let recorded = match ledger.exists() {
             true => Ledger::look(&ledger),
@@ -98,25 +99,26 @@ impl RunIndex {
             results,
             runs: BTreeMap::new(),
             recorded: recorded.unwrap_or_else(|error| {
-                eprintln!("warning: {}; runs are read one by one", with_causes(&error));
+                eprintln!("warning: {}; reading each run individually instead", with_causes(&error));
                 BTreeMap::new()
             }),
         }
     }
 
-    /// The oldest run comes first.
+    /// Returns the runs, oldest first.
     pub fn runs(&self) -> impl DoubleEndedIterator<Item = &Arc<IndexedRun>> {
         self.runs.values().map(|known| &known.run)
     }
 
-    /// The trials of removed folders.
+    /// Returns the ledger's records of deleted runs.
     pub fn removed(&self) -> impl Iterator<Item = &TrialRecord> {
         let recorded = self.recorded.iter();
         let removed = recorded.filter(|(id, _)| !self.runs.contains_key(*id));
         removed.map(|(_, trial)| trial)
     }
 
-    /// Reads what has changed, without the trials that no ledger has. Says whether anything has.
+    /// Reloads the runs that have changed, and returns whether there were any changes. Trial records that are not in
+    /// the ledger are left to [`Self::complete`].
     pub fn refresh(&mut self) -> anyhow::Result<bool> {
         let folders = Runs::at(self.results.path()).folders()?;
         let versions = folders.into_par_iter().map(|run| (version(&run), run));
@@ -131,7 +133,7 @@ impl RunIndex {
         });
         let read = changed.into_par_iter().map(|(version, folder)| {
             let run = self.read(folder);
-            let is_complete = run.trial.is_some() || run.is_closed;
+            let is_complete = run.trial.is_some() || run.has_unsafe_link;
             let run = Arc::new(run);
             Known {
                 version,
@@ -148,13 +150,13 @@ impl RunIndex {
         Ok(is_changed)
     }
 
-    /// The number of runs that have a trial to be read.
+    /// Returns the number of runs whose trial record has not been loaded yet.
     pub fn incomplete(&self) -> usize {
         let incomplete = self.runs.values().filter(|known| !known.is_complete);
         incomplete.count()
     }
 
-    /// Reads the trials that no ledger has: that takes their histories.
+    /// Loads the trial records that are not in the ledger, which requires reading their histories.
     pub fn complete(&mut self) {
         let incomplete = self.runs.par_iter_mut().map(|(_, known)| known);
         incomplete
@@ -169,7 +171,7 @@ impl RunIndex {
                     info: run.info.clone(),
                     facets: run.facets.clone(),
                     text: run.text.clone(),
-                    trouble: run.trouble.clone().or(trial.as_ref().err().cloned()),
+                    problem: run.problem.clone().or(trial.as_ref().err().cloned()),
                     trial: trial.ok().flatten(),
                     ..**run
                 });
@@ -177,9 +179,9 @@ impl RunIndex {
     }
 
     fn read(&self, folder: RunFolder) -> IndexedRun {
-        let mut trouble = None;
+        let mut problem = None;
         let mut note = |error: anyhow::Error| {
-            trouble.get_or_insert(with_causes(&error));
+            problem.get_or_insert(with_causes(&error));
         };
         if let Err(error) = self.results.check(&folder) {
             note(error);
@@ -190,8 +192,8 @@ impl RunIndex {
                 facets: [(Facet::Verdict, NO_VERDICT.to_owned())].into(),
                 text: folder.id().to_lowercase(),
                 trial: None,
-                trouble,
-                is_closed: true,
+                problem,
+                has_unsafe_link: true,
                 folder,
             };
         }
@@ -201,11 +203,11 @@ impl RunIndex {
                 .read_verdict()
                 .map_err(|error| note(error.into()))
                 .ok(),
-            // A run that was not judged is no trouble.
+            // A missing verdict is not an error.
             false => None,
         };
         let plan = folder.read_plan().map_err(anyhow::Error::from);
-        let plan = plan.and_then(|text| Ok(toml::from_str::<PlanWords>(&text)?));
+        let plan = plan.and_then(|text| Ok(toml::from_str::<PlanFacets>(&text)?));
         let plan = plan.map_err(&mut note).unwrap_or_default();
         let facets = facets(info.as_ref(), judgement.as_ref(), &plan);
         let known = self.recorded.get(folder.id());
@@ -218,14 +220,14 @@ impl RunIndex {
             has_data,
             facets,
             trial: known.filter(is_enough).cloned(),
-            trouble,
-            is_closed: false,
+            problem,
+            has_unsafe_link: false,
             folder,
         }
     }
 }
 
-/// The facet of a run that was not judged.
+/// The value of the verdict facet for a run that has not been checked.
 const NO_VERDICT: &str = "no verdict";
 
 fn version(run: &RunFolder) -> Version {
@@ -236,7 +238,7 @@ fn version(run: &RunFolder) -> Version {
     ]
 }
 
-/// When a file or folder was changed; `None` if it is not there.
+/// Returns the modification time of a file or directory, or `None` if it does not exist.
 pub fn changed(path: &Path) -> Option<SystemTime> {
     fs::metadata(path).and_then(|data| data.modified()).ok()
 }
@@ -244,7 +246,7 @@ pub fn changed(path: &Path) -> Option<SystemTime> {
 fn facets(
     info: Option<&RunInfo>,
     judgement: Option<&Judgement>,
-    plan: &PlanWords,
+    plan: &PlanFacets,
 ) -> BTreeSet<(Facet, String)> {
     let mut all = BTreeSet::new();
     let mut add = |facet, value: &str| {

@@ -1,4 +1,4 @@
-//! The frame of each page: style sheet, policy, links to the other pages.
+//! The layout that all pages share: style sheet, Content Security Policy and navigation.
 
 use std::sync::LazyLock;
 
@@ -12,38 +12,38 @@ use sha2::{Digest, Sha256};
 
 pub use keyquake_campaigns::campaign::page::minute;
 
-/// The style sheet of reports, with the rules for forms and lists of runs.
+/// The style sheet of reports, plus the rules for forms and run lists.
 static ALL_STYLES: LazyLock<String> =
     LazyLock::new(|| format!("{STYLE}{}", include_str!("style.css")));
 
-/// What a browser may do with a page: use its own style sheet, and send its forms to the server that it comes from.
+/// The Content Security Policy. It allows only the page's own style sheet, and forms that submit to the same origin.
 pub static POLICY: LazyLock<String> = LazyLock::new(|| policy(None));
 
-/// Letters that a part of an address has as they are.
-const IN_ADDRESSES: &AsciiSet = &NON_ALPHANUMERIC
+/// The characters to percent-encode in a URL path segment: all except the unreserved ones.
+const ENCODED_IN_URLS: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'_')
     .remove(b'.')
     .remove(b'~');
 
-/// Whether pages come from the server, or are files.
+/// Whether pages are served over HTTP or exported as static files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Medium {
     Server,
     Files,
 }
 
-/// A page without its frame.
+/// The content of a page, without the shared layout.
 pub struct Page {
     pub title: String,
-    /// The number of folders that it lies below the first page.
+    /// The number of directory levels between the page and the index page.
     pub depth: usize,
     pub body: Markup,
-    /// The only script that it may run.
+    /// The only script that the page may run.
     pub script: Option<&'static str>,
-    /// Seconds after which the browser asks for it again.
+    /// The number of seconds after which the browser reloads the page.
     pub reload_s: Option<u32>,
-    /// Whether newer runs are being read.
+    /// Whether the page shows stale data while newer runs are loading.
     pub is_old: bool,
 }
 
@@ -77,7 +77,7 @@ impl Page {
                         a href={ (up) "index.html" } { "Latest campaign" }
                         a href={ (up) "runs.html" } { "All runs" }
                     }
-                    @if self.is_old { p.soft role="status" { "Newer runs are being read. Load this page again to see them." } }
+                    @if self.is_old { p.soft role="status" { "Newer runs are still loading. Reload this page to see them." } }
                     (self.body)
                     @if let Some(script) = self.script { script { (PreEscaped(script)) } }
                 }
@@ -87,14 +87,14 @@ impl Page {
     }
 }
 
-/// The way from a page to the folder of the first one.
+/// Returns the relative path from a page at this depth to the root directory.
 pub fn up(depth: usize) -> String {
     "../".repeat(depth)
 }
 
-/// A name as a part of an address.
+/// Percent-encodes a name for use as a URL path segment.
 pub fn segment(name: &str) -> String {
-    utf8_percent_encode(name, IN_ADDRESSES).to_string()
+    utf8_percent_encode(name, ENCODED_IN_URLS).to_string()
 }
 
 fn policy(script: Option<&str>) -> String {
@@ -106,20 +106,20 @@ fn policy(script: Option<&str>) -> String {
     )
 }
 
-/// A text as a policy names it.
+/// Returns the hash of an inline script or style sheet, in Content Security Policy syntax.
 fn digest(text: &str) -> String {
     let digest = BASE64_STANDARD.encode(Sha256::digest(text));
     format!("'sha256-{digest}'")
 }
 
-/// A verdict with its symbol, so that it does not depend on colour.
+/// Renders a verdict with its symbol, so that it is readable without color.
 pub fn verdict(verdict: Option<Verdict>) -> Markup {
     let missing =
         || html! { span.verdict.inconclusive { span aria-hidden="true" { "–" } " no verdict" } };
     verdict.map_or_else(missing, verdict_badge)
 }
 
-/// A command that one click selects.
+/// Renders a command that a single click selects.
 pub fn command(text: &str) -> Markup {
     html! { pre.command { (text) } }
 }

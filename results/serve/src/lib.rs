@@ -1,11 +1,13 @@
-//! `keyquake serve`: the runs of a results folder as web pages, from a server on this machine or as files.
+//! `keyquake serve`: shows the runs in a results directory as web pages, from a local server or as static files.
 //!
-//! [`index`] keeps all runs in memory and [`overview`] what they come to together; each page is made from these and
-//! from the files of single runs. [`server`] answers requests, and [`export`] writes the same pages into a folder.
+//! [`index`] keeps all runs in memory, and [`overview`] aggregates them. Each page is rendered from these two and
+//! from the files of individual runs. [`server`] handles requests, and [`export`] writes the same pages to a
+//! directory.
 
 #[macro_use]
 extern crate keyquake_terminal;
 
+mod active;
 mod campaigns;
 pub mod comparison;
 pub mod export;
@@ -17,8 +19,7 @@ mod layout;
 mod log_lines;
 mod overview;
 mod pages;
-mod picture;
 pub mod recording;
 pub mod server;
 pub mod site;
-mod under_way;
+mod zoom_chart;

@@ -1,4 +1,4 @@
-//! The lines of the nodes' logs around a moment of a run.
+//! Extracts the lines of the node logs around a given time.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -7,20 +7,20 @@ use std::path::Path;
 use keyquake_findings::shortened;
 use keyquake_results::RunFolder;
 
-/// Lines of each node.
+/// The maximum number of lines per node.
 const LINES: usize = 12;
-/// Characters of a line.
+/// The maximum number of characters per line.
 const LINE: usize = 300;
-/// How far lines may be from the moment, in seconds.
+/// The maximum distance of a line from the given time, in seconds.
 const AROUND_S: f64 = 2.0;
 
-/// The lines of one node, or of its suite.
+/// The lines from one log file, either a node's or keyquake's own.
 pub struct NodeLines {
     pub node: String,
     pub lines: Vec<String>,
 }
 
-/// The lines that are nearest to the moment, by node.
+/// Returns the lines closest to the given time, grouped by node.
 pub fn around(run: &RunFolder, moment_ns: u64) -> Vec<NodeLines> {
     let files = std::fs::read_dir(run.logs())
         .into_iter()
@@ -46,7 +46,7 @@ fn lines(path: &Path, moment: f64) -> Vec<String> {
     };
     let mut near: Vec<(f64, String)> = Vec::new();
     for line in BufReader::new(file).split(b'\n').map_while(Result::ok) {
-        // "   12.3456 err text"
+        // Lines have the form "   12.3456 err text".
         let time = line.trim_ascii_start().split(|byte| *byte == b' ').next();
         let time = time.and_then(|time| std::str::from_utf8(time).ok()?.parse::<f64>().ok());
         let Some(time) = time.filter(|time| *time >= moment - AROUND_S) else {
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nearest_lines_are_shown_in_their_order() {
+    fn returns_closest_lines_in_order() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("n1.log");
         let line = |at: usize| format!("{:>10.4} err line {at}\n", at as f64 / 10.0);

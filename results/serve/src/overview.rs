@@ -1,4 +1,4 @@
-//! What all runs come to together: the findings with their history over the campaigns, and the values to filter by.
+//! Aggregates all runs: the findings with their history across campaigns, and the values to filter by.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
@@ -14,34 +14,34 @@ use super::campaigns::{self, StoredCampaign};
 use super::facet::{Facet, FacetCounts};
 use super::index::{IndexedRun, RunIndex};
 
-/// All that pages need of more than one run.
+/// The data that pages need about more than one run.
 #[derive(Default)]
 pub struct Overview {
-    /// The latest comes first.
+    /// The runs, newest first.
     pub runs: Vec<Arc<IndexedRun>>,
-    /// The latest comes first.
+    /// The campaigns, newest first.
     pub campaigns: Vec<CampaignTrials>,
-    /// The most frequent comes first.
+    /// The findings, most frequent first.
     pub findings: Vec<FindingHistory>,
     pub facets: FacetCounts,
-    /// Runs that the findings don't know.
+    /// The number of runs whose findings have not been loaded yet.
     pub unread: usize,
-    /// Why the accepted findings are not known.
-    pub trouble: Option<String>,
+    /// The error from reading the file of accepted findings.
+    pub problem: Option<String>,
 }
 
 pub struct CampaignTrials {
     pub campaign: StoredCampaign,
-    /// Trials with a verdict that counts.
+    /// The number of trials with a verdict that counts.
     pub decided: usize,
 }
 
-/// A finding, with the number of trials that show it in each campaign.
+/// A finding, with the number of trials in each campaign that hit it.
 pub struct FindingHistory {
     pub listed: ListedFinding,
-    /// In the order of [`Overview::campaigns`].
+    /// The trial counts, in the order of [`Overview::campaigns`].
     pub shown: Vec<usize>,
-    /// Trials that show it and all that count, by release.
+    /// For each release, the number of trials that hit the finding and the number of all counted trials.
     pub releases: BTreeMap<String, (usize, usize)>,
 }
 
@@ -50,7 +50,8 @@ impl FindingHistory {
         &self.listed.finding.id
     }
 
-    /// The number of trials that show it in the latest campaign, or in an earlier one.
+    /// Returns the number of trials that hit the finding in the campaign at this index. Index 0 is the latest
+    /// campaign.
     pub fn in_campaign(&self, at: usize) -> usize {
         self.shown.get(at).copied().unwrap_or_default()
     }
@@ -62,7 +63,7 @@ impl Overview {
         let of_runs = runs.iter().filter_map(|run| run.trial.as_ref());
         let mut trials: Vec<&TrialRecord> = of_runs.chain(index.removed()).collect();
         trials.sort_by(|one, other| one.id.cmp(&other.id));
-        let (known, trouble) = match KnownFindings::read(known) {
+        let (known, problem) = match KnownFindings::read(known) {
             Ok(known) => (known, None),
             Err(error) => (KnownFindings::default(), Some(with_causes(&error))),
         };
@@ -81,12 +82,12 @@ impl Overview {
             facets: facets(&runs),
             runs,
             unread: index.incomplete(),
-            trouble,
+            problem,
         }
     }
 
     pub fn run(&self, id: &str) -> Option<&Arc<IndexedRun>> {
-        // The runs are sorted by their ids, the last one first.
+        // The runs are sorted by ID in descending order, so the comparison is reversed.
         let at = self.runs.binary_search_by(|run| id.cmp(run.id()));
         at.ok().map(|at| &self.runs[at])
     }
@@ -106,13 +107,13 @@ fn facets(runs: &[Arc<IndexedRun>]) -> FacetCounts {
     counts
 }
 
-/// All trials, each with the position of its campaign.
+/// All trials, each with the index of its campaign.
 struct Trials<'a> {
     trials: &'a [&'a TrialRecord],
     by_id: HashMap<&'a str, (&'a TrialRecord, Option<usize>)>,
-    /// By campaign.
+    /// The number of counted trials in each campaign.
     decided: Vec<usize>,
-    /// When the latest campaign began.
+    /// The start time of the latest campaign.
     latest: Timestamp,
 }
 
@@ -181,7 +182,7 @@ impl<'a> Trials<'a> {
         found.into_iter().map(history).collect()
     }
 
-    /// The number of trials that count, by the releases of their clusters.
+    /// Counts the trials by the release of their cluster, skipping trials that do not count.
     fn releases<'t>(
         &self,
         trials: impl Iterator<Item = &'t TrialRecord>,

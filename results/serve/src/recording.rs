@@ -1,4 +1,4 @@
-//! The histories of one run, as the report reads them, with the details that zooming and comparisons need.
+//! The histories of one run, loaded as for the report, plus the details needed for zooming and comparing.
 
 use std::collections::BTreeMap;
 
@@ -8,27 +8,27 @@ use keyquake_judge::{Finding, Judgement};
 use keyquake_plan::Plan;
 use keyquake_results::{Collected, Completion, RunFolder};
 
-/// Different texts of errors that are kept: a store may put a number into each.
+/// The maximum number of distinct error messages kept. A store may put a unique number in each message.
 const ERRORS: usize = 100;
-/// Characters of such a text.
+/// The maximum number of characters kept of an error message.
 const ERROR: usize = 160;
 
 #[derive(Default)]
 pub struct Recording {
-    /// The faults, the phases, and the operations that findings name.
+    /// The faults, the phases, and the operations that findings refer to.
     pub collected: Collected,
-    /// Operations that were answered.
+    /// The completed operations of each workload.
     pub workloads: BTreeMap<&'static str, Vec<Completion>>,
-    /// Since when each leader was known.
+    /// Each leader, with the time at which it was first observed.
     pub leaders: Vec<(u64, String)>,
-    /// The number of operations that ended with each text.
+    /// The number of operations that returned each error message.
     pub errors: BTreeMap<String, u64>,
-    /// What could not be read.
-    pub trouble: Vec<String>,
+    /// Messages about data that could not be read.
+    pub problems: Vec<String>,
 }
 
 impl Recording {
-    /// Parts that can't be read are missing, and named.
+    /// Loads a run. Unreadable parts are skipped, and their errors are recorded in the result.
     pub fn read(run: &RunFolder, judgement: Option<&Judgement>) -> Recording {
         let mut all = Recording::default();
         if run.has_data() {
@@ -39,12 +39,12 @@ impl Recording {
                 let leaders = evidence.into_iter().flat_map(|evidence| evidence.leaders);
                 all.leaders = leaders.map(|one| (one.time_ns, one.node)).collect();
             }
-            Err(error) => all.trouble.push(error.to_string()),
+            Err(error) => all.problems.push(error.to_string()),
         }
         all
     }
 
-    /// Returns the time at which the last operation of a finding completed, or else started.
+    /// Returns the completion time of a finding's last operation, or its start time if it never completed.
     pub fn last_operation_ns(&self, finding: &Finding) -> Option<u64> {
         let operation = self.collected.operation(finding, *finding.ops.last()?)?;
         let ending = operation.ending.as_ref();
@@ -52,7 +52,7 @@ impl Recording {
     }
 
     fn read_histories(&mut self, run: &RunFolder, judgement: Option<&Judgement>) {
-        let mut report_error = |error: &dyn ToString| self.trouble.push(error.to_string());
+        let mut report_error = |error: &dyn ToString| self.problems.push(error.to_string());
         let reader = Reader::open(&run.history()).inspect_err(|error| report_error(error));
         let events = (reader.into_iter().flatten())
             .map_while(|event| event.inspect_err(|error| report_error(error)).ok());
@@ -83,9 +83,9 @@ impl Recording {
             }),
         );
         if plan.is_none() {
-            let text = "the plan can't be read, so only registers and lists are shown";
-            self.trouble.push(text.to_owned());
+            let text = "failed to read the plan, so only registers and lists are shown";
+            self.problems.push(text.to_owned());
         }
-        self.trouble.append(&mut self.collected.unread);
+        self.problems.append(&mut self.collected.unread);
     }
 }

@@ -27,10 +27,10 @@ const compare = () => {
   const ids = [...document.querySelectorAll('input[name=run]:checked')].map((box) => box.value);
   comparison.replaceChildren();
   if (ids.length !== 2) {
-    add(comparison, 'p', `Mark two runs in the list; ${ids.length} are marked.`);
+    add(comparison, 'p', `Select exactly two runs in the list (currently ${ids.length}).`);
   } else {
     const all = ids.map((id) => facts[id]);
-    add(comparison, 'p', `First: ${ids[0]}. Second: ${ids[1]}. Lines in which they differ are bold.`);
+    add(comparison, 'p', `First: ${ids[0]}. Second: ${ids[1]}. Rows that differ are shown in bold.`);
     for (const group of new Set(all.flat().map((fact) => fact.group))) {
       add(comparison, 'h2', group);
       const table = add(comparison, 'table');

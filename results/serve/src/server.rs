@@ -1,4 +1,4 @@
-//! The server. It listens on this machine only, and answers nothing that another site has a browser ask for.
+//! The HTTP server. It listens only on loopback and rejects cross-origin requests.
 
 use std::convert::Infallible;
 use std::fs::{self, File};
@@ -32,29 +32,29 @@ use super::layout::{Medium, POLICY, Page, segment, up};
 use super::pages;
 use super::site::Site;
 
-/// The names that this machine has for itself. A page of another site may reach this server by a name of its own.
+/// The accepted host names. Others are rejected because another site could reach this server through DNS rebinding.
 const HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
-/// No other page may embed an answer.
+/// Prevents other pages from embedding a response.
 const NOT_EMBEDDED: &str = "frame-ancestors 'none'";
-/// Files of a run may have styles of their own, and nothing else.
+/// The policy for the files of a run, which allows inline styles and nothing else.
 const FILE_POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; sandbox; frame-ancestors 'none'";
-/// Bytes of a file that are read at once.
-const PIECE: usize = 64 * 1024;
-/// Without a free file descriptor no connection can be accepted.
+/// The number of bytes read from a file at a time.
+const CHUNK_BYTES: usize = 64 * 1024;
+/// The delay after `accept` fails, for example because no file descriptor is free.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Answers requests until the process ends. `ready` is told the address.
+/// Serves requests until the process exits. Calls `ready` with the URL once the server is listening.
 pub fn serve(site: &Arc<Site>, port: u16, ready: impl FnOnce(&str)) -> anyhow::Result<Infallible> {
     let runtime = tokio::runtime::Runtime::new().context("failed to start the server")?;
     runtime.block_on(async {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
         let listener = listener.with_context(|| {
-            format!("failed to listen on port {port}; --port names another one")
+            format!("failed to listen on port {port}; use --port to choose another one")
         })?;
         let port = listener
             .local_addr()
-            .context("the port is not known")?
+            .context("failed to get the listening port")?
             .port();
         ready(&format!("http://127.0.0.1:{port}/"));
         // There are no routes, because `pages` resolves addresses for both the server and the export.
@@ -73,7 +73,7 @@ pub fn serve(site: &Arc<Site>, port: u16, ready: impl FnOnce(&str)) -> anyhow::R
                     TokioIo::new(connection),
                     TowerToHyperService::new(app.clone()),
                 );
-            // A browser that closes its connection is no error.
+            // The result is ignored, because a browser may close its connection at any time.
             tokio::spawn(connection);
         }
     })
@@ -86,21 +86,21 @@ async fn handle(
     headers: HeaderMap,
 ) -> Response {
     if let Err(why) = check_origin(&uri, &headers, port) {
-        return refused(StatusCode::FORBIDDEN, why);
+        return error_response(StatusCode::FORBIDDEN, why);
     }
     if ![Method::GET, Method::HEAD].contains(&method) {
-        let page = refused(StatusCode::METHOD_NOT_ALLOWED, "Pages can only be read.");
+        let page = error_response(StatusCode::METHOD_NOT_ALLOWED, "Only GET and HEAD requests are supported.");
         return ([(ALLOW, "GET, HEAD")], page).into_response();
     }
-    let failed = |why: &str| refused(StatusCode::INTERNAL_SERVER_ERROR, why);
+    let failed = |why: &str| error_response(StatusCode::INTERNAL_SERVER_ERROR, why);
     match tokio::task::spawn_blocking(move || respond(&site, &uri)).await {
         Ok(Ok(response)) => response,
         Ok(Err(error)) => failed(&with_causes(&error)),
-        Err(_) => failed("This page can't be made; the terminal says why."),
+        Err(_) => failed("Failed to render this page. See the server's terminal output for details."),
     }
 }
 
-/// Refuses requests that came by a foreign name, or from a page of another site.
+/// Rejects requests that have a foreign `Host` or `Origin` header.
 fn check_origin(uri: &Uri, headers: &HeaderMap, port: u16) -> Result<(), &'static str> {
     let is_own = |host: &str| {
         let own = HOSTS.iter().find_map(|name| host.strip_prefix(name));
@@ -112,7 +112,7 @@ fn check_origin(uri: &Uri, headers: &HeaderMap, port: u16) -> Result<(), &'stati
         .authority()
         .is_none_or(|authority| is_own(authority.as_str()));
     if !host.is_some_and(is_own) || hosts.next().is_some() || !authority {
-        return Err("This server is only reached as 127.0.0.1 or localhost, with its port.");
+        return Err("Use 127.0.0.1 or localhost, with the server's port, to reach this server.");
     }
     let is_foreign = |origin: &HeaderValue| {
         let origin = origin.to_str().ok();
@@ -120,7 +120,7 @@ fn check_origin(uri: &Uri, headers: &HeaderMap, port: u16) -> Result<(), &'stati
         !host.is_some_and(is_own)
     };
     match headers.get_all(ORIGIN).iter().any(is_foreign) {
-        true => Err("A page of another site asked for this."),
+        true => Err("Cross-origin requests are not allowed."),
         false => Ok(()),
     }
 }
@@ -131,9 +131,9 @@ fn respond(site: &Arc<Site>, uri: &Uri) -> anyhow::Result<Response> {
         .map(|part| percent_decode_str(part).decode_utf8())
         .collect();
     let Ok(address) = address else {
-        return Ok(refused(
+        return Ok(error_response(
             StatusCode::BAD_REQUEST,
-            "The address is not UTF-8.",
+            "The URL is not valid UTF-8.",
         ));
     };
     let address: Vec<&str> = address.iter().map(AsRef::as_ref).collect();
@@ -147,9 +147,9 @@ fn respond(site: &Arc<Site>, uri: &Uri) -> anyhow::Result<Response> {
         return Ok(page_response(StatusCode::OK, &page));
     }
     let nothing = || {
-        refused(
+        error_response(
             StatusCode::NOT_FOUND,
-            "There is no such page, or the run was removed.",
+            "This page does not exist, or the run was deleted.",
         )
     };
     let ["runs", run, path @ ..] = address.as_slice() else {
@@ -165,12 +165,12 @@ fn respond(site: &Arc<Site>, uri: &Uri) -> anyhow::Result<Response> {
             page_response(StatusCode::OK, &listing(&folder, &address)?)
         }
         data if data.is_file() => file_response(&path, file, data.len()),
-        // Reading a pipe would not end.
+        // Reading a named pipe could block forever.
         _ => nothing(),
     })
 }
 
-/// The files of a folder that was opened before.
+/// Renders a directory listing. The caller must have validated the path by opening it.
 fn listing(folder: &Path, address: &[&str]) -> anyhow::Result<Page> {
     let entries = fs::read_dir(folder)?.flatten();
     let mut names: Vec<String> = entries
@@ -197,14 +197,14 @@ fn listing(folder: &Path, address: &[&str]) -> anyhow::Result<Page> {
     let body = html! {
         h1 { (title) }
         ul { @for name in &names { li { a href=(link(name)) { (name) } } } }
-        @if names.is_empty() { p { "This folder is empty." } }
+        @if names.is_empty() { p { "This directory is empty." } }
     };
     Ok(Page::new(title, depth, body))
 }
 
-fn refused(status: StatusCode, why: &str) -> Response {
-    let title = status.canonical_reason().unwrap_or("Refused");
-    page_response(status, &pages::refusal(title, why, 0))
+fn error_response(status: StatusCode, why: &str) -> Response {
+    let title = status.canonical_reason().unwrap_or("Request rejected");
+    page_response(status, &pages::error_page(title, why, 0))
 }
 
 fn page_response(status: StatusCode, page: &Page) -> Response {
@@ -225,14 +225,14 @@ fn file_response(path: &Path, file: File, length: u64) -> Response {
         _ => "application/octet-stream",
     };
     let pieces = stream::try_unfold(tokio::fs::File::from_std(file), async |mut file| {
-        let mut piece = vec![0; PIECE];
+        let mut piece = vec![0; CHUNK_BYTES];
         let read = file.read(&mut piece).await?;
         piece.truncate(read);
         io::Result::Ok((read > 0).then_some((piece, file)))
     });
     let body = Body::from_stream(pieces);
     let mut response = response(StatusCode::OK, kind, FILE_POLICY, body);
-    // A log may grow while it is sent.
+    // A log may grow while it is being sent, so it gets no `Content-Length`.
     if ending != Some("log") {
         response.headers_mut().insert(CONTENT_LENGTH, length.into());
     }
@@ -259,7 +259,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_this_machine_s_own_names_and_pages_are_answered() {
+    fn rejects_foreign_hosts_and_origins() {
         let check = |headers: &[(HeaderName, &str)], uri: &'static str| {
             let headers = headers
                 .iter()

@@ -1,4 +1,4 @@
-//! All that pages are made from. The index is read again when a page is asked for, and no page waits long for it.
+//! The state that pages are rendered from. A request triggers a refresh of the index, but waits only briefly for it.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -9,22 +9,22 @@ use keyquake_campaigns::campaign::page::SUMMARIES;
 use keyquake_judge::Judgement;
 use keyquake_runner::with_causes;
 
-use super::files::ResultsFolder;
+use super::files::ResultsDir;
 use super::index::{IndexedRun, RunIndex, changed};
 use super::overview::Overview;
 use super::recording::Recording;
 
-/// An index that is younger than this is not read again.
+/// The minimum time between two refreshes of the index.
 const FRESH: Duration = Duration::from_secs(1);
-/// A page that shows an older index says so.
+/// The age of the index after which pages show a notice that they are stale.
 const OLD: Duration = Duration::from_secs(10);
-/// A page waits this long for the index, and then shows the last one.
-const PATIENCE: Duration = Duration::from_millis(80);
-/// Histories that stay in memory.
+/// How long a request waits for a refresh before it uses the previous index.
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(80);
+/// The number of runs whose histories are cached in memory.
 const RECORDINGS: usize = 4;
 
 pub struct Site {
-    pub results: Arc<ResultsFolder>,
+    pub results: Arc<ResultsDir>,
     /// The file of accepted findings.
     known: PathBuf,
     index: Mutex<RunIndex>,
@@ -36,10 +36,10 @@ pub struct Site {
 struct IndexState {
     overview: Arc<Overview>,
     is_reading: bool,
-    /// `None` until all runs were read once.
+    /// The time of the last refresh, or `None` until the first one has finished.
     read_at: Option<Instant>,
-    /// When the campaigns' summaries and the accepted findings were changed.
-    beside: [Option<SystemTime>; 2],
+    /// The modification times of the campaign summaries and of the file of accepted findings.
+    other_mtimes: [Option<SystemTime>; 2],
 }
 
 struct KeptRecording {
@@ -47,7 +47,7 @@ struct KeptRecording {
     recording: Arc<Recording>,
 }
 
-/// A run with its files.
+/// A run with its verdict and histories loaded.
 pub struct OpenRun {
     pub run: Arc<IndexedRun>,
     pub judgement: Option<Judgement>,
@@ -56,7 +56,7 @@ pub struct OpenRun {
 
 impl Site {
     pub fn open(results: &Path, known: &Path) -> anyhow::Result<Site> {
-        let results = Arc::new(ResultsFolder::open(results)?);
+        let results = Arc::new(ResultsDir::open(results)?);
         Ok(Site {
             known: known.to_owned(),
             index: Mutex::new(RunIndex::new(results.clone())),
@@ -64,7 +64,7 @@ impl Site {
                 overview: Arc::default(),
                 is_reading: false,
                 read_at: None,
-                beside: [None; 2],
+                other_mtimes: [None; 2],
             }),
             changed: Condvar::new(),
             recordings: Mutex::default(),
@@ -72,8 +72,8 @@ impl Site {
         })
     }
 
-    /// The present state of the folder, or the last one if it takes long to read: then the flag says whether that is
-    /// old. `None` until there is one.
+    /// Returns the current overview, or the previous one if the refresh is slow, and whether it is stale. Returns
+    /// `None` until the first overview is available.
     pub fn overview(self: &Arc<Self>) -> Option<(Arc<Overview>, bool)> {
         let mut state = lock(&self.state);
         let is_fresh = state
@@ -84,15 +84,15 @@ impl Site {
             let site = self.clone();
             thread::spawn(move || site.read());
         }
-        let waited = (self.changed).wait_timeout_while(state, PATIENCE, |state| state.is_reading);
+        let waited = (self.changed).wait_timeout_while(state, REFRESH_TIMEOUT, |state| state.is_reading);
         let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         let read_at = state.read_at?;
         Some((state.overview.clone(), read_at.elapsed() > OLD))
     }
 
-    /// Reads what has changed. The first time, the runs are shown before their findings are known.
+    /// Refreshes the index. Runs are published first, and their findings once those have been loaded.
     pub fn read(&self) {
-        // Whatever happens here, the next page may try again.
+        // Clears the flag even after an error or a panic, so that the next request can retry.
         struct Reading<'a>(&'a Site);
         impl Drop for Reading<'_> {
             fn drop(&mut self) {
@@ -106,14 +106,14 @@ impl Site {
             Ok(is_changed) => is_changed,
             Err(error) => return eprintln!("warning: {}", with_causes(&error)),
         };
-        let beside = [self.results.path().join(SUMMARIES), self.known.clone()];
-        let beside = beside.map(|path| changed(&path));
+        let other_mtimes = [self.results.path().join(SUMMARIES), self.known.clone()];
+        let other_mtimes = other_mtimes.map(|path| changed(&path));
         let mut state = lock(&self.state);
-        if !is_changed && state.read_at.is_some() && state.beside == beside {
+        if !is_changed && state.read_at.is_some() && state.other_mtimes == other_mtimes {
             state.read_at = Some(Instant::now());
             return;
         }
-        state.beside = beside;
+        state.other_mtimes = other_mtimes;
         drop(state);
         if index.incomplete() > 0 {
             self.show(&index);
@@ -129,10 +129,10 @@ impl Site {
         state.read_at = Some(Instant::now());
     }
 
-    /// Reads the files of a run.
+    /// Loads the verdict and the histories of a run.
     ///
     /// # Errors
-    /// When one of them leads out of the results folder.
+    /// If one of the run's files links to a location outside the results directory.
     pub fn open_run(&self, run: &Arc<IndexedRun>) -> anyhow::Result<OpenRun> {
         self.results.check(&run.folder)?;
         let judgement = run.folder.read_verdict().ok();
@@ -145,7 +145,8 @@ impl Site {
     }
 
     fn recording(&self, run: &Arc<IndexedRun>, judgement: Option<&Judgement>) -> Arc<Recording> {
-        // The index has another object for a run that has changed. One without a verdict grows.
+        // The index allocates a new object for a changed run, so pointer equality means that the cache is valid. A
+        // run without a verdict is never served from the cache, because its history may still be growing.
         let is_kept = |kept: &KeptRecording| Arc::ptr_eq(&kept.run, run) && judgement.is_some();
         let kept = lock(&self.recordings);
         if let Some(kept) = kept.iter().find(|kept| is_kept(kept)) {

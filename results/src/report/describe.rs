@@ -1,4 +1,4 @@
-//! Operations, times and numbers in a reader's words.
+//! Formats operations, times and numbers for people.
 
 use elle_rs::history::{Action, FaultStep, Kind, Op, Step, words};
 pub use keyquake_findings::shortened;
@@ -7,7 +7,7 @@ use keyquake_record::FaultInterval;
 
 use crate::run_info::RunInfo;
 
-/// What an operation asked, or what came back.
+/// Describes an operation, including its result if it succeeded.
 pub fn action(op: &Op) -> String {
     let done = op.kind == Kind::Ok;
     match &op.action {
@@ -50,7 +50,7 @@ fn step(step: &Step, done: bool) -> String {
     }
 }
 
-/// Returns the name of a node by its position, also for a run whose `run.json` is unreadable.
+/// Returns the name of the node at this index. Falls back to the default name if `run.json` is unreadable.
 pub fn node_name(run: Option<&RunInfo>, node: u16) -> String {
     run.map_or_else(
         || format!("n{}", u32::from(node) + 1),
@@ -63,12 +63,17 @@ pub fn seconds(ns: u64) -> f64 {
     ns as f64 / 1e9
 }
 
-/// A moment of the run in seconds, to the millisecond.
+/// Formats a time in seconds with millisecond precision, for lists in which the order of events matters.
 pub fn moment(ns: u64) -> String {
     format!("{}.{:03} s", ns / 1_000_000_000, ns / 1_000_000 % 1000)
 }
 
-/// A length of time to three digits, in the unit that suits it.
+/// Formats a time in seconds with one decimal.
+pub fn rounded_seconds(ns: u64) -> String {
+    format!("{:.1} s", seconds(ns))
+}
+
+/// Formats a duration with at most three significant digits, in a suitable unit.
 pub fn duration_us(us: u64) -> String {
     let us = us as f64;
     match us {
@@ -76,17 +81,17 @@ pub fn duration_us(us: u64) -> String {
         _ if us < 1e4 => format!("{:.2} ms", us / 1e3),
         _ if us < 1e5 => format!("{:.1} ms", us / 1e3),
         _ if us < 1e6 => format!("{:.0} ms", us / 1e3),
-        _ if us < 1e8 => format!("{:.2} s", us / 1e6),
+        _ if us < 1e8 => format!("{:.1} s", us / 1e6),
         _ => format!("{:.0} s", us / 1e6),
     }
 }
 
-/// Digits in groups of three, set apart by thin spaces that do not break.
+/// Formats a number in groups of three digits, separated by narrow no-break spaces.
 pub fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::with_capacity(digits.len() * 2);
     for (position, digit) in digits.chars().enumerate() {
-        // Four digits read well without a gap.
+        // Four-digit numbers are readable without a separator.
         if position > 0 && digits.len() > 4 && (digits.len() - position).is_multiple_of(3) {
             text.push('\u{202f}');
         }
@@ -95,7 +100,7 @@ pub fn grouped(number: u64) -> String {
     text
 }
 
-/// A share in percent, never rounded up to 100 nor down to 0.
+/// Formats a ratio as a percentage that is never rounded up to 100 or down to 0.
 pub fn percent(part: u64, whole: u64) -> String {
     if whole == 0 {
         return "–".to_owned();
@@ -108,7 +113,7 @@ pub fn percent(part: u64, whole: u64) -> String {
     }
 }
 
-/// "ENC-OPEN key-missing-here on n4, 2976 times".
+/// Returns the title of a cause: "ENC-OPEN key-missing-here on n4, 2976 times".
 pub fn title_of(cause: &RootCause) -> String {
     let mut title = format!("{} {}", cause.invariant, cause.anomaly);
     if !cause.nodes.is_empty() {
@@ -117,7 +122,7 @@ pub fn title_of(cause: &RootCause) -> String {
     title + &times(cause.count)
 }
 
-/// "ROL-RESTART exit; ENC-PLAIN clear-value, 6200 times".
+/// Lists the consequences of a cause: "ROL-RESTART exit; ENC-PLAIN clear-value, 6200 times".
 pub fn consequences(cause: &RootCause) -> String {
     let all = cause.consequences.iter();
     let all = all.map(|one| format!("{} {}{}", one.invariant, one.anomaly, times(one.count)));
@@ -131,7 +136,7 @@ fn times(count: u64) -> String {
     }
 }
 
-/// Returns the position, the name and the targets of a fault: "0 kill n1 n2".
+/// Returns the index, the name and the targets of a fault: "0 kill n1 n2".
 pub fn fault_title(run: Option<&RunInfo>, fault: &FaultInterval) -> String {
     let targets = fault_targets(run, fault);
     format!("{} {} {targets}", fault.position, fault.title)
@@ -169,7 +174,7 @@ pub fn fault_targets(run: Option<&RunInfo>, fault: &FaultInterval) -> String {
     format!("({} cut)", Vec::from_iter(links).join(", "))
 }
 
-/// Summarizes the state in which a fault ended.
+/// Summarizes the final state of a fault.
 pub fn fault_status(fault: &FaultInterval) -> &'static str {
     if fault.at(FaultStep::HealFailed).is_some() {
         "healing failed"
@@ -189,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_read_well() {
+    fn formats_numbers() {
         assert_eq!(grouped(7), "7");
         assert_eq!(grouped(1234), "1234");
         assert_eq!(grouped(1_234_567), "1\u{202f}234\u{202f}567");
@@ -197,7 +202,8 @@ mod tests {
         assert_eq!(percent(1, 1_000_000), "0.1 %");
         assert_eq!(percent(0, 0), "–");
         assert_eq!(duration_us(999), "999 µs");
-        assert_eq!(duration_us(1_234_000), "1.23 s");
+        assert_eq!(duration_us(1_234_000), "1.2 s");
         assert_eq!(moment(1_002_999_999), "1.002 s");
+        assert_eq!(super::rounded_seconds(1_367_178_000), "1.4 s");
     }
 }

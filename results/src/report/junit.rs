@@ -1,5 +1,5 @@
-//! JUnit XML: one test case per invariant. Violated is a failure, inconclusive
-//! is an error: neither passes a build.
+//! JUnit XML with one test case per invariant. A violated invariant is a failure and an inconclusive one is an error,
+//! so both fail a build.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use super::counted;
 use crate::run_info::RunInfo;
 
-/// Findings written out per invariant; the rest is in `verdict.json`.
+/// The maximum number of findings listed per invariant. The rest are in `verdict.json`.
 const FINDINGS_SHOWN: usize = 20;
 
-/// The JUnit XML of a run.
+/// Renders the JUnit XML of a run.
 pub fn render(run: &RunInfo, judgement: &Judgement) -> String {
     let mut suite = TestSuite::new(format!("keyquake.{}", run.system));
     for (name, value) in [
@@ -37,13 +37,14 @@ pub fn render(run: &RunInfo, judgement: &Judgement) -> String {
             .iter()
             .all(|one| one.verdict == Verdict::Valid)
     {
-        // A file without a failing case reads as success to every CI.
+        // CI systems treat a file without a failing case as a success.
         suite.add_test_case(total(run, judgement));
     }
     written(suite)
 }
 
-/// The JUnit XML of several checks: the name of each, what is wrong if it did not pass, and how long it took.
+/// Renders the JUnit XML of several checks. Each check has a name, a verdict and message if it did not pass, and a
+/// duration.
 pub fn checks<'a>(
     suite: &str,
     checks: impl Iterator<Item = (&'a str, Option<(Verdict, &'a str)>, Duration)>,
@@ -69,10 +70,11 @@ fn written(suite: TestSuite) -> String {
     let mut report = Report::new("keyquake");
     report.add_test_suite(suite);
     match report.to_string() {
-        // Jenkins' xUnit schema knows no `skipped` on the root, which comes first.
+        // Jenkins' xUnit schema does not allow `skipped` on the root element, which has the first occurrence.
         Ok(text) => text.replacen(" skipped=\"0\"", "", 1),
-        // Writing to memory fails for no reason that is known; if it does, no CI may take it for a pass.
-        Err(error) => format!("keyquake could not write this report: {error}"),
+        // Writing to memory should never fail. If it does, return invalid XML, so that CI cannot mistake it for a
+        // pass.
+        Err(error) => format!("keyquake failed to write this report: {error}"),
     }
 }
 
@@ -97,7 +99,7 @@ fn test_case(run: &RunInfo, invariant: &InvariantVerdict) -> TestCase {
 fn total(run: &RunInfo, judgement: &Judgement) -> TestCase {
     let mut status = status(judgement.verdict);
     status.set_message(format!(
-        "the run as a whole is {}",
+        "the overall verdict is {}",
         judgement.verdict.as_str()
     ));
     case(run, "run", status)
@@ -105,7 +107,7 @@ fn total(run: &RunInfo, judgement: &Judgement) -> TestCase {
 
 fn case(run: &RunInfo, name: &str, status: TestCaseStatus) -> TestCase {
     let mut case = TestCase::new(name, status);
-    // GitLab takes cases with one class and name for one test: those of two runs are two.
+    // GitLab merges cases that have the same class and name, so the class includes the run ID.
     case.set_classname(format!(
         "keyquake.{}.{}",
         run.system,
@@ -126,8 +128,8 @@ fn details(run: &RunInfo, invariant: &InvariantVerdict) -> String {
     }
     if let Some(rest @ 1..) = invariant.findings.len().checked_sub(FINDINGS_SHOWN) {
         text.push_str(&format!(
-            "\nand {} more in verdict.json\n",
-            counted(rest as u64, "finding")
+            "\nand {} in verdict.json\n",
+            counted(rest as u64, "more finding")
         ));
     }
     text.push_str(&format!("\nrepeat: {}\n", run.command));

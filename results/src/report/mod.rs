@@ -1,8 +1,8 @@
-//! Turns a history and its judgement into reports.
+//! Turns a history and its verdict into reports.
 //!
-//! The history is read once, front to back; what is kept does not grow with the
-//! number of operations ([`collect`]). Page, JUnit file and terminal lines are
-//! all made from that and from the judgement.
+//! The history is read in a single pass, with memory use that does not grow with the number of operations (see
+//! [`collect`]). The HTML page, the JUnit file and the terminal summary are all built from the collected data and the
+//! verdict.
 
 mod collect;
 mod describe;
@@ -23,16 +23,16 @@ pub use summary::{InvariantLine, Summary, symbol};
 
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// One self-contained page: no script, nothing loaded from anywhere.
+    /// A self-contained page without scripts or external resources.
     pub html: String,
     /// JUnit XML: one test case per invariant.
     pub junit: String,
-    /// A few lines for the terminal.
+    /// The summary for the terminal.
     pub summary: Summary,
 }
 
 impl Report {
-    /// Builds the report of a run from its plan, its events and its judgement.
+    /// Builds the report of a run from its plan, its events and its verdict.
     pub fn build(
         run: &RunInfo,
         plan_toml: &str,
@@ -42,8 +42,7 @@ impl Report {
         Self::build_with(run, plan_toml, events, &[], judgement, None)
     }
 
-    /// The same, with the histories of workloads that have their own, and with what was collected while
-    /// the run went on.
+    /// Like [`Self::build`], but also includes the object histories and the evidence collected during the run.
     pub fn build_with(
         run: &RunInfo,
         plan_toml: &str,
@@ -69,11 +68,11 @@ impl Report {
     }
 }
 
-/// Findings shown with table and picture, per invariant. One broken key is often
-/// broken a thousand times, and the first few say it all.
+/// The maximum number of findings per invariant that get a table and a diagram. One bad key often causes thousands of
+/// similar findings, and the first few are enough.
 const FINDINGS_IN_FULL: usize = 8;
 
-/// The operations that the page will show.
+/// Returns the operations that the page will show.
 fn shown_operations(judgement: &Judgement) -> impl Iterator<Item = (&Finding, u64)> {
     let invariants = judgement.invariants.iter();
     let findings = invariants.flat_map(|one| one.findings.iter().take(FINDINGS_IN_FULL));
@@ -83,7 +82,7 @@ fn shown_operations(judgement: &Judgement) -> impl Iterator<Item = (&Finding, u6
     })
 }
 
-/// `1 finding`, `2 findings`; thousands are set apart by thin spaces.
+/// Formats a count with its noun: `1 finding`, `2 findings`. Thousands are separated by thin spaces.
 pub fn counted(count: u64, noun: &str) -> String {
     format!(
         "{} {noun}{}",

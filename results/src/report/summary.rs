@@ -1,4 +1,4 @@
-//! A run in words: its `Display` is what a pipe or a file gets when the run ends.
+//! The text summary of a run. Its `Display` output is printed at the end of a run if stdout is a pipe or a file.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -7,32 +7,33 @@ use keyquake_judge::{Judgement, RootCause, Verdict, WorkloadStats};
 
 use super::counted;
 use super::describe::{consequences, grouped, shortened, title_of};
+use crate::invariant_name;
 use crate::run_info::RunInfo;
 
-/// Findings shown per invariant.
+/// The maximum number of findings shown per invariant.
 const FINDINGS_SHOWN: usize = 3;
 
-/// Characters shown of an explanation: of a cause, and of one finding of many.
+/// The maximum number of characters of an explanation, for a cause and for an individual finding.
 const EXPLANATION: usize = 600;
 const FINDING: usize = 240;
 
 const CAUSES_SHOWN: usize = 5;
 
-/// A run in a few lines, the last with its line end.
+/// A short text summary of a run. Its `Display` output ends with a newline.
 #[derive(Clone, Debug)]
 pub struct Summary {
     pub verdict: Verdict,
-    /// Number of operations.
+    /// The number of operations, formatted.
     pub operations: String,
-    /// How they ended.
+    /// The number of operations with each outcome, formatted.
     pub outcomes: String,
-    /// Faults, seed, seeded bugs.
+    /// The faults, the seed and any seeded bugs, formatted.
     pub about: String,
-    /// What broke the run, each with what belongs to it in lines of its own.
+    /// The root causes. Each has a title line, followed by lines with details.
     pub causes: Vec<Vec<String>>,
     pub invariants: Vec<InvariantLine>,
     pub ended_early: Option<String>,
-    /// `report.html`, if the run has one.
+    /// The path of `report.html`, if the run has one.
     pub report: Option<PathBuf>,
     /// The command that repeats the run.
     pub command: String,
@@ -43,21 +44,21 @@ pub struct InvariantLine {
     pub id: String,
     pub verdict: Verdict,
     pub reason: String,
-    /// The first findings.
+    /// The first few findings.
     pub findings: Vec<String>,
-    /// Number of the others.
+    /// The number of omitted findings.
     pub hidden: usize,
 }
 
 impl Summary {
-    /// The summary of a run by its verdict alone: its history is gone.
+    /// Builds a summary from the verdict alone, for a run whose history was removed.
     pub fn of_verdict(run: &RunInfo, judgement: &Judgement) -> Self {
         let faults = &judgement.stats.faults;
         let proven = faults.effective.min(faults.healed);
         Summary::new(run, (proven as usize, faults.armed as usize), judgement)
     }
 
-    /// `faults` are those that were proven, and all.
+    /// Builds a summary. `faults` is the number of proven faults and the total number of faults.
     pub(super) fn new(run: &RunInfo, faults: (usize, usize), judgement: &Judgement) -> Self {
         let workloads = judgement.stats.workloads.values();
         let sum = |of: fn(&WorkloadStats) -> u64| workloads.clone().map(of).sum::<u64>();
@@ -105,7 +106,7 @@ impl Summary {
         }
     }
 
-    /// The same, saying where the report is.
+    /// Adds the path of the report.
     #[must_use]
     pub fn with_report(mut self, path: &Path) -> Self {
         self.report = Some(path.to_path_buf());
@@ -119,7 +120,7 @@ impl fmt::Display for Summary {
         let (operations, outcomes) = (&self.operations, &self.outcomes);
         writeln!(f, "{verdict}  {operations} ({outcomes}), {}", self.about)?;
         if let Some(why) = &self.ended_early {
-            writeln!(f, "ended early: {}", one_line(why))?;
+            writeln!(f, "stopped early: {}", one_line(why))?;
         }
         for (number, lines) in self.causes.iter().take(CAUSES_SHOWN).enumerate() {
             let (first, rest) = lines.split_first().ok_or(fmt::Error)?;
@@ -130,7 +131,7 @@ impl fmt::Display for Summary {
         }
         if let Some(hidden @ 1..) = self.causes.len().checked_sub(CAUSES_SHOWN) {
             let hidden = counted(hidden as u64, "more cause");
-            writeln!(f, "\n  and {hidden}, in the report")?;
+            writeln!(f, "\n  and {hidden} in the report")?;
         }
         writeln!(f)?;
         let id_width = self
@@ -139,12 +140,18 @@ impl fmt::Display for Summary {
             .map(|line| line.id.len())
             .max()
             .unwrap_or(0);
+        let name = |line: &InvariantLine| invariant_name(&line.id).unwrap_or_default();
+        let name_lengths = self.invariants.iter().map(|line| name(line).len());
+        let name_width = name_lengths.max().unwrap_or(0);
         for line in &self.invariants {
             let mark = symbol(line.verdict);
             writeln!(
                 f,
-                "  {mark} {:<12}  {:<id_width$}  {}",
-                line.verdict, line.id, line.reason
+                "  {mark} {:<12}  {:<id_width$}  {:<name_width$}  {}",
+                line.verdict,
+                line.id,
+                name(line),
+                line.reason
             )?;
             for finding in &line.findings {
                 writeln!(f, "      {finding}")?;
@@ -152,8 +159,8 @@ impl fmt::Display for Summary {
             if line.hidden > 0 {
                 writeln!(
                     f,
-                    "      and {} more, in the report",
-                    counted(line.hidden as u64, "finding")
+                    "      and {} in the report",
+                    counted(line.hidden as u64, "more finding")
                 )?;
             }
         }
@@ -165,7 +172,7 @@ impl fmt::Display for Summary {
     }
 }
 
-/// A sign that needs no colours.
+/// Returns a symbol that identifies the verdict without color.
 pub fn symbol(verdict: Verdict) -> char {
     match verdict {
         Verdict::Valid => '✓',
@@ -174,7 +181,7 @@ pub fn symbol(verdict: Verdict) -> char {
     }
 }
 
-/// A cause, what the store says of it, and what came with it.
+/// Returns the lines for a cause: its explanation, the store's log line, and its consequences.
 fn cause(cause: &RootCause) -> Vec<String> {
     let mut lines = vec![format!(
         "{}: {}",
@@ -182,16 +189,16 @@ fn cause(cause: &RootCause) -> Vec<String> {
         one_line(&cause.explanation)
     )];
     if let Some(said) = &cause.said {
-        lines.push(format!("its log says: {}", one_line(said)));
+        lines.push(format!("node log: {}", one_line(said)));
     }
     if !cause.consequences.is_empty() {
-        lines.push(format!("with it: {}", one_line(&consequences(cause))));
+        lines.push(format!("consequences: {}", one_line(&consequences(cause))));
     }
     lines
 }
 
-/// A text on one line, without control characters: a store's error may hold
-/// anything, and a terminal obeys some of it.
+/// Collapses a text to one line and removes control characters. A store's error may contain escape sequences that a
+/// terminal would interpret.
 fn one_line(text: &str) -> String {
     let words: Vec<&str> = text.split_whitespace().collect();
     let clean: String = words

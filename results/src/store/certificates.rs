@@ -1,21 +1,21 @@
-//! What shows a run's verdicts: `certificates/LIN.json`, or `certificates/LIN.txt` with the reason why
-//! nothing does.
+//! Stores the certificates of a run's verdicts, such as `certificates/LIN.json`. If a verdict has no certificate,
+//! `certificates/LIN.txt` contains the reason.
 
 use std::fs;
 use std::io;
 use std::path::PathBuf;
 
-use super::files::write_whole;
+use super::files::write_atomically;
 use super::{RunFolder, StoreError};
 
 const CERTIFICATE: &str = "json";
 const REASON: &str = "txt";
 
-/// What shows the verdict on an invariant.
+/// The certificate for the verdict on one invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredCertificate {
     pub invariant: String,
-    /// The file of the certificate, or why the verdict has none.
+    /// The path of the certificate, or the reason why the verdict has none.
     pub file: Result<PathBuf, String>,
 }
 
@@ -24,7 +24,7 @@ impl RunFolder {
         self.path().join("certificates")
     }
 
-    /// Writes the certificate of the verdict on an invariant, or why there is none; whole or not at all.
+    /// Atomically writes the certificate for an invariant, or the reason why there is none.
     pub fn write_certificate(
         &self,
         invariant: &str,
@@ -37,7 +37,7 @@ impl RunFolder {
             Err(reason) => (REASON, CERTIFICATE, format!("{reason}\n")),
         };
         let file = |ending: &str| folder.join(format!("{invariant}.{ending}"));
-        write_whole(&file(ending), text.as_bytes())?;
+        write_atomically(&file(ending), text.as_bytes())?;
         match fs::remove_file(file(other)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 Err(StoreError::io("remove", &file(other))(error))
@@ -46,7 +46,7 @@ impl RunFolder {
         }
     }
 
-    /// All that [`Self::write_certificate`] wrote, by invariant.
+    /// Reads everything that [`Self::write_certificate`] wrote, sorted by invariant.
     pub fn read_certificates(&self) -> Result<Vec<StoredCertificate>, StoreError> {
         let folder = self.certificates();
         let entries = match fs::read_dir(&folder) {

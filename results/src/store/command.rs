@@ -1,5 +1,5 @@
-//! The command line that repeats a run. It names the run's plan, so it follows the run's folder
-//! wherever that was moved, and it is quoted for a shell.
+//! The shell-quoted command line that repeats a run. It contains the path of the run's plan, so it must be updated
+//! when the run directory moves.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -7,15 +7,16 @@ use std::path::Path;
 
 const BEGINNING: &str = "keyquake run --plan ";
 
-/// The command that runs a plan, with further words that are quoted already.
+/// Returns the command that runs a plan. `more` contains additional arguments, which must already be quoted.
 pub fn repeat_command(plan: &Path, more: &str) -> String {
-    // From any folder.
+    // An absolute path makes the command work from any directory.
     let plan = std::path::absolute(plan).unwrap_or_else(|_| plan.to_path_buf());
     let space = if more.is_empty() { "" } else { " " };
     format!("{BEGINNING}{}{space}{more}", shell_word(plan.as_os_str()))
 }
 
-/// A run's command with its plan as it lies now; one of another form stays.
+/// Replaces the plan's path in a stored command with its current path. A command of any other form is returned
+/// unchanged.
 pub(super) fn moved(command: &str, id: &str, plan: &Path) -> String {
     let file = format!("{id}/plan.toml");
     let words = command.strip_prefix(BEGINNING);
@@ -25,7 +26,7 @@ pub(super) fn moved(command: &str, id: &str, plan: &Path) -> String {
     }
 }
 
-/// A word as a shell reads it again.
+/// Quotes an argument for a shell.
 pub fn shell_word(word: &OsStr) -> String {
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"_-./,:=@%+".contains(byte);
     match word.to_str() {
@@ -35,7 +36,7 @@ pub fn shell_word(word: &OsStr) -> String {
         Some(text) if !text.contains(char::is_control) => {
             format!("'{}'", text.replace('\'', r"'\''"))
         }
-        // What can't be shown is spelled out.
+        // Use ANSI-C quoting for control characters and invalid UTF-8.
         _ => {
             let spelled = |byte: &u8| match byte {
                 byte if is_plain(byte) || *byte == b' ' => char::from(*byte).to_string(),
@@ -52,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shell_reads_every_word_as_it_was() {
+    fn quoting_round_trips_through_bash() {
         let words: [&[u8]; 7] = [
             b"/results/runs/x-s1/plan.toml",
             b"",
@@ -74,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn the_command_follows_the_folder() {
+    fn rewrites_plan_path_after_move() {
         let old = repeat_command(
             Path::new("/old/it's here/a-s1/plan.toml"),
             "--image 'my store'",
@@ -82,7 +83,7 @@ mod tests {
         let new = Path::new("/new place/b/plan.toml");
         let expected = "keyquake run --plan '/new place/b/plan.toml' --image 'my store'";
         assert_eq!(moved(&old, "a-s1", new), expected);
-        // Unquoted, as it was stored before.
+        // Earlier versions stored the path unquoted.
         let old = "keyquake run --plan runs/a-s1/plan.toml --binary ./x";
         let expected = "keyquake run --plan /n/plan.toml --binary ./x";
         assert_eq!(moved(old, "a-s1", Path::new("/n/plan.toml")), expected);

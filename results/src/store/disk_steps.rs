@@ -1,28 +1,29 @@
-//! `disk-steps.json`: what nodes did to their files, if the plan waits for such a step.
+//! `disk-steps.json`: the file operations of the nodes. It is written only if the plan has a trigger on such an
+//! operation.
 
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// The version of the file that this code writes, and the newest it reads.
+/// The version of the file that this code writes, and the newest that it can read.
 pub const DISK_STEPS_FORMAT: u32 = 1;
 
-/// All steps since one was first waited for.
+/// All file operations since the plan first waited for one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskSteps {
-    /// Version of this file; see [`DISK_STEPS_FORMAT`].
+    /// The version of the file format. See [`DISK_STEPS_FORMAT`].
     pub format: u32,
-    /// By node, each from its first step on.
+    /// The operations, grouped by node and in order.
     pub steps: Vec<RecordedStep>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedStep {
     pub node: String,
-    /// When it was done, on the history's clock.
+    /// The time of the operation, on the history's clock.
     pub time_ns: u64,
-    /// What happened: `created`, `renamed`, `removed`, `synced`, `folder-synced`.
+    /// The kind of operation: `created`, `renamed`, `removed`, `synced` or `folder-synced`.
     pub event: String,
-    /// The file, from the top of the node's disk.
+    /// The path of the file, relative to the root of the node's disk.
     pub file: PathBuf,
 }

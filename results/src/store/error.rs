@@ -1,4 +1,4 @@
-//! What can go wrong with stored runs, in words that say what to do next.
+//! Errors from the run store. Their messages tell the user what to do next.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,20 +10,24 @@ pub enum StoreError {
     NoSuchRun {
         name: String,
         root: PathBuf,
-        /// Runs that exist, the most likely first.
+        /// The IDs of existing runs, closest match first.
         nearest: Vec<String>,
         count: usize,
     },
-    #[error("{name} is the beginning of {} runs: {}; give more of the id", matches.len(), first_of(matches))]
+    #[error("{name} matches {} runs: {}; use a longer prefix of the ID", matches.len(), first_of(matches))]
     Ambiguous { name: String, matches: Vec<String> },
-    #[error("no runs in {} yet; make one with `keyquake run`, or say where they are with --results", root.display())]
-    NoRuns { root: PathBuf },
-    /// The path exists and holds no run.
-    #[error("{} is not a run folder: it has neither run.json nor history.kqh", path.display())]
-    NotARunFolder { path: PathBuf },
-    /// Written by a newer keyquake.
     #[error(
-        "{} has format {found}, and this keyquake reads up to {known}; use the version that wrote it, or a newer one",
+        "no runs in {} yet; start one with `keyquake run`, or pass the results directory with --results",
+        root.display()
+    )]
+    NoRuns { root: PathBuf },
+    /// The path exists but does not contain a run.
+    #[error("{} is not a run directory: it has neither run.json nor history.kqh", path.display())]
+    NotARunFolder { path: PathBuf },
+    /// The file was written by a newer version of keyquake.
+    #[error(
+        "{} has format {found}, but this version of keyquake supports formats up to {known}; use the version that \
+         wrote it, or a newer one",
         path.display()
     )]
     NewerFormat {
@@ -31,28 +35,28 @@ pub enum StoreError {
         found: u32,
         known: u32,
     },
-    /// The file does not hold what it should.
-    #[error("{} is damaged or not keyquake's: {reason}", path.display())]
+    /// The file cannot be parsed.
+    #[error("{} is corrupt or was not written by keyquake: {reason}", path.display())]
     Malformed {
         path: PathBuf,
         /// The parser's message.
         reason: String,
     },
-    /// A run has not got this far.
+    /// The run does not have this file, for example because it was interrupted.
     #[error("run {id} has no {file}: {hint}")]
     Missing {
         id: String,
         file: &'static str,
         hint: &'static str,
     },
-    /// Too many runs with one id.
-    #[error("can't find a free name for run {id} in {}", root.display())]
+    /// Too many runs have the same ID.
+    #[error("failed to find an unused name for run {id} in {}", root.display())]
     Crowded {
         id: String,
-        /// Where the run should go.
+        /// The results directory.
         root: PathBuf,
     },
-    /// An error of the file system.
+    /// A file system operation failed.
     #[error("failed to {what} {}: {source}", path.display())]
     Io {
         what: &'static str,
@@ -62,14 +66,14 @@ pub enum StoreError {
 }
 
 impl StoreError {
-    /// For `map_err`: an I/O error with what was tried on which path.
+    /// Returns a closure for `map_err` that adds the operation and the path to an I/O error.
     pub(crate) fn io(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StoreError {
         let path = path.to_path_buf();
         move |source| StoreError::Io { what, path, source }
     }
 
-    /// Whether the user can mend this by asking for something else (exit 2),
-    /// rather than the disk or the suite having failed (exit 4).
+    /// Returns whether the error is caused by the user's input (exit code 2), as opposed to a failure of the disk or
+    /// of keyquake (exit code 4).
     pub fn is_input(&self) -> bool {
         !matches!(self, StoreError::Io { .. } | StoreError::Crowded { .. })
     }
@@ -81,11 +85,11 @@ fn hint_nearest(nearest: &[String], count: usize) -> String {
         [one] if count == 1 => format!("; the only run is {one}"),
         some if count > some.len() => {
             format!(
-                "; nearest: {} (`keyquake list` shows all {count})",
+                "; closest matches: {} (`keyquake list` shows all {count})",
                 some.join(", ")
             )
         }
-        some => format!("; there are: {}", some.join(", ")),
+        some => format!("; available runs: {}", some.join(", ")),
     }
 }
 

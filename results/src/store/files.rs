@@ -1,4 +1,4 @@
-//! Whole files or none: atomic writes, and digests.
+//! Atomic file writes and file digests.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -12,9 +12,9 @@ use sha2::{Digest, Sha256};
 
 use super::StoreError;
 
-/// Writes a file so that a reader finds the old one or the new one, whole:
-/// beside it, synced, then renamed over it.
-pub fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
+/// Writes a file atomically, so that readers see either the old or the new contents. It writes a temporary file in
+/// the same directory, syncs it, and renames it.
+pub fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     let mut name = path.file_name().unwrap_or_default().to_os_string();
     name.push(".tmp");
     let beside = path.with_file_name(name);
@@ -31,18 +31,19 @@ pub fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     })
 }
 
-/// A file as it was at a time: device, number, size and time of the last change in nanoseconds.
+/// Identifies one version of a file: device, inode, size, and ctime in nanoseconds.
 type FileVersion = (u64, u64, u64, i128);
 
-/// A file that was changed less than this many nanoseconds ago may change again without another time.
+/// The minimum age, in nanoseconds, of a file whose digest is cached. A younger file could change again without
+/// getting a new ctime.
 const SETTLED: i128 = 1_000_000_000;
 
-/// Digests of files that were read before. Programs are big, and each trial of a campaign asks for the same ones.
+/// A cache of file digests. Binaries are large, and every trial of a campaign needs the same digests.
 static DIGESTS: Mutex<BTreeMap<FileVersion, String>> = Mutex::new(BTreeMap::new());
 
-/// The digest of a file as `sha256:` and 64 hex digits, as `sha256sum` prints it.
+/// Returns the digest of a file as `sha256:` followed by the 64 hex digits that `sha256sum` prints.
 ///
-/// Fails when the file can't be read, naming it.
+/// Fails if the file cannot be read.
 pub fn digest_file(path: &Path) -> Result<String, StoreError> {
     let failed = StoreError::io("read", path);
     let known = || DIGESTS.lock().unwrap_or_else(PoisonError::into_inner);
@@ -62,9 +63,9 @@ pub fn digest_file(path: &Path) -> Result<String, StoreError> {
     digest.map_err(failed)
 }
 
-/// Remembers a digest that is known already for [`digest_file`].
+/// Adds an already known digest to the cache of [`digest_file`].
 ///
-/// Fails when the file can't be read, naming it.
+/// Fails if the file cannot be read.
 pub fn know_digest(path: &Path, digest: &str) -> Result<(), StoreError> {
     let version = File::open(path).and_then(|file| version(&file));
     let version = version.map_err(StoreError::io("read", path))?;
@@ -79,7 +80,7 @@ fn version(file: &File) -> io::Result<FileVersion> {
     Ok((data.dev(), data.ino(), data.size(), changed))
 }
 
-/// The digest of all that this reader gives, as [`digest_file`] writes it.
+/// Returns the digest of a reader's contents, in the format of [`digest_file`].
 pub fn digest(mut content: impl Read) -> io::Result<String> {
     let mut hash = Sha256::new();
     let mut buffer = vec![0; 128 * 1024];

@@ -1,4 +1,4 @@
-//! From what a person typed to one run folder.
+//! Resolves a run name from the command line to a run directory.
 
 use std::fs;
 use std::io;
@@ -6,20 +6,20 @@ use std::path::{Path, PathBuf};
 
 use super::{RunFolder, StoreError};
 
-/// An error names at most this many runs.
+/// The maximum number of runs that an error lists.
 const NAMED: usize = 5;
 
-/// Every run folder under `root`, newest first.
+/// Returns every run directory under `root`, newest first.
 pub fn folders(root: &Path) -> Result<Vec<RunFolder>, StoreError> {
     let entries = match fs::read_dir(root) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) => return Err(StoreError::io("read the results folder", root)(error)),
+        Err(error) => return Err(StoreError::io("read the results directory", root)(error)),
     };
     let mut found = Vec::new();
     for entry in entries {
         let path = entry
-            .map_err(StoreError::io("read the results folder", root))?
+            .map_err(StoreError::io("read the results directory", root))?
             .path();
         found.extend(RunFolder::open(&path));
     }
@@ -28,7 +28,7 @@ pub fn folders(root: &Path) -> Result<Vec<RunFolder>, StoreError> {
 }
 
 pub fn find(root: &Path, name: &str) -> Result<RunFolder, StoreError> {
-    // The exact id first: it must work even when the root holds thousands.
+    // Try the exact ID first, which avoids listing a directory that may contain thousands of runs.
     if !name.is_empty()
         && is_plain(name)
         && let Some(folder) = RunFolder::open(&root.join(name))
@@ -48,7 +48,7 @@ pub fn find(root: &Path, name: &str) -> Result<RunFolder, StoreError> {
         .collect();
     match matches.len() {
         1 => Ok(matches.remove(0)),
-        0 => by_path(name).unwrap_or_else(|| Err(nothing(root, name, &all))),
+        0 => by_path(name).unwrap_or_else(|| Err(not_found(root, name, &all))),
         _ => Err(StoreError::Ambiguous {
             name: name.to_owned(),
             matches: matches.iter().map(|run| run.id().to_owned()).collect(),
@@ -56,14 +56,14 @@ pub fn find(root: &Path, name: &str) -> Result<RunFolder, StoreError> {
     }
 }
 
-/// `name` as a path: a run folder, a file inside one, or something else that is
-/// there. `None` when nothing is there.
+/// Interprets `name` as the path of a run directory or of a file in one. Returns an error if the path is something
+/// else, and `None` if it does not exist.
 fn by_path(name: &str) -> Option<Result<RunFolder, StoreError>> {
     let path = Path::new(name);
     if name.is_empty() || !path.exists() {
         return None;
     }
-    // `.` and `..` have no name of their own; the id is the folder's real name.
+    // Canonicalize the path, because the ID is the directory's real name and `.` and `..` have none.
     let real: PathBuf = path.canonicalize().unwrap_or_else(|_| path.to_path_buf());
     let folder = if real.is_dir() {
         Some(real.as_path())
@@ -79,8 +79,8 @@ fn by_path(name: &str) -> Option<Result<RunFolder, StoreError>> {
     )
 }
 
-fn nothing(root: &Path, name: &str, all: &[RunFolder]) -> StoreError {
-    // A plain name under the root that is a folder, but not a run.
+fn not_found(root: &Path, name: &str, all: &[RunFolder]) -> StoreError {
+    // The name refers to a directory under the root that is not a run.
     if !name.is_empty() && is_plain(name) && root.join(name).is_dir() {
         return StoreError::NotARunFolder {
             path: root.join(name),
@@ -91,7 +91,7 @@ fn nothing(root: &Path, name: &str, all: &[RunFolder]) -> StoreError {
             root: root.to_path_buf(),
         };
     }
-    // `all` is newest first and the sort is stable: equal distances keep that order.
+    // `all` is sorted newest first, and the stable sort keeps that order for equal distances.
     let mut ranked: Vec<(usize, &str)> = all
         .iter()
         .map(|run| (strsim::levenshtein(name, run.id()), run.id()))

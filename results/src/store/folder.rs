@@ -1,4 +1,4 @@
-//! One run's folder: which files it has, and how they are read and written.
+//! The directory of one run: the files that it contains, and how to read and write them.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -9,15 +9,16 @@ use keyquake_record::facts_path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::files::write_whole;
+use super::files::write_atomically;
 use super::{DISK_STEPS_FORMAT, DiskSteps, StoreError, command};
 use crate::report::Report;
 use crate::run_info::{RUN_FORMAT, RunInfo};
 
-/// The version of `verdict.json` that this code writes, and the newest it reads.
+/// The version of `verdict.json` that this code writes, and the newest that it can read.
 pub const VERDICT_FORMAT: u32 = 1;
 
-/// The folders that take room. With `history.kqh` and its facts they are the data of a run; the rest are its results.
+/// The subdirectories that use most of the disk space. Together with `history.kqh` and its facts file, they are the
+/// run's data. All other files are its results.
 pub const DATA: [&str; 5] = ["nodes", "evidence", "logs", "histories", "certificates"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,19 +32,19 @@ pub struct RunFolder {
 pub struct ListedRun {
     pub id: String,
     pub path: PathBuf,
-    /// Its verdict; `None` while it runs, or when it was cut off before it was judged.
+    /// The verdict, or `None` if the run is in progress or was interrupted before it was checked.
     pub verdict: Option<Verdict>,
-    /// Ids of the invariants that it violated.
+    /// The IDs of the violated invariants.
     pub violated: Vec<String>,
-    /// Whether its history is there: a campaign removes what takes room, and keeps the verdict.
+    /// Whether the history still exists. A campaign removes the data of a run to save space, but keeps its verdict.
     pub has_data: bool,
-    /// What it was made of, when `run.json` could be read.
+    /// The contents of `run.json`, if it is readable.
     pub run: Option<RunInfo>,
-    /// What could not be read, and why.
+    /// The first error from reading the run's files.
     pub trouble: Option<String>,
 }
 
-/// `verdict.json` as written: its version, then the judgement's own fields.
+/// The contents of `verdict.json`: the format version, followed by the fields of the verdict.
 #[derive(Serialize)]
 struct VerdictFile<'a> {
     format: u32,
@@ -51,7 +52,7 @@ struct VerdictFile<'a> {
     judgement: &'a Judgement,
 }
 
-/// The part of `verdict.json` that a list needs.
+/// The fields of `verdict.json` that are needed to list a run.
 #[derive(Deserialize)]
 struct VerdictHead {
     verdict: Verdict,
@@ -64,7 +65,7 @@ struct InvariantHead {
     verdict: Verdict,
 }
 
-/// The part of `plan.toml` that tells a run of a seeded bug from others.
+/// The part of `plan.toml` that lists the seeded bugs.
 #[derive(Deserialize)]
 struct PlanHead {
     cluster: ClusterHead,
@@ -81,13 +82,13 @@ struct FormatHead {
     format: u32,
 }
 
-/// Each file is written whole or not at all.
+/// All files are written atomically.
 impl RunFolder {
     pub(super) fn new(path: PathBuf, id: String) -> Self {
         RunFolder { path, id }
     }
 
-    /// The folder at `path`, if it is a run's.
+    /// Opens the directory at `path`, or returns `None` if it is not a run directory.
     pub(super) fn open(path: &Path) -> Option<Self> {
         let id = path.file_name()?.to_str()?.to_owned();
         let is_run = path.join("run.json").is_file() || path.join("history.kqh").is_file();
@@ -97,7 +98,7 @@ impl RunFolder {
         })
     }
 
-    pub(super) fn with_rooms(self) -> Result<Self, StoreError> {
+    pub(super) fn with_subdirs(self) -> Result<Self, StoreError> {
         for room in [self.logs(), self.nodes()] {
             fs::create_dir(&room).map_err(StoreError::io("create", &room))?;
         }
@@ -136,17 +137,17 @@ impl RunFolder {
         self.path.join("report.html")
     }
 
-    /// The nodes' logs, one file per node.
+    /// Returns the directory of the node logs, which has one file per node.
     pub fn logs(&self) -> PathBuf {
         self.path.join("logs")
     }
 
-    /// The nodes' data, one folder per node.
+    /// Returns the directory of the node data, which has one subdirectory per node.
     pub fn nodes(&self) -> PathBuf {
         self.path.join("nodes")
     }
 
-    /// What was collected while the run went on.
+    /// Returns the directory of the evidence collected during the run.
     pub fn evidence(&self) -> PathBuf {
         self.path.join("evidence")
     }
@@ -155,23 +156,23 @@ impl RunFolder {
         self.history().is_file()
     }
 
-    /// An error if the history is not there: what takes room was removed.
+    /// Fails if the run's data, including its history, was removed.
     pub fn require_data(&self) -> Result<(), StoreError> {
         match self.has_data() {
             true => Ok(()),
             false => Err(StoreError::Missing {
                 id: self.id.clone(),
                 file: "history.kqh",
-                hint: "its data was removed to save room, so it can't be judged again; `keyquake report` shows its verdict, \
-                       and `keyquake run --plan` with its plan.toml makes it anew",
+                hint: "its data was removed to save disk space, so it cannot be checked again; use `keyquake report` \
+                     to show its verdict, or `keyquake run --plan` with its plan.toml to repeat it",
             }),
         }
     }
 
-    /// Removes what takes room: histories, disks, evidence and logs. What the run was, its verdict and its
-    /// report stay.
+    /// Removes the histories, disks, evidence and logs to save space. The metadata, the verdict and the report are
+    /// kept.
     pub fn remove_data(&self) -> Result<(), StoreError> {
-        // The history last: while it is there, the rest may be missing.
+        // Remove the history last, so that `has_data` stays true if the removal is interrupted.
         for path in DATA.map(|name| self.path.join(name)) {
             match fs::remove_dir_all(&path) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -195,12 +196,13 @@ impl RunFolder {
         self.evidence().join("evidence.json")
     }
 
-    /// What the audit of the disks came to, in numbers.
+    /// Returns the path of `audit.json`, which has the statistics of the disk audit.
     pub fn audit_json(&self) -> PathBuf {
         self.path.join("audit.json")
     }
 
-    /// `disk-steps.json`: what nodes did to their files, if the plan waited for that.
+    /// Returns the path of `disk-steps.json`, which records the file operations of the nodes if the plan waited for
+    /// one.
     fn disk_steps_json(&self) -> PathBuf {
         self.path.join("disk-steps.json")
     }
@@ -209,7 +211,7 @@ impl RunFolder {
         write_json(&self.disk_steps_json(), steps)
     }
 
-    /// Reads `disk-steps.json`; `None` if the plan waited for no step.
+    /// Reads `disk-steps.json`, or returns `None` if the plan did not wait for a file operation.
     pub fn read_disk_steps(&self) -> Result<Option<DiskSteps>, StoreError> {
         let path = self.disk_steps_json();
         if !path.exists() {
@@ -223,12 +225,12 @@ impl RunFolder {
         write_json(&self.evidence_json(), index)
     }
 
-    /// Reads `evidence/evidence.json`; `None` if the run collected nothing.
+    /// Reads `evidence/evidence.json`, or returns `None` if the run collected no evidence.
     pub fn read_evidence(&self) -> Result<Option<EvidenceIndex>, StoreError> {
         if !self.evidence_json().exists() {
             return Ok(None);
         }
-        let hint = "what was collected is there, and nothing says what it is";
+        let hint = "the collected evidence cannot be interpreted without this index";
         let text = self.read(&self.evidence_json(), "evidence/evidence.json", hint)?;
         parse(&self.evidence_json(), &text, EVIDENCE_FORMAT).map(Some)
     }
@@ -238,14 +240,14 @@ impl RunFolder {
     }
 
     pub fn write_plan(&self, toml: &str) -> Result<(), StoreError> {
-        write_whole(&self.plan(), toml.as_bytes())
+        write_atomically(&self.plan(), toml.as_bytes())
     }
 
     pub fn read_plan(&self) -> Result<String, StoreError> {
         self.read(
             &self.plan(),
             "plan.toml",
-            "the run was cut off before its plan was saved",
+            "the run was interrupted before its plan was saved",
         )
     }
 
@@ -253,7 +255,7 @@ impl RunFolder {
         write_json(&self.run_json(), run)
     }
 
-    /// Reads `run.json`. Its command names the plan as it lies now, wherever the folder was moved.
+    /// Reads `run.json`, and updates its command to the current path of the plan in case the directory was moved.
     pub fn read_run(&self) -> Result<RunInfo, StoreError> {
         let mut run = self.stored_run()?;
         run.command = command::moved(&run.command, &run.id, &self.plan());
@@ -263,17 +265,18 @@ impl RunFolder {
         Ok(run)
     }
 
-    /// `run.json` as it was written.
+    /// Reads `run.json` without modifying any field.
     pub(super) fn stored_run(&self) -> Result<RunInfo, StoreError> {
         let text = self.read(
             &self.run_json(),
             "run.json",
-            "only the history is left; `keyquake check` can judge that",
+            "only the history is left; use `keyquake check` to check it",
         )?;
         parse(&self.run_json(), &text, RUN_FORMAT)
     }
 
-    /// The seeded bugs in `plan.toml`; none where it can't be read, which other commands tell of.
+    /// Returns the seeded bugs in `plan.toml`. An unreadable plan yields none, because other commands report that
+    /// error.
     fn bugs_of_plan(&self) -> Vec<String> {
         let plan: Option<PlanHead> = self
             .read_plan()
@@ -295,16 +298,16 @@ impl RunFolder {
     }
 
     pub fn write_junit(&self, report: &Report) -> Result<(), StoreError> {
-        write_whole(&self.junit_xml(), report.junit.as_bytes())
+        write_atomically(&self.junit_xml(), report.junit.as_bytes())
     }
 
-    /// Writes `report.html`, whole or not at all, and says where it is.
+    /// Writes `report.html` atomically and returns its path.
     pub fn write_page(&self, report: &Report) -> Result<PathBuf, StoreError> {
-        write_whole(&self.report_html(), report.html.as_bytes())?;
+        write_atomically(&self.report_html(), report.html.as_bytes())?;
         Ok(self.report_html())
     }
 
-    /// The run as a list shows it; what can't be read is said, not an error.
+    /// Returns the run's entry for a list. Read errors are recorded in the entry instead of being returned.
     pub(super) fn listed(&self) -> ListedRun {
         let mut trouble = None;
         let mut note = |error: StoreError| {
@@ -315,7 +318,7 @@ impl RunFolder {
             Ok(text) => parse::<VerdictHead>(&self.verdict_json(), &text, VERDICT_FORMAT)
                 .map_err(&mut note)
                 .ok(),
-            // Not judged (yet) is no trouble.
+            // A missing verdict is not an error.
             Err(StoreError::Missing { .. }) => None,
             Err(error) => {
                 note(error);
@@ -339,7 +342,7 @@ impl RunFolder {
     }
 
     fn verdict_text(&self) -> Result<String, StoreError> {
-        let hint = "it was not judged (still running, or cut off); `keyquake check` judges it";
+        let hint = "it is still running or was interrupted; use `keyquake check` to check it";
         self.read(&self.verdict_json(), "verdict.json", hint)
     }
 
@@ -357,7 +360,7 @@ impl RunFolder {
             },
             io::ErrorKind::InvalidData => StoreError::Malformed {
                 path: path.to_path_buf(),
-                reason: "it is not UTF-8 text".to_owned(),
+                reason: "it is not valid UTF-8".to_owned(),
             },
             _ => StoreError::io("read", path)(error),
         })
@@ -367,11 +370,10 @@ impl RunFolder {
 fn write_json(path: &Path, value: &impl Serialize) -> Result<(), StoreError> {
     let mut bytes = serde_json::to_vec_pretty(value).map_err(|error| malformed(path, &error))?;
     bytes.push(b'\n');
-    write_whole(path, &bytes)
+    write_atomically(path, &bytes)
 }
 
-/// Parses a versioned JSON file: the version first, because a newer file may
-/// have any shape beside it.
+/// Parses a versioned JSON file. The version is checked first, because a newer format may have any other fields.
 fn parse<T: DeserializeOwned>(path: &Path, text: &str, known: u32) -> Result<T, StoreError> {
     let head: FormatHead = serde_json::from_str(text).map_err(|error| malformed(path, &error))?;
     if head.format > known {

@@ -1,4 +1,4 @@
-//! The run store: one folder per run under one root, no index to go stale.
+//! The run store: one directory per run under a common root. There is no index that could become stale.
 
 mod certificates;
 mod command;
@@ -9,7 +9,7 @@ mod find;
 mod folder;
 mod id;
 mod moved;
-mod room;
+mod usage;
 
 use std::fs;
 use std::io;
@@ -23,16 +23,16 @@ pub use disk_steps::{DISK_STEPS_FORMAT, DiskSteps, RecordedStep};
 pub use error::StoreError;
 pub use files::{digest, digest_file, know_digest};
 pub use folder::{DATA, ListedRun, RunFolder, VERDICT_FORMAT};
-pub use room::RunInUse;
+pub use usage::RunInUse;
 
-/// The store of runs under one root folder (by default `results/runs`).
+/// The runs stored under one root directory, by default `results/runs`.
 #[derive(Clone, Debug)]
 pub struct Runs {
     root: PathBuf,
 }
 
 impl Runs {
-    /// The store at `root`. Nothing is read or made until it is used.
+    /// Returns the store at `root`, without accessing the file system.
     pub fn at(root: impl Into<PathBuf>) -> Self {
         Runs { root: root.into() }
     }
@@ -41,10 +41,10 @@ impl Runs {
         &self.root
     }
 
-    /// Makes the folder of a new run, with its `logs/` and `nodes/`. `mark` is added to its id: machines that share their
-    /// results need ids that no other one has.
+    /// Creates the directory of a new run, including `logs/` and `nodes/`. `mark` is appended to the ID, because
+    /// hosts that share their results need globally unique IDs.
     ///
-    /// Fails when the folder can't be made, naming it.
+    /// Fails if the directory cannot be created.
     pub fn create(
         &self,
         seed: u64,
@@ -52,10 +52,10 @@ impl Runs {
         mark: Option<&str>,
     ) -> Result<RunFolder, StoreError> {
         fs::create_dir_all(&self.root)
-            .map_err(StoreError::io("create the results folder", &self.root))?;
+            .map_err(StoreError::io("create the results directory", &self.root))?;
         let base = id::of(seed, now, mark);
-        // Two runs in the same millisecond with the same seed: count up. A folder
-        // that exists is never taken over.
+        // If two runs start in the same millisecond with the same seed, append a counter. An existing directory is
+        // never reused.
         for attempt in 1..=1000 {
             let id = match attempt {
                 1 => base.clone(),
@@ -63,9 +63,9 @@ impl Runs {
             };
             let path = self.root.join(&id);
             match fs::create_dir(&path) {
-                Ok(()) => return RunFolder::new(path, id).with_rooms(),
+                Ok(()) => return RunFolder::new(path, id).with_subdirs(),
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => continue,
-                Err(error) => return Err(StoreError::io("create the run folder", &path)(error)),
+                Err(error) => return Err(StoreError::io("create the run directory", &path)(error)),
             }
         }
         Err(StoreError::Crowded {
@@ -74,25 +74,25 @@ impl Runs {
         })
     }
 
-    /// Moves the run in this folder here, with the command that repeats it in its files; see
+    /// Moves the run at this path into the store, and updates the repeat command in its files. See
     /// [`RunFolder::move_into`].
     pub fn take(&self, run: &Path) -> Result<RunFolder, StoreError> {
         let id = run.file_name().unwrap_or_default().to_string_lossy();
         RunFolder::new(run.to_owned(), id.into_owned()).move_into(&self.root)
     }
 
-    /// Finds a run by its id, a unique beginning of it, its folder's path, or `latest`.
+    /// Finds a run by its ID, a unique prefix of its ID, the path of its directory, or `latest`.
     pub fn find(&self, name: &str) -> Result<RunFolder, StoreError> {
         find::find(&self.root, name)
     }
 
-    /// The folders of all runs, newest first.
+    /// Returns the directories of all runs, newest first.
     pub fn folders(&self) -> Result<Vec<RunFolder>, StoreError> {
         find::folders(&self.root)
     }
 
-    /// All runs, newest first. Reads each run's `run.json` and the head of its
-    /// verdict, never a history. A root that does not exist yet holds no runs.
+    /// Lists all runs, newest first. This reads each run's `run.json` and verdict, but never a history. A root that
+    /// does not exist yet is treated as empty.
     pub fn list(&self) -> Result<Vec<ListedRun>, StoreError> {
         Ok(self.folders()?.iter().map(RunFolder::listed).collect())
     }

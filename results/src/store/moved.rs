@@ -1,20 +1,20 @@
-//! Moves a run to another folder. Its files name the command that repeats it, and that names its plan, so they are
-//! written for the new place first.
+//! Moves a run to another directory. The run's files contain its repeat command, which includes the path of the plan,
+//! so they are rewritten for the new location first.
 
 use std::fs;
 use std::path::Path;
 
 use maud::html;
 
-use super::files::write_whole;
+use super::files::write_atomically;
 use super::{RunFolder, StoreError, command};
 use crate::report::junit_of_run;
 
 impl RunFolder {
-    /// Moves the run into this folder, beside others or alone; both are on one file system.
+    /// Moves the run into this directory, which must be on the same file system and may contain other runs.
     pub fn move_into(&self, folder: &Path) -> Result<RunFolder, StoreError> {
         let moved = RunFolder::new(folder.join(self.id()), self.id().to_owned());
-        // On a full disk the run is worth more than its command, which `read_run` corrects as well.
+        // Move the run even if the disk is too full to rewrite its files. `read_run` corrects the command anyway.
         let _ = self.write_command_for(&moved);
         fs::rename(self.path(), moved.path()).map_err(StoreError::io("move", self.path()))?;
         Ok(moved)
@@ -27,13 +27,13 @@ impl RunFolder {
         self.write_run(&run)?;
         if self.junit_xml().exists() {
             let junit = junit_of_run(&run, &self.read_verdict()?);
-            write_whole(&self.junit_xml(), junit.as_bytes())?;
+            write_atomically(&self.junit_xml(), junit.as_bytes())?;
         }
-        // A run that was cut off has no report.
+        // An interrupted run has no report.
         if let Ok(page) = fs::read_to_string(self.report_html()) {
-            // As the page's own markup escapes it.
+            // Escape the commands in the same way as the page does.
             let [old, new] = [&old, &run.command].map(|text| html! { (text) }.into_string());
-            write_whole(&self.report_html(), page.replace(&old, &new).as_bytes())?;
+            write_atomically(&self.report_html(), page.replace(&old, &new).as_bytes())?;
         }
         Ok(())
     }

@@ -1,9 +1,8 @@
-//! Everything that the program prints goes through here: it outlives a reader that has gone, a
-//! closed terminal and a full disk, and nothing that a store, a file or a name holds can give
-//! orders to the terminal.
+//! All output of keyquake goes through this crate. It survives a closed pipe, a closed terminal and a full disk. It
+//! also escapes control characters, so that text from a store, a file or a file name cannot control the terminal.
 //!
-//! A crate that imports this one with `#[macro_use]` gets the `print!`, `println!`, `eprint!` and `eprintln!` below. Those
-//! of the standard library panic if a write fails, which would abort a run.
+//! A crate that imports this one with `#[macro_use]` gets the `print!`, `println!`, `eprint!` and `eprintln!` below.
+//! The standard library's macros panic if a write fails, which would abort a run.
 
 use std::borrow::Cow;
 use std::fmt::{Arguments, Write as _};
@@ -18,9 +17,9 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::lines::wrapped;
 
-/// The error by which some of the standard output was lost.
+/// The first error that caused output to stdout to be lost.
 static LOST: OnceLock<String> = OnceLock::new();
-/// The line that is rewritten at the end of standard error.
+/// The progress bar at the bottom of stderr, if there is one.
 static LAST_LINE: Mutex<Option<ProgressBar>> = Mutex::new(None);
 
 #[macro_export]
@@ -47,34 +46,34 @@ macro_rules! eprintln {
 pub mod lines;
 pub mod screen;
 
-/// Writes to standard output. What can't be written is remembered for [`lost_output`].
+/// Writes to stdout. A write error is recorded for [`lost_output`].
 pub fn output(text: Arguments<'_>) {
     remember(write(&mut io::stdout().lock(), text));
 }
 
 fn remember(written: io::Result<()>) {
     if let Err(error) = written {
-        // A closed pipe is no error: its reader has read enough.
+        // A closed pipe is not an error. It means that the reader needs no more output.
         if error.kind() != ErrorKind::BrokenPipe {
             LOST.get_or_init(|| error.to_string());
         }
     }
 }
 
-/// Writes a text with colours to standard output. Its maker has made foreign texts [`visible`].
+/// Writes text with color codes to stdout. The caller must have escaped untrusted text with [`visible`].
 pub fn painted(text: &str) {
-    remember(write_as_it_is(&mut io::stdout().lock(), text));
+    remember(write_raw(&mut io::stdout().lock(), text));
 }
 
-/// Writes to standard error, above the line that is rewritten there, and on a terminal in lines that fit its width. A
-/// failure can't be reported anywhere.
+/// Writes to stderr, above the progress bar. On a terminal, lines are wrapped to its width. Write errors are ignored,
+/// because there is nowhere to report them.
 pub fn message(text: Arguments<'_>) {
     let size = Term::stderr().size_checked();
     let text = match size.filter(|_| io::stderr().is_terminal()) {
         Some((_, width)) => {
             let text = text.to_string();
             let lines = text.split('\n').map(|line| match line.starts_with(' ') {
-                // Set in by hand.
+                // An indented line is already formatted.
                 true => line.to_owned(),
                 false => wrapped(line, usize::from(width)).join("\n"),
             });
@@ -90,21 +89,21 @@ pub fn message(text: Arguments<'_>) {
     };
 }
 
-/// Takes the line that is rewritten at the end of standard error, so that messages don't tear it.
+/// Registers the progress bar at the bottom of stderr, so that messages are printed above it.
 pub fn set_last_line(bar: Option<ProgressBar>) {
     *LAST_LINE.lock().unwrap_or_else(PoisonError::into_inner) = bar;
 }
 
 fn write(to: &mut impl Write, text: Arguments<'_>) -> io::Result<()> {
-    write_as_it_is(to, &visible(&text.to_string()))
+    write_raw(to, &visible(&text.to_string()))
 }
 
-fn write_as_it_is(to: &mut impl Write, text: &str) -> io::Result<()> {
+fn write_raw(to: &mut impl Write, text: &str) -> io::Result<()> {
     to.write_all(text.as_bytes())?;
     to.flush()
 }
 
-/// Shows a bar in this form on standard error; `None` where that is no terminal.
+/// Applies a template to a progress bar, or returns `None` if stderr is not a terminal.
 pub fn bar(bar: ProgressBar, template: &str) -> Option<ProgressBar> {
     io::stderr()
         .is_terminal()
@@ -114,19 +113,20 @@ pub fn bar(bar: ProgressBar, template: &str) -> Option<ProgressBar> {
         })
 }
 
-/// The error by which some of the standard output was lost.
+/// Returns the error that caused output to stdout to be lost, if any.
 pub fn lost_output() -> Option<&'static str> {
     LOST.get().map(String::as_str)
 }
 
-/// Shows control characters as `\u001b`, which JSON reads as the same text. Line ends and tabs stay.
+/// Escapes control characters in the form `\u001b`, which preserves the meaning of JSON strings. Newlines and tabs
+/// are kept.
 pub fn visible(text: &str) -> Cow<'_, str> {
     let orders = |letter: char| letter.is_control() && letter != '\n' && letter != '\t';
     if !may_have_controls(text.as_bytes()) {
         return Cow::Borrowed(text);
     }
     let mut shown = String::with_capacity(text.len() + 16);
-    // Line ends of Windows are harmless.
+    // Windows line endings are harmless, so normalize them instead of escaping them.
     for letter in text.replace("\r\n", "\n").chars() {
         if orders(letter) {
             let _ = write!(shown, "\\u{:04x}", u32::from(letter));
@@ -150,13 +150,13 @@ fn may_have_controls(mut text: &[u8]) -> bool {
     false
 }
 
-/// Ignores the signals for a closed terminal and for a file at its size limit: the write fails, and that is reported.
-/// Programs that are started don't inherit this.
+/// Ignores SIGHUP and SIGXFSZ, so that a closed terminal or a file size limit causes a write error that can be
+/// reported. Child processes do not inherit this.
 pub fn outlive_terminal() -> nix::Result<()> {
-    extern "C" fn go_on(_: nix::libc::c_int) {}
-    // A handler is not inherited by other programs, and SIG_IGN is.
+    extern "C" fn ignore(_: nix::libc::c_int) {}
+    // Use an empty handler, because SIG_IGN would be inherited across `exec`.
     let action = SigAction::new(
-        SigHandler::Handler(go_on),
+        SigHandler::Handler(ignore),
         SaFlags::SA_RESTART,
         SigSet::empty(),
     );
@@ -167,8 +167,9 @@ pub fn outlive_terminal() -> nix::Result<()> {
     Ok(())
 }
 
-/// A token that the first Ctrl-C or SIGTERM stops; then the user reads what comes of it. Starts a thread.
-pub fn stop_token(what_comes: &'static str) -> anyhow::Result<StopToken> {
+/// Returns a token that is stopped by the first Ctrl-C or SIGTERM. The given message is then printed to tell the user
+/// what happens next. Starts a thread.
+pub fn stop_token(consequence: &'static str) -> anyhow::Result<StopToken> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
@@ -185,7 +186,7 @@ pub fn stop_token(what_comes: &'static str) -> anyhow::Result<StopToken> {
                 _ = terminate.recv() => "SIGTERM",
             }
         });
-        eprintln!("{reason}: {what_comes}");
+        eprintln!("{reason}: {consequence}");
         stop.stop(reason);
     });
     Ok(token)
@@ -196,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_order_reaches_the_terminal_and_all_else_does() {
+    fn escapes_only_control_characters() {
         for (text, shown) in [
             ("plain, ünicode\tand\nlines", "plain, ünicode\tand\nlines"),
             ("\u{1b}[2Jgone", "\\u001b[2Jgone"),
@@ -208,10 +209,10 @@ mod tests {
     }
 
     #[test]
-    fn json_keeps_its_meaning() {
+    fn escaping_preserves_json() {
         let text = "a \u{9d}0;title\u{7}";
         let json = serde_json::to_string(text).expect("JSON");
-        let read: String = serde_json::from_str(&visible(&json)).expect("it is JSON still");
+        let read: String = serde_json::from_str(&visible(&json)).expect("the escaped text is valid JSON");
         assert_eq!(read, text);
     }
 }

@@ -1,12 +1,12 @@
-//! Breaks long texts into lines between words.
+//! Wraps text at word boundaries.
 
 use textwrap::{Options, WordSeparator, WordSplitter};
 
-/// Stands for a space where no line may end.
+/// A placeholder for a space at which no line break is allowed.
 const JOINED: char = '\u{a0}';
 
-/// The lines of a text that has so many characters in a line. A longer word has a line of its own, and a command in
-/// backticks stays whole, so that it can be copied.
+/// Wraps a text to `width` characters. A longer word gets its own line. A command in backticks is never split, so
+/// that it can be copied.
 pub fn wrapped(text: &str, width: usize) -> Vec<String> {
     let mut is_command = false;
     let join = |letter: char| {
@@ -17,7 +17,7 @@ pub fn wrapped(text: &str, width: usize) -> Vec<String> {
         }
     };
     let joined: String = text.chars().map(join).collect();
-    // A single backtick joins nothing.
+    // If the backticks are unbalanced, wrap the original text.
     let text = if is_command { text } else { &joined };
     let options = Options::new(width)
         .break_words(false)
@@ -27,7 +27,7 @@ pub fn wrapped(text: &str, width: usize) -> Vec<String> {
     lines.map(|line| line.replace(JOINED, " ")).collect()
 }
 
-/// The beginning of a text, up to the end of a word.
+/// Truncates a text to at most `most` characters at a word boundary, and appends an ellipsis.
 pub fn beginning(text: &str, most: usize) -> String {
     let Some((cut, _)) = text.char_indices().nth(most) else {
         return text.to_owned();
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_end_between_words_and_commands_stay_whole() {
+    fn wraps_at_spaces_and_keeps_commands_intact() {
         let text = "it goes on; wait, or end it with `keyquake heal now` first";
         let lines = [
             "it goes on; wait, or end it",
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_ends_with_a_word() {
+    fn truncates_at_word_boundary() {
         assert_eq!(beginning("one two", 7), "one two");
         assert_eq!(beginning("one, two three", 9), "one, two …");
         assert_eq!(beginning("one, two", 6), "one …");

@@ -1,4 +1,4 @@
-//! JUnit XML for CI, and the lines for the terminal.
+//! Tests of the JUnit XML and the terminal summary.
 
 use super::support;
 use std::path::Path;
@@ -17,7 +17,7 @@ fn report(judgement: &Judgement) -> Report {
     )
 }
 
-/// Every element of the document with its attributes, in order; the end tags must fit.
+/// Returns every element of the document with its attributes, in order. Panics if an end tag does not match.
 fn elements(xml: &str) -> Vec<(String, String)> {
     let mut reader = Reader::from_str(xml);
     reader.config_mut().check_end_names = true;
@@ -52,7 +52,7 @@ fn count(elements: &[(String, String)], name: &str) -> usize {
 }
 
 #[test]
-fn each_invariant_is_a_case_and_only_valid_passes() {
+fn each_invariant_is_a_test_case() {
     let valid = elements(&report(&support::valid()).junit);
     assert_eq!(
         (
@@ -86,7 +86,7 @@ fn each_invariant_is_a_case_and_only_valid_passes() {
     );
 }
 
-/// What Jenkins' xUnit schema (junit-10) knows; it refuses the whole file for any other attribute.
+/// The attributes that Jenkins' xUnit schema (junit-10) allows. Any other attribute makes it reject the whole file.
 const KNOWN: [(&str, &[&str]); 7] = [
     (
         "testsuites",
@@ -113,7 +113,7 @@ const KNOWN: [(&str, &[&str]); 7] = [
 ];
 
 #[test]
-fn it_keeps_the_schema_of_jenkins() {
+fn conforms_to_jenkins_schema() {
     let finding = support::finding("stale-read", vec![3], "read after overwrite");
     for judgement in [support::violated(vec![finding]), support::inconclusive()] {
         let junit = report(&judgement).junit;
@@ -141,7 +141,7 @@ fn it_keeps_the_schema_of_jenkins() {
 }
 
 #[test]
-fn cases_of_two_runs_have_two_names() {
+fn case_names_differ_between_runs() {
     let names = |seed| {
         let run = support::run_info(seed);
         let report = Report::build(
@@ -166,7 +166,7 @@ fn cases_of_two_runs_have_two_names() {
 }
 
 #[test]
-fn a_run_that_is_not_valid_never_passes_even_without_an_invariant() {
+fn non_valid_run_fails_without_invariants() {
     for (verdict, name) in [
         (Verdict::Inconclusive, "error"),
         (Verdict::Violated, "failure"),
@@ -189,7 +189,7 @@ fn seed_and_command_are_properties() {
 }
 
 #[test]
-fn texts_of_a_store_are_escaped() {
+fn escapes_text_from_store() {
     let hostile = "]]></failure><error/>\u{0}\u{7}\u{1b}[31m & \"quotes\"";
     let found = elements(
         &report(&support::violated(vec![support::finding(
@@ -220,7 +220,7 @@ fn the_terminal_shows_verdict_findings_report_and_command() {
     assert!(text.starts_with("VIOLATED"), "{text}");
     assert!(text.contains("stale-read: line one line two"), "{text}");
     assert!(
-        text.contains("and 2 findings more, in the report"),
+        text.contains("and 2 more findings in the report"),
         "{text}"
     );
     assert!(text.contains("6 of 6 faults proven"), "{text}");
@@ -228,7 +228,7 @@ fn the_terminal_shows_verdict_findings_report_and_command() {
     assert!(text.contains("report  runs/x/report.html"));
     assert!(
         !text.contains('\u{1b}'),
-        "a store's text reached the terminal with its control codes"
+        "control characters from the store reached the terminal"
     );
     assert_eq!(
         text.lines().filter(|line| line.contains(" valid ")).count(),

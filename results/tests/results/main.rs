@@ -1,4 +1,4 @@
-//! The run store and the reports, on real disks and, where there is one, in a real browser.
+//! Tests of the run store and the reports, on real disks and, if one is installed, in a real browser.
 
 mod junit;
 mod page;

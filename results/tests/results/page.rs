@@ -1,4 +1,4 @@
-//! The page: well-formed, complete, safe for any text of a store, and small.
+//! Tests that the report page is well-formed, complete and small, and that it escapes all text from a store.
 
 use super::support;
 use std::fs;
@@ -21,8 +21,8 @@ fn page(events: Vec<Event>, judgement: &Judgement) -> String {
     .html
 }
 
-/// Tokenizes as a browser does; every element must be closed in order, and every id be unique.
-/// Gives the text outside of `style`.
+/// Tokenizes a page like a browser, and asserts that elements are closed in order and IDs are unique. Returns the
+/// text outside `style` elements.
 fn checked(html: &str) -> String {
     let (mut open, mut ids, mut text) = (Vec::new(), Vec::new(), String::new());
     for token in Tokenizer::new(html) {
@@ -80,7 +80,7 @@ fn a_page_shows_the_verdicts_and_their_reasons() {
     let text = checked(&html);
     for expected in [
         "Valid",
-        "All 7 invariants",
+        "Checked 7 invariants",
         "LIN",
         "SELF-NONEMPTY",
         "5412 operations on 8 keys linearize",
@@ -103,7 +103,7 @@ fn a_page_shows_the_verdicts_and_their_reasons() {
     ] {
         assert!(text.contains(expected), "{expected} is missing");
     }
-    // The counts of the table are those of the history.
+    // The counts in the table must match the history.
     let reads = events.iter().filter(|event| {
         matches!(event, Event::Op(op) if op.kind == Kind::Invoke && matches!(op.action, Action::Read { .. }))
     });
@@ -125,19 +125,19 @@ fn a_finding_is_shown_with_its_operations() {
     let text = checked(&html);
     for expected in [
         "Violated",
-        "LIN is broken: 1 finding.",
+        "LIN (Linearizability) is violated: 1 finding.",
         "stale-read",
         explanation,
         "read key 1 → 7",
     ] {
         assert!(text.contains(expected), "{expected} is missing");
     }
-    assert!(text.contains("1 operation named by this finding is not in the history"));
-    assert!(html.contains("Timeline of 1 operations by process"));
+    assert!(text.contains("1 operation of this finding is missing from the history"));
+    assert!(html.contains("Timeline of 1 operation by process"));
     assert!(text.contains("0.005000 s") && text.contains("0.007000 s"));
 }
 
-/// A history of counters: one that is read, and a change that is never answered.
+/// Writes a counter history with a successful read, a failed read, and an increment that never completes.
 fn counters(folder: &Path) -> ObjectHistory {
     let lines = [
         r#"{"f":"read","key":9,"node":"n2","process":4,"time":5000000,"type":"invoke","value":null}"#,
@@ -158,15 +158,15 @@ fn counters(folder: &Path) -> ObjectHistory {
 }
 
 #[test]
-fn a_finding_is_shown_with_the_operations_of_its_own_workload() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+fn finding_shows_operations_of_its_own_workload() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let objects = [counters(folder.path())];
     let of_register = support::finding("stale-read", vec![0], "a register");
     let of_counter = Finding {
         history: Some("histories/1.jsonl".to_owned()),
         ..support::finding("nonlinearizable", vec![0], "a counter (line 1)")
     };
-    // As verdicts were stored that know no `history`.
+    // Older verdicts have no `history` field.
     let mut stored = support::finding("nonlinearizable", vec![0], "a counter (line 1)");
     stored.location.file = Some("histories/1.jsonl".to_owned());
     let about = "no read of the counter workload succeeded";
@@ -183,12 +183,12 @@ fn a_finding_is_shown_with_the_operations_of_its_own_workload() {
         );
         let text = checked(&report.html);
         let (register, counter) = text
-            .split_once("The operations involved, in histories/1.jsonl")
+            .split_once("Operations involved, in histories/1.jsonl")
             .expect("a caption with the file");
         assert!(register.contains("read key 1 → 7"), "{register}");
-        let row = "Line Process Node Operation Outcome Began Ended 1 4 n2 read key 9 → 77 ok 0.005000 s 0.008000 s";
+        let row = "Line Process Node Operation Outcome Started Completed 1 4 n2 read key 9 → 77 ok 0.005000 s 0.008000 s";
         assert!(counter.trim_start().starts_with(row), "{counter:.300}");
-        // All that was done is counted: one operation on a register, three on counters.
+        // The totals include all workloads: one register operation and three counter operations.
         for expected in [
             "Operations 4 50.0 % ok",
             "Failed 1",
@@ -203,18 +203,18 @@ fn a_finding_is_shown_with_the_operations_of_its_own_workload() {
 }
 
 #[test]
-fn a_picture_can_be_read_without_the_style_sheet() {
+fn charts_are_readable_without_style_sheet() {
     let html = page(support::history(450), &support::valid());
     let stale = support::violated(vec![support::finding("stale-read", vec![0], "a read")]);
     let html = html + &page(support::one_operation(), &stale);
     let shapes = ["<rect ", "<path ", "<text "];
     let mut seen = 0;
     for shape in shapes.iter().flat_map(|shape| html.split(shape).skip(1)) {
-        let (attributes, _) = shape.split_once('>').expect("a whole tag");
+        let (attributes, _) = shape.split_once('>').expect("a complete tag");
         let has = |name: &str| attributes.contains(&format!(" {name}=\""));
         assert!(
             has("fill") || has("stroke"),
-            "it is a black box: {attributes}"
+            "the shape has no color: {attributes}"
         );
         assert!(!attributes.contains("var("), "{attributes}");
         seen += 1;
@@ -223,7 +223,7 @@ fn a_picture_can_be_read_without_the_style_sheet() {
 }
 
 #[test]
-fn a_seeded_bug_is_named_where_one_looks_first() {
+fn header_names_seeded_bug() {
     let mut run = support::run_info(1);
     run.bugs = vec!["lost-increments".to_owned()];
     let events = support::one_operation().into_iter();
@@ -251,7 +251,7 @@ fn an_inconclusive_run_never_reads_as_a_pass() {
     for expected in [
         "Inconclusive",
         "This is not a pass",
-        "is not decided: fault 2",
+        "is inconclusive: fault 2",
         "no effect",
         "0 of 6",
     ] {
@@ -260,7 +260,7 @@ fn an_inconclusive_run_never_reads_as_a_pass() {
 }
 
 #[test]
-fn no_text_of_a_store_becomes_markup() {
+fn escapes_text_from_store() {
     let hostile =
         "</style></svg><script>alert('\"&')</script><img src=x onerror=alert(1)>\u{0}\u{202e}";
     let read = Action::Read {
@@ -305,13 +305,13 @@ fn no_text_of_a_store_becomes_markup() {
 }
 
 #[test]
-fn an_empty_history_and_one_operation_are_pages_too() {
+fn renders_empty_and_single_operation_histories() {
     let text = checked(&page(
         vec![],
         &support::judgement(Verdict::Inconclusive, vec![]),
     ));
     assert!(text.contains("No operation was recorded") && text.contains("No fault was injected"));
-    assert!(text.contains("cut short"));
+    assert!(text.contains("truncated"));
     let html = page(support::one_operation(), &support::inconclusive());
     let text = checked(&html);
     assert!(
@@ -320,13 +320,13 @@ fn an_empty_history_and_one_operation_are_pages_too() {
     );
     assert!(
         !html.contains("NaN") && !html.replace("info", "").contains("inf"),
-        "a place that is no number"
+        "a coordinate is NaN or infinite"
     );
 }
 
 #[test]
-fn a_large_run_is_a_small_page() {
-    // About 100,000 operations, a thousand findings, each text of an error different.
+fn large_run_yields_small_page() {
+    // About 100,000 operations and a thousand findings, with a unique message for each error.
     let mut events = support::history(4800);
     for event in &mut events {
         if let Event::Op(op) = event {
@@ -345,7 +345,7 @@ fn a_large_run_is_a_small_page() {
     assert!(html.len() < 1_500_000, "{} bytes", html.len());
 }
 
-/// A kill that took effect and was undone at these milliseconds.
+/// Returns the events of a kill that took effect and was healed at these times, in milliseconds.
 fn fault(fault: u32, effective: u64, healed: u64) -> impl Iterator<Item = Event> {
     let steps = [
         (FaultStep::Armed, effective),
@@ -367,7 +367,7 @@ fn fault(fault: u32, effective: u64, healed: u64) -> impl Iterator<Item = Event>
 
 #[test]
 fn every_fault_is_shaded() {
-    // One fault near the end; before it none, or more than have a name in the picture.
+    // One fault is near the end. It is preceded either by no faults, or by more than the chart can label.
     let page_after = |others: u32| {
         let mut events = support::history(45);
         events.retain(|event| !matches!(event, Event::Fault(_)));
@@ -380,7 +380,7 @@ fn every_fault_is_shaded() {
         events.sort_by_key(Event::time_ns);
         page(events, &support::valid())
     };
-    // From where to where is shaded; names above the picture move it down.
+    // Compare only the horizontal extent, because fault labels above the chart shift it down.
     let shades = |page: &str| -> Vec<(String, String)> {
         let bands = page.split("class=\"band\"").skip(1);
         let attribute = |band: &str, name: &str| {
@@ -400,7 +400,7 @@ fn every_fault_is_shaded() {
 }
 
 #[test]
-fn the_first_cause_stands_above_the_findings_with_what_the_store_said() {
+fn causes_precede_findings_and_quote_log() {
     let finding = support::finding("key-missing-here", vec![], "n4 has no sidecar");
     let mut judgement = support::violated(vec![finding]);
     judgement.causes = vec![RootCause {
@@ -427,20 +427,20 @@ fn the_first_cause_stands_above_the_findings_with_what_the_store_said() {
     };
     let cause = at("ENC-OPEN key-missing-here on n4, 2976 times");
     assert!(cause < at("open &lt;n4.keys&gt;: no such file"));
-    assert!(cause < at("With it: ROL-RESTART exit."));
-    assert!(at("With it") < at("<article"));
+    assert!(cause < at("Consequences: ROL-RESTART exit."));
+    assert!(at("Consequences") < at("<article"));
     let text = report.summary.to_string();
     for line in [
         "  1. ENC-OPEN key-missing-here on n4, 2976 times: n4 has no sidecar\n",
-        "     its log says: open <n4.keys>: no such file\n",
-        "     with it: ROL-RESTART exit\n",
+        "     node log: open <n4.keys>: no such file\n",
+        "     consequences: ROL-RESTART exit\n",
     ] {
         assert!(text.contains(line), "{text}");
     }
 }
 
 #[test]
-fn the_same_run_is_the_same_page() {
+fn page_is_deterministic() {
     let make = || page(support::history(450), &support::valid());
     assert_eq!(make(), make());
 }

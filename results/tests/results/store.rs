@@ -1,4 +1,4 @@
-//! The run store on a real disk: ids, names, lists, and its errors.
+//! Tests of the run store on a real disk: IDs, lookup, listing and errors.
 
 use super::support;
 use std::fs;
@@ -9,16 +9,16 @@ use keyquake_judge::{Location, Verdict};
 use keyquake_results::{Report, RunFolder, Runs, StoreError, digest_file, repeat_command};
 
 fn moment() -> Timestamp {
-    Timestamp::from_millisecond(1_795_535_315_481).expect("a moment in 2026")
+    Timestamp::from_millisecond(1_795_535_315_481).expect("a timestamp in 2026")
 }
 
 fn store() -> (tempfile::TempDir, Runs) {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let runs = Runs::at(folder.path().join("results/runs"));
     (folder, runs)
 }
 
-/// A run with its `run.json`, begun some seconds after the first.
+/// Creates a run with its `run.json`, started `seconds` after the base time.
 fn begun(runs: &Runs, seed: u64, seconds: i64) -> RunFolder {
     let folder = runs
         .create(seed, moment() + SignedDuration::from_secs(seconds), None)
@@ -34,7 +34,7 @@ fn message<T: std::fmt::Debug>(result: Result<T, StoreError>) -> String {
 }
 
 #[test]
-fn ids_are_times_and_seeds_sort_and_never_clash() {
+fn ids_are_unique_and_sort_by_time() {
     let (_temp, runs) = store();
     let first = begun(&runs, 42, 0);
     let same = begun(&runs, 42, 0);
@@ -49,7 +49,7 @@ fn ids_are_times_and_seeds_sort_and_never_clash() {
 }
 
 #[test]
-fn a_run_is_found_by_id_prefix_path_and_as_the_latest() {
+fn finds_run_by_id_prefix_path_or_latest() {
     let (_temp, runs) = store();
     let old = begun(&runs, 42, 0);
     let new = begun(&runs, 42, 3600);
@@ -65,14 +65,14 @@ fn a_run_is_found_by_id_prefix_path_and_as_the_latest() {
         .find(&old.run_json().display().to_string())
         .expect("by a file inside");
     assert_eq!(by_file.id(), old.id());
-    // The exact id wins, although it is also the beginning of another.
+    // An exact ID wins even if it is also a prefix of another ID.
     let twin = begun(&runs, 42, 0);
     assert_eq!(runs.find(old.id()).expect("exact id").id(), old.id());
     assert!(twin.id().starts_with(old.id()));
 }
 
 #[test]
-fn an_unknown_run_is_an_error_that_lists_known_ones() {
+fn unknown_run_error_lists_known_runs() {
     let (temp, runs) = store();
     let said = message(runs.find("latest"));
     assert!(
@@ -93,24 +93,24 @@ fn an_unknown_run_is_an_error_that_lists_known_ones() {
     let wrong = one.id().replace("-s42", "-s43");
     let said = message(runs.find(&wrong));
     assert!(
-        said.contains(&format!("nearest: {}", one.id())) && said.contains("all 9"),
+        said.contains(&format!("closest matches: {}", one.id())) && said.contains("all 9"),
         "{said}"
     );
 
     let said = message(runs.find("2026"));
-    assert!(said.contains("beginning of 9 runs"), "{said}");
+    assert!(said.contains("matches 9 runs"), "{said}");
 
     let empty = temp.path().join("empty");
-    fs::create_dir(&empty).expect("a folder");
+    fs::create_dir(&empty).expect("a directory");
     let said = message(runs.find(&empty.display().to_string()));
-    assert!(said.contains("is not a run folder"), "{said}");
+    assert!(said.contains("is not a run directory"), "{said}");
     for strange in ["", ".", "..", "../..", "/", "no\u{0}name", "latest "] {
         assert!(runs.find(strange).is_err(), "{strange:?}");
     }
 }
 
 #[test]
-fn what_a_newer_keyquake_wrote_is_refused_by_name() {
+fn rejects_newer_file_formats() {
     let (_temp, runs) = store();
     let run = begun(&runs, 1, 0);
     fs::write(run.run_json(), r#"{"format": 99, "shape": "unknown"}"#).expect("a newer run.json");
@@ -121,11 +121,11 @@ fn what_a_newer_keyquake_wrote_is_refused_by_name() {
     .expect("a newer verdict.json");
     for said in [message(run.read_run()), message(run.read_verdict())] {
         assert!(
-            said.contains("reads up to 1") && said.contains("newer"),
+            said.contains("supports formats up to 1") && said.contains("newer"),
             "{said}"
         );
     }
-    let listed = runs.list().expect("a list in spite of it");
+    let listed = runs.list().expect("listing succeeds despite the newer format");
     assert!(
         listed[0]
             .trouble
@@ -135,7 +135,7 @@ fn what_a_newer_keyquake_wrote_is_refused_by_name() {
 }
 
 #[test]
-fn damaged_files_are_errors_that_name_the_place() {
+fn corrupt_file_error_names_the_file() {
     let (_temp, runs) = store();
     let run = begun(&runs, 1, 0);
     for bytes in [
@@ -147,7 +147,7 @@ fn damaged_files_are_errors_that_name_the_place() {
     ] {
         fs::write(run.run_json(), bytes).expect("a damaged run.json");
         let said = message(run.read_run());
-        assert!(said.contains("run.json is damaged"), "{said}");
+        assert!(said.contains("run.json is corrupt"), "{said}");
     }
     let said = message(run.read_verdict());
     assert!(
@@ -158,7 +158,7 @@ fn damaged_files_are_errors_that_name_the_place() {
 }
 
 #[test]
-fn what_is_written_is_read_back_and_listed_newest_first() {
+fn files_round_trip_and_list_newest_first() {
     let (_temp, runs) = store();
     let old = begun(&runs, 1, 0);
     let new = begun(&runs, 2, 60);
@@ -199,7 +199,7 @@ fn what_is_written_is_read_back_and_listed_newest_first() {
 }
 
 #[test]
-fn findings_keep_their_places_and_those_without_are_as_they_always_were() {
+fn finding_locations_round_trip_and_are_optional() {
     let (_temp, runs) = store();
     let run = begun(&runs, 1, 0);
     let mut finding = support::finding("moved", vec![4], "said in words");
@@ -228,7 +228,7 @@ fn findings_keep_their_places_and_those_without_are_as_they_always_were() {
 }
 
 #[test]
-fn a_run_that_is_moved_names_the_command_for_its_new_place() {
+fn moving_run_updates_repeat_command() {
     let (temp, runs) = store();
     let run = begun(&runs, 1, 0);
     let mut info = run.read_run().expect("run.json");
@@ -241,9 +241,9 @@ fn a_run_that_is_moved_names_the_command_for_its_new_place() {
     run.write_verdict(&support::valid()).expect("verdict.json");
 
     let other = Runs::at(temp.path().join("it's <here>"));
-    fs::create_dir(other.root()).expect("a folder");
-    let moved = other.take(run.path()).expect("it is moved");
-    assert_eq!(other.find("latest").expect("it is there"), moved);
+    fs::create_dir(other.root()).expect("a directory");
+    let moved = other.take(run.path()).expect("the run is moved");
+    assert_eq!(other.find("latest").expect("the moved run is found"), moved);
     assert!(!run.path().exists());
     let expected = repeat_command(&moved.plan(), "--binary 'a & b'");
     assert_eq!(moved.read_run().expect("run.json").command, expected);
@@ -258,7 +258,7 @@ fn a_run_that_is_moved_names_the_command_for_its_new_place() {
 }
 
 #[test]
-fn a_seeded_bug_is_known_by_the_plan_where_run_json_does_not_name_it() {
+fn seeded_bugs_fall_back_to_plan() {
     let (_temp, runs) = store();
     let run = begun(&runs, 1, 0);
     run.write_plan("format = 1\n[cluster]\nsystem = \"reference\"\nbugs = [\"stale-read\"]\n")
@@ -277,13 +277,13 @@ fn a_seeded_bug_is_known_by_the_plan_where_run_json_does_not_name_it() {
 fn listing_reads_no_history() {
     let (_temp, runs) = store();
     let run = begun(&runs, 1, 0);
-    // A folder in its place: opening it to read would fail.
+    // Put a directory at the history's path, so that any attempt to read it fails.
     fs::create_dir(run.history()).expect("an unreadable history");
     assert!(runs.list().expect("a list")[0].trouble.is_none());
 }
 
 #[test]
-fn reports_land_in_the_folder_and_nothing_half_written_stays() {
+fn writes_reports_atomically() {
     let (_temp, runs) = store();
     let run = begun(&runs, 1, 0);
     let report = Report::build(
@@ -301,16 +301,16 @@ fn reports_land_in_the_folder_and_nothing_half_written_stays() {
         report.junit
     );
 
-    // Where the page should go is a folder: an error, and no .tmp beside it.
-    fs::remove_file(run.report_html()).expect("away");
-    fs::create_dir(run.report_html()).expect("a folder in the way");
+    // With a directory at the page's path, the write must fail and leave no .tmp file.
+    fs::remove_file(run.report_html()).expect("the page is removed");
+    fs::create_dir(run.report_html()).expect("a directory at the page's path");
     let said = message(run.write_page(&report));
     assert!(
         said.contains("failed to write") && said.contains("report.html"),
         "{said}"
     );
     let left = fs::read_dir(run.path())
-        .expect("the folder")
+        .expect("the run directory")
         .filter_map(Result::ok);
     assert!(
         left.into_iter()
@@ -319,8 +319,8 @@ fn reports_land_in_the_folder_and_nothing_half_written_stays() {
 }
 
 #[test]
-fn digests_are_those_of_sha256sum() {
-    let temp = tempfile::tempdir().expect("a temporary folder");
+fn digests_match_sha256sum() {
+    let temp = tempfile::tempdir().expect("a temporary directory");
     let file = temp.path().join("abc");
     fs::write(&file, "abc").expect("a file");
     let known = "sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";

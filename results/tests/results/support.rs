@@ -1,5 +1,5 @@
-//! Runs to report on: histories as a three-node cluster under faults would leave
-//! them, made from a fixed seed.
+//! Sample runs for report tests. The histories imitate a three-node cluster under faults, and are generated from a
+//! fixed seed.
 
 use elle_rs::history::{Action, Event, FaultEvent, FaultStep, Kind, Op, Phase, PhaseEvent, Step};
 use jiff::Timestamp;
@@ -10,7 +10,8 @@ use keyquake_results::{
 
 const MS: u64 = 1_000_000;
 
-/// Faults of a sample: name, nodes, armed, effective and healed in milliseconds.
+/// The faults of the sample: name, nodes, and the times in milliseconds at which each was armed, effective and
+/// healed.
 const FAULTS: [(&str, &[u16], u64, u64, u64); 6] = [
     ("kill", &[0], 2100, 2160, 4700),
     ("partition-halves", &[1, 2], 6200, 6450, 9100),
@@ -26,7 +27,7 @@ const FAULTS: [(&str, &[u16], u64, u64, u64); 6] = [
     ("kill", &[1], 24_000, 24_050, 26_900),
 ];
 
-/// What a run says about itself.
+/// Returns the metadata of a sample run.
 pub fn run_info(seed: u64) -> RunInfo {
     RunInfo {
         groups: None,
@@ -63,7 +64,7 @@ pub fn run_info(seed: u64) -> RunInfo {
         }],
         images: Vec::new(),
         encryption: None,
-        started: Timestamp::from_millisecond(1_795_535_315_481).expect("a moment in 2026"),
+        started: Timestamp::from_millisecond(1_795_535_315_481).expect("a timestamp in 2026"),
         phases: ["start", "main", "final", "judge"]
             .into_iter()
             .zip([812, 30_004, 951, 144])
@@ -78,7 +79,7 @@ pub fn run_info(seed: u64) -> RunInfo {
     }
 }
 
-/// The plan of a sample, as text.
+/// Returns the plan of the sample as TOML.
 pub fn plan() -> String {
     let mut text = String::from("version = 1\nseed = 42\ntime = \"30s\"\nnodes = 3\n");
     for (name, _, armed, _, healed) in FAULTS {
@@ -88,7 +89,7 @@ pub fn plan() -> String {
     text
 }
 
-/// A run that keeps its promises, with faults, over 32 s; `per_second` operations.
+/// Returns a 32-second history of a correct store under faults, with `per_second` operations per second.
 pub fn history(per_second: u64) -> Vec<Event> {
     let mut made = Made {
         random: 0x9e37_79b9_7f4a_7c15,
@@ -116,7 +117,7 @@ pub fn history(per_second: u64) -> Vec<Event> {
     made.finished()
 }
 
-/// One operation alone: a read that came back.
+/// Returns a history with a single successful read.
 pub fn one_operation() -> Vec<Event> {
     let read = |value| Action::Read { key: 1, value };
     vec![
@@ -125,7 +126,7 @@ pub fn one_operation() -> Vec<Event> {
     ]
 }
 
-/// An operation event on the first node.
+/// Returns an operation event on the first node.
 pub fn op(
     index: u64,
     time_ns: u64,
@@ -146,7 +147,7 @@ pub fn op(
     })
 }
 
-/// A judgement that all invariants hold.
+/// Returns a verdict in which all invariants hold.
 pub fn valid() -> Judgement {
     let invariants = [
         (
@@ -184,7 +185,7 @@ pub fn valid() -> Judgement {
     )
 }
 
-/// A judgement with these findings on LIN, the rest valid.
+/// Returns a verdict in which LIN is violated with these findings, and all other invariants hold.
 pub fn violated(findings: Vec<Finding>) -> Judgement {
     let mut all = valid();
     all.verdict = Verdict::Violated;
@@ -193,7 +194,7 @@ pub fn violated(findings: Vec<Finding>) -> Judgement {
     all
 }
 
-/// A judgement that could not be reached.
+/// Returns an inconclusive verdict.
 pub fn inconclusive() -> Judgement {
     let mut all = valid();
     all.verdict = Verdict::Inconclusive;
@@ -202,7 +203,7 @@ pub fn inconclusive() -> Judgement {
     all
 }
 
-/// Any judgement of some invariants.
+/// Builds a verdict from the results of individual invariants.
 pub fn judgement(verdict: Verdict, invariants: Vec<InvariantVerdict>) -> Judgement {
     Judgement {
         verdict,
@@ -212,7 +213,7 @@ pub fn judgement(verdict: Verdict, invariants: Vec<InvariantVerdict>) -> Judgeme
     }
 }
 
-/// One invariant, judged.
+/// Builds the result of one invariant.
 pub fn invariant(
     id: &str,
     verdict: Verdict,
@@ -227,7 +228,7 @@ pub fn invariant(
     }
 }
 
-/// A finding.
+/// Builds a finding on key 3.
 pub fn finding(anomaly: &str, ops: Vec<u64>, explanation: &str) -> Finding {
     Finding {
         anomaly: anomaly.to_owned(),

@@ -1,4 +1,4 @@
-//! Two runs side by side.
+//! The page that compares two runs.
 
 use maud::html;
 
@@ -6,7 +6,7 @@ use super::super::comparison::{facts, table};
 use super::super::layout::Page;
 use super::super::overview::Overview;
 use super::super::site::Site;
-use super::{Query, refusal, run_link};
+use super::{Query, error_page, run_link};
 
 pub fn page(site: &Site, overview: &Overview, query: &Query) -> anyhow::Result<Page> {
     let ids = query.iter().filter(|(key, _)| key == "run");
@@ -14,18 +14,18 @@ pub fn page(site: &Site, overview: &Overview, query: &Query) -> anyhow::Result<P
     let runs: Vec<_> = ids.iter().filter_map(|id| overview.run(id)).collect();
     let [one, other] = runs.as_slice() else {
         let why =
-            "Mark two runs in the list of all runs. Those that were marked may have been removed.";
-        return Ok(refusal("Two runs are compared", why, 0));
+            "Select exactly two runs in the list of all runs. If you did, one of them may have been deleted.";
+        return Ok(error_page("Select two runs to compare", why, 0));
     };
     let all = [facts(&site.open_run(one)?), facts(&site.open_run(other)?)];
     let body = html! {
-        h1 { "Two runs" }
+        h1 { "Compare runs" }
         dl.facts {
             dt { "First" } dd { (run_link(one.id(), 0)) }
             dt { "Second" } dd { (run_link(other.id(), 0)) }
         }
-        p { "Lines in which they differ are bold." }
+        p { "Rows that differ are shown in bold." }
         (table(&all[0], &all[1]))
     };
-    Ok(Page::new("Two runs", 0, body))
+    Ok(Page::new("Compare runs", 0, body))
 }

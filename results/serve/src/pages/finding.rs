@@ -1,4 +1,4 @@
-//! A finding: its history, the releases that show it, the smallest plan, commands, a bug report, log lines.
+//! The page of a finding: its history, affected releases, smallest plan, commands, bug report and log lines.
 
 use keyquake_campaigns::campaign::bug_report;
 use keyquake_campaigns::findings::evidence::{finding_of, observed, power_loss};
@@ -12,10 +12,10 @@ use super::latest::acceptance;
 use super::{notes, run_link};
 
 const DEPTH: usize = 1;
-/// Trials that are listed, the latest first.
+/// The maximum number of trials listed, newest first.
 const TRIALS: usize = 20;
 
-/// Two findings may share an id; then both are on the page.
+/// Renders the page of a finding. If two findings share the ID, the page shows both.
 pub fn page(site: &Site, overview: &Overview, id: &str) -> anyhow::Result<Option<Page>> {
     let all = overview.findings.iter().filter(|one| one.id() == id);
     let all: Vec<&FindingHistory> = all.collect();
@@ -52,7 +52,7 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
                 p.soft { (acceptance(one)) }
             }
             dl.figures {
-                div { dt { "Trials that show it" } dd { (finding.trials.len()) small { (format!("{:.1} %", finding.rate * 100.0)) " of all" } } }
+                div { dt { "Affected trials" } dd { (finding.trials.len()) small { (format!("{:.1} %", finding.rate * 100.0)) " of all trials" } } }
                 div { dt { "First seen" } dd { small { (minute(finding.first)) } } }
                 div { dt { "Last seen" } dd { small { (minute(finding.last)) } } }
             }
@@ -62,37 +62,37 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
             @else if let Some(said) = &sighting.said { h2 { "Log" } pre { (said) } }
             (history(overview, one))
             @if !finding.symptoms.is_empty() {
-                h2 { "What follows from it" }
+                h2 { "Consequences" }
                 ul { @for symptom in finding.consequences() { li { (symptom) } } }
             }
             h2 { "Commands" }
-            p { "Say how often it comes back, and look for a smaller plan:" }
+            p { "Measure how often it reproduces, and search for a smaller plan:" }
             (command(&format!("keyquake replay {}", finding.id)))
             (command(&format!("keyquake shrink {}", finding.id)))
-            p { "Keep its plan as a test, or accept it:" }
+            p { "Save its plan as a regression test, or accept it:" }
             (command(&format!("keyquake findings pin {0} {0}.toml", finding.id)))
-            (command(&format!("keyquake findings accept {} --because 'issue 123'", finding.id)))
+            (command(&format!("keyquake findings accept {} --reason 'issue 123'", finding.id)))
             h2 { "Smallest plan" }
             @match shortest {
-                Some(_) => p { "Of " (run_link(&finding.shortest, DEPTH)) ":" },
-                None => p { "The folder of " (finding.shortest) " was removed." },
+                Some(_) => p { "From run " (run_link(&finding.shortest, DEPTH)) ":" },
+                None => p { "Run " (finding.shortest) " was deleted." },
             }
             @if let Some(plan) = &plan { pre.long tabindex="0" { (plan) } }
             @if let Some(open) = shortest {
                 h2 { "Bug report" }
-                p { "One click selects it:" }
+                p { "Click to select the text:" }
                 pre.command.long tabindex="0" { (bug_report::markdown(finding, &open.run.folder)) }
             }
             h2 { "Trials" }
             ul { @for id in finding.trials.iter().rev().take(TRIALS) { li { (run_link(id, DEPTH)) } } }
             @if let Some(more @ 1..) = finding.trials.len().checked_sub(TRIALS) {
-                p.soft { "And " (more) " before these." }
+                p.soft { "Earlier trials not shown: " (more) "." }
             }
         }
     }
 }
 
-/// The counterexample in the smallest trial, and the logs at that time.
+/// Renders the counterexample from the smallest trial, and the logs from that time.
 fn evidence(one: &FindingHistory, open: &OpenRun) -> Markup {
     let sighting = &one.listed.finding.sighting;
     let finding = open
@@ -103,7 +103,7 @@ fn evidence(one: &FindingHistory, open: &OpenRun) -> Markup {
         @if let Some(finding) = finding {
             h2 { "Counterexample" }
             article.finding {
-                // The outcome of a step has no operations and no file.
+                // A finding about an operator step has no operations or file to show, so show its explanation.
                 @if finding.ops.is_empty() && finding.location.file.is_none() { p.wrap { (finding.explanation) } }
                 (super::run::evidence_of(open, finding))
                 @if let Some(lost) = power_loss(&open.run.folder) { p { (lost) } }
@@ -114,7 +114,7 @@ fn evidence(one: &FindingHistory, open: &OpenRun) -> Markup {
     }
 }
 
-/// How often each campaign and each release has shown it.
+/// Renders how often the finding occurred in each campaign and on each release.
 fn history(overview: &Overview, one: &FindingHistory) -> Markup {
     let campaigns = overview.campaigns.iter().zip(&one.shown);
     let campaigns = campaigns.map(|(campaign, shown)| {
@@ -140,7 +140,7 @@ fn history(overview: &Overview, one: &FindingHistory) -> Markup {
 fn rates(what: &str, rows: impl Iterator<Item = (String, usize, usize)>) -> Markup {
     html! {
         table {
-            thead { tr { th scope="col" { (what) } th scope="col" { "Trials that show it" } th scope="col" { "Rate" } } }
+            thead { tr { th scope="col" { (what) } th scope="col" { "Affected trials" } th scope="col" { "Rate" } } }
             tbody {
                 @for (name, shown, all) in rows {
                     tr {
@@ -154,7 +154,7 @@ fn rates(what: &str, rows: impl Iterator<Item = (String, usize, usize)>) -> Mark
     }
 }
 
-/// The lines around the moment at which the smallest trial shows the finding.
+/// Renders the log lines around the time at which the finding occurred in the smallest trial.
 fn logs(one: &FindingHistory, open: &OpenRun) -> Markup {
     let sighting = &one.listed.finding.sighting;
     let invariants = open
@@ -170,16 +170,16 @@ fn logs(one: &FindingHistory, open: &OpenRun) -> Markup {
     let nodes = moment.map(|moment| log_lines::around(&open.run.folder, moment));
     html! {
         @if let Some(moment) = moment {
-            @let time = format!("{:.3} s", moment as f64 / 1e9);
+            @let time = format!("{:.1} s", moment as f64 / 1e9);
             h2 { "Logs around " (time) }
             @for node in nodes.iter().flatten() {
                 h3 { (node.node) }
                 pre.log { (node.lines.join("\n")) }
             }
-            @if nodes.iter().flatten().next().is_none() { p { "No node logged anything then, or the logs were removed." } }
+            @if nodes.iter().flatten().next().is_none() { p { "No node logged anything at that time, or the logs were removed." } }
             p {
                 a href={ (up(DEPTH)) "runs/" (super::segment(open.run.id())) "/index.html"
-                    (super::super::picture::Window::around(moment, open.recording.collected.end_ns).link()) } { "The run at this moment" }
+                    (super::super::zoom_chart::Window::around(moment, open.recording.collected.end_ns).link()) } { "Show the timeline at this time" }
             }
         }
     }

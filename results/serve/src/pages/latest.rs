@@ -1,4 +1,5 @@
-//! The findings of the latest campaign against those of the one before, why trials prove nothing, and what goes on.
+//! The index page. It compares the findings of the latest campaign with those of the previous one, explains
+//! inconclusive trials, and lists the runs in progress.
 
 use keyquake_findings::shortened;
 use maud::{Markup, html};
@@ -7,22 +8,23 @@ use super::super::campaigns::StoredTable;
 use super::super::layout::{Page, minute};
 use super::super::overview::{FindingHistory, Overview};
 use super::super::site::Site;
-use super::super::under_way::{self, RunUnderWay};
+use super::super::active::{self, ActiveRun};
 use super::{finding_link, notes};
 
-/// Characters of an explanation in a table.
+/// The maximum number of characters of an explanation in a table.
 const SHOWN: usize = 200;
 
 pub fn page(site: &Site, overview: &Overview) -> Page {
     let without_verdict = overview.runs.iter().filter(|run| run.verdict.is_none());
-    let under_way = under_way::read(&site.results, without_verdict.map(|run| &run.folder));
+    let active = active::read(&site.results, without_verdict.map(|run| &run.folder));
     let Some(latest) = overview.campaigns.first() else {
         let body = html! {
-            h1 { "No campaign so far" }
-            p { "These are the findings of all " (overview.runs.len()) " runs. " code { "keyquake campaign" } " runs many of them." }
+            h1 { "No campaigns yet" }
+            p { "Showing the findings of " (keyquake_results::counted(overview.runs.len() as u64, "run")) ". "
+                "Use " code { "keyquake campaign" } " to run many trials." }
             (notes(overview))
-            (findings("Findings", "No run has found anything.", overview, |_| true))
-            (going_on(&under_way))
+            (findings("Findings", "No run has any findings.", overview, |_| true))
+            (active_runs(&active))
         };
         return Page::new("Findings", 0, body);
     };
@@ -36,7 +38,7 @@ pub fn page(site: &Site, overview: &Overview) -> Page {
             h1 { "Campaign of " (minute(campaign.began)) }
             div class={ "banner " (verdict.as_str()) } {
                 p.word { (verdict.as_str()) }
-                // The prefix would repeat the word above. A line without it is shown as it is.
+                // Strip the verdict prefix, which would repeat the heading above.
                 @for line in &campaign.headline {
                     p { (line.strip_prefix(&format!("{verdict}: ")).unwrap_or(line)) }
                 }
@@ -47,10 +49,10 @@ pub fn page(site: &Site, overview: &Overview) -> Page {
         }
         main {
             (notes(overview))
-            (findings("New", "Nothing new was found.", overview, |one| is_seen(one) && one.listed.is_new))
-            (findings("Known", "Nothing was found that was known before.", overview, |one| is_seen(one) && !one.listed.is_new))
-            (findings("Gone", "Every finding of the campaign before was seen again.", overview, is_gone))
-            (going_on(&under_way))
+            (findings("New", "No new findings.", overview, |one| is_seen(one) && one.listed.is_new))
+            (findings("Known", "No known findings occurred again.", overview, |one| is_seen(one) && !one.listed.is_new))
+            (findings("Not seen again", "Every finding of the previous campaign occurred again.", overview, is_gone))
+            (active_runs(&active))
             @for table in &campaign.tables { (stored(table)) }
             @let others = |one: &FindingHistory| !is_seen(one) && !is_gone(one);
             @if overview.findings.iter().any(others) {
@@ -87,9 +89,9 @@ fn findings(
                 thead { tr {
                     th scope="col" { "Finding" }
                     th scope="col" { "Severity" }
-                    th scope="col" { "What was seen" }
+                    th scope="col" { "Description" }
                     th scope="col" { "Trials" }
-                    th scope="col" { "Before" }
+                    th scope="col" { "Previous campaign" }
                 } }
                 tbody {
                     @for one in listed {
@@ -105,7 +107,7 @@ fn findings(
                             td.nowrap data-name="Trials" {
                                 (trials(one, 0).unwrap_or_else(|| one.listed.finding.trials.len().to_string()))
                             }
-                            td.nowrap data-name="Before" { (trials(one, 1).unwrap_or_default()) }
+                            td.nowrap data-name="Previous campaign" { (trials(one, 1).unwrap_or_default()) }
                         }
                     }
                 }
@@ -114,26 +116,26 @@ fn findings(
     }
 }
 
-/// Whether the team has accepted a finding.
+/// Renders the reason for which a finding was accepted, if it was.
 pub fn acceptance(one: &FindingHistory) -> Markup {
     let listed = &one.listed;
     html! {
         @if let Some(accepted) = &listed.accepted {
-            span.meaning { "Accepted: " (accepted.reason()) @if listed.is_over { ", which has passed" } }
+            span.meaning { "Accepted: " (accepted.reason()) @if listed.is_over { " (expired)" } }
         }
     }
 }
 
-fn going_on(runs: &[RunUnderWay]) -> Markup {
+fn active_runs(runs: &[ActiveRun]) -> Markup {
     html! {
-        h2 { "Under way" }
-        @if runs.is_empty() { p { "No run is under way." } } @else {
+        h2 { "In progress" }
+        @if runs.is_empty() { p { "No runs are in progress." } } @else {
             table.rows {
                 thead { tr {
                     th scope="col" { "Run" }
-                    th scope="col" { "Of" }
+                    th scope="col" { "Command" }
                     th scope="col" { "Releases" }
-                    th scope="col" { "Began" }
+                    th scope="col" { "Started" }
                 } }
                 tbody {
                     @for run in runs {

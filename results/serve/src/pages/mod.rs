@@ -1,4 +1,4 @@
-//! The pages, and the addresses that they have in both media.
+//! The pages and their URLs, which are the same for the server and the static export.
 
 mod compare;
 mod finding;
@@ -17,10 +17,10 @@ use super::site::Site;
 pub use self::run::FILES;
 pub use self::runs::all_in_one;
 
-/// The query of an address.
+/// The query parameters of a URL.
 pub type Query = [(String, String)];
 
-/// The page with this address; `None` for an unknown address.
+/// Renders the page with these path segments, or returns `None` if there is no such page.
 pub fn page(
     site: &Site,
     overview: &Arc<Overview>,
@@ -44,20 +44,20 @@ pub fn page(
     })
 }
 
-/// The page before the runs were read.
+/// Renders the placeholder that is shown until the runs are loaded.
 pub fn reading() -> Page {
     let body = html! {
         h1 { "Runs" }
-        p { "The runs are being read. This page asks for them again every two seconds." }
+        p { "The runs are loading. This page refreshes every two seconds." }
     };
     Page {
         reload_s: Some(2),
-        ..Page::new("Runs are being read", 0, body)
+        ..Page::new("Loading runs", 0, body)
     }
 }
 
-/// A page that says why there is no other.
-pub fn refusal(title: &str, why: &str, depth: usize) -> Page {
+/// Renders an error page.
+pub fn error_page(title: &str, why: &str, depth: usize) -> Page {
     Page::new(title, depth, html! { h1 { (title) } p { (why) } })
 }
 
@@ -69,12 +69,13 @@ fn finding_link(id: &str, depth: usize) -> Markup {
     html! { a.id href={ (up(depth)) "findings/" (segment(id)) ".html" } { (id) } }
 }
 
-/// What the findings of a page don't know of.
+/// Renders notices about data that the findings on a page do not take into account.
 fn notes(overview: &Overview) -> Markup {
     html! {
         @if overview.unread > 0 {
-            p.soft { "The histories of " (overview.unread) " runs are being read; their findings are missing until then." }
+            p.soft { "Still loading " (keyquake_results::counted(overview.unread as u64, "run")) ". "
+                "Some findings may be missing until that finishes." }
         }
-        @if let Some(trouble) = &overview.trouble { p.soft { "No finding counts as accepted: " (trouble) } }
+        @if let Some(problem) = &overview.problem { p.soft { "No finding is shown as accepted: " (problem) } }
     }
 }

@@ -1,4 +1,4 @@
-//! A run: its timeline, verdicts, counterexamples, faults, and the disks that were kept as evidence.
+//! The page of a run: its timeline, verdicts, counterexamples, faults, and the disk copies kept as evidence.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,16 +15,16 @@ use maud::{Markup, html};
 use super::super::index::IndexedRun;
 use super::super::layout::{Medium, Page, command, minute, segment};
 use super::super::overview::Overview;
-use super::super::picture::{self, Window};
+use super::super::zoom_chart::{self, Window};
 use super::super::site::{OpenRun, Site};
-use super::{Query, finding_link, refusal};
+use super::{Query, finding_link, error_page};
 
 const DEPTH: usize = 2;
-/// Counterexamples of an invariant. The report has more, and all operations.
+/// The maximum number of counterexamples per invariant. The full report shows more, with all their operations.
 const FINDINGS: usize = 5;
-/// Faults, copies of disks, and states of sidecars in a table.
+/// The maximum number of faults, disk copies or sidecar states in a list.
 const ROWS: usize = 60;
-/// The files that a page links to.
+/// The files that the page links to, with their labels.
 pub const FILES: [(&str, &str); 5] = [
     ("report.html", "Full report"),
     ("plan.toml", "Plan"),
@@ -42,7 +42,7 @@ pub fn page(
 ) -> Page {
     let open = match site.open_run(run) {
         Ok(open) => open,
-        Err(error) => return refusal(&format!("Run {}", run.id()), &with_causes(&error), DEPTH),
+        Err(error) => return error_page(&format!("Run {}", run.id()), &with_causes(&error), DEPTH),
     };
     let invariants = open
         .judgement
@@ -83,11 +83,11 @@ fn header(overview: &Overview, open: &OpenRun) -> Markup {
             div.banner.(class) {
                 p.word { (word) }
                 @for cause in causes.take(FINDINGS) {
-                    p { strong { (cause.invariant) " " (cause.anomaly) } ": " (cause.explanation) }
+                    p { strong { (keyquake_results::invariant_label(&cause.invariant)) " " (cause.anomaly) } ": " (cause.explanation) }
                 }
-                @if run.verdict.is_none() { p { "The run goes on, or was cut off. This judges it:" } (command(&format!("keyquake check {}", shell_word(run.id().as_ref())))) }
-                @if let Some(trouble) = &run.trouble { p { (trouble) } }
-                @if !run.has_data { p.soft { "Its history and disks were removed, or are not there." } }
+                @if run.verdict.is_none() { p { "The run is still in progress or was interrupted. To check it, run:" } (command(&format!("keyquake check {}", shell_word(run.id().as_ref())))) }
+                @if let Some(problem) = &run.problem { p { (problem) } }
+                @if !run.has_data { p.soft { "Its history and disks were removed or are missing." } }
             }
             nav aria-label="Files" {
                 @for (file, name) in files { a href=(file) { (name) } }
@@ -96,8 +96,8 @@ fn header(overview: &Overview, open: &OpenRun) -> Markup {
             @if let Some(info) = &run.info {
                 dl.facts {
                     dt { "Store" } dd { (info.system) " " (info.releases()) @if let Some(bugs) = info.seeded_bugs() { ", " (bugs) } }
-                    dt { "Began" } dd { (minute(info.started)) }
-                    @if let Some(early) = &info.ended_early { dt { "Ended early" } dd { (early) } }
+                    dt { "Started" } dd { (minute(info.started)) }
+                    @if let Some(early) = &info.ended_early { dt { "Stopped early" } dd { (early) } }
                 }
                 (command(&info.command))
             }
@@ -105,7 +105,7 @@ fn header(overview: &Overview, open: &OpenRun) -> Markup {
     }
 }
 
-/// The operations of findings are marked.
+/// Renders the timeline, with a marker for each finding.
 fn timeline(
     open: &OpenRun,
     invariants: &[&InvariantVerdict],
@@ -124,19 +124,19 @@ fn timeline(
     };
     html! {
         h2 id="time" { "Over time" }
-        @for trouble in &recording.trouble { p.soft { (trouble) } }
-        @if recording.collected.end_ns == 0 { p { "There is no history to draw." } } @else {
-            @if is_linked { (picture::links(window, recording.collected.end_ns)) }
-            (picture::picture(open.run.info.as_ref(), recording, window, &moments, is_linked))
+        @for problem in &recording.problems { p.soft { (problem) } }
+        @if recording.collected.end_ns == 0 { p { "This run has no history to plot." } } @else {
+            @if is_linked { (zoom_chart::links(window, recording.collected.end_ns)) }
+            (zoom_chart::render(open.run.info.as_ref(), recording, window, &moments, is_linked))
             ul.legend {
-                li.ok { "■ ok" } li.fail { "■ fail" } li.info { "■ unknown effect" }
-                @if !moments.is_empty() { li { "red line: an operation of a counterexample" } }
+                li.ok { "■ ok" } li.fail { "■ fail" } li.info { "■ indeterminate" }
+                @if !moments.is_empty() { li { "red line: an operation in a counterexample" } }
             }
         }
     }
 }
 
-/// When a finding was seen.
+/// Returns the time at which a finding occurred.
 fn moment(open: &OpenRun, finding: &Finding) -> Option<u64> {
     open.recording
         .last_operation_ns(finding)
@@ -147,7 +147,7 @@ fn counterexamples(open: &OpenRun, invariants: &[&InvariantVerdict]) -> Markup {
     let broken = invariants.iter().filter(|one| !one.findings.is_empty());
     html! {
         @for one in broken {
-            h2 { (one.id) " is broken" }
+            h2 { (keyquake_results::invariant_label(&one.id)) " is violated" }
             @for finding in one.findings.iter().take(FINDINGS) { (counterexample(open, finding)) }
             @if let Some(more @ 1..) = one.findings.len().checked_sub(FINDINGS) {
                 p {
@@ -172,14 +172,14 @@ fn counterexample(open: &OpenRun, finding: &Finding) -> Markup {
             (evidence_of(open, finding))
             @if let Some(moment) = moment(open, finding) {
                 a href=(Window::around(moment, open.recording.collected.end_ns).link()) {
-                    "Around " (format!("{:.3} s", seconds(moment)))
+                    "Show the timeline around " (format!("{:.1} s", seconds(moment)))
                 }
             }
         }
     }
 }
 
-/// The log line, the operations or the location on disk that show a finding.
+/// Renders the evidence for a finding: a log line, operations, or a location on disk.
 pub(super) fn evidence_of(open: &OpenRun, finding: &Finding) -> Markup {
     let (info, collected) = (open.run.info.as_ref(), &open.recording.collected);
     let operations = finding.ops.iter().take(FINDINGS);
@@ -202,7 +202,7 @@ fn verdicts(invariants: &[&InvariantVerdict]) -> Markup {
         @if !invariants.is_empty() {
             h2 { "Verdicts" }
             table.rows {
-                thead { tr { th scope="col" { "Invariant" } th scope="col" { "Verdict" } th scope="col" { "What it rests on" } } }
+                thead { tr { th scope="col" { "Invariant" } th scope="col" { "Verdict" } th scope="col" { "Details" } } }
                 tbody { @for one in invariants { tr { (invariant_cells(one)) } } }
             }
         }
@@ -244,10 +244,11 @@ fn fault_name(open: &OpenRun, fault: &FaultInterval) -> String {
 }
 
 fn clock(ns: u64) -> String {
-    chart::clock(seconds(ns))
+    chart::clock((seconds(ns) * 10.0).round() / 10.0)
 }
 
-/// A file of the run, or a folder with more of them. Pages in files don't have these beside them.
+/// Renders the path of a file or subdirectory of the run. It is a link only on the server, because the static export
+/// does not include these files.
 fn file(path: &str, medium: Medium) -> Markup {
     let is_folder = Path::new(path).extension().is_none();
     let segments: Vec<String> = path.split('/').map(segment).collect();
@@ -271,10 +272,10 @@ fn evidence(open: &OpenRun, medium: Medium) -> Markup {
     html! {
         @if !collections.is_empty() || !sidecars.is_empty() || !lost.is_empty() {
             h2 { "Evidence" }
-            p.soft { "Files of the run's folder, " code { (open.run.folder.path().display()) } }
-            @for text in &lost { p { "Lost: " (text) } }
+            p.soft { "Paths are relative to the run directory, " code { (open.run.folder.path().display()) } }
+            @for text in &lost { p { "Not collected: " (text) } }
             details open {
-                summary { "Copies of disks: " (collections.len()) }
+                summary { "Disk copies: " (collections.len()) }
                 ul {
                     @for copy in collections.iter().take(ROWS) {
                         li { (clock(copy.time_ns)) ", " (copy.why) ": " (file(&copy.folder, medium)) }
@@ -282,7 +283,7 @@ fn evidence(open: &OpenRun, medium: Medium) -> Markup {
                 }
             }
             details {
-                summary { "States of sidecars: " (sidecars.len()) }
+                summary { "Sidecar states: " (sidecars.len()) }
                 ul {
                     @for state in sidecars.iter().take(ROWS) {
                         li {
@@ -293,6 +294,6 @@ fn evidence(open: &OpenRun, medium: Medium) -> Markup {
                 }
             }
         }
-        @if medium == Medium::Server && open.run.folder.logs().is_dir() { p { "Logs of the nodes: " (file("logs", medium)) } }
+        @if medium == Medium::Server && open.run.folder.logs().is_dir() { p { "Node logs: " (file("logs", medium)) } }
     }
 }

@@ -1,4 +1,4 @@
-//! All runs, narrowed down by a form: by the server, or by a script in a file.
+//! The list of all runs. It is filtered by the server, or by a script in the static export.
 
 use std::sync::Arc;
 
@@ -12,12 +12,12 @@ use super::super::layout::{Page, verdict};
 use super::super::overview::Overview;
 use super::{Query, run_link};
 
-/// Runs on one page of the server.
+/// The number of runs per page on the server.
 const ROWS: usize = 100;
-/// Filters and compares in a file.
+/// The script that filters and compares runs in the static export.
 const SCRIPT: &str = include_str!("../runs.js");
 
-/// The runs that the query asks for.
+/// Renders one page of the runs that match the query.
 pub fn page(overview: &Overview, query: &Query) -> Page {
     let filter = RunFilter::of_query(query);
     let chosen = filter.choose(&overview.runs);
@@ -35,7 +35,7 @@ pub fn page(overview: &Overview, query: &Query) -> Page {
         h1 { "Runs" }
         form.filter action="runs.html" {
             (fields(overview, &filter))
-            button { "Show" }
+            button { "Filter" }
         }
         form action="compare.html" {
             div.pages {
@@ -45,7 +45,7 @@ pub fn page(overview: &Overview, query: &Query) -> Page {
                     span { "page " (number) " of " (pages) }
                     @if number < pages { a rel="next" href=(link(number + 1)) { "older →" } }
                 }
-                button { "Compare the two marked runs" }
+                button { "Compare the two selected runs" }
             }
             (table(rows.map(|run| row(run, &html! {}))))
         }
@@ -53,10 +53,11 @@ pub fn page(overview: &Overview, query: &Query) -> Page {
     Page::new("Runs", 0, body)
 }
 
-/// All runs on one page, with a script that does the rest. `facts` are those of each run.
+/// Renders all runs on a single page, with a script for filtering and comparing. `facts` has the compared values of
+/// each run.
 pub fn all_in_one(overview: &Overview, facts: &[(&str, Vec<Fact>)]) -> anyhow::Result<Page> {
     let facts: std::collections::BTreeMap<_, _> = facts.iter().map(|(id, all)| (id, all)).collect();
-    // A text of a store must not end the element.
+    // Escape `<`, so that text from a store cannot close the script element.
     let facts = serde_json::to_string(&facts)?.replace('<', "\\u003c");
     let rows = overview.runs.iter().map(|run| {
         let words = Facet::ALL.into_iter().flat_map(|facet| {
@@ -68,11 +69,11 @@ pub fn all_in_one(overview: &Overview, facts: &[(&str, Vec<Fact>)]) -> anyhow::R
     });
     let body = html! {
         h1 { "Runs" }
-        noscript { p { "Filters and comparisons need the script of this page." } }
+        noscript { p { "Filtering and comparing require JavaScript." } }
         form.filter { (fields(overview, &RunFilter::default())) }
         div.pages {
-            span id="count" role="status" { (overview.runs.len()) " runs" }
-            button type="button" id="compare" { "Compare the two marked runs" }
+            span id="count" role="status" { (keyquake_results::counted(overview.runs.len() as u64, "run")) }
+            button type="button" id="compare" { "Compare the two selected runs" }
         }
         section id="comparison" tabindex="-1" {}
         (table(rows))
@@ -93,16 +94,16 @@ fn fields(overview: &Overview, filter: &RunFilter) -> Markup {
                 select name=(facet.name()) {
                     option value="" { "any" }
                     @for (value, count) in values {
-                        option value=(value) selected[chosen == Some(value)] { (value) " (" (count) ")" }
+                        option value=(value) selected[chosen == Some(value)] { (facet.value_label(value)) " (" (count) ")" }
                     }
-                    // A value that no run has any more.
+                    // Keep the selected value even if no run has it anymore.
                     @if let Some(chosen) = chosen.filter(|chosen| !values.contains_key(*chosen)) {
                         option value=(chosen) selected { (chosen) " (0)" }
                     }
                 }
             }
         }
-        label.wide { "Words" input type="search" name="text" value=(filter.text); }
+        label.wide { "Search" input type="search" name="text" value=(filter.text); }
     }
 }
 
@@ -122,7 +123,10 @@ fn table(rows: impl Iterator<Item = Markup>) -> Markup {
 }
 
 fn row(run: &Arc<IndexedRun>, more: &Markup) -> Markup {
-    let values = |facet| run.values(facet).collect::<Vec<_>>().join(", ");
+    let values = |facet: Facet| {
+        let labels = run.values(facet).map(|value| facet.value_label(value));
+        labels.collect::<Vec<_>>().join(", ")
+    };
     html! {
         tr {
             th scope="row" {
@@ -132,7 +136,7 @@ fn row(run: &Arc<IndexedRun>, more: &Markup) -> Markup {
             }
             td {
                 (verdict(run.verdict)) " " (values(Facet::Invariant))
-                @if let Some(trouble) = &run.trouble { span.meaning { (trouble) } }
+                @if let Some(problem) = &run.problem { span.meaning { (problem) } }
             }
             td {
                 @if let Some(info) = &run.info {

@@ -1,21 +1,21 @@
-//! Rates and latencies over time, in a bounded number of bins. Their width
-//! doubles whenever the run outgrows them.
+//! Throughput and latency over time, in a bounded number of bins. The bin width doubles whenever the run outgrows the
+//! bins.
 
 use hdrhistogram::Histogram;
 
 use super::Counts;
 use super::kinds::latency_histogram;
 
-/// Width of a bin as long as the run is short.
+/// The initial width of a bin.
 const FIRST_WIDTH_NS: u64 = 250_000_000;
 
-/// More bins than this would be narrower than a line on the page.
+/// The maximum number of bins. With more, a bin would be narrower than a line on the page.
 const MAX_BINS: u64 = 240;
 
-/// What happened in one stretch of time.
+/// The statistics of one time interval.
 #[derive(Debug, Default)]
 pub struct Bin {
-    /// Operations that completed in it.
+    /// The operations that completed in the interval.
     pub counts: Counts,
     latency_us: Option<Histogram<u32>>,
 }
@@ -27,8 +27,8 @@ impl Bin {
             .saturating_record(us);
     }
 
-    /// A quantile of the latency of what began in this bin, in microseconds;
-    /// `None` when nothing that began in it succeeded.
+    /// Returns a latency quantile, in microseconds, of the successful operations that started in this bin, or `None`
+    /// if there are none.
     pub fn latency_us(&self, quantile: f64) -> Option<u64> {
         self.latency_us
             .as_ref()
@@ -41,7 +41,7 @@ impl Bin {
         self.counts.info += other.counts.info;
         self.latency_us = match (self.latency_us.take(), other.latency_us) {
             (Some(mut mine), Some(theirs)) => {
-                // Same bounds on both sides, so there is nothing that can't be added.
+                // Both histograms have the same bounds, so adding them cannot fail.
                 let added = mine.add(theirs);
                 debug_assert!(added.is_ok());
                 Some(mine)
@@ -51,10 +51,10 @@ impl Bin {
     }
 }
 
-/// A workload over time.
+/// The statistics of one workload over time.
 #[derive(Debug)]
 pub struct TimeSeries {
-    /// Completions in all bins.
+    /// The number of completions in all bins.
     pub totals: Counts,
     width_ns: u64,
     bins: Vec<Bin>,
@@ -75,7 +75,7 @@ impl TimeSeries {
         self.width_ns
     }
 
-    /// The bins, from the beginning of the run.
+    /// Returns the bins. The first one starts at the start of the run.
     pub fn bins(&self) -> &[Bin] {
         &self.bins
     }
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn widening_loses_nothing_and_keeps_the_order() {
+    fn widening_preserves_counts_and_order() {
         let mut timeline = TimeSeries::default();
         for second in 0..10_000_u64 {
             let bin = timeline.at(second * 1_000_000_000);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_time_is_a_bin_too() {
+    fn handles_maximum_timestamp() {
         let mut timeline = TimeSeries::default();
         timeline.at(u64::MAX).counts.add(Kind::Info);
         assert_eq!(timeline.bins().last().map(|bin| bin.counts.info), Some(1));

@@ -1,4 +1,4 @@
-//! Texts of errors, grouped and counted.
+//! Groups and counts error messages.
 
 use std::collections::BTreeMap;
 
@@ -8,17 +8,17 @@ use super::super::describe::shortened;
 use super::Workload;
 use super::operations::Entry;
 
-/// Different texts kept; a store that puts a number in each text must not make
-/// the report grow without bound.
+/// The maximum number of distinct messages. This bounds the report's size if a store puts a unique number in each
+/// message.
 const MAX_TEXTS: usize = 100;
 
-/// Characters kept of a text.
+/// The maximum number of characters kept of a message.
 const MAX_TEXT: usize = 300;
 
 #[derive(Debug, Default)]
 pub struct Errors {
     groups: BTreeMap<(Workload, bool, String), Occurrences>,
-    /// Errors with a text that came after [`MAX_TEXTS`] others.
+    /// The number of errors that were not grouped because [`MAX_TEXTS`] distinct messages had already been seen.
     pub beyond: u64,
 }
 
@@ -29,7 +29,7 @@ struct Occurrences {
     last_ns: u64,
 }
 
-/// Errors with the same text and outcome.
+/// Errors with the same message and outcome.
 #[derive(Debug)]
 pub struct ErrorGroup<'a> {
     pub workload: Workload,
@@ -43,7 +43,7 @@ pub struct ErrorGroup<'a> {
 
 impl Errors {
     pub(super) fn add(&mut self, workload: Workload, op: &Entry<'_>) {
-        let text = shortened(op.error.unwrap_or("(no text)"), MAX_TEXT);
+        let text = shortened(op.error.unwrap_or("(no message)"), MAX_TEXT);
         let key = (workload, op.kind == Kind::Info, text);
         if self.groups.len() >= MAX_TEXTS && !self.groups.contains_key(&key) {
             self.beyond += 1;
@@ -58,7 +58,7 @@ impl Errors {
         seen.last_ns = op.time_ns;
     }
 
-    /// The groups, most frequent first.
+    /// Returns the groups, most frequent first.
     pub fn groups(&self) -> Vec<ErrorGroup<'_>> {
         let mut groups: Vec<_> = self
             .groups
@@ -72,7 +72,7 @@ impl Errors {
                 last_ns: seen.last_ns,
             })
             .collect();
-        // Stable, so equal counts keep the map's order and the page is the same each time.
+        // The sort is stable, so ties keep the map's order and the page is deterministic.
         groups.sort_by_key(|group| std::cmp::Reverse(group.count));
         groups
     }

@@ -1,22 +1,22 @@
-//! Kinds of operation, and what is counted of each.
+//! The kinds of operations, and the statistics kept for each kind.
 
 use elle_rs::history::{Action, Step};
 use hdrhistogram::{Counter, Histogram};
 
 use super::Counts;
 
-/// A workload, told by its operations.
+/// A workload, as inferred from its operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Workload {
     /// Reads, writes, swaps and compare-and-sets of single registers.
     Register,
     Append,
-    /// One on other objects, by its name.
+    /// A workload on other kinds of objects, identified by its name.
     Objects(&'static str),
 }
 
 impl Workload {
-    /// Its name in plans and on the command line.
+    /// Returns the name used in plans and on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Workload::Register => "register",
@@ -26,18 +26,18 @@ impl Workload {
     }
 }
 
-/// A kind of operation, as the table of a report tells them apart.
+/// A kind of operation. Each kind has a row in the report's table.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OpKind {
     Read,
     Write,
-    /// Write that returns the old value.
+    /// A write that returns the old value.
     Swap,
     Cas,
     TxnRead,
     TxnAppend,
     TxnMixed,
-    /// Of a workload on other objects: its name, and what its history calls the operation.
+    /// An operation of an object workload: the workload's name, and the function name in its history.
     OfObjects(&'static str, String),
 }
 
@@ -86,12 +86,12 @@ impl OpKind {
     }
 }
 
-/// What is counted of a kind of operation.
+/// The statistics of one kind of operation.
 #[derive(Debug)]
 pub struct KindStats {
     pub invoked: u64,
     pub counts: Counts,
-    /// Latency of the successful ones, in microseconds.
+    /// The latency of the successful operations, in microseconds.
     pub latency_us: Histogram<u64>,
 }
 
@@ -105,7 +105,7 @@ impl Default for KindStats {
     }
 }
 
-/// A histogram of microseconds up to an hour; what is longer counts as an hour.
+/// Returns a histogram of microseconds up to one hour. Longer latencies are recorded as one hour.
 pub(super) fn latency_histogram<C: Counter>(digits: u8) -> Histogram<C> {
     const HOUR_US: u64 = 3_600_000_000;
     Histogram::new_with_bounds(1, HOUR_US, digits)

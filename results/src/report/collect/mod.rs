@@ -1,5 +1,5 @@
-//! One pass over the histories of a run: keeps what a report shows, and nothing that grows
-//! with the number of operations (open ones apart, which are as many as clients).
+//! Collects the data for a report in one pass over the histories of a run. Memory use does not grow with the number
+//! of operations, except for pending operations, of which there is one per client.
 
 mod bins;
 mod errors;
@@ -20,7 +20,7 @@ pub use kinds::{KindStats, OpKind, Workload};
 pub use operations::{Completion, Involved, OnCompletion};
 use operations::{Entry, OneHistory, OperationId};
 
-/// Operations shown per finding.
+/// The maximum number of operations shown per finding.
 pub const OPERATIONS_PER_FINDING: usize = 12;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -45,31 +45,31 @@ impl Counts {
     }
 }
 
-/// Everything a report shows of the histories of a run.
+/// The data that a report shows from the histories of a run.
 #[derive(Debug, Default)]
 pub struct Collected {
-    /// Time of the last event.
+    /// The time of the last event.
     pub end_ns: u64,
     pub totals: Counts,
     pub invoked: u64,
-    /// Rates and latencies over time.
+    /// Throughput and latency over time.
     pub timelines: BTreeMap<Workload, TimeSeries>,
     /// Counts and latencies by kind of operation.
     pub kinds: BTreeMap<OpKind, KindStats>,
-    /// Texts of errors, with counts.
+    /// Error messages with their counts.
     pub errors: Errors,
     /// The phases, faults and steps.
     pub events: Timeline,
-    /// The workloads with histories of their own.
+    /// The workloads that have separate history files.
     pub objects: Vec<ObjectHistory>,
-    /// The operations that findings name.
+    /// The operations that findings refer to.
     involved: BTreeMap<OperationId, Involved>,
-    /// Histories that could not be read, and why.
+    /// The histories that could not be read, each with its error.
     pub unread: Vec<String>,
 }
 
 impl Collected {
-    /// Reads each history once: that of registers and lists, then those of objects.
+    /// Reads each history once: first the history of registers and lists, then the object histories.
     ///
     /// Keeps the `wanted` operations of findings for [`Self::operation`]. If `on_completion` is given, it replaces the
     /// statistics of operations, whose histograms are expensive: totals, timelines, kinds and errors stay empty.
@@ -95,7 +95,7 @@ impl Collected {
                 other => frame.push(other),
             }
         }
-        // Pages show the text of these events, and need none of their facts.
+        // Pages show only the text of these events, so their facts are not loaded.
         all.events = Timeline::of(&frame, &Facts::default());
         for (position, history) in objects.iter().enumerate() {
             operations.start_history(position);
@@ -106,12 +106,12 @@ impl Collected {
         all
     }
 
-    /// Returns the operation of a finding with this index, if it was wanted and is in its history.
+    /// Returns the finding's operation with this index, if it was among the `wanted` ones and exists in its history.
     pub fn operation(&self, finding: &Finding, index: u64) -> Option<&Involved> {
         self.involved.get(&self.operation_id(finding, index)?)
     }
 
-    /// Returns the operations that pages show of a finding, in the order of their invocations.
+    /// Returns the operations of a finding that pages show, in invocation order.
     pub fn counterexample(&self, finding: &Finding) -> Vec<&Involved> {
         let mut operations: Vec<&Involved> = (finding.ops.iter().take(OPERATIONS_PER_FINDING))
             .filter_map(|index| self.operation(finding, *index))
@@ -135,7 +135,7 @@ impl Collected {
         self.faults().filter(|fault| fault.is_proven()).count()
     }
 
-    /// Invocations that never completed.
+    /// Returns the number of invocations that never completed.
     pub fn unanswered(&self) -> u64 {
         self.invoked.saturating_sub(self.totals.total())
     }

@@ -1,4 +1,4 @@
-//! The operations of a history of objects, in a reader's words.
+//! Reads object histories and describes their operations in plain text.
 
 use std::io;
 
@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::operations::{Entry, OneHistory};
 use super::{Collected, OpKind};
 
-/// Reads such a history into all that was collected.
+/// Reads an object history and adds its operations to `all`.
 pub(super) fn read(
     all: &mut Collected,
     history: &ObjectHistory,
@@ -30,22 +30,22 @@ pub(super) fn read(
             is_client: entry.node.is_some(),
         };
         operations.take(all, operation, |asked| match entry.kind {
-            Kind::Ok => answered(&entry, asked),
-            _ => asks(&entry, &entry.value()),
+            Kind::Ok => describe_completion(&entry, asked),
+            _ => describe_invocation(&entry, &entry.value()),
         });
     }
     Ok(())
 }
 
-/// "add 3 to key 20000004".
-fn asks(entry: &ObjectEntry, value: &Value) -> String {
+/// Describes an invocation: "add 3 to key 20000004".
+fn describe_invocation(entry: &ObjectEntry, value: &Value) -> String {
     let key = entry.key.map(|key| format!("key {key}"));
     let (key, steps) = (key.unwrap_or_default(), value);
-    let value = words(value);
+    let value = format_value(value);
     let text = match entry.function.as_str() {
         "add" | "add-and-get" => format!("add {value} to {key}"),
         "remove" => format!("remove {value} from {key}"),
-        "contains" => format!("look for {value} in {key}"),
+        "contains" => format!("check for {value} in {key}"),
         "size" => format!("size of {key}"),
         "read" if key.is_empty() => "read all accounts".to_owned(),
         "read" => format!("read {key}"),
@@ -60,30 +60,30 @@ fn asks(entry: &ObjectEntry, value: &Value) -> String {
     text.trim_end().to_owned()
 }
 
-/// The same with what came back.
-fn answered(entry: &ObjectEntry, asked: Option<&str>) -> String {
+/// Describes a successful completion, including its result. `asked` is the description of the invocation.
+fn describe_completion(entry: &ObjectEntry, asked: Option<&str>) -> String {
     let value = entry.value();
-    // These answer with all that was asked.
+    // The completions of these functions repeat the whole request.
     match entry.function.as_str() {
         "txn" => return transaction(&value, true),
         "transfer" => return transfer(&value),
         _ => {}
     }
-    let asked = asked.map_or_else(|| asks(entry, &Value::Null), str::to_owned);
+    let asked = asked.map_or_else(|| describe_invocation(entry, &Value::Null), str::to_owned);
     match (&value, entry.function.as_str()) {
         (Value::Null, "add" | "remove" | "write") | (_, "send" | "acknowledge") => asked,
         (Value::Array(deliveries), "receive") => {
             let messages = deliveries.iter().map(|one| one["message"].clone());
-            format!("{asked} → {}", words(&messages.collect()))
+            format!("{asked} → {}", format_value(&messages.collect()))
         }
-        _ => format!("{asked} → {}", words(&value)),
+        _ => format!("{asked} → {}", format_value(&value)),
     }
 }
 
-/// "read key 5 → 3; write key 6 = 1".
+/// Describes a transaction: "read key 5 → 3; write key 6 = 1".
 fn transaction(steps: &Value, is_done: bool) -> String {
     let step = |step: &Value| {
-        let part = |place: usize| step.get(place).map(words).unwrap_or_default();
+        let part = |place: usize| step.get(place).map(format_value).unwrap_or_default();
         match step.get(0).and_then(Value::as_str) {
             Some("w") => format!("write key {} = {}", part(1), part(2)),
             _ if is_done => format!("read key {} → {}", part(1), part(2)),
@@ -94,15 +94,15 @@ fn transaction(steps: &Value, is_done: bool) -> String {
     steps.map(step).collect::<Vec<_>>().join("; ")
 }
 
-/// "transfer 4 from 60000002 to 60000001".
+/// Describes a transfer: "transfer 4 from 60000002 to 60000001".
 fn transfer(value: &Value) -> String {
-    let part = |name: &str| value.get(name).map(words).unwrap_or_default();
+    let part = |name: &str| value.get(name).map(format_value).unwrap_or_default();
     let (amount, from, to) = (part("amount"), part("from"), part("to"));
     format!("transfer {amount} from {from} to {to}")
 }
 
-/// A value as other operations are written: `nil`, `[1 2 3]`, `1: 100, 2: 95`.
-fn words(value: &Value) -> String {
+/// Formats a value in the style used for register and list operations: `nil`, `[1 2 3]`, `1: 100, 2: 95`.
+fn format_value(value: &Value) -> String {
     match value {
         Value::Null => "nil".to_owned(),
         Value::Bool(true) => "yes".to_owned(),
@@ -111,11 +111,11 @@ fn words(value: &Value) -> String {
         Value::Number(number) => number.to_string(),
         Value::Object(fields) => {
             let fields = fields.iter();
-            let fields = fields.map(|(name, value)| format!("{name}: {}", words(value)));
+            let fields = fields.map(|(name, value)| format!("{name}: {}", format_value(value)));
             fields.collect::<Vec<_>>().join(", ")
         }
         Value::Array(elements) => {
-            let elements: Vec<String> = elements.iter().map(words).collect();
+            let elements: Vec<String> = elements.iter().map(format_value).collect();
             format!("[{}]", elements.join(" "))
         }
     }
@@ -126,8 +126,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn operations_on_objects_read_like_others() {
-        let folder = tempfile::tempdir().expect("a temporary folder");
+    fn describes_object_operations() {
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let file = folder.path().join("1.jsonl");
         let lines = [
             (
@@ -138,7 +138,7 @@ mod tests {
             (
                 r#""f":"contains","key":2,"value":9"#,
                 r#""value":false"#,
-                "look for 9 in key 2 → no",
+                "check for 9 in key 2 → no",
             ),
             (
                 r#""f":"add","key":2,"value":9"#,
@@ -172,10 +172,10 @@ mod tests {
                 "{{\"process\":1,\"type\":\"invoke\",{asked}}}\n{{\"process\":1,\"type\":\"ok\",{head},{answer}}}\n"
             );
             std::fs::write(&file, text).expect("a file");
-            let entries: Result<Vec<_>, _> = object_entries(&file).expect("it opens").collect();
-            let entries = entries.expect("it is read");
-            let asked = asks(&entries[0], &entries[0].value());
-            assert_eq!(answered(&entries[1], Some(&asked)), expected);
+            let entries: Result<Vec<_>, _> = object_entries(&file).expect("the history opens").collect();
+            let entries = entries.expect("the history is readable");
+            let asked = describe_invocation(&entries[0], &entries[0].value());
+            assert_eq!(describe_completion(&entries[1], Some(&asked)), expected);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The operations of a history, whatever they work on: counted, and those that findings name kept.
+//! Counts the operations of any kind of history, and keeps those that findings refer to.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -7,12 +7,12 @@ use elle_rs::history::{Kind, Op};
 
 use super::{Collected, OpKind, Workload};
 
-/// What a finding names an operation by.
+/// Identifies an operation that a finding refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct OperationId {
-    /// Which of the histories of objects it stands in; `None`: in `history.kqh`.
+    /// The index of the object history that contains the operation, or `None` for `history.kqh`.
     pub history: Option<usize>,
-    /// The index of its invocation there.
+    /// The index of the invocation in that history.
     pub index: u64,
 }
 
@@ -27,16 +27,16 @@ pub struct Completion {
 /// Receives each completed client operation, with its workload and its error message.
 pub type OnCompletion<'a> = dyn FnMut(Workload, Completion, Option<&str>) + 'a;
 
-/// An operation that a finding names.
+/// An operation that a finding refers to.
 #[derive(Clone, Debug)]
 pub struct Involved {
     pub index: u64,
     pub process: u32,
     pub node: Option<u16>,
     pub began_ns: u64,
-    /// What it did, in words: with the answer, if that is `ok`.
+    /// A description of the operation, including its result if the outcome is `ok`.
     pub action: String,
-    /// How it ended; `None` without an answer.
+    /// The completion, or `None` if there was no response.
     pub ending: Option<Ending>,
 }
 
@@ -45,12 +45,12 @@ pub struct Ending {
     /// `ok`, `fail` or `info`.
     pub kind: Kind,
     pub time_ns: u64,
-    /// What the store said, or the client.
+    /// The error message from the store or the client.
     pub error: Option<String>,
 }
 
 impl Involved {
-    /// Describes it in one line: `1.204 s to 1.209 s on n2: read key 4 → 17 (ok)`.
+    /// Describes the operation in one line: `1.204 s to 1.209 s on n2: read key 4 → 17 (ok)`.
     pub fn line(&self, node_name: impl Fn(u16) -> String) -> String {
         let node = self
             .node
@@ -74,7 +74,7 @@ impl Involved {
         )
     }
 
-    /// How it ended; [`Kind::Invoke`] if it never did.
+    /// Returns the outcome, or [`Kind::Invoke`] if the operation never completed.
     pub fn outcome(&self) -> Kind {
         self.ending
             .as_ref()
@@ -82,7 +82,7 @@ impl Involved {
     }
 }
 
-/// An invocation or a completion, of registers and lists or of other objects.
+/// An invocation or a completion from any kind of history.
 pub(super) struct Entry<'a> {
     pub index: u64,
     pub time_ns: u64,
@@ -91,7 +91,8 @@ pub(super) struct Entry<'a> {
     pub node: Option<u16>,
     pub error: Option<&'a str>,
     pub operation: OpKind,
-    /// Whether a client did it. A model may be told of other changes, as that something expires.
+    /// Whether a client performed the operation. A history may also record other changes for the model, such as an
+    /// expiry.
     pub is_client: bool,
 }
 
@@ -110,7 +111,7 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// An invocation without its completion so far.
+/// An invocation that has not completed yet.
 struct Open {
     index: u64,
     time_ns: u64,
@@ -120,7 +121,7 @@ struct Open {
 
 /// Reads the operations of one history at a time, starting with `history.kqh`.
 pub(super) struct OneHistory<'a> {
-    /// Which of the histories of objects it is; `None`: `history.kqh`.
+    /// The index of the current object history, or `None` for `history.kqh`.
     history: Option<usize>,
     shown: &'a BTreeSet<OperationId>,
     on_completion: Option<&'a mut OnCompletion<'a>>,
@@ -140,8 +141,8 @@ impl<'a> OneHistory<'a> {
         }
     }
 
-    /// Takes the next entry. `action` says in words what it asks; of a successful completion, what came back
-    /// of what was asked, as far as that is known.
+    /// Processes the next entry. `action` returns a description of the entry. For a successful completion, it
+    /// receives the description of the invocation, if that is known.
     pub fn take(
         &mut self,
         all: &mut Collected,
@@ -154,7 +155,7 @@ impl<'a> OneHistory<'a> {
         }
     }
 
-    /// Switches to the history of objects at this position.
+    /// Switches to the object history at this index.
     pub fn start_history(&mut self, position: usize) {
         self.history = Some(position);
         self.open.clear();
@@ -178,7 +179,7 @@ impl<'a> OneHistory<'a> {
             all.invoked += 1;
             let stats = all.kinds.entry(entry.operation.clone()).or_default();
             stats.invoked += 1;
-            // A workload has its picture even when nothing ever came back.
+            // A workload gets a chart even if none of its operations ever completes.
             all.timelines.entry(entry.operation.workload()).or_default();
         }
         let open = Open {
@@ -216,7 +217,7 @@ impl<'a> OneHistory<'a> {
             on_completion(open.operation.workload(), completion, entry.error);
         }
         let begun = self.id(open.index);
-        // Findings on corrupt values that were stored by earlier versions name the completion.
+        // Corrupt-value findings stored by earlier versions refer to the completion instead of the invocation.
         let Some(id) = begun.or_else(|| self.id(entry.index)) else {
             return;
         };
@@ -236,7 +237,7 @@ impl<'a> OneHistory<'a> {
 }
 
 fn count(all: &mut Collected, entry: &Entry<'_>, open: Option<&Open>) {
-    // SELF-HISTORY judges completions without an invocation; here they are counted.
+    // A completion without an invocation is still counted. SELF-HISTORY reports it.
     let operation = open.map_or(&entry.operation, |open| &open.operation);
     let workload = operation.workload();
     all.totals.add(entry.kind);
@@ -248,7 +249,7 @@ fn count(all: &mut Collected, entry: &Entry<'_>, open: Option<&Open>) {
     if let (Kind::Ok, Some(open)) = (entry.kind, open) {
         let us = entry.time_ns.saturating_sub(open.time_ns).div_ceil(1000);
         stats.latency_us.saturating_record(us);
-        // Drawn where it began: what is slow because of a fault began in the fault.
+        // Latency is plotted at the start time, so that operations slowed down by a fault appear within that fault.
         timeline.at(open.time_ns).record_latency(us);
     }
     if entry.kind != Kind::Ok {

@@ -1,20 +1,21 @@
-//! What broke the run, first cause first: the way into the findings.
+//! The list of root causes, in order, that introduces the findings.
 
 use keyquake_judge::RootCause;
 use maud::{Markup, html};
 
 use super::View;
+use crate::invariant_name;
 use crate::report::counted;
-use crate::report::describe::{consequences, moment, shortened, title_of};
+use crate::report::describe::{consequences, rounded_seconds, shortened, title_of};
 
-/// More would be a second list of findings.
+/// The maximum number of causes shown. A longer list would duplicate the findings.
 const CAUSES_SHOWN: usize = 12;
-/// Characters of an explanation: all of it stands with the finding.
+/// The maximum number of characters of an explanation. The finding itself shows the full text.
 const EXPLANATION_LENGTH: usize = 500;
-/// Characters of a line of a log.
-const SAID_LENGTH: usize = 1000;
+/// The maximum number of characters of a log line.
+const LOG_LINE_LENGTH: usize = 1000;
 
-/// The causes, with what came of each.
+/// Renders the causes, each with its consequences.
 pub fn list(view: &View) -> Markup {
     let causes = &view.judgement.causes;
     html! {
@@ -33,15 +34,16 @@ fn entry(cause: &RootCause) -> Markup {
     html! {
         p {
             strong { (title_of(cause)) }
-            @if let Some(time) = cause.time_ns { span.tag { " · at " (moment(time)) } }
+            @if let Some(name) = invariant_name(&cause.invariant) { span.tag { " · " (name) } }
+            @if let Some(time) = cause.time_ns { span.tag { " · at " (rounded_seconds(time)) } }
         }
         p.wrap { (shortened(&cause.explanation, EXPLANATION_LENGTH)) }
-        @if let Some(said) = &cause.said { (last_words(said)) }
-        @if !cause.consequences.is_empty() { p.soft { "With it: " (consequences(cause)) "." } }
+        @if let Some(said) = &cause.said { (log_excerpt(said)) }
+        @if !cause.consequences.is_empty() { p.soft { "Consequences: " (consequences(cause)) "." } }
     }
 }
 
-/// What a store's own log says.
-pub fn last_words(said: &str) -> Markup {
-    html! { pre { "its log says: " (shortened(said, SAID_LENGTH)) } }
+/// Renders an excerpt from the store's own log.
+pub fn log_excerpt(said: &str) -> Markup {
+    html! { pre { "node log: " (shortened(said, LOG_LINE_LENGTH)) } }
 }

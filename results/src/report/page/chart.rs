@@ -1,13 +1,13 @@
-//! What all pictures share: numbers to places, ticks, paths.
+//! Helpers that all charts share: scales, ticks and SVG paths.
 
 use std::fmt::Write;
 
 use maud::{Markup, html};
 
-/// Width of every picture in its own units; the browser scales it.
+/// The width of every chart in SVG units. The browser scales it to fit.
 pub const WIDTH: f64 = 1000.0;
 
-/// A linear map from numbers to places.
+/// A linear mapping from values to coordinates.
 #[derive(Clone, Copy, Debug)]
 pub struct Scale {
     from: f64,
@@ -17,7 +17,7 @@ pub struct Scale {
 }
 
 impl Scale {
-    /// Maps `from..to` onto `start..end`. An empty range becomes a narrow one.
+    /// Maps `from..to` onto `start..end`. An empty input range is widened to one unit.
     pub fn new(from: f64, to: f64, start: f64, end: f64) -> Self {
         let to = if to > from { to } else { from + 1.0 };
         Scale {
@@ -28,14 +28,14 @@ impl Scale {
         }
     }
 
-    /// The place of a number, kept inside the picture.
+    /// Returns the coordinate of a value, clamped to the output range.
     pub fn at(&self, number: f64) -> f64 {
         let share = ((number - self.from) / (self.to - self.from)).clamp(0.0, 1.0);
         self.start + share * (self.end - self.start)
     }
 }
 
-/// Round steps (1, 2, 5 × 10ⁿ) from 0 to at least `max`, about `count` of them.
+/// Returns about `count` ticks from 0 to at least `max`, with a step of 1, 2 or 5 × 10ⁿ.
 pub fn ticks(max: f64, count: f64) -> Vec<f64> {
     let rough = (max / count).max(f64::MIN_POSITIVE);
     let power = 10_f64.powf(rough.log10().floor());
@@ -48,7 +48,7 @@ pub fn ticks(max: f64, count: f64) -> Vec<f64> {
     (0..=steps).map(|n| f64::from(n) * step).collect()
 }
 
-/// Moments for a time axis of `seconds`, about a dozen, on round seconds, minutes or hours.
+/// Returns about a dozen ticks for a time axis of this length, at round seconds, minutes or hours.
 pub fn time_ticks(seconds: f64) -> Vec<f64> {
     const STEPS: [f64; 17] = [
         0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 15.0, 30.0, 60.0, 120.0, 300.0, 600.0, 900.0, 1800.0,
@@ -61,7 +61,7 @@ pub fn time_ticks(seconds: f64) -> Vec<f64> {
     (0..=steps.min(100)).map(|n| f64::from(n) * step).collect()
 }
 
-/// A moment as an axis writes it.
+/// Formats a time as an axis label.
 pub fn clock(seconds: f64) -> String {
     let whole = seconds.round() as u64;
     if seconds < 120.0 {
@@ -73,8 +73,8 @@ pub fn clock(seconds: f64) -> String {
     }
 }
 
-/// A line through points, broken where a value is missing. A point alone
-/// becomes a dot (round caps draw it).
+/// Returns an SVG path through the points, with a gap wherever a value is missing. An isolated point becomes a
+/// zero-length segment, which round line caps render as a dot.
 pub fn line(points: impl Iterator<Item = (f64, Option<f64>)>) -> String {
     let mut path = String::new();
     let mut pen_down = false;
@@ -85,7 +85,7 @@ pub fn line(points: impl Iterator<Item = (f64, Option<f64>)>) -> String {
             continue;
         };
         let alone = !pen_down && !matches!(points.peek(), Some((_, Some(_))));
-        // Writing to a string does not fail.
+        // Writing to a `String` cannot fail.
         let _ = write!(path, "{}{x:.1} {y:.1}", if pen_down { 'L' } else { 'M' });
         if alone {
             path.push_str("h0");
@@ -95,8 +95,8 @@ pub fn line(points: impl Iterator<Item = (f64, Option<f64>)>) -> String {
     path
 }
 
-/// Bars that stand side by side: one path for the boxes `(left, right, bottom, top)`.
-/// Neighbours share an edge to the digit, so that no seam shows between them.
+/// Returns a single SVG path for adjacent bars, given as `(left, right, bottom, top)`. Neighboring bars get exactly
+/// the same edge coordinate, so that no seam is visible.
 pub fn boxes(boxes: impl Iterator<Item = (f64, f64, f64, f64)>) -> String {
     let mut path = String::new();
     for (left, right, bottom, top) in boxes {
@@ -128,7 +128,7 @@ pub fn swatch(class: &str) -> Markup {
     html! { svg viewBox="0 0 22 12" width="22" height="12" aria-hidden="true" { rect.(class) x="4" y="0" width="14" height="12" {} } }
 }
 
-/// About how wide a text of the given size will be. Only to keep labels apart.
+/// Estimates the width of a text at this font size. The estimate is only good enough to keep labels from overlapping.
 pub fn text_width(text: &str, size: f64) -> f64 {
     text.chars().count() as f64 * size * 0.58
 }
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ticks_are_round_and_cover() {
+    fn ticks_are_round_and_cover_range() {
         assert_eq!(ticks(100.0, 4.0), [0.0, 50.0, 100.0]);
         assert_eq!(ticks(7.0, 4.0), [0.0, 2.0, 4.0, 6.0, 8.0]);
         assert_eq!(ticks(0.0, 4.0).len(), 2);
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_break_at_gaps_and_single_points_show() {
+    fn line_has_gaps_and_isolated_points() {
         let points = [
             (0.0, Some(1.0)),
             (1.0, None),
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn clocks_read_well() {
+    fn formats_axis_times() {
         assert_eq!(clock(0.0), "0 s");
         assert_eq!(clock(0.25), "0.25 s");
         assert_eq!(clock(150.0), "2:30 min");

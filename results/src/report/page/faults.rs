@@ -1,4 +1,4 @@
-//! The faults: a table with their evidence.
+//! The table of faults and their evidence.
 
 use elle_rs::history::{FaultEvent, FaultStep, OutcomeEvent};
 use keyquake_record::FaultInterval;
@@ -9,10 +9,10 @@ use super::timeline::FAULTS_SHOWN;
 use crate::report::counted;
 use crate::report::describe::{fault_status, fault_title, moment, shortened};
 
-/// Characters of a piece of evidence.
+/// The maximum number of characters of one piece of evidence.
 const EVIDENCE_LENGTH: usize = 1200;
 
-/// Each fault with what was seen of it.
+/// Renders each fault with the observations that prove it.
 pub fn section(view: &View) -> Markup {
     let faults = &view.collected.events.faults;
     html! {
@@ -23,7 +23,7 @@ pub fn section(view: &View) -> Markup {
             } @else {
                 div.scroll {
                     table {
-                        caption { "A fault counts only when something was seen that shows it in force, and again when it was undone." }
+                        caption { "A fault counts only if it was observed to take effect and observed to be healed." }
                         thead { tr {
                             th scope="col" { "Fault" }
                             th scope="col" { "Outcome" }
@@ -62,11 +62,12 @@ fn row(view: &View, fault: &FaultInterval) -> Markup {
     }
 }
 
-/// What came of an operator's step beside what must; the verdict on it is the judge's.
+/// Renders the observed and expected outcomes of an operator step. The checker decides the verdict on it.
 fn outcome(event: &OutcomeEvent) -> Markup {
     html! {
         span.soft { (moment(event.time_ns)) } " " strong { (event.subject) } ": " (event.observed)
-        span.soft { " (" (event.invariant) ": " (event.expected.join(" or ")) "; " (event.because) ")" }
+        span.soft { " [" (crate::invariant_label(&event.invariant)) " expects: "
+            (event.expected.join(" or ")) "; " (event.because) "]" }
         @if !event.evidence.is_empty() { ": " (shortened(&event.evidence, EVIDENCE_LENGTH)) }
     }
 }

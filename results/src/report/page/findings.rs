@@ -1,25 +1,26 @@
-//! The findings: what is broken, in words, with the few operations that show it.
+//! The findings, each with its explanation and the operations that demonstrate it.
 
 use elle_rs::history::{Kind, words};
 use keyquake_judge::{Finding, InvariantVerdict, Verdict};
 use maud::{Markup, html};
 
+use super::verdict::name_tag;
 use super::{View, causes, lifelines};
-use crate::meaning;
 use crate::report::collect::{Involved, OPERATIONS_PER_FINDING};
 use crate::report::describe::shortened;
 use crate::report::{FINDINGS_IN_FULL, counted};
+use crate::{invariant_label, meaning};
 
-/// Findings named in a line each, after those shown in full.
+/// The maximum number of findings listed in one line each, after those shown in full.
 const FINDINGS_IN_SHORT: usize = 40;
 
-/// Characters of an action in the table; a transaction can be long.
+/// The maximum number of characters of an operation in the table. Transactions can be long.
 const ACTION_LENGTH: usize = 400;
 
-/// Characters of an explanation.
+/// The maximum number of characters of an explanation.
 const EXPLANATION_LENGTH: usize = 4000;
 
-/// All findings, by invariant.
+/// Renders all findings, grouped by invariant.
 pub fn section(view: &View) -> Markup {
     let with_findings: Vec<_> = view
         .judgement
@@ -33,8 +34,8 @@ pub fn section(view: &View) -> Markup {
             @if with_findings.is_empty() {
                 @match view.judgement.verdict {
                     Verdict::Valid => p { "None." },
-                    Verdict::Violated => p { "None is written down; the table below says what is broken." },
-                    Verdict::Inconclusive => p { "None. The table below says what could not be decided, and why." },
+                    Verdict::Violated => p { "None were recorded. The table below shows which invariants are violated." },
+                    Verdict::Inconclusive => p { "None. The table below shows which invariants are inconclusive, and why." },
                 }
             }
             (causes::list(view))
@@ -54,14 +55,14 @@ fn of_invariant(view: &View, invariant: &InvariantVerdict) -> Markup {
         }
         @if !rest.is_empty() {
             details {
-                summary { (counted(rest.len() as u64, "more finding")) " of " (invariant.id) }
+                summary { (counted(rest.len() as u64, "more finding")) " for " (invariant_label(&invariant.id)) }
                 ul {
                     @for finding in rest.iter().take(FINDINGS_IN_SHORT) {
                         li.wrap { strong { (finding.anomaly) } ": " (shortened(&finding.explanation, ACTION_LENGTH)) }
                     }
                 }
                 @if let Some(hidden @ 1..) = rest.len().checked_sub(FINDINGS_IN_SHORT) {
-                    p.soft { "And " (counted(hidden as u64, "more")) " in verdict.json." }
+                    p.soft { "And " (counted(hidden as u64, "more finding")) " in verdict.json." }
                 }
             }
         }
@@ -78,7 +79,7 @@ fn in_full(view: &View, invariant: &InvariantVerdict, finding: &Finding) -> Mark
     html! {
         article.finding.inconclusive[invariant.verdict == Verdict::Inconclusive] {
             h3 {
-                span.id { (invariant.id) } " · " span.anomaly { (finding.anomaly) }
+                span.id { (invariant.id) } " " (name_tag(&invariant.id)) " · " span.anomaly { (finding.anomaly) }
                 @if let Some(key) = finding.key { span.tag { " · key " (key) } }
                 @if let Some(node) = &finding.location.node { span.tag { " · " (node) } }
             }
@@ -87,14 +88,14 @@ fn in_full(view: &View, invariant: &InvariantVerdict, finding: &Finding) -> Mark
             }
             p.explanation { (shortened(&finding.explanation, EXPLANATION_LENGTH)) }
             @if let Some(said) = finding.said.as_ref().filter(|said| !finding.explanation.contains(*said)) {
-                (causes::last_words(said))
+                (causes::log_excerpt(said))
             }
             @if !involved.is_empty() {
                 (lifelines::counterexample(Some(view.run), &involved))
                 (table(view, &involved, file))
             }
             @if let Some(hidden @ 1..) = finding.ops.len().checked_sub(OPERATIONS_PER_FINDING) {
-                p.soft { "And " (counted(hidden as u64, "more operation")) ", named in verdict.json." }
+                p.soft { "And " (counted(hidden as u64, "more operation")) " in verdict.json." }
             }
             @if lost > 0 {
                 p.soft { (not_found(lost as u64, file)) }
@@ -103,20 +104,21 @@ fn in_full(view: &View, invariant: &InvariantVerdict, finding: &Finding) -> Mark
     }
 }
 
-/// `file` is the history of objects that the operations stand in. Its text counts lines.
+/// Renders the operations of a finding. If they come from an object history, `file` is its name, and operations are
+/// identified by line number, as in the explanation.
 fn table(view: &View, involved: &[&Involved], file: Option<&str>) -> Markup {
     html! {
         div.scroll {
             table {
-                caption { "The operations involved" @if let Some(file) = file { ", in " (file) } }
+                caption { "Operations involved" @if let Some(file) = file { ", in " (file) } }
                 thead { tr {
                     th.num scope="col" { @if file.is_some() { "Line" } @else { "Index" } }
                     th scope="col" { "Process" }
                     th scope="col" { "Node" }
                     th scope="col" { "Operation" }
                     th scope="col" { "Outcome" }
-                    th.num scope="col" { "Began" }
-                    th.num scope="col" { "Ended" }
+                    th.num scope="col" { "Started" }
+                    th.num scope="col" { "Completed" }
                 } }
                 tbody { @for one in involved { (row(view, one, one.index + u64::from(file.is_some()))) } }
             }
@@ -127,7 +129,7 @@ fn table(view: &View, involved: &[&Involved], file: Option<&str>) -> Markup {
 fn not_found(lost: u64, file: Option<&str>) -> String {
     let verb = if lost == 1 { "is" } else { "are" };
     format!(
-        "{} named by this finding {verb} not in {}.",
+        "{} of this finding {verb} missing from {}.",
         counted(lost, "operation"),
         file.unwrap_or("the history")
     )
@@ -158,7 +160,7 @@ fn row(view: &View, one: &Involved, number: u64) -> Markup {
 
 fn outcome(kind: Kind) -> &'static str {
     match kind {
-        Kind::Invoke => "no answer",
+        Kind::Invoke => "no response",
         Kind::Ok => "ok",
         Kind::Fail => "fail",
         Kind::Info => "info",

@@ -1,5 +1,5 @@
-//! Keys over time: a lane for each node with its processes, what its sidecar said, and what it
-//! refused or halted at, below the faults, on one time axis.
+//! The chart of keys over time. Below the faults, each node has a lane that shows its processes, its sidecar state,
+//! and the times at which it refused to start or halted.
 
 use keyquake_audit::{EvidenceIndex, NodeCopy, ProcessLoad, SidecarCopy};
 use maud::{Markup, html};
@@ -10,50 +10,52 @@ use super::timeline::TimeChart;
 use crate::report::describe::{moment, shortened};
 
 const LANE: f64 = 56.0;
-/// Where the two bars of a lane begin.
+/// The vertical offsets of the two bars in a lane.
 const PROCESS: f64 = 6.0;
 const SIDECAR: f64 = 28.0;
-/// Lines of the table; a run of hours has thousands of starts.
+/// The maximum number of table rows. A run of several hours has thousands of process starts.
 const EVENTS_SHOWN: usize = 400;
 const TEXT_LENGTH: usize = 300;
 
-/// Something that happened to a node's keys or processes.
+/// An event that concerns the keys or processes of a node.
 struct NodeEvent {
     time_ns: u64,
     node: String,
     what: String,
-    /// A refusal or a halt.
+    /// Whether the node refused to start or halted.
     is_stop: bool,
 }
 
-/// The picture and its table; nothing where no evidence was collected.
+/// Renders the chart and its table, or nothing if no evidence was collected.
 pub fn section(view: &View) -> Markup {
     let Some(evidence) = view.evidence.filter(|evidence| !evidence.loads.is_empty()) else {
         return html! {};
     };
-    let events = happened(view, evidence);
+    let events = node_events(view, evidence);
     html! {
         section aria-labelledby="keys" {
             h2 id="keys" { "Keys over time" }
             figure {
                 figcaption {
                     span.soft {
-                        "A lane for each node: above, the processes that it ran as, with release and flags; below, what "
-                        "its sidecar said. Lines across the lower bar: the sidecar changed. ✗: it refused to start, or halted. "
-                        "Ticks at the foot: its files were copied (" (evidence.collections.len()) " collections, "
-                        (evidence.bytes / 1_000_000) " MB), and it stood still for as long as they are wide "
-                        "(" (still(longest_still(evidence))) " at the longest)."
+                        "Each node has a lane. The upper bar shows its processes, with their release and flags. "
+                        "The lower bar shows its sidecar state, and a vertical line marks each change. "
+                        "✗ means that the node refused to start or halted. A tick at the bottom marks a copy of "
+                        "its files, and is as wide as the time for which the node was paused. "
+                        "Copies: " (evidence.collections.len()) ", "
+                        (format!("{:.1} MB", evidence.bytes as f64 / 1e6)) " in total; longest pause: "
+                        (pause_length(longest_pause(evidence))) "."
                     }
                 }
                 ul.legend {
                     @for (class, name) in [
-                        ("key-none", "no keys"), ("key-first", "keys, in the clear"),
-                        ("key-storage", "values encrypted"), ("key-raft", "log encrypted too"),
+                        ("key-none", "no keys"), ("key-first", "keys, data unencrypted"),
+                        ("key-storage", "values encrypted"), ("key-raft", "values and log encrypted"),
                     ] { li { (swatch(class)) (name) } }
                 }
-                (picture(view, evidence, &events))
+                (diagram(view, evidence, &events))
                 details {
-                    summary { "What happened, in words" }
+                    summary { "Events as a table" }
                     div.scroll { (table(&events)) }
                 }
                 @if !evidence.lost.is_empty() {
@@ -64,14 +66,14 @@ pub fn section(view: &View) -> Markup {
     }
 }
 
-fn picture(view: &View, evidence: &EvidenceIndex, events: &[NodeEvent]) -> Markup {
+fn diagram(view: &View, evidence: &EvidenceIndex, events: &[NodeEvent]) -> Markup {
     let time = TimeChart::compact(view.run, view.collected);
     let top = time.top() + 6.0;
     let nodes = nodes(evidence);
     let bottom = top + nodes.len() as f64 * LANE;
     let name = format!(
-        "Releases, sidecars and refusals of {} nodes over {}; the table below has them in words.",
-        nodes.len(),
+        "Releases, sidecar states and failed starts of {} over {}. The table below has the same data.",
+        crate::counted(nodes.len() as u64, "node"),
         chart::clock(time.duration_s())
     );
     let lanes = html! {
@@ -82,7 +84,7 @@ fn picture(view: &View, evidence: &EvidenceIndex, events: &[NodeEvent]) -> Marku
     time.draw("img", &name, top..bottom, &lanes)
 }
 
-/// The nodes that ran, in order.
+/// Returns the sorted names of the nodes that ran.
 fn nodes(evidence: &EvidenceIndex) -> Vec<&str> {
     let mut nodes: Vec<&str> = evidence.loads.iter().map(|load| &*load.node).collect();
     nodes.sort_unstable();
@@ -120,11 +122,11 @@ fn lane(
         (time.label(node, top + 26.0))
         (time.rule("lane", top + LANE))
         @for load in loads {
-            (time.bar("load", &words(load), &words(load), load.begun_ns..load.ended_ns.unwrap_or(end_ns), top + PROCESS))
+            (time.bar("load", &release_and_flags(load), &release_and_flags(load), load.begun_ns..load.ended_ns.unwrap_or(end_ns), top + PROCESS))
         }
         @for (state, until) in states.iter().zip(ends) {
             @let (class, name) = phase(state);
-            (time.bar(class, name, &said(state), state.time_ns..until, top + SIDECAR))
+            (time.bar(class, name, &sidecar_state(state), state.time_ns..until, top + SIDECAR))
         }
         @for state in states.iter().skip(1) {
             path.key-change d=(format!("M{:.1} {}v{}", time.x(state.time_ns), top + SIDECAR - 3.0, TimeChart::BAR_HEIGHT + 6.0)) {}
@@ -143,28 +145,28 @@ fn lane(
     }
 }
 
-/// How a node's files were copied, and what that did to it.
+/// Describes a copy of a node's files, including how long the node was paused for it.
 fn copied(copy: &NodeCopy, why: &str) -> String {
     match copy.stopped_ns {
-        0 => format!("its files were copied ({why}): {}", copy.stood),
+        0 => format!("files copied ({why}): {}", copy.stood),
         ns => format!(
-            "stood still for {} while its files were copied ({why})",
-            still(ns)
+            "paused for {} while its files were copied ({why})",
+            pause_length(ns)
         ),
     }
 }
 
-/// A time for which a node was stopped.
-fn still(ns: u64) -> String {
+/// Formats the length of a pause.
+fn pause_length(ns: u64) -> String {
     format!("{:.1} ms", ns as f64 / 1e6)
 }
 
-fn longest_still(evidence: &EvidenceIndex) -> u64 {
+fn longest_pause(evidence: &EvidenceIndex) -> u64 {
     let copies = evidence.collections.iter().flat_map(|one| &one.nodes);
     copies.map(|copy| copy.stopped_ns).max().unwrap_or_default()
 }
 
-fn words(load: &ProcessLoad) -> String {
+fn release_and_flags(load: &ProcessLoad) -> String {
     match load.flags.as_str() {
         "" => load.release.clone(),
         flags => format!("{}, {flags}", load.release),
@@ -181,7 +183,7 @@ fn phase(state: &SidecarCopy) -> (&'static str, &'static str) {
     }
 }
 
-fn said(state: &SidecarCopy) -> String {
+fn sidecar_state(state: &SidecarCopy) -> String {
     if state.file.is_none() {
         return "no sidecar".to_owned();
     }
@@ -199,8 +201,8 @@ fn said(state: &SidecarCopy) -> String {
     parts.join(", ")
 }
 
-/// Everything in the order of time.
-fn happened(view: &View, evidence: &EvidenceIndex) -> Vec<NodeEvent> {
+/// Returns the events of all nodes in chronological order.
+fn node_events(view: &View, evidence: &EvidenceIndex) -> Vec<NodeEvent> {
     let mut all = Vec::new();
     let mut add = |time_ns, node: &str, what: String, is_stop| {
         all.push(NodeEvent {
@@ -211,15 +213,15 @@ fn happened(view: &View, evidence: &EvidenceIndex) -> Vec<NodeEvent> {
         });
     };
     for load in &evidence.loads {
-        let begun = format!("began as {} (pid {})", words(load), load.pid);
+        let begun = format!("started with release {} (pid {})", release_and_flags(load), load.pid);
         add(load.begun_ns, &load.node, begun, false);
         if let Some(ended) = load.ended_ns {
-            let ending = load.ending.as_deref().unwrap_or("ended");
+            let ending = load.ending.as_deref().unwrap_or("exited");
             add(ended, &load.node, ending.to_owned(), false);
         }
     }
     for state in &evidence.sidecars {
-        let what = format!("sidecar: {}", said(state));
+        let what = format!("sidecar: {}", sidecar_state(state));
         add(state.time_ns, &state.node, what, false);
     }
     for collection in &evidence.collections {
@@ -252,7 +254,7 @@ fn table(events: &[NodeEvent]) -> Markup {
     html! {
         table {
             thead { tr {
-                th.num scope="col" { "When" } th scope="col" { "Node" } th scope="col" { "What" }
+                th.num scope="col" { "Time" } th scope="col" { "Node" } th scope="col" { "Event" }
             } }
             tbody {
                 @for event in events.iter().take(EVENTS_SHOWN) {
@@ -275,7 +277,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_shows_how_long_its_node_was_stopped() {
+    fn copy_reports_pause_length() {
         let copy = |stood: &str, stopped_ns| NodeCopy {
             node: "n1".to_owned(),
             folder: String::new(),
@@ -287,11 +289,11 @@ mod tests {
         };
         assert_eq!(
             copied(&copy("stopped", 12_340_000), "after fault 3 (kill)"),
-            "stood still for 12.3 ms while its files were copied (after fault 3 (kill))"
+            "paused for 12.3 ms while its files were copied (after fault 3 (kill))"
         );
         assert_eq!(
             copied(&copy("down", 0), "n1 went down"),
-            "its files were copied (n1 went down): down"
+            "files copied (n1 went down): down"
         );
     }
 }

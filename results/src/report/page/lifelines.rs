@@ -1,6 +1,5 @@
-//! A picture of the few operations of a finding: a lane per process, a bar per
-//! operation. Their order is true to the history; long waits are drawn shorter,
-//! because the operations of a finding can be milliseconds long and a minute apart.
+//! A diagram of the operations of a finding, with one lane per process and one bar per operation. The order is
+//! accurate, but long gaps are compressed, because operations can be milliseconds long and a minute apart.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +18,7 @@ const BAR_HEIGHT: f64 = 12.0;
 const AXIS: f64 = 26.0;
 const TEXT_SIZE: f64 = 12.0;
 
-/// Characters of an operation's name in the picture; the table has all of it.
+/// The maximum number of characters of an operation's label. The table has the full text.
 const NAME_LENGTH: usize = 60;
 
 struct Bar {
@@ -30,7 +29,7 @@ struct Bar {
     name_at: f64,
 }
 
-/// A lane with bars that leave each other room.
+/// A lane whose bars and labels do not overlap.
 struct Row {
     process: u32,
     bars: Vec<Bar>,
@@ -46,13 +45,13 @@ pub fn counterexample(run: Option<&RunInfo>, involved: &[&Involved]) -> Markup {
     let rows = rows(run, involved, &axis);
     let bottom = rows.len() as f64 * ROW_HEIGHT + 6.0;
     let label = format!(
-        "Timeline of {} operations by process; the text below lists them.",
-        involved.len()
+        "Timeline of {} by process, as listed below.",
+        crate::counted(involved.len() as u64, "operation")
     );
     html! {
         div.scroll.from-end {
             svg viewBox=(format!("0 0 {WIDTH} {:.0}", bottom + AXIS)) role="img" aria-label=(label) {
-                @for (x, _) in &axis.places { path.lane d=(format!("M{x:.1} 0V{bottom}")) {} }
+                @for (x, _) in &axis.marks { path.lane d=(format!("M{x:.1} 0V{bottom}")) {} }
                 @for (position, row) in rows.iter().enumerate() { (lane(row, position as f64 * ROW_HEIGHT)) }
                 path.axis d=(format!("M{LEFT} {bottom}H{}", WIDTH - RIGHT)) {}
                 (axis.labels(bottom))
@@ -85,28 +84,28 @@ fn rows(run: Option<&RunInfo>, involved: &[&Involved], axis: &Axis) -> Vec<Row> 
             }),
         }
     }
-    // A process that needed a second lane has it below its first.
+    // If a process needs a second lane, place it directly below the first.
     let order: Vec<u32> = rows.iter().map(|row| row.process).collect();
     rows.sort_by_key(|row| order.iter().position(|process| *process == row.process));
     rows
 }
 
-/// An operation's bar, and how wide its name is.
+/// Returns the bar of an operation and the width of its label.
 fn bar(run: Option<&RunInfo>, op: &Involved, axis: &Axis) -> (Bar, f64) {
     let from = axis.at(op.began_ns);
     let (class, to, outcome) = match &op.ending {
         Some(done) if done.kind == Kind::Ok => ("op-ok", axis.at(done.time_ns), ""),
         Some(done) if done.kind == Kind::Fail => ("op-fail", axis.at(done.time_ns), " (fail)"),
-        // What has no certain end may take effect at any later moment.
+        // An indeterminate operation may take effect at any later time, so its bar extends to the right edge.
         Some(_) => ("op-info", WIDTH - RIGHT, " (info)"),
-        None => ("op-info", WIDTH - RIGHT, " (no answer)"),
+        None => ("op-info", WIDTH - RIGHT, " (no response)"),
     };
     let node = op.node.map(|node| format!("{}: ", node_name(run, node)));
     let node = node.unwrap_or_default();
     let name = format!("{node}{}{outcome}", shortened(&op.action, NAME_LENGTH));
     let width = text_width(&name, TEXT_SIZE);
     let to = to.max(from + 3.0);
-    // On a phone the end of the picture is seen first, so a long bar has its name there.
+    // On a phone, the diagram is initially scrolled to its right end, so put the label of a long bar there.
     let is_long = to - from > WIDTH / 2.0;
     let name_at = if is_long { to - width } else { from };
     let name_at = name_at.min(WIDTH - RIGHT - width).max(LEFT);
@@ -135,10 +134,10 @@ fn lane(row: &Row, top: f64) -> Markup {
     }
 }
 
-/// Moments to places: the order is kept, distances are squeezed.
+/// A time axis that preserves order but compresses distances.
 struct Axis {
-    /// Place and moment of each beginning and end.
-    places: Vec<(f64, u64)>,
+    /// The x coordinate and the time of each invocation and completion.
+    marks: Vec<(f64, u64)>,
     by_time: BTreeMap<u64, f64>,
 }
 
@@ -157,36 +156,37 @@ impl Axis {
         moments.dedup();
         let gaps: Vec<u64> = moments.windows(2).map(|pair| pair[1] - pair[0]).collect();
         let least = gaps.iter().copied().min().unwrap_or(1).max(1);
-        // Each gap is at least one unit wide, and one more for each tenfold of the least.
+        // A gap is one unit wide, plus one unit for each factor of ten by which it exceeds the smallest gap.
         let weight = |gap: u64| 1.0 + (gap as f64 / least as f64).log10();
         let all: f64 = gaps.iter().map(|gap| weight(*gap)).sum();
-        // Room on the right for what never ended.
+        // Leave space on the right for operations that never completed.
         let width = WIDTH - RIGHT - LEFT - 60.0;
         let mut x = LEFT + 8.0;
-        let mut places = Vec::with_capacity(moments.len());
+        let mut marks = Vec::with_capacity(moments.len());
         for (position, moment) in moments.iter().enumerate() {
             if position > 0 {
                 x += width * weight(gaps[position - 1]) / all;
             }
-            places.push((x, *moment));
+            marks.push((x, *moment));
         }
-        let by_time = places.iter().map(|(x, moment)| (*moment, *x)).collect();
-        Axis { places, by_time }
+        let by_time = marks.iter().map(|(x, moment)| (*moment, *x)).collect();
+        Axis { marks, by_time }
     }
 
     fn at(&self, time_ns: u64) -> f64 {
         self.by_time.get(&time_ns).copied().unwrap_or(LEFT)
     }
 
-    /// Times under the places, as many as fit, exact where a millisecond is too coarse.
+    /// Renders as many time labels as fit. They have microsecond precision if two events are less than a millisecond
+    /// apart.
     fn labels(&self, y: f64) -> Markup {
         let exact = self
-            .places
+            .marks
             .windows(2)
             .any(|pair| pair[1].1 - pair[0].1 < 1_000_000);
         let mut free = 0.0;
         let mut shown = Vec::new();
-        for (x, time) in &self.places {
+        for (x, time) in &self.marks {
             let text = if exact {
                 words::time(*time).to_string()
             } else {

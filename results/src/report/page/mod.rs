@@ -1,5 +1,5 @@
-//! The page: one HTML file that needs nothing else. It has no script, so it can be opened anywhere
-//! and no text of a store can run; a policy in the head tells the browser the same.
+//! The report as a single self-contained HTML file. It has no scripts, so it opens anywhere and text from a store
+//! cannot execute. A Content Security Policy enforces this.
 
 mod causes;
 pub mod chart;
@@ -27,14 +27,14 @@ pub use verdict::{invariant_cells, verdict_badge};
 /// The style sheet of all pages.
 pub const STYLE: &str = include_str!("style.css");
 
-/// What every part of the page may look at.
+/// The data available to every section of the page.
 pub struct View<'a> {
     pub run: &'a RunInfo,
     pub plan: &'a str,
-    /// All that is shown of the histories.
+    /// The data collected from the histories.
     pub collected: &'a Collected,
     pub judgement: &'a Judgement,
-    /// What was collected while the run went on.
+    /// The evidence collected during the run.
     pub evidence: Option<&'a EvidenceIndex>,
 }
 
@@ -61,7 +61,7 @@ pub fn render(view: &View) -> String {
     )
 }
 
-/// A page of its own: one file without scripts.
+/// Wraps a body in a standalone HTML document without scripts.
 pub fn document(title: &str, body: &Markup) -> String {
     let page = html! {
         (DOCTYPE)

@@ -1,11 +1,11 @@
-//! Operations by kind, and the errors by text.
+//! The tables of operations by kind and of errors by message.
 
 use maud::{Markup, html};
 
 use super::View;
 use crate::report::collect::{ErrorGroup, KindStats, OpKind};
 use crate::report::counted;
-use crate::report::describe::{duration_us, grouped, moment};
+use crate::report::describe::{duration_us, grouped, rounded_seconds};
 
 pub fn section(view: &View) -> Markup {
     html! {
@@ -28,7 +28,7 @@ fn kinds(view: &View) -> Markup {
     html! {
         div.scroll {
             table {
-                caption { "Latency of the successful ones, from invocation to answer." }
+                caption { "Latency is measured from invocation to response, for successful operations only." }
                 thead { tr {
                     th scope="col" { "Workload" } th scope="col" { "Operation" }
                     th.num scope="col" { "Invoked" }
@@ -40,7 +40,7 @@ fn kinds(view: &View) -> Markup {
             }
         }
         @if view.collected.unanswered() > 0 {
-            p.soft { (counted(view.collected.unanswered(), "operation")) " had no answer when the history ended." }
+            p.soft { (counted(view.collected.unanswered(), "operation")) " had received no response when the history ended." }
         }
     }
 }
@@ -66,20 +66,20 @@ fn kind_row(kind: &OpKind, stats: &KindStats) -> Markup {
 fn errors(view: &View) -> Markup {
     let groups = view.collected.errors.groups();
     if groups.is_empty() {
-        return html! { p { "No operation ended in an error." } };
+        return html! { p { "No operation returned an error." } };
     }
     html! {
         div.scroll {
             table {
                 thead { tr {
                     th.num scope="col" { "Count" } th scope="col" { "Outcome" } th scope="col" { "Workload" }
-                    th scope="col" { "Text" } th.num scope="col" { "First" } th.num scope="col" { "Last" }
+                    th scope="col" { "Message" } th.num scope="col" { "First" } th.num scope="col" { "Last" }
                 } }
                 tbody { @for group in &groups { (error_row(group)) } }
             }
         }
         @if view.collected.errors.beyond > 0 {
-            p.soft { "And " (counted(view.collected.errors.beyond, "error")) " with other texts." }
+            p.soft { "And " (counted(view.collected.errors.beyond, "error")) " with other messages." }
         }
     }
 }
@@ -91,8 +91,8 @@ fn error_row(group: &ErrorGroup) -> Markup {
             td.(group.outcome) { (group.outcome) }
             td { (group.workload.name()) }
             td.wrap { (group.text) }
-            td.num { (moment(group.first_ns)) }
-            td.num { (moment(group.last_ns)) }
+            td.num { (rounded_seconds(group.first_ns)) }
+            td.num { (rounded_seconds(group.last_ns)) }
         }
     }
 }

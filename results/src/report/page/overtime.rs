@@ -29,8 +29,9 @@ fn figure(view: &View, workload: Workload, timeline: &TimeSeries) -> Markup {
             figcaption {
                 h3 { (workload.name()) }
                 span.soft {
-                    "Completions per second, stacked, when they came; latency of successful operations, when they began; "
-                    "in steps of " (chart::clock(timeline.width_ns() as f64 / 1e9)) ". Shaded: a fault in force."
+                    "Top: completions per second, stacked by outcome. Bottom: latency of successful operations, by \
+                     start time. "
+                    "Bin width: " (chart::clock(timeline.width_ns() as f64 / 1e9)) ". Shaded areas mark active faults."
                 }
             }
             ul.legend {
@@ -41,9 +42,9 @@ fn figure(view: &View, workload: Workload, timeline: &TimeSeries) -> Markup {
                 li { (stroke("line-p99")) "p99" }
                 li { (stroke("line-max")) "max" }
             }
-            (picture(view, workload, timeline))
+            (diagram(view, workload, timeline))
             details {
-                summary { "The numbers of this picture" }
+                summary { "Chart data" }
                 div.scroll { (numbers(timeline)) }
             }
         }
@@ -54,17 +55,17 @@ fn stroke(class: &str) -> Markup {
     html! { svg viewBox="0 0 22 12" width="22" height="12" aria-hidden="true" { path.(class) d="M1 6H21" {} } }
 }
 
-fn picture(view: &View, workload: Workload, timeline: &TimeSeries) -> Markup {
+fn diagram(view: &View, workload: Workload, timeline: &TimeSeries) -> Markup {
     let time = TimeChart::compact(view.run, view.collected);
     let rate_top = time.top() + 12.0;
     let rate_bottom = rate_top + RATE_HEIGHT;
     let latency_top = rate_bottom + GAP;
     let latency_bottom = latency_top + LATENCY_HEIGHT;
     let name = format!(
-        "{}: throughput and latency over {}, with {} faults. The table below has the same numbers.",
+        "{}: throughput and latency over {}, with {}. The table below has the same data.",
         workload.name(),
         chart::clock(time.duration_s()),
-        view.collected.faults().len()
+        crate::counted(view.collected.faults().len() as u64, "fault")
     );
     let bins: Vec<Counts> = timeline.bins().iter().map(|bin| bin.counts).collect();
     let tracks = html! {
@@ -75,7 +76,7 @@ fn picture(view: &View, workload: Workload, timeline: &TimeSeries) -> Markup {
     time.draw("img", &name, rate_top..latency_bottom, &tracks)
 }
 
-/// The phases that begin in the middle of the picture, as dashed lines.
+/// Renders a dashed line at the start of the final reads.
 fn phases(view: &View, time: &TimeChart, top: f64, bottom: f64) -> Markup {
     html! {
         @if let Some(ns) = view.collected.events.final_ns {
@@ -94,7 +95,7 @@ fn latencies(timeline: &TimeSeries, time: &TimeChart, top: f64, bottom: f64) -> 
             .iter()
             .filter_map(move |bin| bin.latency_us(quantile))
     };
-    // Whole powers of ten around what there is.
+    // Extend the axis to the enclosing powers of ten.
     let low = all(0.5).min().unwrap_or(1).max(1).ilog10();
     let high = all(1.0).max().unwrap_or(10).max(1).ilog10() + 1;
     let scale = Scale::new(f64::from(low), f64::from(high), bottom, top);
@@ -110,7 +111,7 @@ fn latencies(timeline: &TimeSeries, time: &TimeChart, top: f64, bottom: f64) -> 
         }))
     };
     html! {
-        (time.grid("latency, logarithmic", top, marks))
+        (time.grid("latency (log scale)", top, marks))
         path.line-max d=(line(1.0)) {}
         path.line-p99 d=(line(0.99)) {}
         path.line-p50 d=(line(0.5)) {}

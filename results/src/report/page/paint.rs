@@ -1,12 +1,13 @@
-//! The colours of pictures as attributes of their shapes. The style sheet outweighs them. Where a page is shown
-//! without one, as Jenkins shows archived files, they are all that tells a shape from a black box.
+//! Copies chart colors from the style sheet into SVG presentation attributes. The style sheet takes precedence, but
+//! without the attributes, shapes would be black boxes in viewers that block styles, as Jenkins does for archived
+//! files.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use super::STYLE;
 
-/// What SVG knows as attributes too.
+/// The CSS properties that are also SVG presentation attributes.
 const ATTRIBUTES: [&str; 10] = [
     "fill",
     "fill-opacity",
@@ -20,8 +21,8 @@ const ATTRIBUTES: [&str; 10] = [
     "stroke-width",
 ];
 
-/// The attributes of each class of shapes, from the rules of the style sheet for pictures: `svg .band { … }`.
-/// Colours are those of the light scheme, as a page without a style sheet is white.
+/// The attributes for each class, extracted from style sheet rules of the form `svg .band { … }`. They use the light
+/// color scheme, because an unstyled page has a white background.
 static OF_CLASSES: LazyLock<BTreeMap<&str, String>> = LazyLock::new(|| {
     let (_, root) = STYLE.split_once(":root {").unwrap_or_default();
     let (root, _) = root.split_once('}').unwrap_or_default();
@@ -55,7 +56,8 @@ fn declarations(body: &str) -> impl Iterator<Item = (&str, &str)> {
     declarations.map(|(name, value)| (name.trim(), value.trim()))
 }
 
-/// The markup of a page with these attributes on each shape. Only markup is met with: in a text, quotes are escaped.
+/// Adds the presentation attributes to each shape in a page. The search for `class="` matches only markup, because
+/// quotes in text are escaped.
 pub fn painted(markup: &str) -> String {
     const CLASS: &str = " class=\"";
     let mut page = String::with_capacity(markup.len() * 5 / 4);

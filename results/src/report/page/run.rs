@@ -1,19 +1,19 @@
-//! How the run was made, and how to make it again.
+//! The section that describes the setup of the run and how to repeat it.
 
 use maud::{Markup, html};
 
 use super::View;
 use crate::report::describe::{duration_us, grouped};
 
-/// Command, plan, host, binaries, timings.
+/// Renders the command, plan, host, binaries and timings.
 pub fn section(view: &View) -> Markup {
     let run = view.run;
     html! {
         section aria-labelledby="run" {
-            h2 id="run" { "Run it again" }
+            h2 id="run" { "Repeat this run" }
             pre { (run.command) }
             details {
-                summary { "The plan" }
+                summary { "Plan" }
                 pre { (view.plan) }
             }
             h2 { "Cluster and host" }
@@ -27,7 +27,7 @@ pub fn section(view: &View) -> Markup {
                 dt { "Host" }
                 dd {
                     (run.host.kernel) ", " (run.host.cores) " cores, "
-                    (format!("{:.1} GiB", run.host.memory_bytes as f64 / f64::from(1 << 30))) " memory, as " (run.host.user)
+                    (format!("{:.1} GiB", run.host.memory_bytes as f64 / f64::from(1 << 30))) " memory, user " (run.host.user)
                 }
                 @for binary in &run.binaries {
                     dt { "Binary" }
@@ -52,11 +52,11 @@ pub fn section(view: &View) -> Markup {
                 dt { "History" }
                 dd {
                     (grouped(view.judgement.stats.events)) " events, "
-                    @if view.collected.events.read_back_ns.is_some() { "complete" } @else { "cut short: it has no end mark" }
+                    @if view.collected.events.read_back_ns.is_some() { "complete" } @else { "truncated (no end marker)" }
                     @if let Some(torn) = &view.judgement.stats.torn {
-                        "; a torn tail of " (grouped(torn.bytes)) " bytes at offset " (torn.offset) " was cut"
+                        "; a torn tail of " (grouped(torn.bytes)) " bytes at offset " (torn.offset) " was discarded"
                     }
-                    @for unread in &view.collected.unread { "; not read: " (unread) }
+                    @for unread in &view.collected.unread { "; failed to read " (unread) }
                 }
             }
         }

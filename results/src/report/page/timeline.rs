@@ -48,7 +48,8 @@ impl TimeChart {
     /// The height of a [`Self::bar`].
     pub const BAR_HEIGHT: f64 = 16.0;
 
-    /// Returns a chart of a whole run whose size is bounded. If faults crowd it, their names shrink to numbers.
+    /// Returns a chart of the whole run with a bounded height. If there are too many faults, they are labeled by
+    /// number only.
     pub(super) fn compact(run: &RunInfo, collected: &Collected) -> Self {
         let range = 0..collected.end_ns.max(1_000_000_000);
         Self::new(Some(run), collected, range, FAULTS_SHOWN, REPORT_ROWS)
@@ -90,7 +91,7 @@ impl TimeChart {
             let title = fault_title(run, fault);
             let tooltip = format!("{title}: {}", fault_status(fault));
             let start = |name: &str| armed.min(RIGHT - text_width(name, TEXT_SIZE));
-            // The full name where it fits, else the number, else only the bar.
+            // Use the full name if it fits in some row, otherwise the number, otherwise no label.
             let (row, name) = [title, fault.position.to_string()]
                 .into_iter()
                 .find_map(|name| Some((free.iter().position(|x| *x <= start(&name))?, name)))
@@ -206,7 +207,7 @@ impl TimeChart {
 
     /// Renders completions per second, stacked by outcome, in the vertical range `y`.
     ///
-    /// The `bins` are `width_ns` wide and begin at the start of the chart. `caption` receives the highest rate.
+    /// The `bins` are `width_ns` wide and start at the left edge of the chart. `caption` receives the highest rate.
     pub fn rates(
         &self,
         bins: &[Counts],

@@ -1,14 +1,14 @@
-//! The top of the page, and the table of invariants: what was decided, and on what.
+//! The page header with the verdict, and the table of invariants.
 
 use keyquake_judge::{InvariantVerdict, Judgement, Verdict};
 use maud::{Markup, html};
 
 use super::View;
-use crate::meaning;
 use crate::report::counted;
-use crate::report::describe::{grouped, moment, percent};
+use crate::report::describe::{grouped, percent, rounded_seconds};
+use crate::{invariant_label, invariant_name, meaning};
 
-/// Name of the run, verdict, key figures, and where to go from there.
+/// Renders the run ID, the verdict, the key figures and the navigation links.
 pub fn header(view: &View) -> Markup {
     let run = view.run;
     let verdict = view.judgement.verdict;
@@ -28,12 +28,12 @@ pub fn header(view: &View) -> Markup {
                 @if !undecided.is_empty() {
                     ul {
                         @for one in &undecided {
-                            li { span.id { (one.id) } " is not decided: " (one.reason) }
+                            li { span.id { (one.id) } " " (name_tag(&one.id)) " is inconclusive: " (one.reason) }
                         }
                     }
                 }
                 @if let Some(why) = &run.ended_early {
-                    p { "The run ended early: " (why) }
+                    p { "The run stopped early: " (why) }
                 }
                 @if let Some(cost) = &run.network.cost {
                     p { "Network " (run.network.kind) ": " (cost) }
@@ -41,7 +41,7 @@ pub fn header(view: &View) -> Markup {
             }
             (figures(view))
             pre { (run.command) }
-            nav aria-label="Parts of this report" {
+            nav aria-label="Sections of this report" {
                 a href="#findings" { "Findings" } " "
                 a href="#invariants" { "Invariants" } " "
                 a href="#time" { "Over time" } " "
@@ -67,17 +67,17 @@ fn figures(view: &View) -> Markup {
     html! {
         dl.figures {
             @if !bugs.is_empty() {
-                div.whole { dt { "Seeded bug" @if bugs.len() > 1 { "s" } } dd { (bugs.join(", ")) small { "switched on by the plan" } } }
+                div.whole { dt { "Seeded bug" @if bugs.len() > 1 { "s" } } dd { (bugs.join(", ")) small { "enabled by the plan" } } }
             }
             div { dt { "Findings" } dd { (grouped(findings as u64)) } }
             div { dt { "Operations" } dd { (grouped(all.invoked)) small { (percent(all.totals.ok, all.invoked)) " ok" } } }
-            div { dt { "Failed" } dd { (grouped(all.totals.fail)) small { "certainly without effect" } } }
-            div { dt { "Indeterminate" } dd { (grouped(all.totals.info + all.unanswered())) small { "effect not known" } } }
+            div { dt { "Failed" } dd { (grouped(all.totals.fail)) small { "definitely had no effect" } } }
+            div { dt { "Indeterminate" } dd { (grouped(all.totals.info + all.unanswered())) small { "may have taken effect" } } }
             div {
                 dt { "Faults proven" }
                 dd { (all.proven_faults()) " of " (all.faults().len()) small { "effective and healed" } }
             }
-            div { dt { "Run time" } dd { (moment(all.end_ns)) small { "began " (run_start(view)) } } }
+            div { dt { "Run time" } dd { (rounded_seconds(all.end_ns)) small { "started " (run_start(view)) } } }
         }
     }
 }
@@ -89,30 +89,30 @@ fn run_start(view: &View) -> String {
         .to_string()
 }
 
-/// One sentence that says what the verdict means for this run.
+/// Explains the verdict of this run in one sentence.
 fn sentence(judgement: &Judgement) -> String {
     let broken = with(judgement, Verdict::Violated);
     match judgement.verdict {
         Verdict::Valid => format!(
-            "All {} had enough to look at, and hold.",
+            "Checked {} with enough data, and found no violations.",
             counted(judgement.invariants.len() as u64, "invariant")
         ),
         Verdict::Violated => {
             let findings: usize = broken.iter().map(|one| one.findings.len()).sum();
-            let names: Vec<&str> = broken.iter().map(|one| one.id.as_str()).collect();
-            let verb = if names.len() == 1 { "is" } else { "are" };
-            format!("{} {verb} broken: {}.", listed(&names), counted(findings as u64, "finding"))
+            let names: Vec<String> = broken.iter().map(|one| invariant_label(&one.id)).collect();
+            let verb = if names.len() <= 1 { "is" } else { "are" };
+            format!("{} {verb} violated: {}.", listed(&names), counted(findings as u64, "finding"))
         }
         Verdict::Inconclusive => {
-            "Nothing was found broken, but the run does not show that everything holds. This is not a pass.".to_owned()
+            "No violation was found, but the run does not show that every invariant holds. This is not a pass.".to_owned()
         }
     }
 }
 
-fn listed(names: &[&str]) -> String {
+fn listed(names: &[String]) -> String {
     match names {
         [] => "The run".to_owned(),
-        [one] => (*one).to_owned(),
+        [one] => one.clone(),
         [most @ .., last] => format!("{} and {last}", most.join(", ")),
     }
 }
@@ -132,7 +132,7 @@ fn capital(word: &str) -> String {
     })
 }
 
-/// A symbol for each verdict, so that it does not depend on colour.
+/// Renders the symbol of a verdict, so that the verdict is readable without color.
 fn symbol(verdict: Verdict) -> Markup {
     html! { span aria-hidden="true" { (crate::report::summary::symbol(verdict)) } }
 }
@@ -142,10 +142,15 @@ pub fn verdict_badge(verdict: Verdict) -> Markup {
     html! { span.verdict.(verdict.as_str()) { (symbol(verdict)) " " (verdict.as_str()) } }
 }
 
-/// Renders the table cells with an invariant's ID, its verdict, and the reason.
+/// Renders the short name that follows an invariant's ID, or nothing for an unknown ID.
+pub(super) fn name_tag(id: &str) -> Markup {
+    html! { @if let Some(name) = invariant_name(id) { span.tag { "(" (name) ")" } } }
+}
+
+/// Renders the table cells with an invariant's ID and name, its verdict, and the reason.
 pub fn invariant_cells(invariant: &InvariantVerdict) -> Markup {
     html! {
-        th.id scope="row" { (invariant.id) }
+        th scope="row" { span.id { (invariant.id) } " " (name_tag(&invariant.id)) }
         td { (verdict_badge(invariant.verdict)) }
         td.wrap {
             (invariant.reason)
@@ -154,7 +159,7 @@ pub fn invariant_cells(invariant: &InvariantVerdict) -> Markup {
     }
 }
 
-/// One row per invariant: what it means, its verdict, and what that rests on.
+/// Renders the table of invariants, with the verdict, reason and description of each.
 pub fn invariants(view: &View) -> Markup {
     html! {
         section aria-labelledby="invariants" {
@@ -164,13 +169,13 @@ pub fn invariants(view: &View) -> Markup {
                     thead { tr {
                         th scope="col" { "Invariant" }
                         th scope="col" { "Verdict" }
-                        th scope="col" { "What it rests on" }
+                        th scope="col" { "Details" }
                         th.num scope="col" { "Findings" }
                     } }
                     tbody {
                         @for one in &view.judgement.invariants { tr { (invariant_cells(one)) td.num { (one.findings.len()) } } }
                         @if view.judgement.invariants.is_empty() {
-                            tr { td colspan="4" { "No invariant was judged." } }
+                            tr { td colspan="4" { "No invariants were checked." } }
                         }
                     }
                 }

@@ -1,8 +1,8 @@
-//! The Markdown that commands with many trials end with, as a terminal shows it: headings, bold lines and tables.
+//! Renders the Markdown summaries of multi-trial commands on a terminal. Supports headings, bold lines and tables.
 
 use super::{Screen, Tone, TonedText};
 
-/// Prints a text: as it is into a pipe or file, and as tables of its width on a terminal.
+/// Prints Markdown unchanged to a pipe or file, or formatted to fit the width of a terminal.
 pub fn print_markdown(text: &str) {
     match Screen::of_output() {
         None => println!("{text}"),
@@ -41,7 +41,7 @@ impl Screen {
         self.markdown_table(&rows);
     }
 
-    /// The second row only draws a line.
+    /// Renders a table, skipping its second row, which is the header separator.
     fn markdown_table(&mut self, rows: &[Vec<String>]) {
         let [heads, _, rows @ ..] = rows else {
             return;
@@ -53,7 +53,7 @@ impl Screen {
     }
 }
 
-/// The cells of a row. A `|` within a cell is written `\|`.
+/// Splits a table row into cells. A `|` within a cell is escaped as `\|`.
 fn cells(line: &str) -> Vec<String> {
     let line = line.trim().trim_start_matches('|');
     let line = line.strip_suffix('|').unwrap_or(line);
@@ -67,7 +67,7 @@ mod tests {
     use super::super::tests::{screen, shown};
 
     #[test]
-    fn a_summary_is_shown_without_its_marks() {
+    fn renders_summary_without_markup() {
         let text = "# Campaign of today\n\n**violated: 1 open finding**\n\n## Findings\n\n\
                     | finding | seen |\n|---|---|\n| F-taq6 | a\\|b |\n\n1 of 2 crashes are valid\n";
         let mut screen = screen(80);

@@ -1,5 +1,5 @@
-//! Text for people at a terminal: it fits the width, and verdicts have colours. Pipes and files get plain text,
-//! which programs may read.
+//! Formats output for a terminal, with wrapping and colored verdicts. Pipes and files get plain text instead, which
+//! scripts can parse.
 
 mod markdown;
 mod table;
@@ -15,15 +15,15 @@ pub use self::markdown::print_markdown;
 use crate::lines::wrapped;
 use crate::{painted, visible};
 
-/// Characters in a line where the width is not known, and the most in any line.
+/// The line width if the terminal's width is unknown, and the maximum line width.
 const USUAL: usize = 100;
 const WIDEST: usize = 130;
-/// Prose in fewer characters can't be read.
+/// The minimum width of wrapped text. Anything narrower is unreadable.
 const NARROWEST: usize = 24;
-/// Between two columns.
+/// The number of spaces between two columns.
 const GAP: usize = 2;
 
-/// How a text stands out.
+/// The style of a piece of text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Tone {
     #[default]
@@ -33,14 +33,14 @@ pub enum Tone {
     Verdict(Verdict),
 }
 
-/// A text with one tone.
+/// A piece of text with a single style.
 #[derive(Clone, Debug, Default)]
 pub struct TonedText {
     text: String,
     tone: Tone,
 }
 
-/// A text for the terminal, made line by line.
+/// A buffer of terminal output, built line by line.
 pub struct Screen {
     width: usize,
     has_colours: bool,
@@ -48,7 +48,7 @@ pub struct Screen {
 }
 
 impl Tone {
-    /// That of a text which begins with a verdict.
+    /// Returns the style of the verdict that the text starts with, or the plain style.
     fn of(text: &str) -> Tone {
         let verdicts = [Verdict::Valid, Verdict::Violated, Verdict::Inconclusive];
         let mut verdicts = verdicts.into_iter();
@@ -56,7 +56,7 @@ impl Tone {
         found.map_or(Tone::Plain, Tone::Verdict)
     }
 
-    /// The parameters of the terminal's order for it.
+    /// Returns the parameters of the ANSI SGR escape sequence for this style.
     fn code(self) -> Option<&'static str> {
         match self {
             Tone::Plain => None,
@@ -71,7 +71,7 @@ impl Tone {
 
 impl TonedText {
     pub fn new(text: impl Into<String>, tone: Tone) -> TonedText {
-        // Texts of stores and files may hold orders to the terminal.
+        // Text from stores and files may contain escape sequences.
         let text = visible(&text.into()).replace(['\n', '\t'], " ");
         TonedText { text, tone }
     }
@@ -88,7 +88,8 @@ impl<T: Into<String>> From<T> for TonedText {
 }
 
 impl Screen {
-    /// For standard output; `None` where that is no terminal. `CLICOLOR_FORCE` makes any reader count as one.
+    /// Returns a screen for stdout, or `None` if stdout is not a terminal. `CLICOLOR_FORCE` makes any output count as
+    /// a terminal.
     pub fn of_output() -> Option<Screen> {
         let output = io::stdout();
         let has_colours = AutoStream::choice(&output) != ColorChoice::Never;
@@ -110,12 +111,12 @@ impl Screen {
         self.text.push('\n');
     }
 
-    /// Words in lines of the whole width.
+    /// Adds a paragraph that is wrapped to the full width.
     pub fn prose(&mut self, text: impl Into<TonedText>) {
         self.hanging(0, &[], text);
     }
 
-    /// Short texts, and beside them a long one that is broken between words.
+    /// Adds short labels, followed by a text that is wrapped with a hanging indent.
     pub fn hanging(&mut self, indent: usize, labels: &[TonedText], text: impl Into<TonedText>) {
         let text = text.into();
         let labels_width: usize = labels.iter().map(|label| label.width() + GAP).sum();
@@ -137,7 +138,7 @@ impl Screen {
         }
     }
 
-    /// A command or a path, never broken, so that it can be copied.
+    /// Adds a command or a path without wrapping it, so that it can be copied.
     pub fn whole(&mut self, indent: usize, label: &str, text: &str) {
         self.spaces(indent);
         self.paint(&TonedText::new(label, Tone::Faint));
@@ -158,14 +159,14 @@ impl Screen {
     }
 }
 
-/// The lines of a cell that has so many characters in a line.
+/// Wraps a cell to `width` characters.
 fn lines_of(cell: &TonedText, width: usize) -> Vec<TonedText> {
     let lines = wrapped(&cell.text, width).into_iter();
     let tone = cell.tone;
     lines.map(|text| TonedText { text, tone }).collect()
 }
 
-/// A path as it is reached from the working directory.
+/// Makes the paths in a text relative to the working directory.
 pub fn from_here(text: &str) -> String {
     let here = std::env::current_dir().ok();
     let here = here.and_then(|here| here.to_str().map(|here| format!("{here}/")));
@@ -179,7 +180,7 @@ pub fn from_here(text: &str) -> String {
 pub mod tests {
     use super::*;
 
-    /// A screen without colours.
+    /// Returns a screen without colors.
     pub fn screen(width: usize) -> Screen {
         Screen {
             width,
@@ -193,7 +194,7 @@ pub mod tests {
     }
 
     #[test]
-    fn long_texts_are_broken_between_words_and_commands_never() {
+    fn wraps_text_but_not_commands() {
         let mut screen = screen(40);
         let labels = ["LIN".into()];
         screen.hanging(
@@ -212,7 +213,7 @@ pub mod tests {
     }
 
     #[test]
-    fn only_colours_of_this_program_reach_the_terminal() {
+    fn escapes_untrusted_color_codes() {
         let mut screen = Screen {
             has_colours: true,
             ..screen(80)

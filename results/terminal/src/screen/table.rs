@@ -1,30 +1,30 @@
-//! Tables that fit the terminal: the widest column is broken into lines, or stands below its row.
+//! Tables that fit the terminal. The widest columns are wrapped, or moved below their rows.
 
 use textwrap::core::display_width;
 
 use super::{GAP, Screen, Tone, TonedText, lines_of};
 
-/// Most lines of a text in its column; a column with longer ones stands below its rows.
+/// The maximum number of lines in a cell. A column with longer cells is moved below its rows.
 const MOST_LINES: usize = 4;
-/// How far texts below their row are set in.
+/// The indent of cells that are moved below their row.
 const BELOW: usize = 2;
 
-/// The widths of a table's columns, by position.
+/// The widths of a table's columns.
 struct Layout {
-    /// `None`: the texts of this column stand below their rows.
+    /// `None` for a column whose cells are printed below their rows.
     widths: Vec<Option<usize>>,
 }
 
-/// What a column needs.
+/// The width requirements of a column.
 struct Column {
-    /// To have each text in one line.
+    /// The width of the longest cell.
     whole: usize,
-    /// To have each word in one line.
+    /// The width of the longest word.
     word: usize,
 }
 
 impl Layout {
-    /// Narrows the widest columns alike. Those that would be hard to read then stand below their rows.
+    /// Shrinks the widest columns to a common width. Columns that would become unreadable are moved below their rows.
     fn of(columns: &[Column], width: usize) -> Layout {
         let mut shown: Vec<usize> = (0..columns.len()).collect();
         loop {
@@ -41,7 +41,7 @@ impl Layout {
                 let Column { whole, word } = columns[at];
                 whole <= most || (word <= most && whole <= most * MOST_LINES)
             };
-            // The first column names the row, so it stays.
+            // The first column identifies the row, so it is never moved.
             let others = shown.iter().copied().filter(|&at| at > 0);
             let widest = others.max_by_key(|&at| columns[at].whole);
             match widest.filter(|_| !shown.iter().all(is_readable)) {
@@ -58,7 +58,7 @@ impl Layout {
 }
 
 impl Screen {
-    /// A table with a head for each column.
+    /// Adds a table with a header for each column.
     pub fn table(&mut self, indent: usize, heads: &[&str], rows: &[Vec<TonedText>]) {
         let columns = heads.iter().enumerate().map(|(column, head)| {
             let cells = rows.iter().filter_map(|row| row.get(column));
@@ -88,7 +88,7 @@ impl Screen {
         }
     }
 
-    /// The cells side by side, each in as many lines as it needs.
+    /// Adds one row, wrapping each cell to the width of its column.
     fn row(&mut self, indent: usize, widths: &[Option<usize>], cells: &[TonedText]) {
         let columns = cells.iter().zip(widths);
         let columns =
@@ -97,7 +97,7 @@ impl Screen {
         let lines = columns.iter().map(|(lines, _)| lines.len()).max();
         for line in 0..lines.unwrap_or_default() {
             self.spaces(indent);
-            // Nothing follows the last text of a line.
+            // Avoid trailing whitespace after the last non-empty cell.
             let last = columns
                 .iter()
                 .rposition(|(lines, _)| lines.get(line).is_some_and(|one| !one.text.is_empty()));
@@ -131,14 +131,14 @@ mod tests {
     }
 
     #[test]
-    fn a_wide_terminal_has_one_line_for_each_row() {
+    fn wide_terminal_has_one_line_per_row() {
         let expected = "finding  breaks          seen                                                trials\n\
                         F-taq6   LIN stale-read  a read of 3 began after a write of 9 had completed  2 of 5\n";
         assert_eq!(table(90), expected);
     }
 
     #[test]
-    fn the_widest_column_is_broken_into_lines() {
+    fn wraps_widest_column() {
         let expected = "finding  breaks          seen                                   trials\n\
                         F-taq6   LIN stale-read  a read of 3 began after a write of 9   2 of 5\n\
                         \u{20}                        had completed\n";
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_column_alone_is_broken_into_lines_too() {
+    fn wraps_single_column() {
         let mut screen = screen(32);
         screen.table(
             2,
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn on_a_narrow_terminal_it_stands_below_the_row() {
+    fn narrow_terminal_moves_column_below_row() {
         let expected = "finding  breaks          trials\n\
                         F-taq6   LIN stale-read  2 of 5\n\
                         \u{20} seen  a read of 3 began after a write\n\

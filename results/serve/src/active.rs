@@ -1,4 +1,4 @@
-//! Runs that go on at this time: those of commands with many trials lie in hidden work folders.
+//! Finds the runs in progress. Commands with many trials keep theirs in hidden work directories.
 
 use std::fs;
 use std::path::Path;
@@ -7,26 +7,27 @@ use std::time::{Duration, SystemTime};
 use jiff::Timestamp;
 use keyquake_results::{RunFolder, Runs};
 
-use super::files::ResultsFolder;
+use super::files::ResultsDir;
 
-/// A run that goes on writes its history more often than this, and is judged faster.
-const SILENT: Duration = Duration::from_secs(60);
+/// The time without writes after which a run is considered dead. A live run writes its history more often than this,
+/// and is checked in less time.
+const MAX_IDLE: Duration = Duration::from_secs(60);
 
-pub struct RunUnderWay {
+pub struct ActiveRun {
     pub id: String,
     pub began: Option<Timestamp>,
     pub releases: String,
-    /// The command that started it: `campaign`, `gate`, …; none for a single run.
+    /// The command that started the run, such as `campaign` or `gate`, or `None` for a standalone run.
     pub command: Option<String>,
 }
 
-/// The latest comes first.
+/// Returns the runs in progress, newest first.
 pub fn read<'a>(
-    results: &ResultsFolder,
+    results: &ResultsDir,
     without_verdict: impl Iterator<Item = &'a RunFolder>,
-) -> Vec<RunUnderWay> {
-    let mut all: Vec<RunUnderWay> = without_verdict
-        .filter_map(|run| under_way(results, run, None))
+) -> Vec<ActiveRun> {
+    let mut all: Vec<ActiveRun> = without_verdict
+        .filter_map(|run| active_run(results, run, None))
         .collect();
     for entry in fs::read_dir(results.path()).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -35,30 +36,30 @@ pub fn read<'a>(
         };
         let runs = Runs::at(entry.path().join("now")).folders();
         for run in runs.iter().flatten() {
-            all.extend(under_way(results, run, Some(command)));
+            all.extend(active_run(results, run, Some(command)));
         }
     }
     all.sort_by(|one, other| other.id.cmp(&one.id));
     all
 }
 
-fn under_way(
-    results: &ResultsFolder,
+fn active_run(
+    results: &ResultsDir,
     run: &RunFolder,
     command: Option<&str>,
-) -> Option<RunUnderWay> {
+) -> Option<ActiveRun> {
     let is_recent = |path: &Path| {
         let changed = fs::metadata(path).and_then(|data| data.modified());
         let age = changed.map(|changed| SystemTime::now().duration_since(changed));
-        // A time in the future is as good as this moment.
-        age.is_ok_and(|age| age.unwrap_or_default() < SILENT)
+        // A modification time in the future counts as recent.
+        age.is_ok_and(|age| age.unwrap_or_default() < MAX_IDLE)
     };
-    let is_under_way = is_recent(&run.history()) || is_recent(&run.run_json());
-    if !is_under_way || results.check(run).is_err() {
+    let is_active = is_recent(&run.history()) || is_recent(&run.run_json());
+    if !is_active || results.check(run).is_err() {
         return None;
     }
     let info = run.read_run().ok();
-    Some(RunUnderWay {
+    Some(ActiveRun {
         id: run.id().to_owned(),
         began: info.as_ref().map(|info| info.started),
         releases: info.map_or_else(String::new, |info| info.releases()),

@@ -1,4 +1,4 @@
-//! The room that runs take, and how they are deleted.
+//! Measures the disk usage of runs, and deletes them.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read};
@@ -9,13 +9,13 @@ use elle_rs::history::file::MAGIC;
 
 use super::{RunFolder, StoreError};
 
-/// Marks a run as going on, until it is dropped or its process ends.
+/// A lock that marks a run as in progress until it is dropped or its process exits.
 pub struct RunInUse {
     _folder: Option<File>,
 }
 
 impl RunFolder {
-    /// Bytes that the run takes on the disk, without files that can't be read.
+    /// Returns the disk usage of the run in bytes, skipping unreadable files.
     pub fn disk_bytes(&self) -> u64 {
         let mut bytes = 0;
         let mut folders: Vec<PathBuf> = vec![self.path().to_owned()];
@@ -23,7 +23,7 @@ impl RunFolder {
             for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
                 match entry.metadata() {
                     Ok(data) if data.is_dir() => folders.push(entry.path()),
-                    // Files with holes are smaller than they are long.
+                    // Count blocks, because a sparse file uses less space than its length.
                     Ok(data) => bytes += data.blocks() * 512,
                     Err(_) => {}
                 }
@@ -32,7 +32,7 @@ impl RunFolder {
         bytes
     }
 
-    /// Marks the run as going on, where the file system has locks.
+    /// Marks the run as in progress, if the file system supports locks.
     pub fn begin_use(&self) -> RunInUse {
         let folder = File::open(self.path()).ok();
         RunInUse {
@@ -40,13 +40,14 @@ impl RunFolder {
         }
     }
 
-    /// Whether a process makes or judges the run at this moment.
+    /// Returns whether a process is currently running or checking this run.
     pub fn is_in_use(&self) -> bool {
         let folder = File::open(self.path());
         folder.is_ok_and(|folder| matches!(folder.try_lock(), Err(TryLockError::WouldBlock)))
     }
 
-    /// Deletes the run. If that is interrupted, the rest is a run still, and can be deleted too.
+    /// Deletes the run. `run.json` is removed last, so that after an interruption the remainder is still recognized
+    /// as a run and can be deleted.
     pub fn delete(&self) -> Result<(), StoreError> {
         self.require_own_files()?;
         let removed = || -> io::Result<()> {
@@ -63,7 +64,8 @@ impl RunFolder {
         removed().map_err(StoreError::io("delete", self.path()))
     }
 
-    /// An error if the folder is something else's, and only has a file with the name of a run's.
+    /// Fails if the directory does not belong to keyquake and merely contains a file named `run.json` or
+    /// `history.kqh`.
     pub fn require_own_files(&self) -> Result<(), StoreError> {
         let mut start = Vec::new();
         let history = File::open(self.history());

@@ -1,4 +1,4 @@
-//! The timeline of a run: its faults, its leaders, and the operations of all workloads. Links lead to a closer view.
+//! The zoomable timeline of a run: its faults, its leaders, and the throughput of each workload.
 
 use keyquake_results::chart::{self, round};
 use keyquake_results::{Completion, Counts, RunInfo, TimeChart, seconds};
@@ -8,14 +8,14 @@ use super::recording::Recording;
 
 const WORKLOAD: f64 = 64.0;
 const GAP: f64 = 24.0;
-/// Stretches of time; the operations of each are counted together.
+/// The number of time bins in which operations are counted.
 const COLUMNS: u64 = 180;
-/// Parts of the picture that each lead to a closer view.
+/// The number of clickable regions, each of which zooms in.
 const PARTS: u64 = 8;
-/// The closest view.
+/// The length of the window at maximum zoom.
 const SHORTEST_NS: u64 = 1_000_000_000;
 
-/// The part of a run that is shown.
+/// The time range of a run that is displayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Window {
     pub from_ns: u64,
@@ -30,13 +30,13 @@ impl Window {
         }
     }
 
-    /// `?from=2.5&until=4` in seconds. What is not inside the run is cut off.
+    /// Parses a query such as `?from=2.5&until=4`, in seconds. The window is clamped to the run.
     pub fn of_query(query: &[(String, String)], end_ns: u64) -> Window {
         let whole = Window::whole(end_ns);
         let moment = |name: &str| {
             let value = query.iter().find(|(key, _)| key == name)?;
             let seconds: f64 = value.1.parse().ok()?;
-            // A conversion from a float keeps to the range of the type.
+            // The cast saturates, so any float is safe.
             Some((seconds * 1e9) as u64)
         };
         let from_ns = moment("from").unwrap_or(0);
@@ -44,13 +44,13 @@ impl Window {
         whole.cut(from_ns, until_ns.saturating_sub(from_ns))
     }
 
-    /// The window around a moment that shows what led to it.
+    /// Returns a window that shows a point in time and the events leading up to it.
     pub fn around(moment_ns: u64, end_ns: u64) -> Window {
         let whole = Window::whole(end_ns);
         whole.cut(moment_ns.saturating_sub(2 * SHORTEST_NS), 4 * SHORTEST_NS)
     }
 
-    /// A window of this length inside of this one.
+    /// Returns a window of this length, shifted or shortened to fit inside `self`.
     fn cut(self, from_ns: u64, length_ns: u64) -> Window {
         let length = length_ns.clamp(SHORTEST_NS, self.until_ns);
         let from_ns = from_ns.min(self.until_ns - length);
@@ -75,7 +75,7 @@ impl Window {
     }
 }
 
-/// Links to views beside, around and inside the present one.
+/// Renders the links for zooming and panning.
 pub fn links(window: Window, end_ns: u64) -> Markup {
     let whole = Window::whole(end_ns);
     let length = window.length_ns();
@@ -106,8 +106,8 @@ pub fn links(window: Window, end_ns: u64) -> Markup {
     }
 }
 
-/// The picture; `is_linked` if its parts lead to closer views. `moments` are marked.
-pub fn picture(
+/// Renders the chart, with a marker at each of the `moments`. If `is_linked` is set, clicking a region zooms in.
+pub fn render(
     info: Option<&RunInfo>,
     run: &Recording,
     window: Window,
@@ -119,10 +119,10 @@ pub fn picture(
     let top = leaders_top + TimeChart::BAR_HEIGHT + GAP;
     let bottom = top.max(top + run.workloads.len() as f64 * (WORKLOAD + GAP) - GAP);
     let label = format!(
-        "Faults, leaders and operations from {}: {} faults, {} workloads.",
+        "Faults, leaders and operations from {}: {}, {}.",
         window.name(),
-        run.collected.faults().len(),
-        run.workloads.len()
+        keyquake_results::counted(run.collected.faults().len() as u64, "fault"),
+        keyquake_results::counted(run.workloads.len() as u64, "workload")
     );
     let tracks = html! {
         (leaders(run, &time, leaders_top))
@@ -143,14 +143,14 @@ fn leaders(run: &Recording, time: &TimeChart, top: f64) -> Markup {
         (time.label("leader", top + TimeChart::BAR_HEIGHT / 2.0))
         @for ((since, node), until) in run.leaders.iter().zip(ends.chain([run.collected.end_ns])) {
             @if time.overlaps(*since, until) {
-                @let tooltip = format!("{node} leads from {}", chart::clock(seconds(*since)));
+                @let tooltip = format!("{node} is the leader from {}", chart::clock(seconds(*since)));
                 (time.bar("load", node, &tooltip, *since..until, top))
             }
         }
     }
 }
 
-/// Renders the throughput of a workload. The report's bins are too coarse for zooming, so this counts the window again.
+/// Renders the throughput of a workload. The report's bins are too coarse for zooming, so the window is binned again.
 fn workload(
     name: &str,
     operations: &[Completion],
@@ -167,11 +167,11 @@ fn workload(
         }
     }
     time.rates(&columns, column_ns, top..top + WORKLOAD, |highest| {
-        format!("{name}, up to {highest:.0} answers per second")
+        format!("{name}, up to {highest:.0} responses per second")
     })
 }
 
-/// Links over the picture, each to a closer view of its part.
+/// Renders the transparent links that cover the chart, each of which zooms in on its region.
 fn parts(window: Window, time: &TimeChart, bottom: f64) -> Markup {
     let length = window.length_ns() / PARTS;
     html! {
@@ -193,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_window_stays_inside_the_run() {
+    fn clamps_window_to_run() {
         let second = 1_000_000_000;
         let window = |from: &str, until: &str| {
             let query = [("from", from), ("until", until)];
