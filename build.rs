@@ -1,4 +1,4 @@
-//! Gives `keyquake --version` the commit that the program is built from, and selects how it is linked.
+//! Embeds the git commit in `keyquake --version`, and selects how the binary is linked.
 
 use std::env;
 use std::fs;
@@ -6,13 +6,14 @@ use std::path::Path;
 use std::process::Command;
 
 fn main() {
-    // The program is built again only if one of these has changed, so the commit is that of its sources.
+    // This script reruns only when a source file changes, so the embedded commit is the one that the binary was built
+    // from.
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-changed=Cargo.lock");
     watch_sources(Path::new("."), 3);
 
     let release = env!("CARGO_PKG_VERSION");
-    // A copy of the sources in another repository has no commit of its own.
+    // If the sources were copied into another repository, that repository's commit does not identify them.
     let commit = git(&["rev-parse", "--show-prefix"])
         .filter(String::is_empty)
         .and_then(|_| git(&["rev-parse", "--short=10", "HEAD"]));
@@ -39,7 +40,7 @@ fn avoid_relocations() {
     }
 }
 
-/// Names each `src` folder to cargo, down to this depth.
+/// Makes cargo watch every `src` directory, searching at most `depth` levels down.
 fn watch_sources(folder: &Path, depth: u8) {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     for path in entries
@@ -55,7 +56,7 @@ fn watch_sources(folder: &Path, depth: u8) {
     }
 }
 
-/// What git prints, if it is there and knows this folder.
+/// Runs git and returns its output, or `None` if git is not installed or fails.
 fn git(words: &[&str]) -> Option<String> {
     let output = Command::new("git")
         .env("GIT_OPTIONAL_LOCKS", "0")

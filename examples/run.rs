@@ -19,7 +19,7 @@ const PLAN: &str = r#"
 "#;
 
 fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
-    // The nodes of the reference store are this program, started again.
+    // The nodes of the reference store run as child processes of this same binary.
     if let Some(code) = keyquake::serve(std::env::args_os()) {
         return Ok(code);
     }

@@ -1,8 +1,8 @@
 //! The entry point of the command line: parses the arguments, runs one command, and returns the exit code that
 //! `docs/command-line.md` lists. It is public only for the binary and its tests, and is not a stable API.
 //!
-//! Nothing here may start a thread before `allow_own_networks` was called: the
-//! kernel lets only a single-threaded process make a user namespace.
+//! No code may start a thread before `allow_own_networks` is called, because the kernel allows only a single-threaded
+//! process to create a user namespace.
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -27,13 +27,13 @@ pub fn main_with(runner: Arc<dyn Elsewhere>, clock: Arc<dyn Clock>) -> ExitCode 
 
 /// Runs the command that the arguments of this process specify.
 pub fn main() -> ExitCode {
-    // Lets the kernel tell how children ended. A parent that ignores SIGCHLD (some window managers,
-    // and every shell below them) hands that down, and then each exit status is lost.
+    // An ignored SIGCHLD is inherited from the parent (some window managers ignore it, and so does every shell
+    // started from them). The kernel would then discard the exit status of each child.
     reset(Signal::SIGCHLD);
     if let Some(code) = crate::serve(std::env::args_os()) {
         return code;
     }
-    commands::completion::answer_shell();
+    commands::completion::handle_shell_request();
     let cli = Cli::read();
     if let Err(error) = cli.check_defaults() {
         return exit::exit_code(Err(exit::input(error)));
@@ -50,8 +50,8 @@ pub fn main() -> ExitCode {
             | Command::CrashPoints(_)
             | Command::Serve(_)
     ) {
-        // Lets `keyquake bugs | head` end in silence, as other programs do. A run goes on instead, and a
-        // matrix of them: it has a cluster to take down. A server goes on when a browser has gone.
+        // Let `keyquake bugs | head` exit silently, like other tools. The commands above must survive a closed pipe,
+        // because they have a cluster to tear down or, for the server, other clients to serve.
         reset(Signal::SIGPIPE);
     }
     if matches!(
@@ -89,9 +89,9 @@ pub fn main() -> ExitCode {
         Command::Admin(args) => commands::admin::admin(args),
         Command::Completions(args) => commands::install::completions(&args),
         Command::ManPages(args) => commands::install::man_pages(&args),
-        // Listed for the help text only: both were handled above.
+        // These variants exist only for the help text. Both commands were handled above.
         Command::Node | Command::Agent => {
-            unreachable!("the first words `node` and `agent` are handled before clap")
+            unreachable!("the commands `node` and `agent` are handled before clap parses the arguments")
         }
     };
     exit::exit_code(outcome)

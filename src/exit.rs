@@ -1,4 +1,4 @@
-//! Exit codes: 0 valid, 1 violated or refused, 2 wrong input, 3 inconclusive, 4 the suite failed.
+//! Exit codes: 0 valid, 1 violated or rejected, 2 invalid input, 3 inconclusive, 4 keyquake failed.
 
 use std::process::ExitCode;
 
@@ -8,26 +8,26 @@ use keyquake_terminal as terminal;
 
 use crate::cli::defaults;
 
-/// The end of a command that did its work.
+/// The result of a command that ran to completion.
 pub enum Done {
     /// The command has no verdict.
     Fine,
-    /// The store refused the call, and that was printed.
+    /// The store rejected the call. The reason has been printed.
     Refused,
-    /// The store's answer leaves the result of the call open, and that was printed.
+    /// The outcome of the call is unknown. The reason has been printed.
     Failed,
     /// The verdict was printed.
     Judged(Verdict),
-    /// The verdict was printed, and is in a run's folder too.
+    /// The verdict was printed, and is also stored in a run directory.
     Stored(Verdict),
 }
 
-/// Why a command could not do its work.
+/// The reason why a command failed.
 #[derive(Debug)]
 pub enum Failure {
-    /// The words or files given were wrong: exit 2.
+    /// The arguments or input files are invalid (exit code 2).
     Input(anyhow::Error),
-    /// The suite or its surroundings failed: exit 4.
+    /// Keyquake or its environment failed (exit code 4).
     Suite(anyhow::Error),
 }
 
@@ -41,7 +41,7 @@ pub fn input(error: impl Into<anyhow::Error>) -> Failure {
     Failure::Input(error.into())
 }
 
-/// Prints a failure, if it is one, and gives the process its code.
+/// Prints the error, if there is one, and returns the exit code of the process.
 pub fn exit_code(outcome: Result<Done, Failure>) -> ExitCode {
     let mut code = match &outcome {
         Ok(Done::Fine) => 0,
@@ -52,7 +52,7 @@ pub fn exit_code(outcome: Result<Done, Failure>) -> ExitCode {
         Err(Failure::Suite(error)) => print_error(error, 4),
     };
     if let Some(reason) = terminal::lost_output() {
-        eprintln!("keyquake: standard output is not complete: {reason}");
+        eprintln!("keyquake: failed to write all output to stdout: {reason}");
         // The lost output was the only copy, unless the verdict is stored.
         if code == 0 && !matches!(outcome, Ok(Done::Stored(_))) {
             code = 4;

@@ -1,7 +1,7 @@
-//! Runs of keyquake as a library: a cluster is started, disturbed while clients use it, and judged.
+//! keyquake as a library: starts a cluster, injects faults while clients use it, and checks the result.
 //!
-//! [`run`] does a whole run and returns its verdict. It prints nothing, draws nothing, and may be
-//! called by several threads at once. A whole program (`examples/run.rs`):
+//! [`run`] executes a complete run and returns its verdict. It prints nothing, shows no progress bar, and may be
+//! called from several threads concurrently. A complete example (`examples/run.rs`):
 //!
 //! ```no_run
 #![doc = include_str!("../examples/run.rs")]
@@ -31,13 +31,14 @@ pub use keyquake_runner::{
     StepEvent, StopToken, exact, heal, host, journal_dir, run, with_causes,
 };
 
-/// Runs a node of the reference store, the agent of a container, or the process of an emulated machine, if this program
-/// was started as one.
+/// Runs a reference store node, a container agent, or the process inside an emulated VM, if this process was started
+/// as one of them. Otherwise returns `None`.
 ///
-/// All are started from the program that calls [`run`], so its `main` begins with this. `words` are its
-/// command line; `node`, `agent` or `emulated` is the first word, or the program is called `keyquake-node-RELEASE`.
+/// [`run`] starts all of these by re-executing the current binary, so `main` must call this function first. `words`
+/// are the command-line arguments. The role is selected by a first argument of `node`, `agent` or `emulated`, or by a
+/// binary named `keyquake-node-RELEASE`.
 pub fn serve(mut words: impl Iterator<Item = OsString>) -> Option<ExitCode> {
-    // The store's flags are in Go's style, which clap can't read.
+    // The store uses Go-style flags, which clap cannot parse.
     let program = words.next()?;
     let name = Path::new(&program).file_name()?.to_str();
     if let Some(release) = name.and_then(|name| name.strip_prefix("keyquake-node-")) {

@@ -1,5 +1,5 @@
-//! The progress of a run on standard error: one line that renews itself on a terminal, a plain line every
-//! few seconds elsewhere. A scenario also prints a line for each step.
+//! Shows the progress of a run on stderr: a progress bar on a terminal, and a plain line every few seconds elsewhere.
+//! A scenario also prints a line for each step.
 
 mod steps;
 
@@ -15,15 +15,15 @@ use keyquake_workloads::{Workload, WorkloadLive};
 
 use self::steps::StepLines;
 
-/// How often a plain line is printed.
+/// The interval between plain progress lines.
 const PLAIN_EVERY: Duration = Duration::from_secs(5);
 
 pub struct RunProgress {
-    /// `None` where standard error is no terminal.
+    /// `None` if stderr is not a terminal.
     bar: Option<ProgressBar>,
     names: Vec<&'static Workload>,
     total: Duration,
-    /// Time and completed operations of the line before.
+    /// The elapsed time and the number of completed operations at the previous update.
     last: Mutex<(Duration, u64)>,
     /// `None` if steps are not shown.
     steps: Option<Mutex<StepLines>>,
@@ -74,7 +74,7 @@ impl RunProgress {
         self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The counters of each workload stand in a plain line, and their sums on a terminal.
+    /// Formats a progress line. It has the counters of each workload, or only their totals on a terminal.
     fn line(&self, state: &RunState, on_terminal: bool) -> String {
         let workloads = &state.live.workloads;
         let counted = workloads.iter().map(|one| one.ok + one.fail + one.info);

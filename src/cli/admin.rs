@@ -1,4 +1,4 @@
-//! The options and calls of `keyquake admin`.
+//! The options and subcommands of `keyquake admin`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,33 +10,33 @@ use keyquake_systems::elastickv::encryption::Purpose;
 pub struct AdminArgs {
     #[command(subcommand)]
     pub call: AdminCall,
-    /// A node's gRPC address; give all of them and the leader is found
+    /// The gRPC address of a node; repeat it for all nodes, and the leader is found automatically
     #[arg(long = "endpoint", value_name = "HOST:PORT", global = true)]
     pub endpoints: Vec<String>,
-    /// How long one call may take
+    /// The timeout of each request
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = humantime::parse_duration, global = true)]
     pub timeout: Duration,
-    /// Print the answer as JSON on standard output
+    /// Print the response as JSON
     #[arg(long, global = true)]
     pub json: bool,
 }
 
 #[derive(Subcommand)]
 pub enum AdminCall {
-    /// Ask every endpoint for its part, capability, keys and flags
+    /// Show the role, capability, keys and flags of every endpoint
     Status,
-    /// Make the first two keys and register every member
+    /// Create the storage and Raft keys, and register every member as a writer
     Bootstrap {
         #[command(flatten)]
         kek: KekArgs,
     },
-    /// Phase 1: encrypt values that are written from here on
+    /// Phase 1: encrypt all values written from now on
     EnableStorageEnvelope(ProposerArgs),
-    /// Phase 2: encrypt log entries from here on
+    /// Phase 2: encrypt all Raft log entries from now on
     EnableRaftEnvelope(ProposerArgs),
-    /// Make a new key and let it take the active one's place
+    /// Create a new key and make it the active one
     RotateDek {
-        /// Which key to replace
+        /// The key to rotate
         #[arg(long, value_enum)]
         purpose: PurposeArg,
         #[command(flatten)]
@@ -46,18 +46,18 @@ pub enum AdminCall {
     },
     /// Register a writer under a key
     RegisterWriter {
-        /// The key
+        /// The ID of the key
         #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u32).range(1..))]
         dek_id: u32,
         #[command(flatten)]
         node: NodeArgs,
-        /// Its local epoch under that key
+        /// The node's local epoch for that key
         #[arg(long, value_name = "N")]
         local_epoch: u16,
     },
-    /// Ask the leader for its keys, and for what it has registered of a node
+    /// Fetch the leader's keys and the epochs that it has registered for a node
     Resync(NodeArgs),
-    /// Key-encryption key files
+    /// Manage key-encryption key (KEK) files
     #[command(subcommand)]
     Kek(KekCall),
 }
@@ -66,7 +66,7 @@ pub enum AdminCall {
 pub enum KekCall {
     /// Write 32 random bytes to a new file that only its owner can read
     New {
-        /// Path of the new file; it must not exist yet
+        /// The file to create; it must not exist
         file: PathBuf,
     },
 }
@@ -80,14 +80,14 @@ pub struct KekArgs {
 
 #[derive(Args)]
 pub struct NodeArgs {
-    /// The node's Raft id
+    /// The node's Raft ID
     #[arg(long, value_name = "NAME")]
     pub raft_id: String,
 }
 
 #[derive(Args)]
 pub struct ProposerArgs {
-    /// The leader's local epoch under the active key (default: as the leader has it registered)
+    /// The leader's local epoch for the active key (default: the epoch in the leader's registry)
     #[arg(long, value_name = "N")]
     pub proposer_epoch: Option<u16>,
 }

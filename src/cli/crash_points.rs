@@ -11,13 +11,13 @@ use super::{ProgramArgs, ResultsArgs};
 
 #[derive(Args)]
 pub struct CrashPointsArgs {
-    /// What the cluster does while the node crashes
+    /// The operation during which the node crashes
     #[arg(value_enum)]
     pub operation: ClusterOperation,
-    /// The node that crashes (default: n1, or the new node of `add-voter`)
+    /// The node to crash (default: n1, or the joining node for `add-voter`)
     #[arg(long, value_name = "NODE")]
     pub node: Option<String>,
-    /// How it crashes
+    /// How to crash the node
     #[arg(
         long,
         value_enum,
@@ -25,23 +25,24 @@ pub struct CrashPointsArgs {
         default_value = "kill,power-loss"
     )]
     pub by: Vec<CrashKind>,
-    /// The file system that a power loss imitates: some unsynced data stays, as there (default: none stays)
+    /// Simulate a power loss on this file system, so that some unsynced data survives (default: none survives)
     #[arg(long, value_name = "FILE_SYSTEM", value_parser = ["ext4", "xfs", "btrfs"])]
     pub like: Option<String>,
-    /// Use three nodes of this store: a name, or the path of the file that describes it
+    /// Use three nodes of this store: a built-in name, or the path of a store file
     #[arg(long, value_parser = StoreNameParser, default_value_t = SystemName::Reference)]
     pub system: SystemName,
-    /// Use the cluster of this plan
+    /// Use the cluster defined in this plan
     #[arg(long, value_name = "FILE", conflicts_with = "system")]
     pub plan: Option<PathBuf>,
     #[command(flatten)]
     pub programs: ProgramArgs,
-    /// Trials at the same time (default: by the number of processors)
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
+    /// The number of concurrent trials (default: based on the number of CPUs)
+    #[arg(long = "parallel", alias = "side-by-side", value_name = "N",
+        value_parser = clap::value_parser!(u32).range(1..=64))]
     pub side_by_side: Option<u32>,
     #[command(flatten)]
     pub results: ResultsArgs,
-    /// Print the crashes as JSON
+    /// Print the crash points as JSON
     #[arg(long)]
     pub json: bool,
 }

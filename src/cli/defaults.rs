@@ -1,4 +1,4 @@
-//! `.config/keyquake.toml`: the defaults of a repository, for options that the command line leaves out.
+//! `.config/keyquake.toml`: a repository's defaults for options that are not given on the command line.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -13,30 +13,31 @@ use serde::Deserialize;
 
 use super::ownership;
 
-/// From the working directory upwards, the first one counts.
+/// The configuration file. It is searched for from the working directory upward, and the first match is used.
 const FILE: &str = ".config/keyquake.toml";
 
-/// The file as it is now; read once.
+/// The contents of the file, read on first use.
 static DEFAULTS: LazyLock<anyhow::Result<Defaults>> = LazyLock::new(|| {
     let here = std::env::current_dir().unwrap_or_default();
     Defaults::find(&here)
 });
 
-/// What a repository tests, and where the results are. Paths are from the folder that `.config` is in.
+/// The store that a repository tests, and the location of its results. Paths are relative to the directory that
+/// contains `.config`.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Defaults {
-    /// As `--results`.
+    /// The default of `--results`.
     pub results: Option<PathBuf>,
-    /// As `--known`.
+    /// The default of `--known`.
     pub known: Option<PathBuf>,
-    /// As `--system`.
+    /// The default of `--system`.
     pub system: Option<SystemName>,
-    /// As `--runtime`.
+    /// The default of `--runtime`.
     pub runtime: Option<RuntimeName>,
-    /// As `--binary`, for runs of this store.
+    /// The default of `--binary`, for runs of `system`.
     pub binary: Vec<String>,
-    /// As `--image`, for runs of this store in containers.
+    /// The default of `--image`, for runs of `system` in containers.
     pub image: Vec<String>,
     #[serde(skip)]
     origin: Option<Origin>,
@@ -48,13 +49,13 @@ struct Origin {
     text: String,
 }
 
-/// The defaults; none where the file can't be used, which [`check`] tells.
+/// Returns the defaults, or empty ones if the file is invalid. [`check`] reports that error.
 pub fn defaults() -> &'static Defaults {
     static NONE: LazyLock<Defaults> = LazyLock::new(Defaults::default);
     DEFAULTS.as_ref().unwrap_or(&NONE)
 }
 
-/// An error if the file can't be used.
+/// Fails if the configuration file is unreadable or invalid.
 pub fn check() -> anyhow::Result<()> {
     match &*DEFAULTS {
         Ok(_) => Ok(()),
@@ -81,7 +82,7 @@ impl Defaults {
             ownership::check(&path, folder)?;
             let text = text_file::read(&path)
                 .with_context(|| format!("failed to read {}", path.display()))?;
-            // Paths of this folder stay short.
+            // Keep paths relative, and therefore short, if the file belongs to the working directory.
             let base = if folder == here {
                 Path::new("")
             } else {
@@ -89,7 +90,7 @@ impl Defaults {
             };
             let defaults = Defaults::parse(&text, base);
             let mut defaults = defaults
-                .with_context(|| format!("the defaults in {} can't be used", path.display()))?;
+                .with_context(|| format!("invalid defaults in {}", path.display()))?;
             defaults.origin = Some(Origin { path, text });
             return Ok(defaults);
         }
@@ -111,15 +112,15 @@ impl Defaults {
         Ok(defaults)
     }
 
-    /// A line for each default that an error is about: it names the value or the option, which was not among the
-    /// words of the command line.
+    /// Returns a note for each default that may have caused an error. A default qualifies if the error mentions its
+    /// value or its option, and the option is not among the command-line arguments in `words`.
     pub fn named_in(&self, error: &str, words: &[String]) -> Vec<String> {
         let is_given = |name: &str| {
             let option = format!("--{name}");
             let mut words = words.iter().filter_map(|word| word.strip_prefix(&option));
             words.any(|rest| rest.is_empty() || rest.starts_with('='))
         };
-        // Programs are for the store of the file.
+        // The default binaries and images apply only to the store that the file names.
         let is_other = |name: &str| ["binary", "image"].contains(&name) && is_given("system");
         let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
         let (results, known) = (path(&self.results), path(&self.known));
@@ -154,13 +155,13 @@ impl Defaults {
             let mut lines = origin.text.lines();
             let line = 1 + lines.position(|line| line.trim_start().starts_with(name))?;
             let (values, path) = (values.join(", "), origin.path.display());
-            Some(format!("`{name}` is {values} by line {line} of {path}"))
+            Some(format!("`{name}` is set to {values} on line {line} of {path}"))
         };
         named.filter_map(line).collect()
     }
 }
 
-/// Whether a text has this word or path, and not only a longer one that it is a part of.
+/// Returns whether the text contains this word or path on its own, not just as part of a longer one.
 fn has_word(text: &str, word: &str) -> bool {
     let goes_on = |letter: char| letter.is_alphanumeric() || "-_/".contains(letter);
     let mut places = text.match_indices(word);
@@ -178,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nearest_file_counts_and_its_paths_are_those_of_its_folder() {
+    fn uses_nearest_file_and_resolves_its_paths() {
         let folder = tempfile::tempdir().unwrap();
         let top = folder.path();
         let below = top.join("store/tests");
@@ -197,7 +198,7 @@ mod tests {
         let [line] = &found.named_in(&error, &[])[..] else {
             panic!("{:?}", found.named_in(&error, &[]));
         };
-        assert!(line.contains("by line 4 of"), "{line}");
+        assert!(line.contains("on line 4 of"), "{line}");
         assert_eq!(found.named_in("the disk is full", &[]), [""; 0]);
 
         let words = ["--system=reference".to_owned()];
@@ -209,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_field_is_refused_with_its_line_and_the_nearest_one() {
+    fn rejects_unknown_field_with_line_and_suggestion() {
         let error = Defaults::parse("system = \"redis\"\nbinery = []\n", Path::new(""));
         let error = error.unwrap_err().to_string();
         assert!(error.contains("line 2"), "{error}");

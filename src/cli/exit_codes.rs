@@ -1,11 +1,11 @@
-//! The exit codes of each command, below its help and in its manual page.
+//! The exit codes of each command, shown at the end of its help and in its man page.
 
 use clap::Command;
 
-/// Adds its exit codes to each command.
+/// Appends the exit codes to the help of each subcommand.
 pub fn with_exit_codes(command: Command) -> Command {
     command.mut_subcommands(|command| match command.get_name() {
-        // The store's own command line.
+        // These commands parse their own arguments.
         "node" | "agent" => command,
         name => {
             let text = exit_codes(name);
@@ -20,19 +20,19 @@ fn exit_codes(command: &str) -> String {
         "run" | "check" | "audit" | "report" | "campaign" | "merge" | "gate" | "crash-points"
         | "matrix" => ["valid", "1 violated; ", "3 inconclusive; "],
         "verify" => [
-            "all certificates hold",
-            "1 one does not; ",
-            "3 one is missing; ",
+            "all certificates are valid",
+            "1 a certificate is invalid; ",
+            "3 a certificate is missing; ",
         ],
         "replay" => [
-            "done, and as the plan says",
-            "1 not as the plan says; ",
-            "3 too few trials to tell; ",
+            "success, and the result is what the plan expects",
+            "1 the result is not what the plan expects; ",
+            "3 too few trials to decide; ",
         ],
-        "admin" => ["done", "1 refused; ", ""],
-        _ => ["done", "", ""],
+        "admin" => ["success", "1 rejected; ", ""],
+        _ => ["success", "", ""],
     };
     format!(
-        "Exit codes: 0 {done}; {not}2 wrong options or files; {open}4 the suite or the machine failed"
+        "Exit codes: 0 {done}; {not}2 invalid options or files; {open}4 keyquake or the host failed"
     )
 }

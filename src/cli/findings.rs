@@ -1,4 +1,4 @@
-//! The options of the commands that take findings.
+//! The options of the commands that work on findings.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,7 @@ use super::defaults::defaults;
 use super::share::ShareArgs;
 use super::shared::{ProgramArgs, ResultsArgs};
 
-/// The default file of known findings.
+/// Returns the default path of the file of accepted findings.
 pub fn known_findings() -> PathBuf {
     let named = defaults().known.clone();
     named.unwrap_or_else(|| "known-findings.toml".into())
@@ -25,7 +25,7 @@ pub struct FindingsArgs {
 
 #[derive(Args)]
 pub struct FindingsListArgs {
-    /// File of accepted findings
+    /// The file of accepted findings
     #[arg(long, value_name = "FILE", default_value_os_t = known_findings())]
     pub known: PathBuf,
     #[command(flatten)]
@@ -37,9 +37,9 @@ pub struct FindingsListArgs {
 
 #[derive(Subcommand)]
 pub enum FindingsCommand {
-    /// Show a finding: how often it came, since when, and the shortest plan
+    /// Show the details of a finding, its frequency and its shortest plan
     Show(FindingsShowArgs),
-    /// Accept a finding: campaigns ignore it until its date
+    /// Accept a finding, so that campaigns ignore it until it expires
     Accept(FindingsAcceptArgs),
     /// Save the shortest plan of a finding as a regression test for `keyquake replay`
     Pin(FindingsPinArgs),
@@ -47,13 +47,13 @@ pub enum FindingsCommand {
 
 #[derive(Args)]
 pub struct FindingsShowArgs {
-    /// The finding: `F-3k9q`
+    /// The ID of the finding, such as `F-3k9q`
     #[arg(value_name = "FINDING")]
     pub id: String,
-    /// Print a bug report for the store's maintainers
+    /// Print a bug report in Markdown for the store's maintainers
     #[arg(long)]
     pub markdown: bool,
-    /// File of accepted findings
+    /// The file of accepted findings
     #[arg(long, value_name = "FILE", default_value_os_t = known_findings())]
     pub known: PathBuf,
     #[command(flatten)]
@@ -65,13 +65,13 @@ pub struct FindingsShowArgs {
 
 #[derive(Args)]
 pub struct FindingsPinArgs {
-    /// The finding: `F-3k9q`
+    /// The ID of the finding, such as `F-3k9q`
     #[arg(value_name = "FINDING")]
     pub id: String,
-    /// The plan to write
+    /// The plan file to write
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// The releases that must show the finding (default: those of the run)
+    /// The releases on which the finding must reproduce (default: those of the run)
     #[arg(long, value_name = "RELEASES", value_delimiter = ',')]
     pub on: Vec<String>,
     /// The first release on which every run must be valid
@@ -83,38 +83,39 @@ pub struct FindingsPinArgs {
 
 #[derive(Args)]
 pub struct FindingsAcceptArgs {
-    /// The finding: `F-3k9q`
+    /// The ID of the finding, such as `F-3k9q`
     #[arg(value_name = "FINDING", required_unless_present = "all")]
     pub id: Option<String>,
     /// Accept every finding in the results
     #[arg(long, conflicts_with = "id")]
     pub all: bool,
-    /// Why it is accepted: an issue, for example
-    #[arg(long, value_name = "TEXT")]
+    /// The reason for accepting it, such as a link to an issue
+    #[arg(long = "reason", alias = "because", value_name = "TEXT")]
     pub because: String,
-    /// The last day on which it is accepted (`2027-03-01`)
+    /// The last day on which it is accepted, such as `2027-03-01`
     #[arg(long, value_name = "DATE", value_parser = date)]
     pub until: Option<jiff::civil::Date>,
-    /// File of accepted findings
+    /// The file of accepted findings
     #[arg(long, value_name = "FILE", default_value_os_t = known_findings())]
     pub known: PathBuf,
     #[command(flatten)]
     pub results: ResultsArgs,
 }
 
-/// Options of the commands that repeat a finding.
+/// The options of the commands that reproduce a finding.
 #[derive(Args)]
 pub struct RepeatArgs {
-    /// A run (id, prefix, `latest`, folder), a finding (`F-3k9q`), or a plan saved for one
+    /// A run (ID, prefix, `latest` or directory), a finding (`F-3k9q`), or a plan saved for a finding
     #[arg(value_name = "RUN|FINDING|PLAN")]
     pub subject: String,
-    /// The finding to repeat, if the run has several (default: the first)
+    /// The finding to reproduce, if the run has several (default: the first)
     #[arg(long, value_name = "FINDING")]
     pub finding: Option<String>,
-    /// Trials at the same time (default: three for each processor)
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
+    /// The number of concurrent trials (default: three per CPU)
+    #[arg(long = "parallel", alias = "side-by-side", value_name = "N",
+        value_parser = clap::value_parser!(u32).range(1..=64))]
     pub side_by_side: Option<u32>,
-    /// Make the trials in emulated machines, where a seed repeats a run byte for byte
+    /// Run the trials in emulated VMs, where a seed reproduces a run byte for byte
     #[arg(long)]
     pub exact: bool,
     #[command(flatten)]
@@ -127,21 +128,22 @@ pub struct RepeatArgs {
 pub struct ReplayArgs {
     #[command(flatten)]
     pub repeat: RepeatArgs,
-    /// Number of trials, of all shards together (default: 20, or enough for the frequency that a saved plan states)
+    /// The total number of trials across all shards (default: 20, or enough for the reproduction rate in a saved
+    /// plan)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub times: Option<u32>,
-    /// End with the first trial that shows the finding, and keep its run (default: after 100 trials at the latest)
+    /// Stop at the first trial that reproduces the finding, and keep its run (default limit: 100 trials)
     #[arg(long)]
     pub until_found: bool,
     /// Run this release on all nodes (default: the releases in the plan)
     #[arg(long, value_name = "RELEASE")]
     pub release: Option<String>,
-    /// Go on from this moment of an exact run with many seeds, and count those that show the finding; with --exact
+    /// Branch an exact run at this time with many seeds, and count how many reproduce the finding; requires --exact
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, requires = "exact")]
     pub from: Option<std::time::Duration>,
     #[command(flatten)]
     pub share: ShareArgs,
-    /// Print the rate as JSON
+    /// Print the reproduction rate as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -153,7 +155,7 @@ pub struct ShrinkArgs {
     /// How long to search for a smaller plan
     #[arg(long, value_name = "TIME", default_value = "20m", value_parser = humantime::parse_duration)]
     pub time: std::time::Duration,
-    /// Most trials of the search; ten more measure the result
+    /// The maximum number of trials in the search; ten more are run to measure the result
     #[arg(long, value_name = "N", default_value_t = 400, value_parser = clap::value_parser!(u32).range(1..))]
     pub trials: u32,
     /// The file to write (default: named after the finding, `F-3k9q.toml`)
@@ -165,30 +167,30 @@ pub struct ShrinkArgs {
 pub struct BisectArgs {
     #[command(flatten)]
     pub repeat: RepeatArgs,
-    /// Find the first build without the finding instead, of builds of which the oldest shows it
-    #[arg(long)]
-    pub mended: bool,
-    /// Releases of the built-in store, oldest first
+    /// Find the build that fixed the finding instead; the oldest build must reproduce it
+    #[arg(long, alias = "mended")]
+    pub fixed: bool,
+    /// The releases of the reference store to search, oldest first
     #[arg(long, value_name = "RELEASES", value_delimiter = ',')]
     pub release: Vec<String>,
-    /// Command that builds revision `{rev}` and writes the program to `{out}`
+    /// A command that builds revision `{rev}` and writes the binary to `{out}`
     #[arg(long, value_name = "COMMAND", requires_all = ["good", "bad"], conflicts_with_all = ["release", "binary", "image"])]
     pub build: Option<String>,
-    /// A revision without the finding; with --build
+    /// A revision without the finding; requires --build
     #[arg(long, value_name = "REV", requires = "build")]
     pub good: Option<String>,
-    /// A later revision with the finding (with --mended, an earlier one); with --build
+    /// A later revision with the finding (an earlier one with --fixed); requires --build
     #[arg(long, value_name = "REV", requires = "build")]
     pub bad: Option<String>,
-    /// Most trials
+    /// The maximum number of trials
     #[arg(long, value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..))]
     pub trials: u32,
-    /// Print the answer as JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
 
 fn date(text: &str) -> Result<jiff::civil::Date, &'static str> {
     text.parse()
-        .map_err(|_| "write an existing day as YEAR-MONTH-DAY, such as 2027-03-01")
+        .map_err(|_| "expected a valid date as YEAR-MONTH-DAY, such as 2027-03-01")
 }

@@ -8,10 +8,10 @@ use super::shared::ResultsArgs;
 
 #[derive(Args)]
 pub struct LookArgs {
-    /// An exact run (id, prefix, `latest`, folder), or a finding that one shows (`F-3k9q`)
+    /// An exact run (ID, prefix, `latest` or directory), or a finding (`F-3k9q`) that an exact run reproduces
     #[arg(value_name = "RUN|FINDING")]
     pub run: String,
-    /// The moment, by the times in the run's report
+    /// The time to stop at, as shown in the run's report
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     pub at: Duration,
     #[command(flatten)]

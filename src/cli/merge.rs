@@ -9,13 +9,13 @@ use super::shared::ResultsArgs;
 
 #[derive(Args)]
 pub struct MergeArgs {
-    /// The share: a folder, or `s3://BUCKET/PREFIX`
-    #[arg(value_name = "PLACE")]
+    /// The share to read: a directory or `s3://BUCKET/PREFIX`
+    #[arg(value_name = "SHARE")]
     pub place: String,
-    /// The job that decides the verdict (default: the latest one of each campaign file)
+    /// The job that determines the verdict (default: the latest job of each campaign file)
     #[arg(long, value_name = "NAME")]
     pub job: Option<String>,
-    /// File of accepted findings
+    /// The file of accepted findings
     #[arg(long, value_name = "FILE", default_value_os_t = known_findings())]
     pub known: PathBuf,
     #[command(flatten)]

@@ -1,10 +1,11 @@
-//! The options of the command line. Their names stay, as scripts use them.
+//! The command-line options. Scripts depend on them, so a renamed option keeps its old name as a hidden alias.
 
 pub mod admin;
 mod crash_points;
 mod defaults;
 mod exit_codes;
 mod findings;
+mod groups;
 mod look;
 mod merge;
 pub mod model_names;
@@ -35,6 +36,7 @@ pub use self::findings::{
     BisectArgs, FindingsAcceptArgs, FindingsArgs, FindingsCommand, FindingsListArgs,
     FindingsPinArgs, FindingsShowArgs, RepeatArgs, ReplayArgs, ShrinkArgs,
 };
+use self::groups::with_grouped_help;
 pub use self::look::LookArgs;
 pub use self::merge::MergeArgs;
 pub use self::runs::{CompareArgs, DeleteArgs, ListArgs, RunFilterArgs};
@@ -50,8 +52,8 @@ pub use self::store::{StoreArgs, StoreCheckArgs, StoreCommand, StoreNewArgs};
 #[command(
     name = "keyquake",
     version = env!("KEYQUAKE_VERSION"),
-    after_help = "Exit codes: 0 valid, or done; 1 violated, or refused; 2 wrong options or files; 3 inconclusive; \
-                  4 the suite or the machine failed"
+    after_help = "Exit codes: 0 valid or success; 1 violated or rejected; 2 invalid options or files; 3 inconclusive; \
+         4 keyquake or the host failed"
 )]
 pub struct Cli {
     #[command(subcommand)]
@@ -59,8 +61,8 @@ pub struct Cli {
 }
 
 impl Command {
-    /// Whether the command does the same in each folder.
-    fn is_the_same_everywhere(&self) -> bool {
+    /// Returns whether the command is independent of the repository's defaults.
+    fn ignores_defaults(&self) -> bool {
         matches!(
             self,
             Command::Faults(_)
@@ -74,9 +76,9 @@ impl Command {
 }
 
 impl Cli {
-    /// An error if the command needs the defaults of the repository, and they can't be used.
+    /// Fails if the command uses the repository's defaults and they are invalid.
     pub fn check_defaults(&self) -> anyhow::Result<()> {
-        match self.command.is_the_same_everywhere() {
+        match self.command.ignores_defaults() {
             true => Ok(()),
             false => defaults::check(),
         }
@@ -92,14 +94,15 @@ impl Cli {
         Ok(cli)
     }
 
-    /// Reads the arguments of the program. Ends the program if they are wrong or ask for help.
+    /// Parses the command line. Exits if the arguments are invalid or request help.
     pub fn read() -> Cli {
         let matches = command().try_get_matches();
         let read = matches.and_then(Cli::from_matches);
         read.unwrap_or_else(|error| {
             let orders = |word: OsString| word.to_string_lossy().contains(char::is_control);
             if error.use_stderr() && std::env::args_os().any(orders) {
-                // Clap repeats a wrong word as it is.
+                // Clap echoes an invalid argument verbatim, so print the error through the macro that escapes control
+                // characters.
                 eprint!("{}", error.render());
                 std::process::exit(error.exit_code());
             }
@@ -108,64 +111,64 @@ impl Cli {
     }
 }
 
-/// The whole command line.
+/// Returns the complete clap definition of the command line.
 pub fn command() -> clap::Command {
-    let command = with_exit_codes(Cli::command());
+    let command = with_grouped_help(with_exit_codes(Cli::command()));
     match io::stdout().is_terminal() {
         true => command,
-        // Programs read the help too: one line for each option.
+        // Scripts parse the help too, so keep each option on one line.
         false => command.term_width(0),
     }
 }
 
-// In the order of the help: run, look, repeat, many runs, catalogues, machine.
+// `groups.rs` defines the order and the headings in the help. Keep each description within 64 characters.
 #[derive(Subcommand)]
 pub enum Command {
-    /// Run a cluster under faults, and judge it
+    /// Run a cluster under faults and check the result
     Run(Box<RunArgs>),
-    /// Print the plan of a seed or scenario
+    /// Print the plan for a seed or scenario without running it
     Plan(Box<PlanArgs>),
     /// List the stored runs, newest first
     List(ListArgs),
     /// Delete stored runs
     Delete(DeleteArgs),
-    /// Compare two runs: verdicts, operations, speed, errors
+    /// Compare the verdicts, performance and errors of two runs
     Compare(CompareArgs),
-    /// Show the stored runs and their findings as web pages
+    /// Browse the stored runs and their findings as web pages
     Serve(ServeArgs),
-    /// Write the report of a run again, and print its path
+    /// Regenerate the report of a run and print its verdict
     Report(ReportArgs),
-    /// Judge a stored run again, or the history of another tool by a model
+    /// Recheck a stored run, or check a history against a model
     Check(CheckArgs),
-    /// Check the certificates of a run or verdict, by code that the checkers don't use
+    /// Verify certificates with code independent of the checkers
     Verify(VerifyArgs),
-    /// Audit the disks of a run, or of a stopped cluster: encryption, keys, replicas
+    /// Audit encryption, keys and replicas on a cluster's disks
     Audit(AuditArgs),
     /// List the findings of all stored runs, one line per bug
     Findings(FindingsArgs),
-    /// Run the plan of a finding again, and count how often it comes back
+    /// Rerun a finding's plan and measure how often it reproduces
     Replay(ReplayArgs),
-    /// Make an exact run again up to a moment, and open a shell there, beside all nodes
+    /// Replay an exact run to a given time and open a debug shell
     Look(LookArgs),
-    /// Find the smallest plan that still shows a finding
+    /// Find the smallest plan that still reproduces a finding
     Shrink(ShrinkArgs),
-    /// Find the first of several builds that shows a finding
+    /// Find the build that introduced or fixed a finding
     Bisect(BisectArgs),
-    /// Run random trials for hours, as a file combines them, and sum up the findings
+    /// Run random trials for hours and summarize the findings
     Campaign(CampaignArgs),
-    /// Join the results that many machines have left in a share, and sum them up
+    /// Combine and summarize the results of a sharded job
     Merge(MergeArgs),
-    /// Decide whether a build may be released, by the plans in a file
+    /// Run the plans in a gate file and decide if a build may ship
     Gate(GateArgs),
-    /// Crash a node at each step that an operation takes on its disk
+    /// Crash a node at every disk operation of a cluster operation
     CrashPoints(CrashPointsArgs),
-    /// Run every seeded bug under the plans that must show it
+    /// Check that every seeded bug is detected by its plans
     Matrix(MatrixArgs),
-    /// Describe a store in a file, and try that file
+    /// Create or test the file that describes a custom store
     Store(StoreArgs),
-    /// List the faults: what each does, needs and proves
+    /// List the faults with their effects, requirements and evidence
     Faults(CatalogueArgs),
-    /// List the invariants that a run is judged by
+    /// List the invariants that runs are checked against
     Invariants(CatalogueArgs),
     /// List the seeded bugs of the reference store
     Bugs(CatalogueArgs),
@@ -176,26 +179,26 @@ pub enum Command {
     /// Run one node of the reference store (takes elastickv's flags)
     #[command(disable_help_flag = true)]
     Node,
-    /// Print the completions for a shell: `source <(keyquake completions bash)`
+    /// Print the completion script for a shell
     Completions(CompletionsArgs),
-    /// Write a manual page for each command: `man keyquake-run`
+    /// Write a man page for each command
     ManPages(ManPagesArgs),
-    /// The part of keyquake that runs in a node's pause container
+    /// Run the agent inside a node's pause container
     #[command(hide = true, disable_help_flag = true)]
     Agent,
 }
 
 #[derive(Args)]
 pub struct CompletionsArgs {
-    /// The shell
+    /// The shell; load the script with, for example, `source <(keyquake completions bash)`
     #[arg(value_name = "SHELL")]
     pub shell: clap_complete::Shell,
 }
 
 #[derive(Args)]
 pub struct ManPagesArgs {
-    /// The folder to write to, such as ~/.local/share/man/man1
-    #[arg(value_name = "FOLDER")]
+    /// The output directory, such as ~/.local/share/man/man1
+    #[arg(value_name = "DIR")]
     pub folder: PathBuf,
 }
 
@@ -205,7 +208,7 @@ pub struct RunArgs {
     pub built_in: ScenarioArgs,
     #[command(flatten)]
     pub shape: ShapeArgs,
-    /// Run this plan instead of drawing one: a file, or the plan of a run (id, prefix, `latest`)
+    /// Run this plan instead of generating one: a file, or the plan of a stored run (ID, prefix or `latest`)
     #[arg(long, value_name = "FILE|RUN", conflicts_with_all = ["seed", "time", "nodes", "workload", "faults", "rate",
         "clients", "protocol", "target", "scenario", "release", "encryption", "bug", "network", "first_port", "cas", "without",
         "snapshot_every", "groups", "leaders_apart"])]
@@ -213,14 +216,15 @@ pub struct RunArgs {
     /// Whether `--system` is on the command line. Only then does it override a plan; the repository's default does not.
     #[arg(skip)]
     pub is_system_given: bool,
-    /// Run in an emulated machine with this seed, which repeats the run byte for byte; it is not the seed of the plan
+    /// Run in an emulated VM with this seed, which reproduces the run byte for byte; it is separate from the plan's
+    /// seed
     #[arg(long, value_name = "SEED")]
     pub exact: Option<ExactSeed>,
     #[command(flatten)]
     pub programs: ProgramArgs,
     #[command(flatten)]
     pub results: ResultsArgs,
-    /// Print the verdict as JSON on standard output
+    /// Print the verdict as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -237,10 +241,11 @@ pub struct PlanArgs {
 
 #[derive(Args)]
 pub struct CheckArgs {
-    /// Runs (id, prefix, `latest`, folder), history files, or folders of Jepsen runs; the worst verdict counts
+    /// Runs (ID, prefix, `latest` or directory), history files, or Jepsen run directories; the worst verdict sets the
+    /// exit code
     #[arg(value_name = "RUN|HISTORY", required = true)]
     pub subjects: Vec<String>,
-    #[arg(long, value_name = "MODEL", help = format!("Check a history of any tool by this model. For {}", model_names::listed()))]
+    #[arg(long, value_name = "MODEL", help = format!("Check a history from any tool against this model. Models for {}", model_names::listed()))]
     pub model: Option<String>,
     #[command(flatten)]
     pub history: HistoryArgs,
@@ -251,16 +256,16 @@ pub struct CheckArgs {
     pub json: bool,
 }
 
-/// Options of `check --model`.
+/// The options of `check --model`.
 #[derive(Args)]
 pub struct HistoryArgs {
-    /// Format of the history: edn, json, porcupine or keyquake (default: recognised)
+    /// The format of the history: edn, json, porcupine or keyquake (default: detected)
     #[arg(long, value_name = "FORMAT", requires = "model")]
     pub format: Option<String>,
-    /// The isolation level that transactions must keep, by its usual name [default: strict-serializable]
+    /// The isolation level to check transactions against [default: strict-serializable]
     #[arg(long, value_name = "LEVEL", requires = "model")]
     pub level: Option<String>,
-    /// What registers hold at first: a number, a word, or any value in EDN or JSON [default: nil]
+    /// The initial value of registers: a number, a word, or any EDN or JSON value [default: nil]
     #[arg(
         long,
         value_name = "VALUE",
@@ -268,13 +273,13 @@ pub struct HistoryArgs {
         allow_negative_numbers = true
     )]
     pub initial: Option<String>,
-    /// Treat a number, a text and a keyword as equal if they look alike, such as 7 and "7"
+    /// Treat numbers, strings and keywords as equal if they have the same text, such as 7 and "7"
     #[arg(long, requires = "model")]
     pub compare_as_text: bool,
-    /// Most steps of a search: on one key, or for an order of transactions
+    /// The maximum number of search steps, per key or for an order of transactions
     #[arg(long, value_name = "STEPS", requires = "model")]
     pub budget: Option<u64>,
-    /// The total of all accounts of a bank [default: that of the first read]
+    /// The total balance of all bank accounts [default: the total in the first read]
     #[arg(
         long,
         value_name = "N",
@@ -282,33 +287,33 @@ pub struct HistoryArgs {
         allow_negative_numbers = true
     )]
     pub total_amount: Option<i64>,
-    /// Let accounts of a bank be overdrawn
+    /// Allow bank accounts to be overdrawn
     #[arg(long, requires = "model")]
     pub allow_negative_balances: bool,
-    /// Permits of a semaphore, or how often a client may hold a reentrant lock
+    /// The number of permits of a semaphore, or how many times a client may hold a reentrant lock
     #[arg(long, value_name = "N", requires = "model")]
     pub permits: Option<u32>,
     /// Write the certificate of the verdict to this file
     #[arg(long, value_name = "FILE", requires = "model")]
     pub certificate: Option<PathBuf>,
-    /// Draw the counterexample to this file, as SVG
-    #[arg(long, value_name = "FILE", requires = "model")]
+    /// Write an SVG diagram of the counterexample to this file
+    #[arg(long = "diagram", alias = "picture", value_name = "FILE", requires = "model")]
     pub picture: Option<PathBuf>,
-    /// Write the history to this file, as JSON if its name ends in .json, else as EDN; or each register to a file
-    /// in this folder
+    /// Export the history to this file, as JSON if its name ends in .json and as EDN otherwise; given a directory,
+    /// write one file per register
     #[arg(long, value_name = "FILE", requires = "model")]
     pub export: Option<PathBuf>,
 }
 
 #[derive(Args)]
 pub struct VerifyArgs {
-    /// A run (id, prefix, `latest`, folder), or a certificate of `keyquake check`
+    /// A run (ID, prefix, `latest` or directory), or a certificate from `keyquake check`
     #[arg(value_name = "RUN|CERTIFICATE")]
     pub subject: PathBuf,
-    /// The history that the certificate is about (for a certificate only)
+    /// The history that the certificate refers to (only with a certificate)
     #[arg(value_name = "HISTORY")]
     pub history: Option<PathBuf>,
-    /// Format of the history: edn, json, porcupine or keyquake (default: recognised)
+    /// The format of the history: edn, json, porcupine or keyquake (default: detected)
     #[arg(long, value_name = "FORMAT", requires = "history")]
     pub format: Option<String>,
     #[command(flatten)]
@@ -320,25 +325,25 @@ pub struct VerifyArgs {
 
 #[derive(Args)]
 pub struct AuditArgs {
-    /// A run (id, prefix, `latest`, folder), or a folder of data directories
-    #[arg(value_name = "RUN|FOLDER")]
+    /// A run (ID, prefix, `latest` or directory), or a directory with the data directories of a stopped cluster
+    #[arg(value_name = "RUN|DIR")]
     pub subject: String,
-    /// The KEK; only with a folder of data directories
+    /// The key-encryption key (only with data directories)
     #[arg(long, value_name = "FILE")]
     pub kek: Option<PathBuf>,
-    /// A node's sidecar; only with a folder of data directories (may be repeated)
+    /// The sidecar of a node (only with data directories; may be repeated)
     #[arg(long = "sidecar", value_name = "NODE=FILE")]
     pub sidecars: Vec<String>,
-    /// History of the clients; only with a folder of data directories
+    /// The client history (only with data directories)
     #[arg(long, value_name = "HISTORY", requires = "seed")]
     pub history: Option<PathBuf>,
     /// The seed of the values in that history
     #[arg(long, value_name = "N", requires = "history")]
     pub seed: Option<u64>,
-    /// How far the cluster was encrypted when that history began
+    /// The encryption level of the cluster at the start of that history
     #[arg(long, value_enum, default_value_t, requires = "history")]
     pub encryption: Encryption,
-    /// Add all nonces to this file, and judge ENC-NONCE over all audits in it
+    /// Add all nonces to this file, and check ENC-NONCE (nonce uniqueness) across all audits recorded in it
     #[arg(long, value_name = "FILE")]
     pub nonces: Option<PathBuf>,
     #[command(flatten)]
@@ -350,15 +355,15 @@ pub struct AuditArgs {
 
 #[derive(Args)]
 pub struct ReportArgs {
-    /// A run: id, prefix, `latest`, or folder
+    /// A run: ID, prefix, `latest` or directory
     #[arg(value_name = "RUN")]
     pub subject: String,
-    /// Print the reason of each verdict on a terminal too; pipes and files always get them
+    /// Print the reason for each verdict on a terminal; output to pipes and files always includes it
     #[arg(long)]
     pub details: bool,
     #[command(flatten)]
     pub results: ResultsArgs,
-    /// Print the data of the report as JSON
+    /// Print the report's data as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -367,32 +372,33 @@ pub struct ReportArgs {
 pub struct HealArgs {
     #[command(flatten)]
     pub results: ResultsArgs,
-    /// Print what was undone as JSON
+    /// Print the cleanup actions as JSON
     #[arg(long)]
     pub json: bool,
 }
 
 #[derive(Args)]
 pub struct MatrixArgs {
-    /// Only this bug (may be repeated; default: all bugs with a plan in the table)
+    /// Test only this bug (may be repeated; default: all bugs that have a plan in the table)
     #[arg(long = "bug", value_name = "NAME")]
     pub bugs: Vec<String>,
-    /// Only this plan (may be repeated); with --bug, in place of the plans in the table
+    /// Run only this plan (may be repeated); with --bug, it replaces the plans in the table
     #[arg(long = "plan", value_name = "FILE")]
     pub plans: Vec<PathBuf>,
-    /// Runs of each bug under each of its plans, each with another seed
+    /// The number of runs for each bug and plan, each with a different seed
     #[arg(long, value_name = "M", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub runs: u32,
-    /// Runs at the same time
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=64))]
+    /// The number of concurrent runs
+    #[arg(long = "parallel", alias = "side-by-side", value_name = "N", default_value_t = 3,
+        value_parser = clap::value_parser!(u32).range(1..=64))]
     pub side_by_side: u32,
-    /// Also run each plan without a bug: it must be valid
+    /// Also run each plan without a bug, and require it to be valid
     #[arg(long)]
     pub clean: bool,
-    /// Write the result to this file, as Markdown
+    /// Write the result to this file as Markdown
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
-    /// The table of bugs and the plans that must show them
+    /// The table of bugs and the plans that must detect them
     #[arg(long, value_name = "FILE", default_value = "docs/matrix.toml")]
     pub table: PathBuf,
     #[command(flatten)]
@@ -407,32 +413,33 @@ pub struct CampaignArgs {
     /// The campaign file; `--example` prints one
     #[arg(value_name = "FILE", required_unless_present = "example")]
     pub file: Option<PathBuf>,
-    /// How long the campaign runs; no trial begins that would take longer
+    /// How long the campaign runs; a trial is not started if it would finish later
     #[arg(long, value_name = "TIME", default_value = "1h", value_parser = humantime::parse_duration)]
     pub time: std::time::Duration,
-    /// Trials at the same time (default: as many as keep the processors busy)
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
+    /// The number of concurrent trials (default: enough to keep the CPUs busy)
+    #[arg(long = "parallel", alias = "side-by-side", value_name = "N",
+        value_parser = clap::value_parser!(u32).range(1..=64))]
     pub side_by_side: Option<u32>,
-    /// The seed of the random trials (default: drawn)
+    /// The seed of the random trials (default: random)
     #[arg(long, value_name = "N")]
     pub seed: Option<u64>,
-    /// Print a commented campaign file, and exit
+    /// Print a commented campaign file and exit
     #[arg(long, conflicts_with_all = [
         "file", "time", "side_by_side", "seed", "until_found", "dry_run", "coverage", "json",
     ])]
     pub example: bool,
-    /// With `--example`: the store that the file is for, a name or the path of the file that describes it
+    /// The store that `--example` is for: a built-in name, or the path of a store file
     #[arg(long, value_name = "SYSTEM", requires = "example")]
     pub system: Option<String>,
-    /// End with the first new finding
+    /// Stop at the first new finding
     #[arg(long)]
     pub until_found: bool,
     #[command(flatten)]
     pub share: ShareArgs,
-    /// Print what would run, how long and on how much disk space, and what this machine lacks for it
+    /// Print the planned trials, their time and disk usage, and any requirements that this host does not meet
     #[arg(long, conflicts_with = "coverage")]
     pub dry_run: bool,
-    /// Print the combinations tried so far, and exit
+    /// Print the combinations tried so far and exit
     #[arg(long)]
     pub coverage: bool,
     #[command(flatten)]
@@ -447,32 +454,34 @@ pub struct GateArgs {
     /// The gate file; `--example` prints one
     #[arg(value_name = "FILE", required_unless_present = "example")]
     pub file: Option<PathBuf>,
-    /// The binary of the previous release, for all releases or one (`RELEASE=PATH`); only regressions then block
+    /// The binary of the previous release, for all releases or for one (`RELEASE=PATH`); if given, only regressions
+    /// block
     #[arg(long, value_name = "PATH")]
     pub previous_binary: Vec<String>,
-    /// The image of the previous release, for all releases or one (`RELEASE=IMAGE`)
+    /// The image of the previous release, for all releases or for one (`RELEASE=IMAGE`)
     #[arg(long, value_name = "IMAGE")]
     pub previous_image: Vec<String>,
-    /// If the build passes, save its speed for comparison with the next one
+    /// If the build passes, save its performance as the baseline for the next build
     #[arg(long)]
     pub save_baseline: bool,
-    /// The seed of the random trials; the same seed draws the same trials
+    /// The seed of the random trials; the same seed generates the same trials
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub seed: u64,
-    /// Trials at the same time
-    #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=64))]
+    /// The number of concurrent trials
+    #[arg(long = "parallel", alias = "side-by-side", value_name = "N", default_value_t = 2,
+        value_parser = clap::value_parser!(u32).range(1..=64))]
     pub side_by_side: u32,
     #[command(flatten)]
     pub share: ShareArgs,
-    /// Print what would run, how long and on how much disk space, and what this machine lacks for it
+    /// Print the planned trials, their time and disk usage, and any requirements that this host does not meet
     #[arg(long)]
     pub dry_run: bool,
-    /// Print a commented gate file, and exit
+    /// Print a commented gate file and exit
     #[arg(long, conflicts_with_all = [
         "file", "previous_binary", "previous_image", "save_baseline", "seed", "side_by_side", "dry_run", "json",
     ])]
     pub example: bool,
-    /// With `--example`: the store that the file is for, a name or the path of the file that describes it
+    /// The store that `--example` is for: a built-in name, or the path of a store file
     #[arg(long, value_name = "SYSTEM", requires = "example")]
     pub system: Option<String>,
     #[command(flatten)]
@@ -487,4 +496,30 @@ pub struct CatalogueArgs {
     /// Print the list as JSON
     #[arg(long)]
     pub json: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::Cli;
+
+    #[test]
+    fn renamed_options_accept_both_names() {
+        for (command, names, value) in [
+            ("bisect F-3k9q", ["--fixed", "--mended"], ""),
+            ("findings accept F-3k9q", ["--reason", "--because"], "x"),
+            ("check h --model bank", ["--diagram", "--picture"], "x"),
+            ("replay F-3k9q", ["--parallel", "--side-by-side"], "2"),
+            ("campaign file", ["--parallel", "--side-by-side"], "2"),
+            ("gate file", ["--parallel", "--side-by-side"], "2"),
+            ("matrix", ["--parallel", "--side-by-side"], "2"),
+        ] {
+            for name in names {
+                let line = format!("keyquake {command} {name} {value}");
+                let parsed = Cli::try_parse_from(line.split_whitespace());
+                assert!(parsed.is_ok(), "{line}");
+            }
+        }
+    }
 }

@@ -12,7 +12,7 @@ const TRANSACTIONS: [&str; 6] = [
     "long-fork",
     "monotonic",
 ];
-/// Maelstrom's workloads that are named differently, with the model that each is checked by.
+/// The Maelstrom workloads whose names differ from keyquake's, each with the model that checks it.
 const MAELSTROM: [(&str, &str); 7] = [
     ("broadcast", "set-full"),
     ("g-set", "set-full"),
@@ -23,7 +23,7 @@ const MAELSTROM: [(&str, &str); 7] = [
     ("txn-rw-register", "rw-register"),
 ];
 
-/// Returns the name of a model, given that or the name of a Maelstrom workload.
+/// Maps the name of a Maelstrom workload to its model. Any other name is returned unchanged.
 pub fn canonical(name: &str) -> &str {
     let alias = MAELSTROM.iter().find(|(workload, _)| *workload == name);
     alias.map_or(name, |(_, model)| model)
@@ -64,9 +64,9 @@ pub fn listed() -> String {
         .join("; ")
 }
 
-/// Returns the error for an unknown name, with the models that may be meant.
+/// Returns the error for an unknown model name, with suggestions.
 pub fn unknown_model(name: &str) -> anyhow::Error {
-    let error = format!("{name:?} is no model; there are, for {}", listed());
+    let error = format!("unknown model {name:?}; the models are, for {}", listed());
     let names = Vec::from_iter(families().into_iter().flat_map(|(_, names)| names));
     let word = name.to_lowercase().replace("lock", "mutex");
     let similar = names

@@ -1,6 +1,6 @@
 //! Rejects a configuration file that another user controls, as git does with repositories.
 //!
-//! The file names a binary that `keyquake run` starts, often as root, and it is searched in every parent directory.
+//! The file names a binary that `keyquake run` starts, often as root, and every parent directory is searched for it.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -32,7 +32,7 @@ pub fn check(file: &Path, repository: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the file or its directory, with the owner, if that is none of the `trusted` users.
+/// Returns the file or its directory, together with its owner, if that owner is not one of the `trusted` users.
 fn foreign_owner<'a>(file: &'a Path, trusted: &[u32]) -> io::Result<Option<(&'a Path, u32)>> {
     for path in file.ancestors().take(2) {
         for owner in [path.symlink_metadata()?.uid(), path.metadata()?.uid()] {
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_of_another_user_is_detected() {
+    fn detects_file_of_another_user() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("keyquake.toml");
         std::fs::write(&file, "").unwrap();

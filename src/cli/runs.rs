@@ -1,4 +1,4 @@
-//! The options of the commands that take many stored runs.
+//! The options of the commands that work on several stored runs.
 
 use clap::{Args, ValueEnum};
 use jiff::civil::{Date, DateTime};
@@ -23,15 +23,15 @@ pub struct ListArgs {
 
 #[derive(Args)]
 pub struct DeleteArgs {
-    /// Runs (id, prefix, `latest`); without any, all that the options choose
+    /// The runs to delete, by ID, prefix or `latest` (default: all runs that match the filters)
     #[arg(value_name = "RUN")]
     pub runs: Vec<String>,
     #[command(flatten)]
     pub filter: RunFilterArgs,
-    /// Delete also the runs that findings are repeated from
+    /// Also delete the runs that are needed to reproduce findings
     #[arg(long)]
     pub with_findings: bool,
-    /// Only print what would be deleted
+    /// Print what would be deleted, without deleting anything
     #[arg(long)]
     pub dry_run: bool,
     #[command(flatten)]
@@ -43,29 +43,29 @@ pub struct DeleteArgs {
 
 #[derive(Args)]
 pub struct CompareArgs {
-    /// A run: id, prefix, `latest`, or folder
+    /// The first run: ID, prefix, `latest` or directory
     #[arg(value_name = "RUN")]
     pub first: String,
-    /// Another one
+    /// The second run
     #[arg(value_name = "RUN")]
     pub second: String,
     #[command(flatten)]
     pub results: ResultsArgs,
-    /// Print both as JSON
+    /// Print the values of both runs as JSON
     #[arg(long)]
     pub json: bool,
 }
 
-/// The options that choose runs. Each one narrows the choice.
+/// The options that filter runs. A run must match all of them.
 #[derive(Args, Default)]
 pub struct RunFilterArgs {
     /// Only runs with one of these verdicts
     #[arg(long, value_name = "VERDICTS", value_enum, value_delimiter = ',')]
     pub verdict: Vec<VerdictFilter>,
-    /// Only runs that broke this invariant: `LIN`
+    /// Only runs that violated this invariant, such as `LIN`
     #[arg(long, value_name = "ID")]
     pub invariant: Option<String>,
-    /// Only runs that show this finding: `F-3k9q`
+    /// Only runs with this finding, such as `F-3k9q`
     #[arg(long, value_name = "FINDING")]
     pub finding: Option<String>,
     /// Only runs with a node on this release
@@ -74,11 +74,11 @@ pub struct RunFilterArgs {
     /// Only runs of this store
     #[arg(long, value_parser = StoreNameParser)]
     pub system: Option<SystemName>,
-    /// Only runs since then: a day (`2027-03-01`), a time on it (`2027-03-01T22:00`), or so long ago (`7d`)
-    #[arg(long, value_name = "WHEN", value_parser = moment)]
+    /// Only runs started since this date (`2027-03-01`), time (`2027-03-01T22:00`), or duration ago (`7d`)
+    #[arg(long, value_name = "WHEN", value_parser = timestamp)]
     pub since: Option<Timestamp>,
-    /// Only runs before then
-    #[arg(long, value_name = "WHEN", value_parser = moment)]
+    /// Only runs started before this date, time, or duration ago
+    #[arg(long, value_name = "WHEN", value_parser = timestamp)]
     pub before: Option<Timestamp>,
 }
 
@@ -87,7 +87,7 @@ pub enum VerdictFilter {
     Valid,
     Violated,
     Inconclusive,
-    /// Runs that were cut off, or go on
+    /// Runs that were interrupted or are still in progress
     None,
 }
 
@@ -104,7 +104,7 @@ impl VerdictFilter {
 }
 
 impl RunFilterArgs {
-    /// Whether no option was given.
+    /// Returns whether no filter was given.
     pub fn is_empty(&self) -> bool {
         let names = [&self.invariant, &self.finding, &self.release];
         self.verdict.is_empty()
@@ -115,10 +115,10 @@ impl RunFilterArgs {
     }
 }
 
-/// A moment in the words of a user; days are those of this machine's time zone.
-fn moment(text: &str) -> Result<Timestamp, String> {
-    if let Ok(moment) = text.parse::<Timestamp>() {
-        return Ok(moment);
+/// Parses a date, a time, or a duration before now. Dates and times without an offset use the local time zone.
+fn timestamp(text: &str) -> Result<Timestamp, String> {
+    if let Ok(timestamp) = text.parse::<Timestamp>() {
+        return Ok(timestamp);
     }
     if let Ok(ago) = humantime::parse_duration(text) {
         let ago = SignedDuration::try_from(ago).map_err(|error| error.to_string())?;
@@ -129,7 +129,7 @@ fn moment(text: &str) -> Result<Timestamp, String> {
     let day = text.parse::<Date>().map(|day| day.at(0, 0, 0, 0));
     let time = text.parse::<DateTime>().or(day);
     let time = time
-        .map_err(|_| "write a day (2027-03-01), a time (2027-03-01T22:00), or how long ago (7d)")?;
+        .map_err(|_| "expected a date (2027-03-01), a time (2027-03-01T22:00), or a duration (7d)")?;
     let zoned = time.to_zoned_datetime(TimeZone::system());
     zoned
         .map(|zoned| zoned.timestamp())
@@ -141,14 +141,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_is_a_day_a_time_or_so_long_ago() {
-        let day = moment("2027-03-01").unwrap();
-        let evening = moment("2027-03-01T22:00").unwrap();
+    fn parses_dates_times_and_durations() {
+        let day = timestamp("2027-03-01").unwrap();
+        let evening = timestamp("2027-03-01T22:00").unwrap();
         assert_eq!((evening - day).as_hours(), 22);
-        let exact = moment("2027-03-01T22:00:00Z").unwrap();
+        let exact = timestamp("2027-03-01T22:00:00Z").unwrap();
         assert_eq!(exact.to_string(), "2027-03-01T22:00:00Z");
-        let week_ago = moment("7d").unwrap();
+        let week_ago = timestamp("7d").unwrap();
         assert_eq!((Timestamp::now() - week_ago).as_hours(), 168);
-        assert!(moment("yesterday").is_err());
+        assert!(timestamp("yesterday").is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! The option `--scenario` of `run` and `plan`.
+//! The `--scenario` option of `run` and `plan`.
 
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};

@@ -9,13 +9,13 @@ use super::shared::ResultsArgs;
 
 #[derive(Args)]
 pub struct ServeArgs {
-    /// The port on this machine; 0 for a free one
+    /// The local port to listen on; 0 selects a free port
     #[arg(long, value_name = "N", default_value_t = 8077)]
     pub port: u16,
-    /// Write the pages into this folder, and end
-    #[arg(long, value_name = "FOLDER", conflicts_with = "port")]
+    /// Write the pages to this directory as static files and exit
+    #[arg(long, value_name = "DIR", conflicts_with = "port")]
     pub write: Option<PathBuf>,
-    /// File of accepted findings
+    /// The file of accepted findings
     #[arg(long, value_name = "FILE", default_value_os_t = known_findings())]
     pub known: PathBuf,
     #[command(flatten)]

@@ -10,71 +10,73 @@ use keyquake_systems::{GROUPS_MAX, SystemName};
 use super::defaults::defaults;
 use super::store_name::StoreNameParser;
 
-/// The options that draw a plan.
+/// The options for generating a plan.
 #[derive(Args)]
 pub struct ShapeArgs {
-    /// The seed of all random choices (default: drawn, and printed)
+    /// The seed of all random choices (default: a random seed, which is printed)
     #[arg(long, value_name = "N")]
     pub seed: Option<u64>,
-    /// How long the workloads run (default: 30s, or longer if the named faults need it)
+    /// How long the workloads run (default: 30s, or longer if the requested faults need it)
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     pub time: Option<std::time::Duration>,
-    /// Number of nodes
+    /// The number of nodes
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub nodes: u16,
-    /// Number of Raft groups, on elastickv and the reference store
+    /// The number of Raft groups (elastickv and the reference store only)
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=i64::from(GROUPS_MAX)))]
     pub groups: u16,
-    /// Keep the leaders of the groups on different nodes (default: on one)
+    /// Keep the leaders of the Raft groups on different nodes (default: on the same node)
     #[arg(long)]
     pub leaders_apart: bool,
-    /// The workloads to run side by side (default: register, append and others that the seed chooses)
+    /// The workloads to run concurrently (default: register, append and others chosen by the seed)
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub workload: Vec<String>,
-    /// The faults to draw from: names, `partition` or `network` for all that begin so, `operator` for an operator's
-    /// steps, or `none` (default: all faults that this machine allows, but for those that have to be named; no steps)
+    /// The faults to choose from: fault names, `partition` or `network` for all faults with that prefix, `operator`
+    /// for operator steps, or `none` (default: all faults that this host supports, except opt-in faults and operator
+    /// steps)
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub faults: Vec<String>,
-    /// Leave these calls out of an operator's random steps: `bootstrap`, `rotate-raft`, …
+    /// Exclude these calls from the random operator steps: `bootstrap`, `rotate-raft`, …
     #[arg(long, value_name = "CALLS", value_delimiter = ',')]
     pub without: Vec<String>,
-    /// Operations per second of each workload (default: the workload's own)
+    /// Operations per second for each workload (default: depends on the workload)
     #[arg(long, value_name = "N")]
     pub rate: Option<f64>,
-    /// Concurrent clients of each workload (default: the workload's own)
+    /// Concurrent clients for each workload (default: depends on the workload)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub clients: Option<u32>,
-    /// The protocol of the clients (default: the workload's own)
+    /// The client protocol (default: depends on the workload)
     #[arg(long, value_name = "grpc|resp|dynamo|s3|sqs")]
     pub protocol: Option<String>,
-    /// The nodes that a client talks to
+    /// The nodes that clients send requests to
     #[arg(long, value_name = "any|leader|each|first-leader")]
     pub target: Option<String>,
-    /// Let the register workload use compare-and-set too
+    /// Add compare-and-set operations to the register workload
     #[arg(long)]
     pub cas: bool,
-    /// The store to test: a name, or the path of the file that describes it; with --plan, this overrides the plan
+    /// The store to test: a built-in name, or the path of a store file; with --plan, this overrides the plan
     #[arg(long, value_parser = StoreNameParser, default_value_t = defaults().system.unwrap_or(SystemName::Reference))]
     pub system: SystemName,
-    /// The release to run: one for all (`6b`) or one per node (`n1=6a,n2=6b`)
+    /// The release to run: one for all nodes (`6b`), or one per node (`n1=6a,n2=6b`)
     #[arg(long, value_name = "RELEASE", value_delimiter = ',')]
     pub release: Vec<String>,
-    /// How far the cluster is encrypted when the workloads begin
+    /// The encryption level of the cluster when the workloads start
     #[arg(long, value_enum, default_value_t)]
     pub encryption: Encryption,
-    /// Switch on a seeded bug of the reference store (may be repeated)
+    /// Enable a seeded bug in the reference store (may be repeated)
     #[arg(long, value_name = "NAME")]
     pub bug: Vec<String>,
     /// Run the nodes as processes (the default) or containers; with --plan, this overrides the plan
     #[arg(long, value_enum)]
     pub runtime: Option<RuntimeName>,
-    /// Entries after which a node takes a snapshot and cuts its log (default: the seed's choice)
+    /// The number of log entries after which a node takes a snapshot and compacts its log (default: chosen by the
+    /// seed)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub snapshot_every: Option<u64>,
-    /// The network of the nodes: a network namespace each, or loopback ports
+    /// How the nodes are networked: one network namespace each, or loopback ports
     #[arg(long, value_enum, default_value = "auto")]
     pub network: NetworkArg,
-    /// The first port on loopback (default: free ports are found)
+    /// The first loopback port (default: any free ports)
     #[arg(long, value_name = "PORT")]
     pub first_port: Option<u16>,
 }
@@ -113,12 +115,12 @@ impl ShapeArgs {
         }
     }
 
-    /// What runs the nodes of a drawn plan.
+    /// Applies the repository's default runtime if `--runtime` was not given.
     pub fn set_runtime(&mut self) {
         self.runtime = self.runtime.or(defaults().runtime);
     }
 
-    /// Whether any fault may be drawn.
+    /// Returns whether the generated plan may contain faults.
     pub fn wants_faults(&self) -> bool {
         !self.faults.iter().any(|word| word.trim() == "none")
     }
@@ -126,11 +128,11 @@ impl ShapeArgs {
 
 #[derive(Clone, Copy, ValueEnum)]
 pub enum NetworkArg {
-    /// Namespaces if this machine allows them, else loopback
+    /// Use network namespaces if this host allows them, and loopback otherwise
     Auto,
-    /// A network namespace for each node, or an error
+    /// Use one network namespace per node, and fail if that is not possible
     Namespace,
-    /// A port of 127.0.0.1 for each node: no partitions
+    /// Use ports on 127.0.0.1, which rules out partitions
     Loopback,
 }
 

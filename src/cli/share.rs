@@ -1,20 +1,20 @@
-//! The options of commands that many machines run together.
+//! The options of commands that can be sharded across several hosts.
 
 use clap::Args;
 use keyquake_trials::Shard;
 
 #[derive(Args)]
 pub struct ShareArgs {
-    /// Run one part of the trials, while other machines run the rest: `3/20` is the third of 20 (default with a share: as
-    /// Slurm, GitLab, Kubernetes or Nomad says)
+    /// Run one shard of the trials while other hosts run the rest; `3/20` is the third of 20 (default with a share:
+    /// taken from Slurm, GitLab, Kubernetes or Nomad)
     #[arg(long, value_name = "K/N")]
     pub shard: Option<Shard>,
-    /// Where the results of all machines meet, for `keyquake merge`: a folder, or `s3://BUCKET/PREFIX` (default: `share` in
-    /// the campaign or gate file)
-    #[arg(long, value_name = "PLACE")]
+    /// The directory or `s3://BUCKET/PREFIX` to upload results to, for `keyquake merge` (default: `share` in the
+    /// campaign or gate file)
+    #[arg(long, value_name = "SHARE")]
     pub share: Option<String>,
-    /// The job that this shard belongs to (default: the name of the file or finding with the id of the engine's job, or
-    /// with the day)
+    /// The job that this shard belongs to (default: the name of the file or finding, plus the scheduler's job ID or
+    /// the date)
     #[arg(long, value_name = "NAME")]
     pub job: Option<String>,
 }

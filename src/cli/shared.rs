@@ -1,4 +1,4 @@
-//! Options of several commands: the programs of the nodes, and the folder of the runs.
+//! Options that several commands share: the server binaries and the results directory.
 
 use std::path::PathBuf;
 
@@ -9,25 +9,27 @@ use keyquake_trials::programs;
 
 use super::defaults::defaults;
 
-/// The programs or images of the releases. For a drawn plan, they say which releases an operator can roll to.
+/// The binaries or images of the releases. In a generated plan, they determine which releases an operator step can
+/// roll to.
 #[derive(Args)]
 pub struct ProgramArgs {
-    /// The server program, for a store that is not built in: one for all nodes (`PATH`), or one per release
-    /// (`6a=PATH`, may be repeated)
+    /// The server binary of a store that is not built in: one for all nodes (`PATH`), or one per release (`6a=PATH`,
+    /// may be repeated)
     #[arg(long, value_name = "PATH")]
     pub binary: Vec<String>,
-    /// The image of the nodes on Docker: one for all (`NAME`), or one per release (`6a=NAME`, may be repeated)
+    /// The Docker image of the nodes: one for all nodes (`NAME`), or one per release (`6a=NAME`, may be repeated)
     #[arg(long, value_name = "NAME")]
     pub image: Vec<String>,
 }
 
 impl ProgramArgs {
-    /// Whether neither program nor image was given.
+    /// Returns whether neither a binary nor an image was given.
     pub fn is_empty(&self) -> bool {
         self.binary.is_empty() && self.image.is_empty()
     }
 
-    /// What was given, else the defaults of the repository if they are for this store.
+    /// Returns the binaries and images from the command line, or else the repository's defaults if they are for this
+    /// store.
     pub fn for_store(&self, system: SystemName, runtime: RuntimeName) -> anyhow::Result<Programs> {
         let defaults = defaults();
         if !self.is_empty() || defaults.system != Some(system) {
@@ -42,7 +44,7 @@ impl ProgramArgs {
         ProgramArgs { binary, image }.read()
     }
 
-    /// The program or image of each release (`RELEASE=WHAT`), and of all others (`WHAT`).
+    /// Parses the binaries and images. `RELEASE=VALUE` applies to one release, and a bare `VALUE` to all others.
     pub fn read(&self) -> anyhow::Result<Programs> {
         programs::parse(&self.binary, &self.image)
     }
@@ -50,19 +52,20 @@ impl ProgramArgs {
 
 #[derive(Args, Clone)]
 pub struct ResultsArgs {
-    /// The folder of the stored runs (or set KEYQUAKE_RESULTS)
+    /// The directory of the stored runs (or set KEYQUAKE_RESULTS)
     #[arg(long = "results", value_name = "DIR", default_value_os_t = results_root())]
     pub root: PathBuf,
 }
 
 impl ResultsArgs {
-    /// Whether the command line names another folder than the environment or the default.
+    /// Returns whether `--results` differs from the directory that would be used without it.
     pub fn is_given(&self) -> bool {
         self.root != results_root()
     }
 }
 
-/// Clap takes an empty variable for a value; here it counts as not set.
+/// Returns the default results directory. Clap's `env` support is not used, because it treats an empty variable as a
+/// value instead of as unset.
 pub fn results_root() -> PathBuf {
     let named = std::env::var_os("KEYQUAKE_RESULTS").filter(|root| !root.is_empty());
     let named = named.map(PathBuf::from).or(defaults().results.clone());
@@ -82,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn each_release_gets_one_program_and_all_others_one() {
+    fn parses_per_release_and_fallback_binaries() {
         let programs = read(&["6A=/x", "./a=b"], &["6b=name:tag"]).unwrap();
         let program = |path: &str| ImageSource::Program(path.into());
         assert_eq!(programs.of("6a"), Some(&program("/x")));

@@ -12,25 +12,25 @@ pub struct StoreArgs {
 
 #[derive(Subcommand)]
 pub enum StoreCommand {
-    /// Write a store's file with comments, to be filled in
+    /// Write a commented store file to fill in
     New(StoreNewArgs),
-    /// Try a store's file: start nodes, do each operation, kill a node during writes
+    /// Test a store file: start nodes, run each operation, and kill a node during writes
     Check(StoreCheckArgs),
 }
 
 #[derive(Args)]
 pub struct StoreNewArgs {
-    /// The file to write; it must not exist
+    /// The file to create; it must not exist
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
 }
 
 #[derive(Args)]
 pub struct StoreCheckArgs {
-    /// The file, or the name of a store that comes with keyquake
+    /// The store file, or the name of a store that ships with keyquake
     #[arg(value_name = "FILE")]
     pub store: String,
-    /// The server program (default: the one on the PATH)
+    /// The server binary (default: found on the PATH)
     #[arg(long, value_name = "PATH")]
     pub binary: Option<PathBuf>,
 }

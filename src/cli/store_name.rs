@@ -1,4 +1,4 @@
-//! The value of `--system`: the name of a store, or the path of its file.
+//! Parses the value of `--system`: the name of a store, or the path of a store file.
 
 use std::ffi::OsStr;
 
@@ -27,7 +27,7 @@ impl TypedValueParser for StoreNameParser {
     ) -> Result<SystemName, Error> {
         let text = value.to_string_lossy();
         if !text.contains('/') && !text.ends_with(".toml") {
-            // Its error lists the names.
+            // Delegate to this parser because its error lists the valid names.
             PossibleValuesParser::new(Self::known()).parse_ref(command, argument, value)?;
         }
         text.parse().map_err(|error| {

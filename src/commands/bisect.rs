@@ -1,4 +1,4 @@
-//! `keyquake bisect`: the first of several builds that shows a finding, or the first that does not any more.
+//! `keyquake bisect`: finds the build that introduced a finding, or the build that fixed it.
 
 use anyhow::{anyhow, ensure};
 use keyquake_campaigns::repeat::bisect::{Beginning, SURE};
@@ -18,27 +18,27 @@ use super::repeat_session::open_session;
 use crate::cli::{BisectArgs, ProgramArgs};
 use crate::exit::{Done, Failure, input};
 
-/// Trials of the last build, which has to show the finding.
+/// The number of initial trials on the build that must reproduce the finding.
 const FIRST: u32 = 6;
-/// Trials of a build at a time.
-const AT_ONCE: u32 = 3;
+/// The number of trials per build in each later round.
+const TRIALS_PER_ROUND: u32 = 3;
 
-/// A build that may be the first with the finding.
+/// A candidate for the first build with the finding.
 struct Build {
     name: String,
     programs: Programs,
     /// Whether `name` is a release that all nodes run.
     is_release: bool,
-    /// Whether it has to be built first.
+    /// Whether `name` is a revision that has not been built yet.
     is_source: bool,
     tally: Tally,
 }
 
-/// Tries builds until one is likely enough to be the first.
+/// Tests builds until one of them is the first with the finding with high enough probability.
 pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
     let mut builds = builds(args).map_err(input)?;
-    if args.mended {
-        // The last build with the finding is the first one from the other end.
+    if args.fixed {
+        // Searching for the last build with the finding is the same search in reverse order.
         builds.reverse();
     }
     let mut session = open_session(&args.repeat, args.trials, NO_LIMIT)?;
@@ -47,18 +47,18 @@ pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
     if !try_build(&mut session, args, &mut builds[last], FIRST)? {
         let name = &builds[last].name;
         let error =
-            anyhow!("{name}, the last build, can't be built: see what --build printed above");
+            anyhow!("failed to build {name}, which must reproduce the finding; see the output of --build above");
         session.close(false)?;
         return Err(input(error));
     }
     if builds[last].tally.shown == 0 {
         let (name, tally) = (&builds[last].name, builds[last].tally);
-        let (end, give) = match args.mended {
-            true => ("oldest build", "begin the list"),
+        let (end, give) = match args.fixed {
+            true => ("oldest build", "start the list"),
             false => ("last build", "end the list"),
         };
         let error = anyhow!(
-            "{id} came back in {tally} of {name}, the {end}: {give} with a build that shows it, or try:\n  {}",
+            "{id} reproduced in {tally} of {name}, the {end}; {give} with a build that reproduces it, or try:\n  {}",
             hints(&session.subject, session.trials.side_by_side, tally.trials).join("\n  ")
         );
         session.close(false)?;
@@ -74,9 +74,9 @@ pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
             break likeliest;
         }
         let next = beginning.next();
-        if !try_build(&mut session, args, &mut builds[next], AT_ONCE)? {
+        if !try_build(&mut session, args, &mut builds[next], TRIALS_PER_ROUND)? {
             say(format_args!(
-                "{} can't be built, and is left out",
+                "skipping {}, which failed to build",
                 builds[next].name
             ));
             builds.remove(next);
@@ -86,7 +86,7 @@ pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
     print(args, &id, &builds, first, probability)
 }
 
-/// Runs the plan on a build; false if it can't be built.
+/// Runs the plan on a build. Returns false if the revision fails to build.
 fn try_build(
     session: &mut Session,
     args: &BisectArgs,
@@ -106,7 +106,7 @@ fn try_build(
         run_all_on(&mut plan, &build.name);
     }
     build.tally += session.trials.run_times(&plan, trials)?;
-    say(format_args!("{}: came back in {}", build.name, build.tally));
+    say(format_args!("{}: reproduced in {}", build.name, build.tally));
     Ok(true)
 }
 
@@ -121,7 +121,7 @@ fn builds(args: &BisectArgs) -> anyhow::Result<Vec<Build>> {
     let ProgramArgs { binary, image } = &args.repeat.programs;
     let mut builds = Vec::new();
     if let (Some(good), Some(bad)) = (&args.good, &args.bad) {
-        let all = match args.mended {
+        let all = match args.fixed {
             true => [vec![bad.clone()], revisions::revisions(bad, good)?].concat(),
             false => revisions::revisions(good, bad)?,
         };
@@ -134,7 +134,7 @@ fn builds(args: &BisectArgs) -> anyhow::Result<Vec<Build>> {
     for (words, is_binary) in [(binary, true), (image, false)] {
         for word in words {
             let (release, what) = split_release(word);
-            // All nodes run this program, whatever their release is in the plan.
+            // All nodes run this binary, regardless of their release in the plan.
             let given = vec![what.to_owned()];
             let (binary, image) = match is_binary {
                 true => (given, Vec::new()),
@@ -147,8 +147,8 @@ fn builds(args: &BisectArgs) -> anyhow::Result<Vec<Build>> {
     }
     ensure!(
         builds.len() > 1 || args.build.is_some(),
-        "there is nothing to choose from: give two builds or more, oldest first (--release OLD,NEW, \
-         --binary OLD=PATH --binary NEW=PATH, --image …, or --build with --good and --bad)"
+        "bisecting requires at least two builds, oldest first (--release OLD,NEW, --binary OLD=PATH --binary \
+         NEW=PATH, --image …, or --build with --good and --bad)"
     );
     Ok(builds)
 }
@@ -160,8 +160,8 @@ fn print(
     first: Option<usize>,
     probability: f64,
 ) -> Result<Done, Failure> {
-    if args.mended {
-        return print_mended(args, id, builds, first, probability);
+    if args.fixed {
+        return print_fixed(args, id, builds, first, probability);
     }
     let name = first.map(|at| builds[at].name.as_str());
     if args.json {
@@ -174,18 +174,19 @@ fn print(
     print_builds(args, builds.iter());
     let percent = in_percent(probability);
     match name {
-        _ if probability < SURE => println!("{id}: there were too few trials to tell"),
+        _ if probability < SURE => println!("{id}: too few trials to decide"),
         Some(name) if first == Some(0) => println!(
-            "{id} is there in {name}, the first build of all, with a probability of {percent:.0} %"
+            "{id} is already present in {name}, the oldest build ({percent:.0} % probability)"
         ),
-        Some(name) => println!("{id} begins with {name}, with a probability of {percent:.0} %"),
-        None => println!("{id} does not come back in any of them"),
+        Some(name) => println!("{id} was introduced in {name} ({percent:.0} % probability)"),
+        None => println!("{id} does not reproduce in any of these builds"),
     }
     Ok(Done::Fine)
 }
 
-/// The answer about builds from the newest to the oldest, of which `last_with` is the last release with the finding.
-fn print_mended(
+/// Prints the result of `--fixed`. `builds` is sorted newest first, and `last_with` is the index of the newest build
+/// with the finding.
+fn print_fixed(
     args: &BisectArgs,
     id: &str,
     builds: &[Build],
@@ -205,10 +206,10 @@ fn print_mended(
     print_builds(args, builds.iter().rev());
     let percent = in_percent(probability);
     match name {
-        _ if probability < SURE => println!("{id}: there were too few trials to tell"),
-        Some(name) => println!("{id} is gone since {name}, with a probability of {percent:.0} %"),
+        _ if probability < SURE => println!("{id}: too few trials to decide"),
+        Some(name) => println!("{id} was fixed in {name} ({percent:.0} % probability)"),
         None => println!(
-            "{id} is still there in {}, the newest build",
+            "{id} is still present in {}, the newest build",
             builds[0].name
         ),
     }
@@ -229,12 +230,13 @@ fn print_builds<'a>(args: &BisectArgs, builds: impl Iterator<Item = &'a Build>) 
     }
     if args.repeat.exact {
         println!(
-            "A build that did not show it may have it still: another build makes another run, whatever the seed"
+            "A build that did not reproduce the finding may still have the bug, because the same seed produces a \
+             different run on a different build"
         );
     }
 }
 
-/// A few trials never give certainty.
+/// Converts a probability to a percentage, capped at 99 because a few trials never give certainty.
 fn in_percent(probability: f64) -> f64 {
     (100.0 * probability).min(99.0)
 }

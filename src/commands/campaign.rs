@@ -1,4 +1,4 @@
-//! `keyquake campaign`: many trials in the time there is, and one summary.
+//! `keyquake campaign`: runs as many trials as fit in the given time, and summarizes them.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -37,19 +37,19 @@ use super::sharding::{share_options, shared_job};
 use crate::cli::CampaignArgs;
 use crate::exit::{Done, Failure, input};
 
-/// A campaign file, as this machine can try it.
+/// A campaign file, reduced to what this host can run.
 struct GivenCampaign<'a> {
     path: &'a Path,
     file: CampaignFile,
     fixed: Vec<FixedTrial>,
     known: KnownFile,
     programs: Programs,
-    /// All words of the file, also those that this machine can't try.
+    /// All values configured in the file, including those that this host cannot run.
     words: Untried,
     job: Option<SharedJob>,
 }
 
-/// Runs trials until the time is over, and prints the summary.
+/// Runs trials until the time is up, and prints the summary.
 pub fn campaign(args: CampaignArgs) -> Result<Done, Failure> {
     let Some(path) = args.file.as_deref().filter(|_| !args.example) else {
         let word = args.system.as_deref().unwrap_or("reference");
@@ -93,7 +93,7 @@ fn check_time(time: Duration, longest: Duration) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Prepares the trials, runs them, and sums them up.
+/// Prepares the trials, runs them, and prints the summary.
 fn run(args: &CampaignArgs, given: GivenCampaign<'_>) -> Result<Done, Failure> {
     let GivenCampaign {
         path,
@@ -121,7 +121,7 @@ fn run(args: &CampaignArgs, given: GivenCampaign<'_>) -> Result<Done, Failure> {
     let left = share.as_ref().map(|share| share.time_left(args.time));
     let random = || u64::from(rand::random::<u32>());
     let seed = args.seed.unwrap_or_else(random);
-    // A shard that runs again goes on with other trials.
+    // Offset the seed, so that a restarted shard continues with different trials.
     let own_seed = seed.wrapping_add(before as u64);
     let network = setup.options.network.clone();
     let machine = Machine {
@@ -136,8 +136,8 @@ fn run(args: &CampaignArgs, given: GivenCampaign<'_>) -> Result<Done, Failure> {
     let own = store.trials().filter(|trial| !is_counted(trial));
     let coverage = surveyed(coverage, &mut chooser, own, &file)?;
     eprintln!(
-        "campaign with seed {seed}: {} trials are in {}",
-        store.trials().count(),
+        "campaign with seed {seed}: {} already stored in {}",
+        keyquake_results::counted(store.trials().count() as u64, "trial"),
         results.display()
     );
     let command = command(args, path, seed);
@@ -199,12 +199,13 @@ fn open_setup(
 ) -> anyhow::Result<TrialSetup> {
     let folder = (FOLDER, "campaign");
     let mut setup = TrialSetup::open(results, folder, NetworkMode::Auto, programs)?;
-    let then = "ending the trials under way; the next campaign goes on from here";
+    let then = "stopping the running trials; the next campaign resumes from here";
     setup.begin(mounts_disks, then)?;
     Ok(setup)
 }
 
-/// Runs trials until the time is over. Gives the summary, and an error if the job lacks something of this shard.
+/// Runs trials until the time is up. Returns the summary, and an inner error if some of this shard's results did not
+/// reach the share.
 fn run_trials(
     mut nightly: Nightly<'_>,
     side_by_side: Option<u32>,
@@ -240,7 +241,7 @@ fn print_summary(results: &Path, summary: &CampaignSummary, is_json: bool) -> an
     Ok(())
 }
 
-/// The command that draws the same trials.
+/// Returns the command that generates the same trials.
 fn command(args: &CampaignArgs, file: &Path, seed: u64) -> String {
     let mut words = vec![
         "keyquake campaign".to_owned(),
@@ -255,12 +256,12 @@ fn command(args: &CampaignArgs, file: &Path, seed: u64) -> String {
     ];
     words.extend(share_options(&args.share));
     let width = args.side_by_side.iter();
-    words.extend(width.map(|width| format!("--side-by-side {width}")));
+    words.extend(width.map(|width| format!("--parallel {width}")));
     words.join(" ")
 }
 
-/// Whether a random trial may have disks that this process mounts. Disks of containers are mounted where the engine
-/// sees them.
+/// Returns whether a random trial may use disks that this process must mount. Disks of containers do not count,
+/// because they are mounted where the container engine can see them.
 fn may_mount(combine: &Combine, power: bool) -> bool {
     let is_drawn = |kind: &&FaultKind| match combine.faults.as_slice() {
         [] => power && !kind.only_by_name,

@@ -1,4 +1,4 @@
-//! `keyquake campaign` without a new trial: what would run, and the combinations that were tried so far.
+//! The modes of `keyquake campaign` that run no trials: `--dry-run` and `--coverage`.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ use keyquake_trials::{Coverage, Shard, TrialRecord};
 use crate::cli::CampaignArgs;
 use crate::exit::{Done, Failure, input};
 
-/// Prints what would run.
+/// Prints the trials that would run.
 pub fn dry_run(
     args: &CampaignArgs,
     file: &CampaignFile,
@@ -46,7 +46,7 @@ pub fn dry_run(
         let name = one.file.display().to_string();
         PlannedTrial::new(&name, &one.plan, Some(one.every))
     });
-    let mut needs = needs_of_words(&file.combine);
+    let mut needs = needs_of_random_trials(&file.combine);
     needs.extend(
         (fixed.iter()).map(|one| Needs::of_plan(&one.file.display().to_string(), &one.plan)),
     );
@@ -70,8 +70,8 @@ pub fn dry_run(
     Ok(Done::Fine)
 }
 
-/// What the faults and runtimes need that random trials may have.
-fn needs_of_words(combine: &Combine) -> Vec<Needs> {
+/// Returns the requirements of the faults and runtimes that random trials may use.
+fn needs_of_random_trials(combine: &Combine) -> Vec<Needs> {
     let mut needs = Vec::new();
     if combine.runtime.iter().any(|runtime| !runtime.is_process()) {
         needs.push(Needs::of_containers());
@@ -90,7 +90,8 @@ fn needs_of_words(combine: &Combine) -> Vec<Needs> {
     needs
 }
 
-/// All possible combinations, and those that trials of the campaign's store have tried, each once.
+/// Returns the coverage: all possible combinations, and those that the trials on the campaign's store have tried.
+/// Each trial is counted once.
 pub fn surveyed<'a>(
     mut coverage: Coverage,
     chooser: &mut Chooser<'_>,
@@ -105,7 +106,7 @@ pub fn surveyed<'a>(
     Ok(coverage)
 }
 
-/// Prints the combinations so far, without a new trial.
+/// Prints the combinations tried so far.
 pub fn coverage(
     args: &CampaignArgs,
     file: &CampaignFile,

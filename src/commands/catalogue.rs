@@ -1,4 +1,4 @@
-//! `keyquake faults`, `bugs` and `invariants`: what there is.
+//! `keyquake faults`, `bugs` and `invariants`: lists the built-in catalogs.
 
 use keyquake_invariants::Invariant;
 use serde_json::json;
@@ -6,7 +6,7 @@ use serde_json::json;
 use crate::cli::CatalogueArgs;
 use crate::exit::{Done, Failure};
 
-/// Every fault: what it does, needs and proves.
+/// Lists every fault with its effect, its requirements, and the evidence that proves it.
 pub fn faults(args: CatalogueArgs) -> Result<Done, Failure> {
     let faults: Vec<_> = keyquake_operator::CATALOGUE.all().collect();
     if args.json {
@@ -15,14 +15,14 @@ pub fn faults(args: CatalogueArgs) -> Result<Done, Failure> {
     }
     for fault in faults {
         println!(
-            "{}\n  does    {}\n  needs   {}\n  proves  {}",
+            "{}\n  effect    {}\n  requires  {}\n  evidence  {}",
             fault.name, fault.does, fault.needs, fault.proves
         );
     }
     Ok(Done::Fine)
 }
 
-/// Every seeded bug of the reference store.
+/// Lists every seeded bug of the reference store.
 pub fn bugs(args: CatalogueArgs) -> Result<Done, Failure> {
     let bugs = keyquake_node::bugs::catalogue();
     if args.json {
@@ -35,14 +35,14 @@ pub fn bugs(args: CatalogueArgs) -> Result<Done, Failure> {
     }
     for bug in bugs {
         println!(
-            "{}\n  does    {}\n  breaks  {}",
+            "{}\n  effect    {}\n  violates  {}",
             bug.name, bug.does, bug.breaks
         );
     }
     Ok(Done::Fine)
 }
 
-/// Every invariant that a run is judged by.
+/// Lists every invariant with its name and description.
 pub fn invariants(args: CatalogueArgs) -> Result<Done, Failure> {
     if args.json {
         let entry = |one: &Invariant| json!({"id": one.as_str(), "meaning": one.meaning()});
@@ -50,8 +50,18 @@ pub fn invariants(args: CatalogueArgs) -> Result<Done, Failure> {
         println!("{}", serde_json::to_string_pretty(&list)?);
         return Ok(Done::Fine);
     }
+    let width = |text: fn(Invariant) -> &'static str| {
+        let lengths = Invariant::ALL.iter().map(|&one| text(one).len());
+        lengths.max().unwrap_or_default()
+    };
+    let (id_width, name_width) = (width(Invariant::as_str), width(Invariant::name));
     for invariant in Invariant::ALL {
-        println!("{invariant:<14} {}", invariant.meaning());
+        println!(
+            "{:<id_width$}  {:<name_width$}  {}",
+            invariant.as_str(),
+            invariant.name(),
+            invariant.meaning()
+        );
     }
     Ok(Done::Fine)
 }

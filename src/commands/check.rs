@@ -1,4 +1,4 @@
-//! `keyquake check`: judge stored histories again.
+//! `keyquake check`: checks stored runs and history files.
 
 use std::fs::File;
 use std::io::Read;
@@ -15,8 +15,8 @@ use super::history_files::history_files;
 use crate::cli::CheckArgs;
 use crate::exit::{Done, Failure, input};
 
-/// Judges histories and disks of runs, or history files alone; those of other tools by a model. The worst
-/// verdict counts. Writes only the files that an option names.
+/// Checks the histories and disks of runs, or standalone history files. Histories from other tools are checked
+/// against a model. Returns the worst verdict, and writes only the files that an option names.
 pub fn check(args: CheckArgs) -> Result<Done, Failure> {
     let subjects = subjects(&args)?;
     let model = args.model.as_deref().map(ModelArg::parse).transpose()?;
@@ -25,7 +25,7 @@ pub fn check(args: CheckArgs) -> Result<Done, Failure> {
     }
     let files = [
         ("--certificate", &args.history.certificate),
-        ("--picture", &args.history.picture),
+        ("--diagram", &args.history.picture),
         ("--export", &args.history.export),
     ];
     if let Some((option, _)) = files.iter().find(|(_, file)| file.is_some()) {
@@ -33,7 +33,7 @@ pub fn check(args: CheckArgs) -> Result<Done, Failure> {
             .map(|subject| subject.display().to_string())
             .collect();
         return Err(input(anyhow!(
-            "{option} writes one file, and there are {} histories to check; name one of them: {}",
+            "{option} writes a single file, but there are {} histories to check; choose one of: {}",
             names.len(),
             names.join(", ")
         )));
@@ -52,7 +52,7 @@ pub fn check(args: CheckArgs) -> Result<Done, Failure> {
     Ok(Done::Judged(worst))
 }
 
-/// The runs and files to judge; with a model, history files only.
+/// Returns the runs and files to check. With `--model`, runs are resolved to their history files.
 fn subjects(args: &CheckArgs) -> Result<Vec<PathBuf>, Failure> {
     let Some(model) = &args.model else {
         return Ok(args.subjects.iter().map(PathBuf::from).collect());
@@ -68,7 +68,7 @@ fn check_one(path: &Path, model: Option<&ModelArg<'_>>, args: &CheckArgs) -> Res
         return super::history::check(path, model, &args.history, args.json);
     }
     let judged = if path.is_file() {
-        refuse_other_tools(path)?;
+        reject_other_tools(path)?;
         let history = History::read(path).map_err(input)?;
         history.judge(&keyquake_check::general_expectations())?
     } else {
@@ -80,13 +80,13 @@ fn check_one(path: &Path, model: Option<&ModelArg<'_>>, args: &CheckArgs) -> Res
     if args.json {
         println!("{}", serde_json::to_string_pretty(&judgement)?);
     } else {
-        println!("{judgement}");
+        super::verdict::print_judgement(&judgement);
     }
     Ok(Done::Judged(judgement.verdict))
 }
 
-/// Refuses histories of other tools: without a model, they can't be judged.
-fn refuse_other_tools(path: &Path) -> Result<(), Failure> {
+/// Rejects histories from other tools, which cannot be checked without a model.
+fn reject_other_tools(path: &Path) -> Result<(), Failure> {
     let mut start = Vec::new();
     let file = File::open(path).map(|file| file.take(MAGIC.len() as u64));
     let is_read = file
@@ -96,8 +96,8 @@ fn refuse_other_tools(path: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     Err(input(anyhow!(
-        "{} is not a keyquake history; to check that of another tool, say what it is about: --model register, \
-         --model list-append, … (keyquake check --help has all models)",
+        "{} is not a keyquake history; to check a history from another tool, pass its model: --model register, \
+         --model list-append, … (`keyquake check --help` lists all models)",
         path.display()
     )))
 }

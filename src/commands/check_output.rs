@@ -1,4 +1,4 @@
-//! The output of `keyquake check --model`: the files that the options name, and the verdict.
+//! The output of `keyquake check --model`: the requested files and the verdict.
 
 use std::path::Path;
 
@@ -12,15 +12,15 @@ use serde_json::{Map, Value, json};
 use crate::cli::HistoryArgs;
 use crate::exit::{Done, Failure, input};
 
-/// The files that were written for the options.
+/// The requested files that were written.
 pub struct WrittenFiles<'a> {
     certificate: Option<&'a Path>,
     picture: Option<&'a Path>,
-    /// Why a file was not written.
+    /// The reasons why other requested files were not written.
     without: Vec<String>,
 }
 
-/// Writes the certificate and the picture that the options name.
+/// Writes the certificate and the diagram, if they were requested.
 pub fn write_files<'a>(
     path: &Path,
     format: Option<Format>,
@@ -37,7 +37,7 @@ pub fn write_files<'a>(
         Err(reason) => {
             let missing = [
                 args.certificate.as_ref().map(|_| "certificate"),
-                args.picture.as_ref().map(|_| "picture"),
+                args.picture.as_ref().map(|_| "diagram"),
             ];
             let missing: Vec<&str> = missing.into_iter().flatten().collect();
             if !missing.is_empty() {
@@ -56,16 +56,16 @@ pub fn write_files<'a>(
         match draw(path, format, certificate)? {
             Ok(picture) => {
                 std::fs::write(file, picture)
-                    .with_context(|| format!("failed to write the picture {}", file.display()))?;
+                    .with_context(|| format!("failed to write the diagram {}", file.display()))?;
                 written.picture = Some(file);
             }
-            Err(reason) => written.without.push(format!("no picture: {reason}")),
+            Err(reason) => written.without.push(format!("no diagram: {reason}")),
         }
     }
     Ok(written)
 }
 
-/// Draws the counterexample. The inner error says that the certificate has none.
+/// Renders the counterexample as SVG. The inner error means that the certificate has no counterexample.
 fn draw(
     path: &Path,
     format: Option<Format>,
@@ -82,8 +82,9 @@ fn draw(
     }
 }
 
-/// Prints a verdict, with `more` fields in JSON, or `lines` below the findings in text. `keys` has the key of each
-/// finding in EDN, as [`Finding`](keyquake_judge::Finding) holds numbers only.
+/// Prints a verdict. JSON output includes the fields in `more`, and text output includes `lines` below the findings.
+/// `keys` has the key of each finding as EDN, because [`Finding`](keyquake_judge::Finding) can hold only numeric
+/// keys.
 pub fn print_verdict(
     judged: &InvariantVerdict,
     keys: &[Option<String>],
@@ -113,7 +114,7 @@ pub fn print_verdict(
     output.extend_from_slice(lines);
     for (what, file) in [
         ("certificate", written.certificate),
-        ("picture", written.picture),
+        ("diagram", written.picture),
     ] {
         if let Some(file) = file {
             output.push(format!("{what}: {}", file.display()));
@@ -121,19 +122,11 @@ pub fn print_verdict(
     }
     output.extend_from_slice(&written.without);
     // A single write matters when there are many short histories.
-    println!(
-        "{}
-{}",
-        output.join(
-            "
-"
-        ),
-        judged.verdict
-    );
+    println!("{}\n{}", output.join("\n"), judged.verdict);
     Ok(Done::Judged(judged.verdict))
 }
 
-/// The verdict as JSON. Keys that are no whole numbers are EDN text.
+/// Converts the verdict to JSON. Keys that are not integers are written as EDN strings.
 fn with_keys(judged: &InvariantVerdict, keys: &[Option<String>]) -> Result<Value, Failure> {
     let mut output = serde_json::to_value(judged)?;
     let findings = output.get_mut("findings").and_then(Value::as_array_mut);

@@ -1,4 +1,4 @@
-//! The stored runs that a command line chooses.
+//! Selects stored runs by the filter options.
 
 use std::collections::BTreeSet;
 
@@ -11,20 +11,20 @@ use keyquake_results::{ListedRun, Runs};
 use crate::cli::{ResultsArgs, RunFilterArgs};
 use crate::exit::{Failure, input};
 
-/// All stored runs that the options choose, newest first.
+/// Returns the stored runs that match the filter, newest first.
 pub fn chosen(results: &ResultsArgs, filter: &RunFilterArgs) -> Result<Vec<ListedRun>, Failure> {
     let root = &results.root;
-    // Before the first run there is none. A folder that the command line names has to be there.
+    // The default directory does not exist before the first run, but one given with `--results` must exist.
     if !root.is_dir() && results.is_given() {
         return Err(input(anyhow!(
-            "there is no folder {}; --results names the one that runs are stored in",
+            "the directory {} does not exist; --results must name the directory of the stored runs",
             root.display()
         )));
     }
     if let Some(id) = &filter.invariant {
         let known = Vec::from_iter(Invariant::ALL.iter().map(|one| one.as_str()));
         if !known.iter().any(|one| one.eq_ignore_ascii_case(id)) {
-            let error = anyhow!("there is no invariant {id}");
+            let error = anyhow!("unknown invariant {id}");
             return Err(input(unknown(error, id, &known)));
         }
     }

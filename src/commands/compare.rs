@@ -1,4 +1,4 @@
-//! `keyquake compare`: two runs side by side, such as those of this build and of the last one.
+//! `keyquake compare`: compares two runs, such as one of the current build and one of the previous build.
 
 use keyquake_results::Runs;
 use keyquake_serve::comparison::{ComparedLine, Fact, facts_of, side_by_side};
@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::cli::CompareArgs;
 use crate::exit::{Done, Failure, input};
 
-/// Prints a table for each kind of facts. Lines in which the runs differ are bold on a terminal.
+/// Prints the comparison as a table. On a terminal, rows that differ are bold.
 pub fn compare(args: &CompareArgs) -> Result<Done, Failure> {
     let runs = Runs::at(&args.results.root);
     let read = |name: &str| -> Result<(String, Vec<Fact>), Failure> {
@@ -42,7 +42,8 @@ pub fn compare(args: &CompareArgs) -> Result<Done, Failure> {
         } else {
             Tone::Bold
         };
-        [name, values[0], values[1]]
+        let label = keyquake_invariants::label(name);
+        [label.as_str(), values[0], values[1]]
             .map(|text| TonedText::new(text, tone))
             .to_vec()
     };

@@ -1,5 +1,5 @@
-//! What a shell offers for an unfinished word: names of bugs, faults and workloads, stored runs, findings, and files
-//! only where one can be given.
+//! Shell completion for the names of bugs, faults and workloads, for stored runs and findings, and for files where a
+//! file is accepted.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -20,16 +20,16 @@ use nix::unistd::dup2_stderr;
 
 use crate::cli;
 
-/// Set by the shell when it asks.
+/// The environment variable that the shell sets when it requests completions.
 const VARIABLE: &str = "KEYQUAKE_COMPLETE";
 const PROGRAM: &str = "keyquake";
 
-/// Answers a shell that asks for completions, and ends the program then.
-pub fn answer_shell() {
+/// If a shell is requesting completions, prints them and exits.
+pub fn handle_shell_request() {
     if std::env::var_os(VARIABLE).is_none() {
         return;
     }
-    // A warning would stand in the middle of the command line.
+    // Silence stderr, because a warning would appear in the middle of the user's command line.
     if let Ok(nowhere) = File::options().write(true).open("/dev/null") {
         let _ = dup2_stderr(nowhere);
     }
@@ -38,23 +38,23 @@ pub fn answer_shell() {
         .complete();
 }
 
-/// The script that makes a shell ask this program.
+/// Returns the script that registers keyquake's completions with a shell.
 pub fn script(shell: clap_complete::Shell) -> std::io::Result<String> {
     let mut script = Vec::new();
     let shells = Shells::builtins();
     let shell = shells.completer(&shell.to_string());
-    let shell = shell.ok_or_else(|| std::io::Error::other("this shell is not known"))?;
+    let shell = shell.ok_or_else(|| std::io::Error::other("unsupported shell"))?;
     shell.write_registration(VARIABLE, PROGRAM, PROGRAM, PROGRAM, &mut script)?;
     String::from_utf8(script).map_err(std::io::Error::other)
 }
 
-/// The command line, with what each word can be.
+/// Returns the command-line definition with completers attached to its arguments.
 fn completed() -> Command {
-    let with_calls = |command: Command| command.mut_args(with_words);
+    let with_calls = |command: Command| command.mut_args(with_completer);
     cli::command().mut_subcommands(|command| with_calls(command).mut_subcommands(with_calls))
 }
 
-fn with_words(arg: Arg) -> Arg {
+fn with_completer(arg: Arg) -> Arg {
     let words: Option<fn() -> Vec<CompletionCandidate>> = match arg.get_id().as_str() {
         "bug" | "bugs" => Some(bugs),
         "faults" => Some(faults),
@@ -65,7 +65,7 @@ fn with_words(arg: Arg) -> Arg {
     };
     if let Some(words) = words {
         return arg.add(ArgValueCompleter::new(move |word: &OsStr| {
-            fitting(word, words())
+            with_prefix(word, words())
         }));
     }
     let names = arg.get_value_names().unwrap_or_default();
@@ -83,10 +83,10 @@ fn with_words(arg: Arg) -> Arg {
     arg.add(ArgValueCompleter::new(move |word: &OsStr| {
         let mut all = Vec::new();
         if runs {
-            all.extend(fitting(word, stored_runs()));
+            all.extend(with_prefix(word, stored_runs()));
         }
         if findings {
-            all.extend(fitting(word, stored_findings()));
+            all.extend(with_prefix(word, stored_findings()));
         }
         if has_files {
             all.extend(PathCompleter::any().complete(word));
@@ -95,7 +95,7 @@ fn with_words(arg: Arg) -> Arg {
     }))
 }
 
-fn fitting(word: &OsStr, mut all: Vec<CompletionCandidate>) -> Vec<CompletionCandidate> {
+fn with_prefix(word: &OsStr, mut all: Vec<CompletionCandidate>) -> Vec<CompletionCandidate> {
     let word = word.to_string_lossy();
     all.retain(|one| one.get_value().to_string_lossy().starts_with(&*word));
     all
@@ -112,9 +112,9 @@ fn bugs() -> Vec<CompletionCandidate> {
 
 fn faults() -> Vec<CompletionCandidate> {
     let more = [
-        (OPERATOR, "an operator's steps"),
+        (OPERATOR, "operator steps"),
         ("partition", "any partition"),
-        ("network", "any links that lose, delay or hold back packets"),
+        ("network", "any packet loss, delay or throttling"),
         (NONE, "no faults"),
     ];
     let faults = FAULTS.iter().map(|kind| (kind.name, kind.does)).chain(more);
@@ -132,7 +132,7 @@ fn invariants() -> Vec<CompletionCandidate> {
         .collect()
 }
 
-/// The newest first, as `keyquake list` has them.
+/// Returns the stored runs, newest first, as in `keyquake list`.
 fn stored_runs() -> Vec<CompletionCandidate> {
     let folders = Runs::at(cli::results_root()).folders().unwrap_or_default();
     let ids = folders.iter().map(|run| run.id());

@@ -1,4 +1,4 @@
-//! `keyquake crash-points`: does an operation survive a crash at each of its steps?
+//! `keyquake crash-points`: tests whether a cluster operation survives a crash at each of its disk operations.
 
 use anyhow::anyhow;
 use keyquake_campaigns::crash_points::operation::CrashedOperation;
@@ -14,7 +14,7 @@ use crate::cli::CrashPointsArgs;
 use crate::commands::run::without_mounts;
 use crate::exit::{Done, Failure, input};
 
-/// Runs the trials that are not done yet, and prints all of them.
+/// Runs the remaining trials, and prints the results of all trials.
 pub fn crash_points(args: &CrashPointsArgs) -> Result<Done, Failure> {
     let operation = CrashedOperation::new(
         args.operation,
@@ -33,20 +33,20 @@ pub fn crash_points(args: &CrashPointsArgs) -> Result<Done, Failure> {
     let results = &args.results.root;
     let mut setup = TrialSetup::open(results, folder, NetworkMode::Auto, programs)?;
     if listing.mounts_disks() {
-        let instead = "use a machine that permits it: crash-points needs them";
+        let instead = "use a host that allows mounts, which crash-points requires";
         enter_own_mounts().map_err(|error| without_mounts(error, instead))?;
     }
-    let then = "ending the trials under way; the same command goes on from here";
+    let then = "stopping the running trials; run the same command to resume";
     setup.begin(false, then)?;
     let steps = list(&operation, &setup)?;
     if steps.is_empty() && !setup.options.stop.is_stopped() {
         return Err(Failure::Suite(anyhow!(
-            "{} did nothing to its files during {}",
+            "{} performed no disk operations during {}",
             operation.node,
             args.operation
         )));
     }
-    eprintln!("{} does {} steps on its disk:", operation.node, steps.len());
+    eprintln!("{} performs {}:", operation.node, keyquake_results::counted(steps.len() as u64, "disk operation"));
     for step in &steps {
         eprintln!("{:>4} {step}", step.place);
     }

@@ -1,4 +1,4 @@
-//! `keyquake delete`: removes stored runs. What the ledger of campaigns knows of them stays.
+//! `keyquake delete`: deletes stored runs. Their records in the campaign ledger are kept.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -16,7 +16,7 @@ use crate::exit::{Done, Failure, input};
 
 #[derive(Serialize)]
 struct Deletion {
-    /// Whether nothing was done.
+    /// Whether this was a dry run, in which nothing was deleted.
     dry_run: bool,
     deleted: Vec<DeletedRun>,
     kept: Vec<KeptRun>,
@@ -35,11 +35,11 @@ struct KeptRun {
     why: String,
 }
 
-/// Deletes the runs that are named or chosen, except those that go on or that findings are repeated from.
+/// Deletes the named or matching runs, except those that are in progress or needed to reproduce a finding.
 pub fn delete(args: &DeleteArgs) -> Result<Done, Failure> {
     let results = args.results.root.as_path();
     if args.runs.is_empty() && args.filter.is_empty() {
-        let text = "name the runs to delete, or choose them: `--verdict valid`, `--before 30d`, …";
+        let text = "name the runs to delete, or select them with filters such as `--verdict valid` or `--before 30d`";
         return Err(input(anyhow!(text)));
     }
     let mut runs = chosen(&args.results, &args.filter)?;
@@ -66,10 +66,10 @@ pub fn delete(args: &DeleteArgs) -> Result<Done, Failure> {
         let folder = Runs::at(results).find(&id)?;
         let foreign = folder.require_own_files().err();
         let why = match repeated.get(&id) {
-            _ if folder.is_in_use() || live.contains(&id) => "it goes on".to_owned(),
+            _ if folder.is_in_use() || live.contains(&id) => "it is still in progress".to_owned(),
             _ if foreign.is_some() => foreign.map_or(String::new(), |error| error.to_string()),
             Some(finding) => {
-                format!("{finding} is repeated from it, and --with-findings was not given")
+                format!("it is needed to reproduce {finding} (use --with-findings to delete it anyway)")
             }
             None => {
                 folders.push(folder);
@@ -78,9 +78,9 @@ pub fn delete(args: &DeleteArgs) -> Result<Done, Failure> {
         };
         done.kept.push(KeptRun { id, why });
     }
-    // If a run was named and is kept, another one may have been meant.
+    // If an explicitly named run must be kept, the user may have meant another one, so delete nothing.
     if let Some(KeptRun { id, why }) = done.kept.first().filter(|_| !args.runs.is_empty()) {
-        let error = anyhow!("run {id} can't be deleted: {why}; nothing was deleted");
+        let error = anyhow!("cannot delete run {id}: {why}; nothing was deleted");
         return Err(input(error));
     }
     for folder in folders {
@@ -96,7 +96,7 @@ pub fn delete(args: &DeleteArgs) -> Result<Done, Failure> {
     Ok(Done::Fine)
 }
 
-/// The ids of named runs; each must be in this results folder.
+/// Resolves run names to IDs. Every run must be in this results directory.
 fn named(results: &Path, names: &[String]) -> anyhow::Result<BTreeSet<String>> {
     let mut ids = BTreeSet::new();
     for name in names {
@@ -104,7 +104,7 @@ fn named(results: &Path, names: &[String]) -> anyhow::Result<BTreeSet<String>> {
         let stored = results.join(run.id()).canonicalize().ok();
         ensure!(
             stored == run.path().canonicalize().ok(),
-            "{} is not in {}: name its folder with --results",
+            "{} is not in {}; pass its results directory with --results",
             run.path().display(),
             results.display()
         );
@@ -113,7 +113,7 @@ fn named(results: &Path, names: &[String]) -> anyhow::Result<BTreeSet<String>> {
     Ok(ids)
 }
 
-/// The runs that go on, after the leftovers of dead ones were undone.
+/// Cleans up after dead runs, and returns the IDs of the runs in progress.
 fn live_runs(results: &Path) -> anyhow::Result<Vec<String>> {
     let report = keyquake_runner::heal(results)?;
     if !report.is_empty() {
@@ -122,7 +122,7 @@ fn live_runs(results: &Path) -> anyhow::Result<Vec<String>> {
     Ok(report.live)
 }
 
-/// The runs with the shortest plans of findings, each with its finding.
+/// Maps each run that has the shortest plan of a finding to the ID of that finding.
 fn repeated(results: &Path) -> anyhow::Result<BTreeMap<String, String>> {
     let trials = store::read(results)?;
     let findings = findings(trials.iter()).into_iter();

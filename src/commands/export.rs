@@ -1,8 +1,8 @@
-//! `keyquake check --export`: a history for other tools.
+//! `keyquake check --export`: converts a history for other tools.
 //!
-//! Knossos' register models know reads, writes and compare-and-sets of one register that took effect.
-//! So for them a swap is a compare-and-set of what it found there, and a refused compare-and-set did not
-//! happen; each register has a file of its own.
+//! Knossos' register models support only reads, writes and successful compare-and-sets on a single register. A swap
+//! is therefore exported as a compare-and-set from the value that it returned, a compare-and-set that did not match
+//! is exported as failed, and each register gets its own file.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs::File;
@@ -17,7 +17,7 @@ use elle_rs::linear::ModelName;
 
 use crate::exit::{Failure, input};
 
-/// Writes the history to the file `to`, or each register to a file in the folder `to`.
+/// Writes the history to the file `to`. If `to` is a directory, writes one file per register.
 pub fn export(
     history: &Path,
     format: Option<Format>,
@@ -29,7 +29,7 @@ pub fn export(
     if to.is_dir() {
         if !is_register {
             return Err(input(anyhow!(
-                "--export {}: only registers are exported one by one into a folder; name a file",
+                "--export {}: only register histories can be exported to a directory; pass a file instead",
                 to.display()
             )));
         }
@@ -39,8 +39,8 @@ pub fn export(
         let registers = Registers::read(history, format)?;
         if registers.keys.len() > 1 {
             eprintln!(
-                "{} holds {} registers by their :key, and Knossos judges one at a time: give --export \
-                 a folder, and each gets a file",
+                "{} contains {} registers, distinguished by :key, but Knossos checks one at a time; pass a \
+                 directory to --export to get one file per register",
                 to.display(),
                 registers.keys.len()
             );
@@ -75,14 +75,15 @@ fn registers(history: &Path, format: Option<Format>, folder: &Path) -> Result<()
     let paths = paths(&registers.keys, folder);
     if let Some(path) = paths.values().find(|path| path.exists()) {
         return Err(input(anyhow!(
-            "{} is there already; give --export an empty folder",
+            "{} already exists; pass an empty directory to --export",
             path.display()
         )));
     }
     registers.write(history, format, |key| paths[key].clone())
 }
 
-/// The file of each key. Keys that differ only in characters that file names can't have are numbered.
+/// Returns the output file of each key. Keys that differ only in characters not allowed in file names get a numeric
+/// suffix.
 fn paths<'a>(keys: &'a BTreeSet<String>, folder: &Path) -> HashMap<&'a str, PathBuf> {
     let is_plain = |letter: &char| letter.is_alphanumeric() || "-_.".contains(*letter);
     let mut taken = HashSet::new();
@@ -98,20 +99,20 @@ fn paths<'a>(keys: &'a BTreeSet<String>, folder: &Path) -> HashMap<&'a str, Path
     paths
 }
 
-/// The operation that Knossos gets in place of the recorded one.
+/// The operation that is exported for Knossos instead of the recorded one.
 enum KnossosOperation {
-    /// For a swap: a compare-and-set from the value that it found.
+    /// A successful swap becomes a compare-and-set from the value that it returned.
     Cas([Token; 3]),
-    /// For a swap without an answer: a write.
+    /// A swap without a result becomes a write.
     Write,
-    /// For a compare-and-set that found another value: a failed one.
+    /// A compare-and-set that did not match becomes a failed operation.
     Refused,
 }
 
 /// The registers of a history.
 struct Registers {
     keys: BTreeSet<String>,
-    /// Translated operations, by the place of their invocation and of their completion.
+    /// The translated operations, keyed by the index of their invocation and of their completion.
     translated: HashMap<u64, KnossosOperation>,
 }
 
@@ -149,7 +150,7 @@ impl Registers {
         Ok(registers)
     }
 
-    /// Writes each register to the file that `path` gives for its key.
+    /// Writes each register to the file that `path` returns for its key.
     fn write(
         &self,
         history: &Path,
@@ -208,7 +209,7 @@ impl Registers {
             swapped: None,
             ..*entry
         };
-        // A swap's completion without a known outcome has no call, so it isn't in `translated`.
+        // The indeterminate completion of a swap is not paired with a call, so it is missing from `translated`.
         let unanswered = (entry.function == Some(known::SWAP)).then_some(&KnossosOperation::Write);
         match self.translated.get(&entry.place).or(unanswered) {
             None => write_edn(out, &plain),

@@ -1,4 +1,4 @@
-//! `keyquake findings`: what all stored runs found, one line per bug.
+//! `keyquake findings`: lists the findings of all stored runs, one line per bug.
 
 use keyquake_campaigns::campaign::bug_report;
 use keyquake_campaigns::campaign::page::minute;
@@ -57,11 +57,11 @@ fn list(args: &FindingsListArgs) -> Result<Done, Failure> {
     Ok(Done::Fine)
 }
 
-/// A finding on a terminal.
+/// Returns the table row of a finding, for a terminal.
 fn row(finding: &TrackedFinding, entry: Option<&KnownFinding>) -> Vec<TonedText> {
     let is_over = entry.is_some_and(|entry| entry.is_over(clock::local().date()));
     let accepted = match entry {
-        Some(entry) if is_over => format!("{}, which has passed", entry.reason()),
+        Some(entry) if is_over => format!("{} (expired)", entry.reason()),
         Some(entry) => entry.reason(),
         None => String::new(),
     };
@@ -81,7 +81,7 @@ fn row(finding: &TrackedFinding, entry: Option<&KnownFinding>) -> Vec<TonedText>
 
 fn line(finding: &TrackedFinding, known: Option<&KnownFinding>) -> String {
     let accepted = match known {
-        Some(known) if known.is_over(clock::local().date()) => "  (its date has passed)".to_owned(),
+        Some(known) if known.is_over(clock::local().date()) => "  (acceptance expired)".to_owned(),
         Some(known) => format!("  (accepted: {})", known.reason()),
         None => String::new(),
     };
@@ -195,12 +195,12 @@ fn accept(args: FindingsAcceptArgs) -> Result<Done, Failure> {
             println!("{} is already accepted in {file}", finding.id);
             continue;
         }
-        println!("{} is written into {file}: {}", finding.id, finding.title);
+        println!("accepted {} in {file}: {}", finding.id, finding.title);
         if let Some(circumstances) = finding.only_seen() {
             println!("  accepted only {circumstances}");
         }
         for consequence in finding.consequences() {
-            println!("  accepted together with it: {consequence}");
+            println!("  also accepted: {consequence}");
         }
         if let Some(how) = look_behind(&finding, &trials) {
             println!("  {how}");
@@ -236,10 +236,11 @@ fn pin(args: FindingsPinArgs) -> Result<Done, Failure> {
     must.check().map_err(input)?;
     plan.must = Some(must);
     write_new(&args.file, &as_comment(&text), &plan).map_err(input)?;
-    println!("{} is kept in {}", finding.id, args.file.display());
+    println!("saved the plan of {} to {}", finding.id, args.file.display());
     if frequency.is_none() {
         println!(
-            "how often the plan shows it is not known: run `keyquake replay {}` before you pin it, and the plan says it",
+            "the reproduction rate of this plan is unknown; to record it in the plan, run `keyquake replay {}` \
+             before pinning",
             finding.id
         );
     }

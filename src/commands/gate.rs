@@ -1,4 +1,4 @@
-//! `keyquake gate`: may this build be released?
+//! `keyquake gate`: decides whether a build may be released.
 
 use std::path::Path;
 use std::time::Duration;
@@ -40,10 +40,10 @@ use super::sharding::{open_place, share_options, shared_job};
 use crate::cli::GateArgs;
 use crate::exit::{Done, Failure, input};
 
-/// How often an incomplete random trial is replaced.
+/// The maximum number of replacements for an incomplete random trial.
 const SPARES: usize = 3;
 
-/// Runs the trials that the file names, and prints what stands against a release.
+/// Runs the trials in the gate file, and prints everything that blocks a release.
 pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     let Some(path) = args.file.as_deref().filter(|_| !args.example) else {
         let word = args.system.as_deref().unwrap_or("reference");
@@ -56,19 +56,19 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     let plans = plans(&file, path).map_err(input)?;
     if plans.is_empty() && rules.random == 0 {
         return Err(input(anyhow!(
-            "the gate {} asks for nothing: name a [[plan]], or random trials in [gate]",
+            "the gate {} has no trials; add a [[plan]], or set `random` in [gate]",
             path.display()
         )));
     }
     let baseline = match &rules.baseline {
-        // The first gate has nothing to compare with.
+        // With `--save-baseline`, a missing file is expected, because the first gate run creates it.
         Some(baseline) if baseline.exists() || !args.save_baseline => Baseline::read(baseline),
         _ => Ok(Baseline::default()),
     };
     let mut baseline = baseline.map_err(input)?;
     let save = args.save_baseline.then_some(rules.baseline.as_deref());
     if save == Some(None) {
-        let text = "--save-baseline needs the name of a file: `baseline` in [gate]";
+        let text = "--save-baseline requires a file name; set `baseline` in [gate]";
         return Err(input(anyhow!(text)));
     }
     let known = KnownFile::open(file.known.clone()).map_err(input)?;
@@ -115,19 +115,19 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     };
     let all = plans.into_iter().chain(random).collect();
     let mut trials = of_shard(all, shard, file.time);
-    // Other shards have the rest.
+    // Drop the baselines of plans that other shards run.
     baseline.plans.retain(|name, _| {
         !outline.names(name) || trials.iter().any(|trial| trial.about.name == *name)
     });
     let named_plans: Vec<_> = trials.iter().flat_map(with_spares).collect();
     let mounts_disks = named_plans.iter().any(|(_, plan)| plan.mounts_disks());
-    let then = "ending the trials under way; what is left does not pass";
+    let then = "stopping the running trials; the remaining trials will not count as passed";
     setup.begin(mounts_disks, then)?;
     let began = clock::timestamp();
     let random = trials.iter().filter(|trial| trial.about.name == RANDOM);
     let random = random.count();
     eprintln!(
-        "gate: {} and {}, with seed {}; they have {}",
+        "gate: {} and {}, seed {}, time limit {}",
         counted((trials.len() - random) as u64, "plan"),
         counted(random as u64, "random trial"),
         args.seed,
@@ -164,7 +164,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     });
     let is_done = ran.is_ok() && !setup.options.stop.is_stopped();
     drop(setup.progress);
-    queue.give_up("the gate was ended before");
+    queue.give_up("the gate was stopped before it ran");
     let share = queue.share.take();
     let ended = share.map(|mut share| {
         share.update(None, |work| {
@@ -179,14 +179,15 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     setup.work_dir.end();
     let untried = match shard.is_whole() {
         true => queue.untried,
-        // Other shards may have tried them.
+        // Other shards may have covered the values that this one did not.
         false => Untried::default(),
     };
     let command = command(&args, path);
     let advice = if builds.as_ref().is_some_and(ComparedBuilds::can_continue) {
         format!("To continue the comparison, run: {command}")
     } else {
-        "Raise `limit`. Only builds that are named by a binary or an image digest can be continued"
+        "Raise `limit`. A comparison can be resumed only if the builds are identified by a binary or an image \
+         digest"
             .to_owned()
     };
     let trials = GateTrials {
@@ -210,7 +211,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     print_report(results, &report, args.json)?;
     if let Some(Some(path)) = save.filter(|_| report.verdict.exit_code() == 0) {
         report.baseline().write(path)?;
-        eprintln!("the next build is compared with {}", path.display());
+        eprintln!("saved the baseline for the next build to {}", path.display());
     }
     ended.transpose()?;
     Ok(Done::Stored(report.verdict))
@@ -233,7 +234,7 @@ fn compared_builds(
         return Ok(None);
     };
     let previous =
-        programs::parse(binaries, images).context("the previous release can't be used")?;
+        programs::parse(binaries, images).context("invalid previous release")?;
     ComparedBuilds::new(&args.results.root, candidate, previous).map(Some)
 }
 
@@ -245,7 +246,7 @@ fn with_spares(trial: &Trial<GateTrial>) -> impl Iterator<Item = (String, Plan)>
         .map(|plan| (trial.about.name.clone(), plan.clone()))
 }
 
-/// Begins to bring results to the share, and takes out the trials that earlier sessions of this shard have settled.
+/// Starts uploading results to the share, and removes the trials that earlier sessions of this shard already decided.
 fn open_share(
     job: SharedJob,
     outline: GateOutline,
@@ -267,7 +268,7 @@ fn open_share(
     let earlier = earlier.into_iter().flat_map(|work| work.done).collect();
     for (trial, result) in take_settled(trials, earlier, queue.baseline, queue.slower)? {
         eprintln!(
-            "gate: {} has run before, as {}",
+            "gate: {} already ran as {}",
             trial.name, result.trial.id
         );
         if let Some(tried) = result.trial.tried() {
@@ -280,7 +281,7 @@ fn open_share(
     Ok(())
 }
 
-/// Writes a report below the results, and prints it.
+/// Writes the report to the results directory and prints it.
 pub fn print_report(results: &Path, report: &GateReport, is_json: bool) -> anyhow::Result<()> {
     let page = page::write(results, report)?;
     match is_json {
@@ -297,28 +298,29 @@ pub fn print_report(results: &Path, report: &GateReport, is_json: bool) -> anyho
     Ok(())
 }
 
-/// A part of a gate has no verdict on a build: what only that can do is refused.
+/// Rejects options that need the verdict of the whole gate, which a single shard does not have.
 fn check_share(args: &GateArgs, job: Option<&SharedJob>) -> anyhow::Result<()> {
     match job {
         None => ensure!(
             args.share.shard.is_none() || args.dry_run,
-            "--shard runs a part of the gate, and `keyquake merge` has the verdict on the whole: give --share too"
+            "--shard requires --share, because a shard runs only part of the gate and `keyquake merge` computes \
+             the verdict"
         ),
         Some(job) => ensure!(
             !args.save_baseline || job.part.shard.is_whole(),
-            "--save-baseline needs the verdict on the whole gate: with shards, `keyquake merge` writes the speed of a build \
-             that passes to gate/baseline.json in its results"
+            "--save-baseline requires the verdict of the whole gate; with shards, `keyquake merge` writes the \
+             baseline of a passing build to gate/baseline.json in its results directory"
         ),
     }
     Ok(())
 }
 
-/// The name of a plan, and the digest of what it says.
+/// Returns the name of a plan and the digest of its contents.
 fn named_digest(trial: &Trial<GateTrial>) -> anyhow::Result<(String, String)> {
     Ok((trial.about.name.clone(), digest(&trial.plan)?))
 }
 
-/// The random trials of a gate: the same seed draws the same ones.
+/// Generates the random trials of a gate. The same seed yields the same trials.
 fn random_trials(
     file: &CampaignFile,
     programs: &Programs,
@@ -347,7 +349,7 @@ fn random_trials(
 fn command(args: &GateArgs, file: &Path) -> String {
     let file = shell_word(file.as_os_str());
     let mut words = vec![format!(
-        "keyquake gate {file} --seed {} --side-by-side {}",
+        "keyquake gate {file} --seed {} --parallel {}",
         args.seed, args.side_by_side
     )];
     for (option, values) in [
@@ -369,7 +371,7 @@ fn command(args: &GateArgs, file: &Path) -> String {
     words.join(" ")
 }
 
-/// Prints what would run.
+/// Prints the trials that would run.
 fn dry_run(
     args: &GateArgs,
     file: &CampaignFile,
@@ -412,7 +414,7 @@ fn dry_run(
     print!("{dry_run}");
     if takes > file.gate.limit {
         println!(
-            "`limit` is {}: not all of it will run",
+            "`limit` is {}, so not all trials will run",
             humantime::format_duration(file.gate.limit)
         );
     }
@@ -426,7 +428,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_example_is_a_gate_for_every_store() {
+    fn example_is_valid_for_every_store() {
         for system in SystemName::all() {
             let text = for_store(system.as_str(), EXAMPLE, STORE_EXAMPLE).unwrap();
             let file = CampaignFile::parse(&text).unwrap();

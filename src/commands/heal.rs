@@ -1,11 +1,11 @@
-//! `keyquake heal`: undo what dead runs left behind.
+//! `keyquake heal`: cleans up after runs that were killed.
 
 use anyhow::anyhow;
 
 use crate::cli::HealArgs;
 use crate::exit::{Done, Failure};
 
-/// Undoes and says what was undone.
+/// Undoes the leftovers of dead runs, and prints each action.
 pub fn heal(args: HealArgs) -> Result<Done, Failure> {
     let report = keyquake_runner::heal(&args.results.root)?;
     if args.json {
@@ -15,7 +15,7 @@ pub fn heal(args: HealArgs) -> Result<Done, Failure> {
     }
     if !report.is_clean() {
         return Err(Failure::Suite(anyhow!(
-            "not everything could be undone; the journals stay, so try again once what is named above is mended"
+            "the cleanup is incomplete; the journals were kept, so fix the errors above and try again"
         )));
     }
     Ok(Done::Fine)

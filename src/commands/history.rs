@@ -1,5 +1,5 @@
-//! `keyquake check --model`: the history of any tool, for linearizability. Models of transactions are in
-//! [`super::transactions`], locks and workloads of Jepsen in [`super::models`].
+//! `keyquake check --model`: checks a history from any tool for linearizability. Transaction models are in
+//! [`super::transactions`], and locks and Jepsen workloads are in [`super::models`].
 
 use std::path::Path;
 
@@ -58,7 +58,7 @@ pub fn check(
     outputs::check(path, args)?;
     if args.permits.is_some() && !matches!(model.family, Family::Coordination(_)) {
         return Err(input(anyhow!(
-            "--permits is for semaphores and reentrant locks, not for {}",
+            "--permits applies only to semaphores and reentrant locks, not to {}",
             model.name
         )));
     }
@@ -83,10 +83,10 @@ fn check_linear(
     args: &HistoryArgs,
     as_json: bool,
 ) -> Result<Done, Failure> {
-    transactions::refuse_bank_options(args, model.name())?;
+    transactions::reject_bank_options(args, model.name())?;
     if let Some(level) = &args.level {
         return Err(input(anyhow!(
-            "--level {level} is for models of transactions; {} is judged for linearizability",
+            "--level {level} applies only to transaction models; {} is checked for linearizability",
             model.name()
         )));
     }
@@ -96,7 +96,7 @@ fn check_linear(
     );
     if let Some(initial) = args.initial.as_ref().filter(|_| !holds_values) {
         return Err(input(anyhow!(
-            "--initial {initial} is for registers and maps; a {model} is empty at first"
+            "--initial {initial} applies only to registers and maps; a {model} starts empty"
         )));
     }
     let options = Options {
@@ -104,7 +104,7 @@ fn check_linear(
         ..Options::new(model)
     };
     let reader = open(path, format, args)?;
-    // Only these two files show the counterexample.
+    // Minimizing the counterexample is only worthwhile for these two files, which are the only ones that show it.
     let wants_proof = args.certificate.is_some() || args.picture.is_some();
     let counterexample = if wants_proof {
         Counterexample::Minimal
@@ -118,7 +118,7 @@ fn check_linear(
         })?;
     let judged = by_model::of_operations(&report);
     let certificate = wants_proof.then(|| report.certificate()).flatten();
-    let certified = certificate.as_ref().ok_or("nothing was decided");
+    let certified = certificate.as_ref().ok_or("the check was inconclusive");
     let written = check_output::write_files(path, format, args, certified)?;
     if let Some(file) = &args.export {
         export(path, format, Some(model), file)?;
@@ -128,8 +128,8 @@ fn check_linear(
     check_output::print_verdict(&judged, &keys(&report), &written, more, &[], as_json)
 }
 
-/// The key of each finding, as the history spells it. For an element of a set or queue, the key of the whole
-/// object.
+/// Returns the key of each finding, as written in the history. For an element of a set or queue, this is the key of
+/// the whole object.
 fn keys(report: &Report) -> Vec<Option<String>> {
     let violated = |part: &&linear::PartReport| matches!(part.outcome, Outcome::Violated { .. });
     let parts = report.parts.iter().filter(violated);

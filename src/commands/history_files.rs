@@ -1,4 +1,4 @@
-//! The history files that the arguments of `keyquake check --model` stand for.
+//! Resolves the arguments of `keyquake check --model` to history files.
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,7 @@ use keyquake_workloads::{HISTORIES, object_history};
 
 use crate::exit::{Failure, input};
 
-/// Names under which tools leave the history of a run in its folder, the best first.
+/// The file names that tools use for the history in a run directory, in order of preference.
 const FILE_NAMES: [&str; 7] = [
     "history.edn",
     "history.edn.gz",
@@ -19,13 +19,13 @@ const FILE_NAMES: [&str; 7] = [
     "jepsen.log",
     "history.kqh",
 ];
-/// How many files an error names.
+/// The maximum number of files that an error lists.
 const SHOWN: usize = 3;
-/// The search below a folder ends after this many files.
+/// The number of files after which the recursive search stops.
 const FOUND_MAX: usize = 100;
 
-/// The histories that a name stands for: a file, the history in a folder, or those of a run (id, prefix,
-/// `latest`) that this model can judge.
+/// Resolves a name to history files. The name may be a file, a directory that contains a history, or a run (ID,
+/// prefix or `latest`). For a run, returns the histories that this model can check.
 pub fn history_files(name: &str, model: &str, runs: &Runs) -> Result<Vec<PathBuf>, Failure> {
     let path = Path::new(name);
     if path.exists() && !path.is_dir() {
@@ -37,7 +37,7 @@ pub fn history_files(name: &str, model: &str, runs: &Runs) -> Result<Vec<PathBuf
     }
     match runs.find(name) {
         Ok(run) => of_run(&run, model),
-        // A name that is no run's is taken for a misspelt file; reading it gives the error.
+        // Treat an unknown name as a misspelled file name, so that opening it reports the error.
         Err(StoreError::NoSuchRun { .. } | StoreError::NoRuns { .. }) if name != "latest" => {
             Ok(vec![path.to_owned()])
         }
@@ -45,7 +45,7 @@ pub fn history_files(name: &str, model: &str, runs: &Runs) -> Result<Vec<PathBuf
     }
 }
 
-/// The histories of a run's workloads with this model. Registers and lists stand in the history of the run.
+/// Returns the histories of a run's workloads that use this model. Registers and lists are in the run's main history.
 fn of_run(run: &RunFolder, model: &str) -> Result<Vec<PathBuf>, Failure> {
     run.require_data().map_err(input)?;
     let plan = Plan::parse(&run.read_plan().map_err(input)?).map_err(input)?;
@@ -77,21 +77,21 @@ fn in_folder(path: &Path) -> Result<PathBuf, Failure> {
     let more = names.len().saturating_sub(SHOWN);
     names.truncate(SHOWN);
     let hint = match (names.is_empty(), more) {
-        (true, _) => "name a file".to_owned(),
-        (false, 0) => format!("name one that lies deeper: {}", names.join(", ")),
+        (true, _) => "pass a history file".to_owned(),
+        (false, 0) => format!("pass one from a subdirectory: {}", names.join(", ")),
         (false, _) => format!(
-            "name one that lies deeper: {} or {more} others",
+            "pass one from a subdirectory: {} or {more} more",
             names.join(", ")
         ),
     };
     Err(input(anyhow!(
-        "{} is a folder without a {}; {hint}",
+        "the directory {} contains no {}; {hint}",
         path.display(),
         FILE_NAMES[0]
     )))
 }
 
-/// Collects the histories of Jepsen in the folders below `folder`.
+/// Collects the Jepsen histories below `folder`, recursively.
 fn find_below(folder: &Path, depth: u32, found: &mut Vec<PathBuf>) {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     for entry in entries {

@@ -1,5 +1,4 @@
-//! `keyquake completions` and `man-pages`: what an installation has besides the program, made of the options
-//! themselves.
+//! `keyquake completions` and `man-pages`: generates installation files from the command-line definition.
 
 use std::fs;
 use std::io;
@@ -13,25 +12,25 @@ use super::completion;
 use crate::cli::{self, CompletionsArgs, ManPagesArgs};
 use crate::exit::{Done, Failure};
 
-/// Prints what a shell needs to complete words.
+/// Prints the completion script for a shell.
 pub fn completions(args: &CompletionsArgs) -> Result<Done, Failure> {
     print!("{}", completion::script(args.shell)?);
     Ok(Done::Fine)
 }
 
-/// Writes a manual page for each command.
+/// Writes a man page for each command.
 pub fn man_pages(args: &ManPagesArgs) -> Result<Done, Failure> {
     let folder = &args.folder;
     let mut command = cli::command().disable_help_subcommand(true);
     command.build();
     fs::create_dir_all(folder)
         .and_then(|()| write_page(&command, folder))
-        .with_context(|| format!("failed to write manual pages into {}", folder.display()))?;
-    println!("the manual pages are in {}", folder.display());
+        .with_context(|| format!("failed to write the man pages to {}", folder.display()))?;
+    println!("wrote the man pages to {}", folder.display());
     Ok(Done::Fine)
 }
 
-/// Writes the page of a command and those of its calls.
+/// Writes the man pages of a command and of its subcommands.
 fn write_page(command: &Command, folder: &Path) -> io::Result<()> {
     let calls = command.get_subcommands().filter(|call| !call.is_hide_set());
     calls
@@ -40,7 +39,7 @@ fn write_page(command: &Command, folder: &Path) -> io::Result<()> {
     let page = Man::new(command.clone());
     let mut text = Vec::new();
     page.render(&mut text)?;
-    // All that stands below a command's help are its exit codes.
+    // clap_mangen puts `after_help` in a section named EXTRA, and here that text contains only the exit codes.
     let text = String::from_utf8_lossy(&text).replace(".SH EXTRA", ".SH \"EXIT STATUS\"");
     fs::write(folder.join(page.get_filename()), text)
 }

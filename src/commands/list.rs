@@ -1,4 +1,4 @@
-//! `keyquake list`: the stored runs, newest first.
+//! `keyquake list`: lists the stored runs, newest first.
 
 use std::time::Duration;
 
@@ -12,14 +12,14 @@ use super::chosen_runs::chosen;
 use crate::cli::ListArgs;
 use crate::exit::{Done, Failure};
 
-/// A run in JSON.
+/// A run with its duration and size, as `--json` prints it.
 #[derive(Serialize)]
 struct MeasuredRun<'a> {
     #[serde(flatten)]
     run: &'a ListedRun,
-    /// From the start of the cluster to the verdict; `null` for a run that was cut off.
+    /// The time from cluster start to verdict, or `null` for an interrupted run.
     took_s: Option<f64>,
-    /// What it takes on the disk.
+    /// The disk usage of the run.
     bytes: u64,
 }
 
@@ -36,13 +36,13 @@ pub fn list(args: &ListArgs) -> Result<Done, Failure> {
     let root = args.results.root.display();
     match args.filter.is_empty() {
         _ if !runs.is_empty() => {}
-        true => println!("no runs in {root}; `keyquake run` makes one"),
-        false => println!("no run in {root} is like that; `keyquake list` shows all"),
+        true => println!("no runs in {root}; start one with `keyquake run`"),
+        false => println!("no run in {root} matches the filters; `keyquake list` shows all runs"),
     }
     match Screen::of_output().filter(|_| !runs.is_empty()) {
         None => runs.iter().for_each(|run| println!("{}", line(run))),
         Some(mut screen) => {
-            let heads = ["run", "began", "took", "size", "verdict", "store"];
+            let heads = ["run", "started", "duration", "size", "verdict", "store"];
             let rows = runs.par_iter().map(measured).map(|run| run.row());
             let rows: Vec<_> = rows.collect();
             screen.table(0, &heads, &rows);
@@ -63,7 +63,7 @@ impl MeasuredRun<'_> {
         }
     }
 
-    /// Its line on a terminal.
+    /// Returns the run's table row, for a terminal.
     fn row(&self) -> Vec<TonedText> {
         let info = self.run.run.as_ref();
         let began = info.map_or(String::new(), |info| ago(info.started));
@@ -87,7 +87,7 @@ fn line(run: &ListedRun) -> String {
 
 fn verdict(run: &ListedRun) -> String {
     match (run.verdict, run.violated.as_slice()) {
-        (None, _) => "not judged".to_owned(),
+        (None, _) => "no verdict".to_owned(),
         (Some(verdict), []) => verdict.to_string(),
         (Some(verdict), violated) => format!("{verdict}: {}", violated.join(", ")),
     }
@@ -108,7 +108,7 @@ fn remarks(run: &ListedRun) -> String {
     format!("{data}{trouble}")
 }
 
-/// `5m ago`, `3d ago`.
+/// Formats the age of a timestamp: `5m ago`, `3d ago`.
 fn ago(moment: Timestamp) -> String {
     let minutes = (Timestamp::now() - moment).as_secs().max(0) / 60;
     match minutes {
@@ -119,13 +119,13 @@ fn ago(moment: Timestamp) -> String {
     }
 }
 
-/// `12s`, `3m 20s`.
+/// Formats a duration in whole seconds: `12s`, `3m 20s`.
 fn minutes(time: Duration) -> String {
     let seconds = Duration::from_secs(time.as_secs_f64().round() as u64);
     humantime::format_duration(seconds).to_string()
 }
 
-/// `850 kB`, `12 MB`, `1.3 GB`.
+/// Formats a size: `850 kB`, `12 MB`, `1.3 GB`.
 pub fn size(bytes: u64) -> String {
     let bytes = bytes as f64;
     match bytes {
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_and_times_are_short() {
+    fn formats_sizes_and_times() {
         assert_eq!(size(12_345), "12 kB");
         assert_eq!(size(999_600_000), "1.0 GB");
         assert_eq!(minutes(Duration::from_millis(200_400)), "3m 20s");

@@ -1,4 +1,4 @@
-//! `keyquake look`: a shell at a moment of a run.
+//! `keyquake look`: opens a debug shell at a given time in an exact run.
 
 use std::io::{self, IsTerminal, Read};
 use std::sync::Arc;
@@ -17,15 +17,15 @@ use crate::cli::LookArgs;
 use crate::exit::{Done, Failure, input};
 use crate::progress::RunProgress;
 
-/// Makes an exact run again up to a moment, and opens a shell there.
+/// Replays an exact run up to the given time, and opens a shell in its VM.
 pub fn look(args: &LookArgs) -> Result<Done, Failure> {
     let folder = find(args).map_err(input)?;
     let StoredPlan { plan, run } =
         StoredPlan::read(&args.results.root, folder.path()).map_err(input)?;
-    let run = run.context("it has no run.json").map_err(input)?;
+    let run = run.context("the run has no run.json").map_err(input)?;
     let exact = run.exact.as_ref().ok_or_else(|| {
         input(anyhow!(
-            "{} was not made in an emulated machine, so it can't be made again up to a moment. This makes such a run:\n  \
+            "{} is not an exact run, so it cannot be replayed to a given time. To create an exact run, use:\n  \
              keyquake replay {} --exact",
             run.id,
             run.id
@@ -34,32 +34,33 @@ pub fn look(args: &LookArgs) -> Result<Done, Failure> {
     let programs = programs_of(&run, &plan.cluster).map_err(input)?;
     let options = RunOptions {
         programs,
-        stop: terminal::stop_token("ending the emulated machine")?,
+        stop: terminal::stop_token("stopping the emulated VM")?,
         observer: Arc::new(RunProgress::new(&plan)),
         ..RunOptions::new(&args.results.root)
     };
-    ExactRuns::look(&plan, exact, args.at, &before()?, &options)?;
+    ExactRuns::look(&plan, exact, args.at, &startup_script()?, &options)?;
     Ok(Done::Fine)
 }
 
-/// The run, or the newest exact one that shows the finding.
+/// Returns the named run or, for a finding, the newest exact run that reproduces it.
 fn find(args: &LookArgs) -> anyhow::Result<RunFolder> {
     let (results, name) = (&args.results.root, &args.run);
     if !is_finding(name) {
         return Ok(Runs::at(results).find(name)?);
     }
     exact_run(results, &find_finding(results, name)?).with_context(|| {
-        format!("no exact run shows {name}: `keyquake replay {name} --exact` makes one")
+        format!("no exact run reproduces {name}; create one with `keyquake replay {name} --exact`")
     })
 }
 
-/// The terminal for the shell; or else the commands on standard input, after which it ends.
-fn before() -> anyhow::Result<String> {
+/// Returns the shell's startup script. It sets up the terminal or, if stdin is not a terminal, defines the piped
+/// commands, after which the shell exits.
+fn startup_script() -> anyhow::Result<String> {
     let mut input = io::stdin();
     if !input.is_terminal() {
         let mut commands = String::new();
         let read = input.read_to_string(&mut commands);
-        read.context("failed to read the commands on standard input")?;
+        read.context("failed to read commands from stdin")?;
         return Ok(format!("stty -opost\ncommands() {{\n:\n{commands}\n}}"));
     }
     let (rows, columns) = Term::stdout().size();

@@ -1,4 +1,4 @@
-//! `keyquake matrix`: is every seeded bug found?
+//! `keyquake matrix`: checks that every seeded bug is detected.
 
 use anyhow::Context;
 use keyquake_campaigns::matrix::table::Table;
@@ -13,7 +13,7 @@ use keyquake_trials::width::Width;
 use crate::cli::MatrixArgs;
 use crate::exit::{Done, Failure, input};
 
-/// Runs the cells that are not done yet, and prints the whole matrix.
+/// Runs the remaining cells, and prints the whole matrix.
 pub fn matrix(args: MatrixArgs) -> Result<Done, Failure> {
     let table = Table::read(&args.table).map_err(input)?;
     let selection = cells::RowSelection {
@@ -27,7 +27,7 @@ pub fn matrix(args: MatrixArgs) -> Result<Done, Failure> {
     let (results, folder) = (&args.results.root, (".matrix", "matrix"));
     let mut setup = TrialSetup::open(results, folder, NetworkMode::Auto, Programs::default())?;
     let mounts_disks = cells.iter().any(|cell| cell.plan.mounts_disks());
-    let then = "ending the runs under way; the same command goes on from here";
+    let then = "stopping the active runs; run the same command to resume";
     setup.begin(mounts_disks, then)?;
     let width = Width::fixed(Some(args.side_by_side));
     let done = sweep::sweep(cells, width, &setup)?;
@@ -51,7 +51,7 @@ pub fn matrix(args: MatrixArgs) -> Result<Done, Failure> {
     Ok(Done::Judged(matrix.verdict))
 }
 
-/// The command that makes this matrix again.
+/// Returns the command that regenerates this matrix.
 fn command(args: &MatrixArgs) -> String {
     let mut words = vec!["keyquake matrix".to_owned()];
     words.extend(args.bugs.iter().map(|bug| format!("--bug {bug}")));

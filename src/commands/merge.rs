@@ -1,4 +1,4 @@
-//! `keyquake merge`: one result of what many machines have left in a share.
+//! `keyquake merge`: combines the results that several hosts uploaded to a share.
 
 use anyhow::anyhow;
 use keyquake_campaigns::campaign::merge::{
@@ -24,17 +24,17 @@ use super::merged_job::merged_job;
 use crate::cli::MergeArgs;
 use crate::exit::{Done, Failure, input};
 
-/// The file below the results that receives the performance baseline of a passing gate.
+/// The file in the results directory that receives the performance baseline of a passing gate.
 const BASELINE: &str = "gate/baseline.json";
 
-/// What `--json` prints.
+/// The output of `--json`.
 #[derive(Serialize)]
 struct Merged<'a> {
-    /// The worst one of the jobs.
+    /// The worst verdict of the jobs.
     verdict: Verdict,
-    /// Those that decide the verdict.
+    /// The jobs that determine the verdict.
     jobs: Vec<&'a CampaignSummary>,
-    /// Objects of the share that can't be read, and runs that are not there.
+    /// The unreadable objects in the share, and the missing runs.
     missing: Vec<String>,
 }
 
@@ -73,14 +73,14 @@ fn merge_campaigns(args: &MergeArgs, place: &SharedPlace) -> Result<Done, Failur
     let name = place.name();
     if found.sessions.is_empty() && found.damaged.is_empty() {
         return Err(input(anyhow!(
-            "no machine has left results in {name}: `keyquake campaign FILE --share {name}` does"
+            "{name} contains no results; upload some with `keyquake campaign FILE --share {name}`"
         )));
     }
     let results = args.results.root.as_path();
     let work_dir = WorkDir::open(results, FOLDER, "campaign or merge")?;
     let mut store = TrialStore::open(results, &work_dir)?;
     eprintln!(
-        "merging {} of {} into {}",
+        "merging {} from {} into {}",
         counted(found.trials.len() as u64, "trial"),
         counted(found.sessions.len() as u64, "session"),
         results.display()
@@ -89,7 +89,7 @@ fn merge_campaigns(args: &MergeArgs, place: &SharedPlace) -> Result<Done, Failur
     let mut missing = fetch_runs(place, &found, &known, &mut store, &work_dir, results)?;
     missing.extend(found.damaged.iter().map(ToString::to_string));
     for what in &missing {
-        eprintln!("warning: left out {what}");
+        eprintln!("warning: skipped {what}");
     }
     let summaries = summaries(&found, &known, clock::timestamp());
     let mut pages = Vec::new();
@@ -106,10 +106,10 @@ fn merge_campaigns(args: &MergeArgs, place: &SharedPlace) -> Result<Done, Failur
         .filter_map(|(_, summary)| summary.job.as_deref())
         .collect();
     if let Some(job) = args.job.as_ref().filter(|_| jobs.is_empty()) {
-        let error = anyhow!("there is no job {job} in {name}");
+        let error = anyhow!("unknown job {job} in {name}");
         return Err(input(keyquake_plan::names::unknown(error, job, &names)));
     }
-    // What can't be read may belong to any job.
+    // An unreadable object without a known job may belong to any job, so it makes the verdict inconclusive.
     let homeless = found
         .damaged
         .iter()

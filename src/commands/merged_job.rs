@@ -1,4 +1,4 @@
-//! The job that `keyquake merge` is about.
+//! Selects the job that `keyquake merge` merges.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use keyquake_plan::names::unknown;
 use crate::cli::MergeArgs;
 use crate::exit::{Failure, input};
 
-/// The kind and name of the job that the options choose. Campaigns are merged together, and need no name.
+/// Returns the kind and name of the selected job. All campaigns are merged together, so their name is empty.
 pub fn merged_job(args: &MergeArgs, place: &SharedPlace) -> Result<(JobKind, String), Failure> {
     let campaigns = (JobKind::Campaign, String::new());
     let planned = [
@@ -36,10 +36,10 @@ pub fn merged_job(args: &MergeArgs, place: &SharedPlace) -> Result<(JobKind, Str
             .flat_map(|(_, jobs)| jobs)
             .map(String::as_str)
             .collect();
-        let error = anyhow!("there is no job {job} in {}", args.place);
+        let error = anyhow!("unknown job {job} in {}", args.place);
         return Err(input(unknown(error, job, &names)));
     }
-    // A replay is looked at once, and what the share is for goes on.
+    // Prefer the campaigns, because a replay is a one-off and the share is mainly used for them.
     if *kind == JobKind::Replay && has_campaigns {
         return Ok(campaigns);
     }
@@ -47,21 +47,23 @@ pub fn merged_job(args: &MergeArgs, place: &SharedPlace) -> Result<(JobKind, Str
     Ok((*kind, job))
 }
 
-/// The job that this process belongs to, or else the latest one.
+/// Returns the job that this process belongs to, or else the latest job.
 fn own_or_latest(share: &str, jobs: &[String], has_campaigns: bool) -> anyhow::Result<String> {
     let latest = jobs.last().map_or("", String::as_str);
     ensure!(
         !has_campaigns,
-        "{share} has results of gates and of campaigns: choose one by --job; the latest gate is {latest}"
+        "{share} contains results of both gates and campaigns; choose a job with --job (the latest gate is \
+         {latest})"
     );
-    // The gate of another build must not speak for this one.
+    // Under a scheduler, use only its current job, so that the gate of another build cannot pass this one.
     let file = "gate";
     match SharedJob::new(share, None, None, Path::new(file)) {
         Ok(own) if own.is_one_of_its_kind => {
             let id = own.part.job.strip_prefix(file).unwrap_or_default();
             let own = jobs.iter().rfind(|job| job.ends_with(id));
             let own = own.with_context(|| {
-                format!("no shard of this engine's job has begun (…{id}); --job chooses another one, such as {latest}")
+                format!("no shard of the current scheduler job (…{id}) has started; use --job to choose \
+                     another job, such as {latest}")
             })?;
             Ok(own.clone())
         }

@@ -1,4 +1,4 @@
-//! Opens a history of another tool as the options of `keyquake check` say.
+//! Opens a history from another tool according to the options of `keyquake check`.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use elle_rs::history::stream::{Format, Reader};
 use crate::cli::HistoryArgs;
 use crate::exit::{Failure, input};
 
-/// Opens a history as the options say.
+/// Opens a history, applying `--compare-as-text`.
 pub fn open(path: &Path, format: Option<Format>, args: &HistoryArgs) -> Result<Reader, Failure> {
     let reader = Reader::open(path, format).map_err(input)?;
     Ok(match args.compare_as_text {
@@ -16,7 +16,7 @@ pub fn open(path: &Path, format: Option<Format>, args: &HistoryArgs) -> Result<R
     })
 }
 
-/// The format that the option names.
+/// Parses the value of `--format`.
 pub fn format(name: Option<&str>) -> Result<Option<Format>, Failure> {
     name.map(str::parse).transpose().map_err(input)
 }

@@ -1,4 +1,4 @@
-//! Output files of `keyquake check`: none may be the history, and no two may be the same file.
+//! Ensures that the output files of `keyquake check` overwrite neither the history nor each other.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use anyhow::anyhow;
 use crate::cli::HistoryArgs;
 use crate::exit::{Failure, input};
 
-/// The file that writing to a path changes. Different paths can lead to the same one.
+/// The file that a write to a path would modify. Different paths can resolve to the same file.
 #[derive(PartialEq, Eq)]
 enum Destination {
     /// An existing file, by device and inode number.
@@ -19,7 +19,7 @@ enum Destination {
     Stream,
 }
 
-/// The kernel follows no longer chain of symbolic links.
+/// The maximum number of symbolic links that the kernel follows.
 const LINKS_MAX: usize = 40;
 
 impl Destination {
@@ -54,15 +54,15 @@ fn folder(path: &Path) -> &Path {
     }
 }
 
-/// Refuses options that would overwrite the history, or each other's file.
+/// Rejects output options that would overwrite the history or each other's files.
 pub fn check(history: &Path, args: &HistoryArgs) -> Result<(), Failure> {
     let files = [
         ("--certificate", &args.certificate),
-        ("--picture", &args.picture),
+        ("--diagram", &args.picture),
         ("--export", &args.export),
     ];
     let mut taken = vec![(
-        "the history that is judged".to_owned(),
+        "the history being checked".to_owned(),
         Destination::of(history),
     )];
     for (option, path) in files {
@@ -71,11 +71,11 @@ pub fn check(history: &Path, args: &HistoryArgs) -> Result<(), Failure> {
         let other = taken.iter().find(|(_, other)| *other == place);
         if let Some((what, _)) = other.filter(|_| place != Destination::Stream) {
             return Err(input(anyhow!(
-                "{option} {} would overwrite {what}; give it a file of its own",
+                "{option} {} would overwrite {what}; choose a different file",
                 path.display()
             )));
         }
-        taken.push((format!("the file of {option}"), place));
+        taken.push((format!("the output of {option}"), place));
     }
     Ok(())
 }

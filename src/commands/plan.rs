@@ -1,11 +1,11 @@
-//! `keyquake plan`: print the plan of a seed or scenario.
+//! `keyquake plan`: prints the plan for a seed or scenario.
 
 use keyquake_plan::draw::{self, Machine};
 
 use crate::cli::PlanArgs;
 use crate::exit::{Done, Failure, input};
 
-/// Prints the plan as the TOML that `run --plan` takes.
+/// Prints the plan as TOML, in the form that `run --plan` accepts.
 pub fn print(mut args: Box<PlanArgs>) -> Result<Done, Failure> {
     args.shape.set_runtime();
     let options = args.shape.options();
@@ -46,7 +46,7 @@ mod tests {
     fn drawn_with_note(words: &str) -> (Plan, Option<String>) {
         let words = ["keyquake", "plan"].into_iter().chain(words.split(' '));
         let Ok(Command::Plan(args)) = Cli::try_parse_from(words).map(|cli| cli.command) else {
-            panic!("words of `plan`");
+            panic!("invalid arguments for `plan`");
         };
         let machine = Machine {
             network: None,
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_without_a_time_has_room_for_all_that_was_named() {
+    fn default_time_fits_all_requested_faults() {
         for faults in [
             "kill,pause,partition,operator",
             "kill,operator",
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_turned_once_and_last() {
+    fn rotates_key_once_as_last_fault() {
         let turns = |words: &str| {
             let plan = drawn(format!("--system nats --seed 5 {words}").trim());
             plan.check().expect("a plan that can be run");
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_that_was_given_stays_and_the_one_that_is_enough_is_said() {
+    fn keeps_explicit_time_and_suggests_longer_one() {
         let words = "--seed 3 --faults kill,pause,partition,operator --time";
         let (plan, note) = drawn_with_note(&format!("{words} 9s"));
         assert_eq!(plan.time, Duration::from_secs(9));
@@ -111,13 +111,13 @@ mod tests {
     }
 
     #[test]
-    fn a_spare_gets_the_newest_release_that_is_named() {
+    fn spare_gets_newest_named_release() {
         let words = "--system elastickv --binary 6a=A --binary 6b=B --seed 1 --faults";
         let plan = drawn(&format!(
             "{words} kill,operator --release n1=6b,n2=6a,n3=6a"
         ));
         assert_eq!((plan.cluster.spares, &*plan.cluster.release), (1, "6b"));
-        // Nodes that are not named run the release for all nodes.
+        // Nodes without an explicit release run the cluster's default release.
         let some = drawn(&format!("{words} kill --release n1=6b"));
         assert_eq!(some.cluster.release, UNNAMED_RELEASE);
         let unordered = drawn(&format!("{words} kill --release n1=main,n2=main,n3=fix"));
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_asked_for_by_name_is_missed_and_stays_so_in_the_file() {
+    fn plan_records_requested_but_missing_faults() {
         for seed in 0..20 {
             let plan = drawn(&format!("--seed {seed} --time 4s --faults pause"));
             assert_eq!(plan.untried, ["pause"]);
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn each_name_counts_and_one_of_a_family_is_enough() {
+    fn requires_each_named_fault_but_one_per_family() {
         for seed in 0..50 {
             let plan = drawn(&format!("--seed {seed} --time 6s --faults kill,restart"));
             assert_eq!(plan.untried.len(), 1);
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_that_is_written_into_the_schedule_is_tried() {
+    fn manually_scheduled_fault_counts_as_tried() {
         let mut plan = drawn("--seed 1 --time 4s --faults kill");
         plan.faults = drawn("--seed 1 --time 9s --faults kill").faults;
         assert_eq!(plan.untried_message(), None);

@@ -1,4 +1,5 @@
-//! `keyquake replay`: how often a finding comes back, and whether that is what a kept plan says.
+//! `keyquake replay`: measures how often a finding reproduces, and checks the result against a saved plan's
+//! expectation.
 
 use anyhow::{anyhow, ensure};
 use keyquake_campaigns::repeat::answer::{ReplayAnswer, expected};
@@ -19,10 +20,10 @@ use super::sharding::{open_place, shared_job};
 use crate::cli::ReplayArgs;
 use crate::exit::{Done, Failure, input};
 
-/// Trials of a plan that does not say how often it shows its finding.
+/// The number of trials if the plan does not record a reproduction rate.
 const USUAL: u32 = 20;
 
-/// Runs the plan again and again, and prints the rate.
+/// Runs the plan repeatedly, and prints the reproduction rate.
 pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
     check_share(args).map_err(input)?;
     if args.repeat.exact {
@@ -47,7 +48,7 @@ pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
         let id = &session.subject.id;
         eprintln!("{}", before(id, known, times, args.times.is_some()));
     }
-    // Another store may not have the bug.
+    // A different build may not have the bug, so its rate must not be recorded for the finding.
     let is_unchanged =
         plan.must.is_none() && args.release.is_none() && args.repeat.programs.is_empty();
     let (own, earlier) = match &job {
@@ -64,7 +65,7 @@ pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
     let share = session.trials.share.take();
     let ended = share.map(|share| share.end(is_done));
     let mut tally = ran?;
-    // Trials that end with the first success say nothing of the rate. That of a job is for `keyquake merge` to remember.
+    // Stopping at the first reproduction biases the rate. The rate of a sharded job is recorded by `keyquake merge`.
     let is_rate = !args.until_found || tally.shown == 0;
     if is_rate && is_unchanged && job.is_none() {
         session.remember(&plan, tally);
@@ -83,7 +84,7 @@ pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
     Ok(verdict.map_or(Done::Fine, Done::Judged))
 }
 
-/// Begins to bring results to the share. Gives those of earlier sessions of this shard.
+/// Starts uploading results to the share. Returns the tally of this shard's earlier sessions.
 fn open_share(
     session: &mut Session,
     job: SharedJob,
@@ -124,26 +125,30 @@ fn check_share(args: &ReplayArgs) -> anyhow::Result<()> {
     let has_shards = args.share.share.is_some();
     ensure!(
         has_shards || args.share.shard.is_none(),
-        "--shard makes a part of the trials, and `keyquake merge` has the rate of all: give --share too"
+        "--shard requires --share, because a shard runs only part of the trials and `keyquake merge` computes the \
+         overall rate"
     );
     ensure!(
         !has_shards || !args.until_found,
-        "--until-found works on one machine: others would not learn that the finding came back. Leave out --share"
+        "--until-found cannot be combined with --share, because other hosts would not learn that the finding \
+         reproduced"
     );
     ensure!(
         !args.repeat.exact || (!has_shards && !args.until_found),
-        "--exact ends with the first trial that shows the finding, on one machine: leave out --until-found and --share"
+        "--exact cannot be combined with --until-found or --share; it runs on one host and stops at the first \
+         trial that reproduces the finding"
     );
     Ok(())
 }
 
-/// Says how to repeat a finding on a machine that does not have its run.
+/// Adds advice on how to reproduce a finding on a host that does not have its run.
 fn with_advice(failure: Failure, args: &ReplayArgs) -> Failure {
     match (failure, &args.share.share) {
         (Failure::Input(error), Some(_)) if !args.repeat.subject.ends_with(".toml") => {
             input(anyhow!(
-                "{}\nThis machine needs the finding's run, or a plan. `keyquake findings pin FINDING PLAN.toml` writes one \
-                 where the run is, and `keyquake merge` brings the runs of a campaign's findings from its share",
+                "{}\nThis host needs the finding's run or a plan. Run `keyquake findings pin FINDING PLAN.toml` on \
+                 a host that has the run, or use `keyquake merge` to download the runs of a campaign's findings \
+                 from its share",
                 with_causes(&error)
             ))
         }
@@ -155,11 +160,12 @@ fn with_advice(failure: Failure, args: &ReplayArgs) -> Failure {
 fn before(id: &str, known: Frequency, times: u32, is_given: bool) -> String {
     let missed = 100.0 * missed(known, times);
     let most = match is_given {
-        false if times == MOST => ", the most that are made without --times",
+        false if times == MOST => " (the maximum without --times)",
         _ => "",
     };
     format!(
-        "the plan showed {id} in {} of {} trials; {times} trials{most} miss such a bug in {missed:.0} % of the cases",
+        "the plan reproduced {id} in {} of {} trials; {times} trials{most} have a {missed:.0} % chance of missing \
+         such a bug",
         known.shown(),
         known.trials()
     )

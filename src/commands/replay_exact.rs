@@ -1,4 +1,4 @@
-//! `keyquake replay --exact`: brings a finding back in an emulated machine, for good.
+//! `keyquake replay --exact`: searches for a seed that reproduces a finding deterministically in an emulated VM.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use super::repeat_session::{open_session, use_programs};
 use crate::cli::ReplayArgs;
 use crate::exit::{Done, Failure, input};
 
-/// Seeds that are tried.
+/// The default number of seeds to try.
 const SEEDS: u32 = 20;
 
 pub fn replay_exact(args: &ReplayArgs) -> Result<Done, Failure> {
@@ -45,13 +45,14 @@ pub fn replay_exact(args: &ReplayArgs) -> Result<Done, Failure> {
     println!("{id}  {what}");
     let (Some(found), Some(run)) = (found, run) else {
         println!(
-            "did not come back in {tried} exact runs. That does not mean that it is gone: an emulated machine has one \
-             processor, so what needs two at the same moment never shows there"
+            "did not reproduce in {}. The bug may still exist, because an emulated VM has a single CPU and cannot \
+             trigger races that need two",
+            keyquake_results::counted(u64::from(tried), "exact run")
         );
         return Ok(Done::Judged(Verdict::Inconclusive));
     };
     println!(
-        "comes back each time with the seed {}: two runs left the same, byte for byte",
+        "reproduces every time with seed {}: two runs produced identical output",
         found.run.seed
     );
     println!("report   {}", run.join("report.html").display());
@@ -69,17 +70,17 @@ fn find(session: &mut Session, plan: &Plan, most: u32) -> anyhow::Result<Option<
             return Ok(found);
         }
         say(format_args!(
-            "the run's own seed, {known}, does not show it any more: trying others"
+            "the run's own seed, {known}, no longer reproduces the finding; trying other seeds"
         ));
     }
-    // What came after the finding seldom matters, and a shorter run takes less.
+    // Try a truncated plan first. Events after the finding rarely matter, and a shorter run is faster.
     let seen_at = session.subject.seen_at;
     let short = seen_at.and_then(|seen_at| until(plan, seen_at));
     let plans: Vec<&Plan> = short.as_ref().into_iter().chain([plan]).collect();
     bring_back(session, &plans, most)
 }
 
-/// Goes on from a moment of an exact run with many seeds, and counts those that show the finding.
+/// Branches an exact run at a given time with many seeds, and counts the branches that reproduce the finding.
 fn branches(
     args: &ReplayArgs,
     mut session: Session,
@@ -89,7 +90,7 @@ fn branches(
 ) -> Result<Done, Failure> {
     let exact = session.subject.exact().cloned().ok_or_else(|| {
         input(anyhow!(
-            "--from needs an exact run to begin with, and {} is none: `keyquake replay {} --exact` makes one",
+            "--from requires an exact run, which {} is not; create one with `keyquake replay {} --exact`",
             session.subject.name,
             session.subject.name
         ))
@@ -110,7 +111,7 @@ fn branches(
         return Ok(Done::Fine);
     }
     println!(
-        "{id}  {what}\ncame back in {} of {} runs that went on from there",
+        "{id}  {what}\nreproduced in {} of {} runs branched at that time",
         tally.shown, tally.trials
     );
     if let Some(run) = run {

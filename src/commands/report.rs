@@ -1,4 +1,4 @@
-//! `keyquake report`: write a run's report again, from what is on disk.
+//! `keyquake report`: regenerates the report of a run from its stored files.
 
 use keyquake_check::JudgedRun;
 use keyquake_results::Runs;
@@ -8,8 +8,8 @@ use super::verdict;
 use crate::cli::ReportArgs;
 use crate::exit::{Done, Failure, input};
 
-/// Writes `report.html` and `junit.xml` again, and prints the verdict. A run is judged only where that is missing.
-/// Where nothing can be written, it prints what there is.
+/// Rewrites `report.html` and `junit.xml`, and prints the verdict. The run is checked only if it has no stored
+/// verdict. If the files cannot be written, the verdict is still printed.
 pub fn report(args: ReportArgs) -> Result<Done, Failure> {
     let folder = Runs::at(&args.results.root).find(&args.subject);
     let run = JudgedRun::stored(folder.map_err(input)?).map_err(input)?;

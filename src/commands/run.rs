@@ -1,4 +1,4 @@
-//! `keyquake run`: run a cluster under faults, and judge it.
+//! `keyquake run`: runs a cluster under faults and checks the result.
 
 use std::sync::Arc;
 
@@ -46,7 +46,7 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
     };
     if let Some(seed) = args.exact {
         options.elsewhere = Some(Arc::new(ExactRuns::new(std::iter::once(seed))?));
-        // An emulated machine has all that a plan may need.
+        // An emulated VM supports everything that a plan may need, regardless of the host.
         options.network = NetworkKind::Namespace;
     } else if runtime.is_process() {
         options.network = allow_own_networks(mode)?;
@@ -59,7 +59,7 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
                 options.programs = programs_of(&run, &plan.cluster).map_err(input)?;
             }
             if let Some(untried) = plan.untried_message() {
-                eprintln!("warning: {untried}; so the run will be inconclusive");
+                eprintln!("warning: {untried}; the run will be inconclusive");
             }
             plan
         }
@@ -74,7 +74,7 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
                 eprintln!("{note}");
             } else if args.shape.wants_faults() && drawn.plan.faults.is_empty() {
                 eprintln!(
-                    "warning: {} is too short for any fault, so none will be tried",
+                    "warning: {} is too short for any fault, so none will be injected",
                     humantime::format_duration(drawn.plan.time)
                 );
             }
@@ -86,19 +86,19 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
     let is_built_in = keyquake_systems::system(plan.cluster.system).is_built_in();
     if is_built_in && given.any(|(_, one)| is_program(one)) {
         return Err(input(anyhow!(
-            "--binary needs --system: the reference store is built in"
+            "--binary requires --system, because the reference store is built in"
         )));
     }
     check_releases(&plan, &options.programs, is_scenario).map_err(input)?;
     if plan.mounts_disks() && args.exact.is_none() {
         enter_own_mounts().map_err(|error| match args.plan {
             Some(_) => error.into(),
-            None => without_mounts(error, "leave what needs them out of --faults"),
+            None => without_mounts(error, "remove the faults that need mounts from --faults"),
         })?;
     }
     // Namespaces must be entered before the first thread starts.
-    options.stop = terminal::stop_token("ending early; what there is will be judged")?;
-    // An emulated machine reports only its clock while it runs.
+    options.stop = terminal::stop_token("stopping early; the history so far will be checked")?;
+    // An emulated VM reports only its clock while it runs, so its steps cannot be shown.
     options.observer = Arc::new(if is_scenario && args.exact.is_none() {
         RunProgress::with_steps(&plan)
     } else {
@@ -151,8 +151,8 @@ fn check_releases(plan: &Plan, programs: &Programs, is_scenario: bool) -> anyhow
     plan.reject_missing_releases(&unnamed)
 }
 
-/// The error of a machine that permits no mounts, for commands without a plan that the user could change. `instead`
-/// says what to change.
+/// Builds the error for a host that does not allow mounts, for commands that have no plan file for the user to edit.
+/// `instead` describes the alternative.
 pub fn without_mounts(error: EnterError, instead: &str) -> anyhow::Error {
     match error {
         EnterError::NoMounts { detail, hint } => anyhow!(
@@ -163,7 +163,7 @@ pub fn without_mounts(error: EnterError, instead: &str) -> anyhow::Error {
     }
 }
 
-/// An unusable plan is a wrong input, all other errors are failures of the suite.
+/// Classifies an invalid plan as an input error, and every other error as a failure of keyquake.
 fn failure(error: RunError) -> Failure {
     match error.kind {
         RunErrorKind::Plan => Failure::Input(error.cause),
@@ -176,15 +176,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_machine_without_mounts_is_no_reason_to_change_a_plan_that_is_not_there() {
+    fn mount_error_does_not_mention_plan() {
         let error = EnterError::NoMounts {
             detail: "unshare: denied".to_owned(),
             hint: "sysctl x=1".to_owned(),
         };
-        let said = without_mounts(error, "leave what needs them out of --faults").to_string();
+        let said = without_mounts(error, "remove the faults that need mounts from --faults").to_string();
         assert!(said.contains("denied") && said.contains("x=1"), "{said}");
         assert!(
-            said.ends_with("leave what needs them out of --faults"),
+            said.ends_with("remove the faults that need mounts from --faults"),
             "{said}"
         );
         assert!(!said.contains("plan"), "{said}");

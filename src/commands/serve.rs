@@ -1,4 +1,4 @@
-//! `keyquake serve`: the stored runs as web pages.
+//! `keyquake serve`: shows the stored runs as web pages.
 
 use std::sync::Arc;
 
@@ -8,14 +8,14 @@ use keyquake_serve::{export, server};
 use crate::cli::ServeArgs;
 use crate::exit::{Done, Failure, input};
 
-/// Answers requests until it is ended, or writes all pages into a folder.
+/// Serves requests until the process is stopped, or writes all pages to a directory.
 pub fn serve(args: &ServeArgs) -> Result<Done, Failure> {
     let site = Arc::new(Site::open(&args.results.root, &args.known).map_err(input)?);
     if let Some(folder) = &args.write {
         println!("{}", export::write(&site, folder)?.display());
         return Ok(Done::Fine);
     }
-    // The runs are read before a browser asks for them.
+    // Start loading the runs before the first request arrives.
     site.overview();
     match server::serve(&site, args.port, |address| println!("{address}"))? {}
 }

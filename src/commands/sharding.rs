@@ -21,7 +21,7 @@ pub fn shared_job(
         Some(place) => SharedJob::new(place, args.shard, args.job.as_deref(), file).map(Some),
         None if args.job.is_none() => Ok(None),
         None => Err(anyhow!(
-            "--job names what shards have in common in a share: give --share too"
+            "--job requires --share, because it names the job that the shards in a share belong to"
         )),
     };
     job.map_err(input)

@@ -1,4 +1,4 @@
-//! `keyquake shrink`: the smallest plan that still shows a finding.
+//! `keyquake shrink`: finds the smallest plan that still reproduces a finding.
 
 use std::path::{Path, PathBuf};
 
@@ -19,13 +19,13 @@ use super::repeat_session::{open_session, use_programs};
 use crate::cli::ShrinkArgs;
 use crate::exit::{Done, Failure, input};
 
-/// Characters of an explanation in the plan's comment.
+/// The maximum number of characters of the explanation in the plan's comment.
 const SHOWN: usize = 300;
 
-/// Trials that measure how often the small plan shows the finding.
+/// The number of trials that measure the reproduction rate of the shrunk plan.
 const MEASURED: u32 = 10;
 
-/// Writes the smallest plan into a file.
+/// Shrinks the plan and writes the result to a file.
 pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
     let mut session = open_session(&args.repeat, args.trials, args.time)?;
     use_programs(&mut session, &args.repeat)?;
@@ -34,7 +34,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
     let path = args.out.clone().unwrap_or_else(usual);
     if path.exists() {
         return Err(input(anyhow!(
-            "{} is there already: remove it, or name another file (--out)",
+            "{} already exists; remove it, or choose another file with --out",
             path.display()
         )));
     }
@@ -53,11 +53,11 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
         let hints = hints(&session.subject, session.trials.side_by_side, found.trials);
         session.close(false)?;
         return Err(Failure::Suite(anyhow!(
-            "{id} came back in {found} of the whole plan, so nothing can be left out. What to try:\n  {}",
+            "{id} reproduced in {found} of the full plan, so the plan cannot be shrunk. Try:\n  {}",
             hints.join("\n  ")
         )));
     }
-    // The trials that chose the plan showed the finding more often than others will.
+    // Measure with fresh trials, because the trials that selected this plan overestimate its reproduction rate.
     session.trials.until = clock::now() + NO_LIMIT;
     if args.repeat.exact {
         return keep_exact(session, plan, &path);
@@ -70,7 +70,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
         _ => format!(" in {last}"),
     };
     let comment = comment(&session.subject, &how_often, &path);
-    // So that `keyquake replay` knows what to look for.
+    // Record the finding in the plan, so that `keyquake replay` can look for it.
     let subject = &session.subject;
     let must = plan
         .must
@@ -80,11 +80,11 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
     let run = session.close(true)?;
     write_new(&path, &comment, &plan)?;
     let how_often = match last.trials {
-        0 => "how often the small plan shows it was not measured".to_owned(),
-        _ => format!("came back in {last} of the small plan"),
+        0 => "the reproduction rate of the shrunk plan was not measured".to_owned(),
+        _ => format!("reproduced in {last} of the shrunk plan"),
     };
     println!(
-        "{id}: {how_often}; {trials} trials were made in all\nplan     {}",
+        "{id}: {how_often}; total trials: {trials}\nplan     {}",
         path.display()
     );
     if let Some(run) = run {
@@ -103,18 +103,18 @@ fn size(plan: &Plan) -> String {
     )
 }
 
-/// Writes the plan with a seed that shows the finding each time.
+/// Writes the plan with a seed that reproduces the finding every time.
 fn keep_exact(mut session: Session, mut plan: Plan, path: &Path) -> Result<Done, Failure> {
     let id = session.subject.id.clone();
     let found = bring_back(&mut session, &[&plan], MEASURED)?;
     let found = found.ok_or_else(|| {
         Failure::Suite(anyhow!(
-            "{id} did not come back in {MEASURED} runs of the small plan"
+            "{id} did not reproduce in {MEASURED} runs of the shrunk plan"
         ))
     })?;
     let seed = found.run.seed;
     let how_often = format!(
-        " each time with `keyquake run --plan {} --exact {seed}`",
+        " every time with `keyquake run --plan {} --exact {seed}`",
         path.display()
     );
     let comment = comment(&session.subject, &how_often, path);
@@ -125,7 +125,7 @@ fn keep_exact(mut session: Session, mut plan: Plan, path: &Path) -> Result<Done,
     let run = session.close(true)?;
     write_new(path, &comment, &plan)?;
     println!(
-        "{id}: comes back each time with the seed {seed}; {trials} trials were made in all\nplan     {}",
+        "{id}: reproduces every time with seed {seed}; total trials: {trials}\nplan     {}",
         path.display()
     );
     if let Some(run) = run {
@@ -136,7 +136,7 @@ fn keep_exact(mut session: Session, mut plan: Plan, path: &Path) -> Result<Done,
 
 fn comment(subject: &Subject, how_often: &str, path: &Path) -> String {
     let what = keyquake_findings::shortened(&subject.what, SHOWN);
-    let mut lines = vec![format!("Shows {}{how_often}.", subject.id), what];
+    let mut lines = vec![format!("Reproduces {}{how_often}.", subject.id), what];
     lines.extend(subject.builds.iter().map(|one| format!("Seen on {one}.")));
     lines.push(String::new());
     let is_built_in = keyquake_systems::system(subject.plan.cluster.system).is_built_in();

@@ -1,4 +1,5 @@
-//! `keyquake check --model list-append --level serializable`: transactions of any tool, by an isolation level.
+//! `keyquake check --model list-append --level serializable`: checks transactions from any tool against an isolation
+//! level.
 
 use std::path::Path;
 
@@ -15,7 +16,7 @@ use super::open_history::open;
 use crate::cli::HistoryArgs;
 use crate::exit::{Done, Failure, input};
 
-/// Checks a history file at `--level`, by default strict serializable.
+/// Checks a history file at `--level`, which defaults to strict serializability.
 pub fn check(
     path: &Path,
     model: Model,
@@ -63,11 +64,11 @@ fn options(model: Model, args: &HistoryArgs) -> Result<Options, Failure> {
     let level = level.map_err(input)?.unwrap_or(Level::StrictSerializable);
     if args.initial.is_some() {
         return Err(input(anyhow!(
-            "--initial is for models of single operations; {model} is one of transactions"
+            "--initial applies only to models of single operations; {model} is a transaction model"
         )));
     }
     if model != Model::Bank {
-        refuse_bank_options(args, &model.to_string())?;
+        reject_bank_options(args, &model.to_string())?;
     }
     Ok(Options {
         budget: args.budget.unwrap_or(Options::BUDGET),
@@ -77,15 +78,15 @@ fn options(model: Model, args: &HistoryArgs) -> Result<Options, Failure> {
     })
 }
 
-/// Refuses the options that are only for banks.
-pub fn refuse_bank_options(args: &HistoryArgs, model: &str) -> Result<(), Failure> {
+/// Rejects the options that apply only to the bank model.
+pub fn reject_bank_options(args: &HistoryArgs, model: &str) -> Result<(), Failure> {
     let name = match (args.total_amount, args.allow_negative_balances) {
         (Some(_), _) => "--total-amount",
         (None, true) => "--allow-negative-balances",
         (None, false) => return Ok(()),
     };
     Err(input(anyhow!(
-        "{name} is for --model bank, not for {model}"
+        "{name} applies only to --model bank, not to {model}"
     )))
 }
 
@@ -102,7 +103,7 @@ fn merge_same_operations(findings: Vec<Finding>) -> Vec<Finding> {
         names.retain(|name| *name != finding.anomaly);
         names.dedup();
         if !names.is_empty() {
-            finding.explanation += &format!("; that is {} too", names.join(", "));
+            finding.explanation += &format!("; this is also {}", names.join(", "));
         }
         finding
     });

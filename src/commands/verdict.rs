@@ -1,9 +1,11 @@
-//! The verdict on a run as `run` and `report` print it: a few lines on a terminal, all of it elsewhere.
+//! Prints the verdict of a run for `run` and `report`: a short form on a terminal, and the full form elsewhere.
 
 use keyquake_check::JudgedRun;
 use keyquake_invariants::Invariant;
-use keyquake_judge::Verdict;
-use keyquake_results::{InvariantLine, RunFolder, Summary, shell_word, symbol};
+use keyquake_judge::{InvariantVerdict, Judgement, Verdict};
+use keyquake_results::{
+    InvariantLine, RunFolder, Summary, invariant_label, invariant_name, shell_word, symbol,
+};
 use keyquake_runner::with_causes;
 use keyquake_terminal::lines::beginning;
 use keyquake_terminal::screen::{Screen, Tone, TonedText, from_here};
@@ -11,9 +13,9 @@ use keyquake_terminal::screen::{Screen, Tone, TonedText, from_here};
 use crate::cli::results_root;
 use crate::exit::Done;
 
-/// Most causes, and most invariants that could not be decided, in the short form.
+/// The maximum number of causes, and of inconclusive invariants with a reason, in the short form.
 const SHOWN: usize = 3;
-/// Most characters of a text in the short form.
+/// The maximum number of characters of an explanation in the short form.
 const TEXT: usize = 230;
 
 /// The main invariants that the summary of a scenario spells out, and what it means that each one holds.
@@ -45,7 +47,7 @@ const MAIN_CHECKS: [(Invariant, &str); 10] = [
     ),
 ];
 
-/// How much of the verdict a terminal gets.
+/// The level of detail on a terminal.
 #[derive(Clone, Copy, PartialEq)]
 enum Form {
     Short,
@@ -54,7 +56,7 @@ enum Form {
     Details,
 }
 
-/// Prints what is missing in the run's folder.
+/// Prints warnings about certificates and files that could not be written to the run directory.
 pub fn print_notes(run: &JudgedRun) {
     for text in &run.uncertified {
         eprintln!("{text}");
@@ -64,7 +66,7 @@ pub fn print_notes(run: &JudgedRun) {
     }
 }
 
-/// Prints the verdict as text. A terminal gets a short form, unless all is asked for.
+/// Prints the verdict as text. A terminal gets the short form unless `with_details` is set.
 pub fn print(run: &JudgedRun, with_details: bool) {
     print_as(
         run,
@@ -81,10 +83,30 @@ pub fn print_with_checks(run: &JudgedRun) {
     print_as(run, Form::Checks);
 }
 
+/// Prints one line per invariant, including its name, and then the overall verdict.
+pub fn print_judgement(judgement: &Judgement) {
+    let mut text = String::new();
+    for invariant in &judgement.invariants {
+        let line = InvariantVerdict {
+            id: invariant.id.clone(),
+            verdict: invariant.verdict,
+            reason: with_name(&invariant.id, &invariant.reason),
+            findings: Vec::new(),
+        };
+        text += &format!("{line}\n");
+    }
+    println!("{text}{}", judgement.verdict);
+}
+
+/// Prefixes the reason for a verdict with the short name of its invariant.
+fn with_name(id: &str, reason: &str) -> String {
+    invariant_name(id).map_or_else(|| reason.to_owned(), |name| format!("({name}) {reason}"))
+}
+
 fn print_as(run: &JudgedRun, form: Form) {
     let with_details = form == Form::Details;
     match (&run.summary, Screen::of_output()) {
-        (None, _) => println!("{}", run.judgement),
+        (None, _) => print_judgement(&run.judgement),
         (Some(summary), None) => print!("{summary}"),
         (Some(summary), Some(mut screen)) => {
             headline(&mut screen, summary, with_details);
@@ -107,7 +129,7 @@ fn print_as(run: &JudgedRun, form: Form) {
     }
 }
 
-/// The id of a run, or its path where commands would look for it elsewhere.
+/// Returns the ID of a run, or its path if it is not in the default results directory.
 fn name_of(run: &RunFolder) -> String {
     let usual = results_root().join(run.id());
     match usual.canonicalize().ok() == run.path().canonicalize().ok() {
@@ -133,25 +155,25 @@ fn headline(screen: &mut Screen, summary: &Summary, with_details: bool) {
     let text = format!("{}{outcomes}, {}", summary.operations, summary.about);
     screen.hanging(0, &[verdict], text);
     if let Some(why) = &summary.ended_early {
-        screen.hanging(0, &["ended early".into()], why.as_str());
+        screen.hanging(0, &["stopped early".into()], why.as_str());
     }
 }
 
-/// The causes, and the invariants by verdict. Each valid invariant in `described` gets its own line.
+/// Prints the causes, and the invariants grouped by verdict. Each valid invariant in `described` gets its own line.
 fn few_lines(screen: &mut Screen, summary: &Summary, described: &[(Invariant, &str)]) {
     causes(screen, summary, SHOWN, TEXT);
     screen.blank();
     for verdict in [Verdict::Violated, Verdict::Inconclusive, Verdict::Valid] {
         let of_verdict = |line: &&InvariantLine| line.verdict == verdict;
         let lines: Vec<&InvariantLine> = summary.invariants.iter().filter(of_verdict).collect();
-        // The causes say why an invariant is violated, and nothing else says why one is undecided.
+        // Only inconclusive invariants need their reason here, because the causes already explain the violated ones.
         let (told, named) = match verdict {
             Verdict::Inconclusive => lines.split_at(lines.len().min(SHOWN)),
             _ => (&[][..], &lines[..]),
         };
         for line in told {
             let reason = beginning(&line.reason, TEXT);
-            screen.hanging(2, &[mark(verdict)], format!("{}: {reason}", line.id));
+            screen.hanging(2, &[mark(verdict)], format!("{}: {reason}", invariant_label(&line.id)));
         }
         let mut ids: Vec<&str> = named.iter().map(|line| line.id.as_str()).collect();
         for (id, meaning) in described {
@@ -161,18 +183,19 @@ fn few_lines(screen: &mut Screen, summary: &Summary, described: &[(Invariant, &s
             }
         }
         if !ids.is_empty() {
-            screen.hanging(2, &[mark(verdict)], ids.join(", "));
+            let labels: Vec<String> = ids.into_iter().map(invariant_label).collect();
+            screen.hanging(2, &[mark(verdict)], labels.join(", "));
         }
     }
 }
 
-/// All that is known, as a pipe gets it.
+/// Prints the full form, with the same content as the output to a pipe.
 fn details(screen: &mut Screen, summary: &Summary) {
     causes(screen, summary, usize::MAX, usize::MAX);
     screen.blank();
     for line in &summary.invariants {
         let id = TonedText::new(format!("{:<13}", line.id), Tone::Bold);
-        screen.hanging(2, &[mark(line.verdict), id], line.reason.as_str());
+        screen.hanging(2, &[mark(line.verdict), id], with_name(&line.id, &line.reason));
         for finding in &line.findings {
             screen.hanging(6, &["-".into()], finding.as_str());
         }
@@ -195,7 +218,7 @@ fn causes(screen: &mut Screen, summary: &Summary, most: usize, length: usize) {
     }
     if let Some(hidden @ 1..) = summary.causes.len().checked_sub(most) {
         screen.blank();
-        screen.hanging(2, &[], format!("and {hidden} more, in the report"));
+        screen.hanging(2, &[], format!("and {hidden} more in the report"));
     }
 }
 

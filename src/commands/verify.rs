@@ -1,4 +1,4 @@
-//! `keyquake verify`: check certificates against their histories.
+//! `keyquake verify`: verifies certificates against their histories.
 
 use std::path::Path;
 
@@ -14,16 +14,16 @@ use super::open_history::format;
 use crate::cli::VerifyArgs;
 use crate::exit::{Done, Failure, input};
 
-/// The verifier's answer on one certificate.
+/// The verifier's result for one certificate.
 struct CertificateCheck {
-    /// Whether the certificate proves the verdict; `None` if there is no certificate.
+    /// Whether the certificate proves the verdict, or `None` if there is no certificate.
     holds: Option<bool>,
     verdict: Option<String>,
     reason: String,
 }
 
-/// Checks the certificates of a run, or one against its history. Exit code 0: all hold, whatever their verdicts; 1:
-/// one doesn't; 3: the run lacks one.
+/// Verifies the certificates of a run, or a single certificate against its history. The exit code is 0 if all are
+/// valid, regardless of their verdicts, 1 if one is invalid, and 3 if the run is missing one.
 pub fn command(args: VerifyArgs) -> Result<Done, Failure> {
     let format = format(args.format.as_deref())?;
     let Some(history) = &args.history else {
@@ -37,11 +37,11 @@ pub fn command(args: VerifyArgs) -> Result<Done, Failure> {
     Ok(done(&[checked.holds]))
 }
 
-/// Checks all certificates of a run.
+/// Verifies all certificates of a run.
 fn run(args: &VerifyArgs) -> Result<Done, Failure> {
     if args.subject.is_file() {
         return Err(input(anyhow!(
-            "{} is a file, and not a run; to check a certificate, name the history that it is about, too",
+            "{} is a file, not a run; to verify a certificate, also pass the history that it refers to",
             args.subject.display()
         )));
     }
@@ -51,8 +51,8 @@ fn run(args: &VerifyArgs) -> Result<Done, Failure> {
     if certificates.is_empty() {
         folder.require_data().map_err(input)?;
         return Err(input(anyhow!(
-            "run {0} has no certificates: it had nothing to certify, or was not judged by this release; \
-             `keyquake report {0}` judges it again and writes them",
+            "run {0} has no certificates, because it had nothing to certify or was not checked by this version; \
+             run `keyquake report {0}` to check it again and write them",
             folder.id()
         )));
     }

@@ -1,6 +1,6 @@
-//! `keyquake admin`: manage a cluster's encryption keys by hand.
+//! `keyquake admin`: manages a cluster's encryption keys manually.
 
-mod answer;
+mod outcome;
 mod status;
 
 use std::path::Path;
@@ -11,15 +11,15 @@ use keyquake_systems::elastickv::encryption::{
 };
 use serde_json::json;
 
-use self::answer::{Accepted, CallFailure, print_outcome};
+use self::outcome::{Accepted, CallFailure, print_outcome};
 use crate::cli::admin::{AdminArgs, AdminCall, KekArgs, KekCall, ProposerArgs};
 use crate::exit::{Done, Failure, input};
 
-/// Makes one call and says how it ended.
+/// Sends one call and prints its outcome.
 pub fn admin(args: AdminArgs) -> Result<Done, Failure> {
     if args.endpoints.is_empty() && !matches!(args.call, AdminCall::Kek(_)) {
         return Err(input(anyhow!(
-            "no node to ask is named; give the nodes' gRPC addresses with --endpoint HOST:PORT"
+            "no endpoint was given; pass the gRPC address of each node with --endpoint HOST:PORT"
         )));
     }
     let clients = args.endpoints.iter();
@@ -55,7 +55,7 @@ pub fn admin(args: AdminArgs) -> Result<Done, Failure> {
 }
 
 async fn bootstrap(clients: &[AdminClient], kek: &KekArgs) -> Result<Accepted, CallFailure> {
-    // A KEK that can't be read is an error before any node is asked.
+    // Load the KEK first, so that an unreadable file fails before any request is sent.
     let kek = Kek::load(&kek.file)?;
     let leader = Leader::find(clients).await?;
     let request = leader.bootstrap(&kek).await?;
@@ -64,7 +64,8 @@ async fn bootstrap(clients: &[AdminClient], kek: &KekArgs) -> Result<Accepted, C
     let index = leader.send(Request::Bootstrap(request)).await?.index;
     Ok(Accepted {
         line: format!(
-            "bootstrapped: storage key {storage}, raft key {raft}, {writers} writers, at index {index}"
+            "bootstrapped: storage key {storage}, raft key {raft}, {}, at index {index}",
+            keyquake_results::counted(writers as u64, "writer")
         ),
         fields: json!({"storage_dek_id": storage, "raft_dek_id": raft, "writers": writers,
             "applied_index": index}),

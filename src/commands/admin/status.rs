@@ -1,4 +1,4 @@
-//! `keyquake admin status` and `resync`: the nodes' own reports.
+//! `keyquake admin status` and `resync`: prints the state that the nodes report.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use keyquake_systems::elastickv::encryption::{
 };
 use serde_json::{Value, json};
 
-use super::answer::Accepted;
+use super::outcome::Accepted;
 use crate::exit::{Done, Failure};
 
 struct NodeStatus {
@@ -19,9 +19,9 @@ struct NodeStatus {
     state: Result<SidecarStateReport, AdminError>,
 }
 
-/// Asks every node; fails if one of them gives no answer at all.
+/// Queries every node and prints the results. The command fails if any node does not report its Raft status.
 pub async fn status(clients: &[AdminClient], as_json: bool) -> Result<Done, Failure> {
-    let statuses = join_all(clients.iter().map(ask)).await;
+    let statuses = join_all(clients.iter().map(query)).await;
     if as_json {
         let nodes: Vec<_> = statuses.iter().map(to_json).collect();
         println!("{}", serde_json::to_string_pretty(&nodes)?);
@@ -32,7 +32,7 @@ pub async fn status(clients: &[AdminClient], as_json: bool) -> Result<Done, Fail
     Ok(if silent { Done::Failed } else { Done::Fine })
 }
 
-async fn ask(client: &AdminClient) -> NodeStatus {
+async fn query(client: &AdminClient) -> NodeStatus {
     NodeStatus {
         address: client.address().to_owned(),
         raft: client.raft_view().await,
@@ -101,7 +101,7 @@ fn print(node: &NodeStatus) {
     }
     match &node.state {
         Ok(state) => println!(
-            "  keys        storage {}, raft {}, of {:?}; storage envelope {}, raft cutover {}",
+            "  keys        storage {}, raft {}, all {:?}; storage envelope {}, raft cutover {}",
             state.active_storage_id,
             state.active_raft_id,
             sorted(state.wrapped_deks_by_id.keys()),
@@ -120,7 +120,7 @@ pub fn resync_result(raft_id: &str, answer: &ResyncSidecarResponse) -> Accepted 
     let ids = sorted(answer.wrapped_deks_by_id.keys());
     Accepted {
         line: format!(
-            "storage key {}, raft key {}, of {ids:?}; {raft_id}'s registered epochs by key: {:?}",
+            "storage key {}, raft key {}, all keys {ids:?}; {raft_id}'s registered epochs by key: {:?}",
             answer.active_storage_id, answer.active_raft_id, answer.writer_registry_for_caller
         ),
         fields: json!({"active_storage_id": answer.active_storage_id,

@@ -1,6 +1,6 @@
-//! `keyquake audit`: audits the disks of a cluster. Writes only the file of `--nonces`.
+//! `keyquake audit`: audits the disks of a cluster. The only file that it writes is the one given with `--nonces`.
 
-mod folder;
+mod directories;
 
 use std::path::Path;
 
@@ -11,24 +11,24 @@ use keyquake_results::Runs;
 use crate::cli::AuditArgs;
 use crate::exit::{Done, Failure, input};
 
-/// Audits the disks of a run, or of a folder.
+/// Audits the disks of a stored run, or a set of data directories.
 pub fn audit(args: AuditArgs) -> Result<Done, Failure> {
     let run = Runs::at(&args.results.root).find(&args.subject);
     let (name, subject) = match run {
         Ok(run) => {
-            folder::refuse_folder_options(&args).map_err(input)?;
+            directories::reject_directory_options(&args).map_err(input)?;
             let run = StoredRun::read(run).map_err(input)?;
             (run.folder.id().to_owned(), run.subject().map_err(input)?)
         }
         Err(_) if Path::new(&args.subject).is_dir() => {
             let path = Path::new(&args.subject).canonicalize().map_err(input)?;
             let name = path.display().to_string();
-            let subject = folder::subject(Path::new(&args.subject), &args);
+            let subject = directories::subject(Path::new(&args.subject), &args);
             (name, subject.map_err(input)?)
         }
         Err(error) => return Err(input(error)),
     };
-    // Opened first: it may fail at once, and an audit may take long.
+    // Open the registry first, so that an error is reported before a long audit.
     let registry = args.nonces.as_deref().map(NonceRegistry::open);
     let registry = registry.transpose().map_err(input)?;
     let mut nonces = NonceSet::default();

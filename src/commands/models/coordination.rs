@@ -1,4 +1,4 @@
-//! `keyquake check --model`: locks that know their holder, permits and versioned registers.
+//! `keyquake check --model` for owner-aware locks, semaphores and versioned registers.
 
 use std::path::Path;
 
@@ -24,10 +24,10 @@ pub fn check(
     args: &HistoryArgs,
     as_json: bool,
 ) -> Result<Done, Failure> {
-    transactions::refuse_bank_options(args, model.name())?;
+    transactions::reject_bank_options(args, model.name())?;
     if args.level.is_some() || args.initial.is_some() {
         return Err(input(anyhow!(
-            "{model} is judged for linearizability from an empty object: leave out --level and --initial"
+            "{model} is checked for linearizability, starting from an empty object; remove --level and --initial"
         )));
     }
     let mut options = Options::new(model);
@@ -37,12 +37,12 @@ pub fn check(
     let report = coordination::check(reader, &options).map_err(|error| match error {
         CheckError::Read(error) => input(error),
         CheckError::NoPermits => input(anyhow!(
-            "--model semaphore needs --permits N: how many there are"
+            "--model semaphore requires --permits N, the number of permits"
         )),
         error => input(anyhow!("{}: {error}", path.display())),
     })?;
     let certificate = report.certificate();
-    let certified = certificate.as_ref().ok_or("nothing was decided");
+    let certified = certificate.as_ref().ok_or("the check was inconclusive");
     let written = check_output::write_files(path, format, args, certified)?;
     let more = json!({"model": model.name(), "operations": report.read});
     let more = more.as_object().cloned().unwrap_or_default();
@@ -78,12 +78,12 @@ fn judged(report: &coordination::Report) -> InvariantVerdict {
     let (verdict, reason) = match (findings.len(), undecided, &report.torn) {
         (broken @ 1.., ..) => (
             Verdict::Violated,
-            format!("not linearizable in {broken} of {objects}: {looked_at}"),
+            format!("not linearizable: {broken} of {objects} objects; checked {looked_at}"),
         ),
         (0, Some(reason), _) => (Verdict::Inconclusive, format!("undecided: {reason}")),
         (0, None, Some(torn)) => (
             Verdict::Inconclusive,
-            format!("{torn}; what is left is linearizable"),
+            format!("{torn}; the rest is linearizable"),
         ),
         (0, None, None) if objects == 0 => (
             Verdict::Inconclusive,
@@ -91,7 +91,7 @@ fn judged(report: &coordination::Report) -> InvariantVerdict {
         ),
         (0, None, None) => (
             Verdict::Valid,
-            format!("an order explains all: {looked_at}"),
+            format!("linearizable: {looked_at}"),
         ),
     };
     InvariantVerdict {

@@ -1,4 +1,4 @@
-//! Models with a checker of their own: neither of `elle_rs::linear` nor of `elle_rs::transactions`.
+//! Models that have their own checker, outside `elle_rs::linear` and `elle_rs::transactions`.
 
 pub mod coordination;
 pub mod workloads;

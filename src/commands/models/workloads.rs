@@ -1,4 +1,4 @@
-//! `keyquake check --model`: workloads of Jepsen with a checker of their own.
+//! `keyquake check --model` for the Jepsen workloads that have their own checker.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,7 +16,7 @@ use crate::commands::open_history::open;
 use crate::commands::{check_output, transactions};
 use crate::exit::{Done, Failure, input};
 
-/// The models, by their names on the command line.
+/// The names of the models on the command line.
 pub const NAMES: [&str; Model::ALL.len()] = {
     let mut names = [""; Model::ALL.len()];
     let mut at = 0;
@@ -27,10 +27,10 @@ pub const NAMES: [&str; Model::ALL.len()] = {
     names
 };
 
-/// Examples told of each kind; JSON has all that are kept.
-const EXAMPLES_TOLD: usize = 8;
+/// The maximum number of examples printed per category. JSON output has all stored examples.
+const EXAMPLES_SHOWN: usize = 8;
 
-/// Checks a history by a model in [`NAMES`].
+/// Checks a history against one of the models in [`NAMES`].
 pub fn check(
     path: &Path,
     model: &str,
@@ -44,7 +44,7 @@ pub fn check(
         WorkloadError::Read(error) => input(error),
         error => input(anyhow!("{}: {error}; the model is {model}", path.display())),
     })?;
-    let certified = report.certificate.as_ref().ok_or("nothing was decided");
+    let certified = report.certificate.as_ref().ok_or("the check was inconclusive");
     let written = check_output::write_files(path, format, args, certified)?;
     let more = json!({
         "model": model,
@@ -59,10 +59,10 @@ pub fn check(
 
 fn options(model: Model, args: &HistoryArgs) -> Result<Options, Failure> {
     let options = Options::new(model);
-    transactions::refuse_bank_options(args, model.name())?;
+    transactions::reject_bank_options(args, model.name())?;
     if let Some(level) = &args.level {
         return Err(input(anyhow!(
-            "--level {level} is for models of transactions; {model} has a definition of its own"
+            "--level {level} applies only to transaction models; {model} defines its own rules"
         )));
     }
     match args
@@ -73,10 +73,10 @@ fn options(model: Model, args: &HistoryArgs) -> Result<Options, Failure> {
         None => Ok(options),
         Some((_, Ok(initial))) if model.has_initial() => Ok(options.starting_at(initial)),
         Some((initial, Err(_))) if model.has_initial() => Err(input(anyhow!(
-            "--initial {initial}: of {model} it must be a whole number"
+            "invalid --initial {initial}: {model} requires an integer"
         ))),
         Some(_) => Err(input(anyhow!(
-            "--initial is for registers and counters, not for {model}"
+            "--initial applies only to registers and counters, not to {model}"
         ))),
     }
 }
@@ -98,11 +98,11 @@ fn judged(report: &Report) -> InvariantVerdict {
     let (verdict, reason) = match &report.decision {
         Decision::Valid => (
             Verdict::Valid,
-            format!("nothing that {model} forbids in {rests_on}"),
+            format!("no violation of {model} in {rests_on}"),
         ),
         Decision::Undecided { reason } => (
             Verdict::Inconclusive,
-            format!("undecided: {reason}; looked at {rests_on}"),
+            format!("undecided: {reason}; checked {rests_on}"),
         ),
         Decision::Violated { .. } => (
             Verdict::Violated,
@@ -129,9 +129,9 @@ fn counts(tallies: &BTreeMap<&'static str, Tally>) -> Value {
     Value::Object(tallies.iter().map(count).collect())
 }
 
-/// A kind with its first examples.
+/// Formats a category with its first examples, or returns `None` if it has none.
 fn line((kind, tally): (&&'static str, &Tally)) -> Option<String> {
-    let told = &tally.examples[..tally.examples.len().min(EXAMPLES_TOLD)];
+    let told = &tally.examples[..tally.examples.len().min(EXAMPLES_SHOWN)];
     let more = match tally.count - told.len() as u64 {
         _ if told.is_empty() => return None,
         0 => String::new(),

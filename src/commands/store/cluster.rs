@@ -1,4 +1,4 @@
-//! A cluster on loopback that lives for one check, in a folder of its own.
+//! A temporary cluster on loopback, in its own directory, for one `store check`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use keyquake_cluster::{Cluster, Network, NetworkKind, NodeSpec, ProcessRuntime};
 use keyquake_systems::{Canary, Programs, System, SystemName, SystemOptions, system_of};
 use keyquake_workloads::Connect;
 
-use super::SERVES_WITHIN;
+use super::STARTUP_TIMEOUT;
 
 const GRACE: Duration = Duration::from_millis(500);
 
@@ -32,7 +32,7 @@ impl TestCluster {
         let folder = folder.join(format!("keyquake-store-{}-{nodes}", std::process::id()));
         let system = system_of(name, programs.clone());
         let network = NetworkKind::Loopback {
-            why: "a check needs no partitions".to_owned(),
+            why: "a store check does not need partitions".to_owned(),
         };
         let specs = system.prepare(nodes, &folder, &network, &SystemOptions::default())?;
         let journal = Arc::new(Journal::open(&folder.join("journal"), "check")?);
@@ -51,13 +51,13 @@ impl TestCluster {
             Err(error) => started
                 .end(Err(error.into()))
                 .await
-                .map(|()| unreachable!("it failed")),
+                .map(|()| unreachable!("`end` returns the error that it was given")),
         }
     }
 
-    /// Waits until the cluster serves; gives its leader.
+    /// Waits until the cluster serves requests, and returns its leader.
     pub async fn serves(&self) -> anyhow::Result<u16> {
-        let deadline = tokio::time::Instant::now() + SERVES_WITHIN;
+        let deadline = tokio::time::Instant::now() + STARTUP_TIMEOUT;
         let ended =
             futures_util::future::select_all(self.specs.iter().map(|spec| {
                 Box::pin(async move { (spec, self.cluster.wait_exit(spec.index).await) })
@@ -65,7 +65,7 @@ impl TestCluster {
         tokio::select! {
             leader = self.system.serving(&self.specs, deadline) => Ok(leader?),
             ((spec, ending), _, _) = ended => Err(anyhow!(
-                "{} {} while it was started; its log ends:\n{}", spec.id, ending?, last_lines(spec)
+                "{} {} during startup; the end of its log:\n{}", spec.id, ending?, last_lines(spec)
             )),
         }
     }
@@ -74,7 +74,7 @@ impl TestCluster {
         self.system.connect(&self.specs, Canary::of_seed(0))
     }
 
-    /// Stops the nodes and removes the folder; keeps it after an error, for the logs.
+    /// Stops the nodes and removes the directory. After an error, the directory is kept for its logs.
     pub async fn end(self, checked: anyhow::Result<()>) -> anyhow::Result<()> {
         self.cluster.shutdown(GRACE).await?;
         self.journal.finish()?;

@@ -1,4 +1,4 @@
-//! `keyquake store`: writes the file that describes a store, and tries it.
+//! `keyquake store`: creates and tests the file that describes a store.
 
 mod cluster;
 mod operations;
@@ -19,11 +19,11 @@ use crate::cli::{StoreArgs, StoreCheckArgs, StoreCommand, StoreNewArgs};
 use crate::exit::{Done, Failure, input};
 
 const TEMPLATE: &str = include_str!("template.toml");
-/// The adapter that the template names.
+/// The file name of the adapter that the template refers to.
 const ADAPTER_NAME: &str = "adapter.py";
 const ADAPTER: &str = include_str!("../../../examples/adapters/etcd.py");
-/// Time in which a cluster has to serve.
-const SERVES_WITHIN: Duration = Duration::from_secs(30);
+/// The time limit for a cluster to start serving.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub fn store(args: StoreArgs) -> Result<Done, Failure> {
     match args.command {
@@ -32,7 +32,7 @@ pub fn store(args: StoreArgs) -> Result<Done, Failure> {
     }
 }
 
-/// Writes the commented file, and beside it an adapter to change, unless there is one.
+/// Writes the commented store file, and an example adapter in the same directory unless one exists.
 fn new(args: &StoreNewArgs) -> Result<Done, Failure> {
     let path = args.file.display();
     write_new(&args.file, TEMPLATE)
@@ -40,14 +40,14 @@ fn new(args: &StoreNewArgs) -> Result<Done, Failure> {
         .map_err(input)?;
     let adapter = args.file.with_file_name(ADAPTER_NAME);
     let also = match write_new(&adapter, ADAPTER) {
-        Ok(()) => format!(", and {} with an adapter for etcd", adapter.display()),
+        Ok(()) => format!(" and {} (an example adapter for etcd)", adapter.display()),
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => String::new(),
         Err(error) => {
             let failed = format!("failed to write {}", adapter.display());
             return Err(input(anyhow::Error::new(error).context(failed)));
         }
     };
-    println!("{path} is written{also}: fill it in, and try it with `keyquake store check {path}`");
+    println!("wrote {path}{also}; fill it in, then test it with `keyquake store check {path}`");
     Ok(Done::Fine)
 }
 
@@ -70,13 +70,13 @@ fn check(args: &StoreCheckArgs) -> Result<Done, Failure> {
         return Ok(Done::Refused);
     }
     println!(
-        "\nThe file fits the store. Run it under faults with `keyquake run --system {}`",
+        "\nThe store file works. Run the store under faults with `keyquake run --system {}`",
         args.store
     );
     Ok(Done::Fine)
 }
 
-/// One node with each operation and a kill, then three nodes.
+/// Tests each operation and a kill on a single node, and then starts three nodes.
 async fn try_store(name: SystemName, programs: &Programs) -> anyhow::Result<()> {
     let one = TestCluster::start(name, programs, 1).await?;
     let checked = try_one(&one).await;
@@ -89,11 +89,11 @@ async fn try_store(name: SystemName, programs: &Programs) -> anyhow::Result<()> 
 async fn try_one(one: &TestCluster) -> anyhow::Result<()> {
     let begun = Instant::now();
     one.serves().await?;
-    passed(begun, "n1 starts, is ready, and has stored a value");
+    passed(begun, "n1 starts, becomes ready, and stores a value");
     let capabilities = one.system.capabilities(Protocol::Resp);
     for (what, outcome) in operations::each(&*one.connect(), capabilities).await {
         let begun = Instant::now();
-        outcome.with_context(|| format!("this is not so: {what}"))?;
+        outcome.with_context(|| format!("check failed: {what}"))?;
         passed(begun, what);
     }
     if capabilities.registers {
@@ -108,7 +108,7 @@ async fn try_three(three: &TestCluster) -> anyhow::Result<()> {
     let begun = Instant::now();
     let leader = three.serves().await?;
     let name = three.cluster.id(leader);
-    passed(begun, &format!("n1 to n3 start together, and {name} leads"));
+    passed(begun, &format!("n1 to n3 start together, and {name} is the leader"));
     let Some(maintenance) = three.system.maintenance(&three.specs) else {
         return Ok(());
     };
@@ -117,7 +117,7 @@ async fn try_three(three: &TestCluster) -> anyhow::Result<()> {
         let done = maintenance.perform(task, &three.specs[usize::from(leader)]);
         let done = done.await.map_err(|error| anyhow!(error));
         done.with_context(|| format!("the task `{task}` failed on {name}"))?;
-        passed(begun, &format!("the task `{task}` is done on {name}"));
+        passed(begun, &format!("the task `{task}` succeeds on {name}"));
     }
     Ok(())
 }
@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_template_is_a_store_as_it_stands() {
+    fn unmodified_template_is_valid() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("my-store.toml");
         new(&StoreNewArgs { file: file.clone() }).unwrap();

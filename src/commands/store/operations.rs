@@ -1,4 +1,4 @@
-//! Does each operation once on an idle store, where only one answer is right.
+//! Runs each operation once on an idle store, where only one response is correct.
 
 use std::time::Duration;
 
@@ -7,15 +7,15 @@ use elle_rs::history::{Action, Key, Step, words};
 use keyquake_workloads::{Capabilities, Client, Completion, Connect, ObjectAction, Protocol};
 use tokio::time::timeout;
 
-/// An idle store needs no longer.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
-/// Keys that a check has for itself.
+/// The timeout of an operation, which is generous for an idle store.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The keys that these checks use.
 const REGISTER: Key = 1;
 const LIST: Key = 2;
-/// A standard queue.
+/// The key of a standard (non-FIFO) queue.
 const QUEUE: Key = 3;
 
-/// Each operation with its outcome, up to the first that is wrong.
+/// Runs the operations, stopping at the first wrong response, and returns the description and result of each.
 pub(super) async fn each(
     connect: &dyn Connect,
     can: Capabilities,
@@ -32,7 +32,7 @@ pub(super) async fn each(
     }
     if can.queues {
         outcomes.push((
-            "a queue gives the message that was sent",
+            "a queue delivers the message that was sent",
             message(&mut *client).await,
         ));
     }
@@ -46,9 +46,9 @@ async fn message(client: &mut dyn Client) -> anyhow::Result<()> {
         group: None,
     };
     for action in [send, ObjectAction::peek(QUEUE)] {
-        let answer = timeout(ANSWERS_WITHIN, client.invoke_object(&action)).await;
+        let answer = timeout(RESPONSE_TIMEOUT, client.invoke_object(&action)).await;
         let answer =
-            answer.with_context(|| format!("there was no answer within {ANSWERS_WITHIN:?}"))?;
+            answer.with_context(|| format!("there was no response within {RESPONSE_TIMEOUT:?}"))?;
         match answer {
             Completion::Ok(ObjectAction::Receive { deliveries, .. }) => {
                 ensure!(
@@ -67,18 +67,18 @@ async fn message(client: &mut dyn Client) -> anyhow::Result<()> {
 }
 
 async fn one(client: &mut dyn Client, asked: &Action, right: &Action) -> anyhow::Result<()> {
-    let answer = match timeout(ANSWERS_WITHIN, client.invoke(asked)).await {
+    let answer = match timeout(RESPONSE_TIMEOUT, client.invoke(asked)).await {
         Ok(Completion::Ok(answer)) if answer == *right => return Ok(()),
         Ok(Completion::Ok(answer)) => result(&answer),
         Ok(Completion::Corrupt { note, .. }) => note,
         Ok(Completion::Fail(error)) => format!("it failed ({error})"),
         Ok(Completion::Info(error)) => format!("its outcome is unknown ({error})"),
-        Err(_) => format!("there was no answer within {ANSWERS_WITHIN:?}"),
+        Err(_) => format!("there was no response within {RESPONSE_TIMEOUT:?}"),
     };
-    bail!("expected {}, but {answer}", result(right))
+    bail!("expected: {}; observed: {answer}", result(right))
 }
 
-/// The result of an operation in words.
+/// Describes the result of an operation.
 fn result(action: &Action) -> String {
     match action {
         Action::Read { value: None, .. } => "nothing was found".to_owned(),
@@ -96,14 +96,14 @@ fn result(action: &Action) -> String {
                 Step::Append { .. } => None,
             });
             match lists.collect::<Vec<_>>() {
-                none if none.is_empty() => "it was done".to_owned(),
+                none if none.is_empty() => "it succeeded".to_owned(),
                 lists => format!("list {} was found", lists.join(", ")),
             }
         }
     }
 }
 
-/// An operation in words, as it is asked for, and as it must come back.
+/// The description of a check, the request, and the expected response.
 type Expected = (&'static str, Action, Action);
 
 fn operations(can: Capabilities) -> Vec<Expected> {
@@ -129,22 +129,22 @@ fn operations(can: Capabilities) -> Vec<Expected> {
             read(None),
         ));
         all.push(("a write is accepted", write(1), write(1)));
-        all.push(("a read finds the written value", read(None), read(Some(1))));
+        all.push(("a read returns the written value", read(None), read(Some(1))));
     }
     if can.compare_and_set {
         let (wrong, right) = (cas(7, 2, false), cas(1, 3, false));
         all.push((
-            "a compare-and-set from another value changes nothing",
+            "a compare-and-set with the wrong expected value changes nothing",
             wrong.clone(),
             wrong,
         ));
         all.push((
-            "a compare-and-set from the stored value is made",
+            "a compare-and-set with the right expected value succeeds",
             right,
             cas(1, 3, true),
         ));
         all.push((
-            "a read finds the value that was set",
+            "a read returns the value that was set",
             read(None),
             read(Some(3)),
         ));
@@ -162,7 +162,7 @@ fn operations(can: Capabilities) -> Vec<Expected> {
         if can.mixed_transactions {
             let found = txn(&[append(3), list(Some(vec![1, 2, 3]))]);
             let asked = txn(&[append(3), list(None)]);
-            all.push(("a transaction reads what it has appended", asked, found));
+            all.push(("a transaction reads its own appends", asked, found));
         }
     }
     all

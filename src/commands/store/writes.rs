@@ -1,4 +1,4 @@
-//! Kills a node while clients write, and looks for what each answer promised.
+//! Kills a node while clients write, and checks that the stored data matches each response.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use tokio::time::{Instant, sleep, timeout};
 use super::cluster::TestCluster;
 
 const CLIENTS: u64 = 8;
-/// Writes go on for so long before the kill and after it.
+/// How long clients write before the kill, and again after it.
 const EACH_SIDE: Duration = Duration::from_secs(1);
-const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
-/// The keys of one client follow this one; no two writes have the same.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The size of each client's key range. Every write uses a different key.
 const KEYS_PER_CLIENT: Key = 1_000_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -25,7 +25,7 @@ enum Promise {
     Unknown,
 }
 
-/// Gives the result in words, or the answer that was wrong.
+/// Runs the test and returns a summary, or an error that describes the incorrect response.
 pub(super) async fn during_a_kill(one: &TestCluster) -> anyhow::Result<String> {
     let connect = one.connect();
     let until = Instant::now() + 2 * EACH_SIDE;
@@ -45,18 +45,19 @@ pub(super) async fn during_a_kill(one: &TestCluster) -> anyhow::Result<String> {
             key: *key,
             value: None,
         };
-        let answer = timeout(ANSWERS_WITHIN, client.invoke(&read)).await;
+        let answer = timeout(RESPONSE_TIMEOUT, client.invoke(&read)).await;
         let Ok(Completion::Ok(Action::Read { value, .. })) = answer else {
             continue;
         };
         ensure!(
             *said != Promise::Done || value.is_some(),
-            "a write was acknowledged, and is gone after a kill: the store answers before it has synced its disk \
-             (look for an option), or the client said `ok` too early"
+            "an acknowledged write was lost after a kill: either the store responds before it syncs to disk (check \
+             its options), or the client reported `ok` too early"
         );
         ensure!(
             *said != Promise::Failed || value.is_none(),
-            "a write was answered `fail`, and it took effect: a client must say `info` unless nothing can have happened"
+            "a write that was reported as `fail` took effect; a client must report `info` unless the write \
+             definitely had no effect"
         );
     }
     let count = |which| said.values().filter(|said| **said == which).count();
@@ -66,7 +67,7 @@ pub(super) async fn during_a_kill(one: &TestCluster) -> anyhow::Result<String> {
         "no write was acknowledged before the kill"
     );
     Ok(format!(
-        "a kill during writes keeps the promise of each answer: {acknowledged} ok, {} fail, {} info",
+        "every response is consistent with the data after a kill during writes: {acknowledged} ok, {} fail, {} info",
         count(Promise::Failed),
         count(Promise::Unknown)
     ))
@@ -80,12 +81,12 @@ async fn write(connect: &dyn Connect, first: Key, until: Instant) -> Vec<(Key, P
             break;
         }
         let write = Action::Write { key, value: 1 };
-        let said = match timeout(ANSWERS_WITHIN, client.invoke(&write)).await {
+        let said = match timeout(RESPONSE_TIMEOUT, client.invoke(&write)).await {
             Ok(Completion::Ok(_) | Completion::Corrupt { .. }) => Promise::Done,
             Ok(Completion::Fail(_)) => Promise::Failed,
             Ok(Completion::Info(_)) => Promise::Unknown,
             Err(_) => {
-                // Its answer may still come, and must not be taken for the next one's.
+                // Reconnect, so that a late response is not mistaken for the response to the next write.
                 client = connect.connect(Protocol::Resp, 0);
                 Promise::Unknown
             }

@@ -1,4 +1,4 @@
-//! Answers in words and in JSON, and the exit codes that go with them.
+//! Prints the result of an admin call as text or JSON, and selects the exit code.
 
 use anyhow::anyhow;
 use keyquake_systems::elastickv::encryption::{AdminError, ComposeError, KeyError};
@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 
 use crate::exit::{Done, Failure, input};
 
-/// Why a call was not accepted.
+/// The reason why a call was not accepted.
 pub enum CallFailure {
-    /// The store refused, or did not answer.
+    /// The store rejected the call or did not respond.
     Store(AdminError),
     /// keyquake refused to send the call.
     Local {
@@ -40,14 +40,14 @@ impl From<ComposeError> for CallFailure {
             ComposeError::Refused { name, text } => CallFailure::Local { name, text },
             ComposeError::Keys(error) => error.into(),
             ComposeError::EpochUnknown { key, .. } => CallFailure::Failure(input(anyhow!(
-                "the leader does not say its epoch under key {key}; read local_epoch in its \
-                 sidecar and give it with --proposer-epoch"
+                "the leader does not report its epoch for key {key}; read local_epoch from its sidecar and pass it \
+                 with --proposer-epoch"
             ))),
         }
     }
 }
 
-/// The line for a person, and the fields for a program.
+/// The result of an accepted call, as a line of text and as JSON fields.
 pub struct Accepted {
     pub line: String,
     pub fields: Value,

@@ -1,4 +1,4 @@
-//! Prepares a folder of data directories for the auditor.
+//! Prepares the data directories of a stopped cluster for an audit.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,36 +9,36 @@ use keyquake_check::{History, canaries};
 
 use crate::cli::AuditArgs;
 
-/// The folder that shows a data directory.
+/// The subdirectory that identifies a data directory.
 const TABLES: &str = "fsm.db";
-/// With several Raft groups, that folder lies in folders with this prefix.
+/// The prefix of the per-group directories that contain [`TABLES`] if there are several Raft groups.
 const GROUP: &str = "group-";
 
-/// Refuses `--kek`, `--sidecar` and `--history` for a run, which has its own.
-pub fn refuse_folder_options(args: &AuditArgs) -> anyhow::Result<()> {
+/// Rejects `--kek`, `--sidecar` and `--history` for a stored run, which already contains these files.
+pub fn reject_directory_options(args: &AuditArgs) -> anyhow::Result<()> {
     let given = args.kek.is_some() || !args.sidecars.is_empty() || args.history.is_some();
     ensure!(
         !given,
-        "--kek, --sidecar and --history are for a folder of data directories; a run has its own"
+        "--kek, --sidecar and --history apply only to data directories; a stored run already contains these files"
     );
     Ok(())
 }
 
-/// Describes the data directories in `folder`, or in its folders, to the auditor.
+/// Builds the auditor's input from the data directories in or below `folder`.
 pub fn subject(folder: &Path, args: &AuditArgs) -> anyhow::Result<Subject> {
     let mut sidecars = BTreeMap::new();
     for word in &args.sidecars {
         let Some((node, file)) = word.split_once('=') else {
-            bail!("--sidecar {word:?} names no node; write NODE=FILE");
+            bail!("invalid --sidecar {word:?}; expected NODE=FILE");
         };
-        ensure!(Path::new(file).is_file(), "there is no sidecar {file}");
+        ensure!(Path::new(file).is_file(), "the sidecar {file} does not exist");
         sidecars.insert(node.to_owned(), PathBuf::from(file));
     }
     let mut found = BTreeMap::new();
     data_dirs(folder, 2, &mut found)?;
     ensure!(
         !found.is_empty(),
-        "{} is no run, and neither it nor its folders hold a data directory (one with {TABLES} in it)",
+        "{} is not a run, and no data directory (one that contains {TABLES}) was found in or below it",
         folder.display()
     );
     let nodes = found.into_iter().map(|(name, data_dir)| NodePaths {
@@ -49,7 +49,7 @@ pub fn subject(folder: &Path, args: &AuditArgs) -> anyhow::Result<Subject> {
     });
     let nodes: Vec<_> = nodes.collect();
     if let Some(stranger) = sidecars.keys().next() {
-        bail!("--sidecar names {stranger}, which has no data directory here");
+        bail!("--sidecar refers to node {stranger}, but no data directory was found for that node");
     }
     let canaries = match (&args.history, args.seed) {
         (Some(history), Some(seed)) => {
@@ -70,7 +70,7 @@ pub fn subject(folder: &Path, args: &AuditArgs) -> anyhow::Result<Subject> {
     })
 }
 
-/// Finds data directories, by their name: the node's Raft id.
+/// Finds data directories recursively, and keys them by name, which is the node's Raft ID.
 fn data_dirs(
     folder: &Path,
     depth: u32,
@@ -81,7 +81,7 @@ fn data_dirs(
         let before = found.insert(name.clone().into_owned(), folder.to_owned());
         ensure!(
             before.is_none(),
-            "there are two data directories of {name} below one folder; give one cluster's"
+            "found two data directories for node {name}; pass a directory that contains only one cluster"
         );
         return Ok(());
     }
