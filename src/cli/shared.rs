@@ -100,9 +100,9 @@ mod tests {
             &[""],
         ] {
             let error = read(wrong, &[]).unwrap_err().to_string();
-            assert!(error.contains("can't be used"), "{error}");
+            assert!(error.starts_with("invalid --binary"), "{error}");
         }
         let error = read(&["6a=/x"], &["6a=name"]).unwrap_err().to_string();
-        assert!(error.contains("both say what runs release 6a"), "{error}");
+        assert!(error.contains("already applies to release 6a"), "{error}");
     }
 }

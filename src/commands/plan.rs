@@ -131,7 +131,8 @@ mod tests {
             assert_eq!(plan.untried, ["pause"]);
             let again = Plan::parse(&plan.to_toml().expect("TOML")).expect("a plan");
             let message = again.untried_message().expect("something is missing");
-            assert!(message.contains("`pause`; 4s is too short"), "{message}");
+            assert!(message.contains("`pause`"), "{message}");
+            assert!(message.contains("4s is too short"), "{message}");
             assert!(message.ends_with("--time 6s is enough"), "{message}");
             let plan = drawn(&format!("--seed {seed} --time 6s --faults pause"));
             assert_eq!(plan.untried_message(), None);
