@@ -1,9 +1,10 @@
-//! A bank: transfers move money between accounts, so every read of all accounts has one total.
+//! Checks bank histories. Transfers move money between accounts, so every read of all accounts must return the same
+//! total.
 //!
-//! Reads are answered with `{account balance, …}`, or with the balances alone; transfers are
-//! `{:from …, :to …, :amount …}`, as in Jepsen's bank workload. The total is the first read's, where
-//! none is given: transfers, whether they failed or not, change nothing about it. Of several banks under keys,
-//! each has a total of its own.
+//! As in Jepsen's bank workload, a read returns `{account balance, …}` or a plain list of balances, and a transfer is
+//! `{:from …, :to …, :amount …}`. If no total is given, it is taken from the first read, because no transfer changes
+//! it, whether the transfer succeeds or fails. A history can contain several banks under different keys, each with
+//! its own total.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -15,11 +16,11 @@ use crate::history::stream::{Entry, ReadError, Reader, Shape, Token, Value, know
 use crate::levels::{Level, Ruled};
 use crate::txn::{Counts, Decision, Outcome, Proof, TransactionsError, with_fields};
 
-/// Findings listed for one anomaly.
-const TOLD_MAX: usize = 16;
+/// The maximum number of findings reported per anomaly.
+const REPORTED_MAX: usize = 16;
 
-/// Decides whether the reads of a bank satisfy a level. Levels below repeatable read and snapshot
-/// isolation permit any total.
+/// Checks whether the reads of a bank history satisfy an isolation level. Levels weaker than repeatable read and
+/// snapshot isolation permit any total.
 pub fn check(reader: Reader, total: Option<i64>, level: Level) -> Result<Outcome, ReadError> {
     let judged = order::judge(reader, |reader| {
         judge(reader, total, false, level).map(|judged| judged.outcome)
@@ -41,17 +42,18 @@ pub fn check(reader: Reader, total: Option<i64>, level: Level) -> Result<Outcome
 pub(crate) struct Judgement {
     pub outcome: Outcome,
     pub entries: u64,
-    /// The total, if it was given or a valid verdict needs it.
+    /// The total, if it was given or is needed to certify a valid verdict.
     pub total: Option<i64>,
-    /// The totals of several banks, by their keys.
+    /// The total of each bank by key, if the history has several banks.
     pub totals: BTreeMap<String, i64>,
-    /// The reads that show the first finding.
+    /// The reads that demonstrate the first finding.
     pub shows: Option<Shows>,
-    /// How the total was found, if it was not given.
+    /// A note on how the total was inferred, if it was not given.
     pub note: Option<String>,
 }
 
-/// Same as [`check`], with the evidence for the verdict. `allow_negative`: accounts may be overdrawn.
+/// Like [`check`], but also returns the evidence for the verdict. If `allow_negative` is set, accounts may be
+/// overdrawn.
 pub(crate) fn judge(
     mut reader: Reader,
     total: Option<i64>,
@@ -95,7 +97,7 @@ pub(crate) fn judge(
         }
     } else if bank.counts.reads == 0 {
         Decision::Undecided {
-            reason: "no read of the accounts was acknowledged".to_owned(),
+            reason: "no read of the accounts succeeded".to_owned(),
         }
     } else {
         Decision::Valid
@@ -103,7 +105,7 @@ pub(crate) fn judge(
     let ruled = match &decision {
         Decision::Violated { findings } => {
             let anomalies = findings.iter().map(|finding| finding.anomaly.as_str());
-            // Adding up balances shows nothing about the levels that permit any total.
+            // Summing balances proves nothing about the levels that permit any total.
             Ruled::among(anomalies, |_| false)
         }
         _ => Ruled::default(),
@@ -115,10 +117,9 @@ pub(crate) fn judge(
             .branches
             .values()
             .map(|branch| branch.total.to_string());
-        let of_each: Vec<String> = of_each.take(TOLD_MAX).collect();
+        let of_each: Vec<String> = of_each.take(REPORTED_MAX).collect();
         format!(
-            "the total, {}, is that of the first read: what was lost before it is not seen \
-             unless the total is given",
+            "the total ({}) was taken from the first read; specify the total to detect money lost before that read",
             of_each.join(" and ")
         )
     });
@@ -148,7 +149,7 @@ pub(crate) fn judge(
     })
 }
 
-/// One bank of a history with several.
+/// One of the banks in a history.
 struct Branch {
     total: i64,
     /// The read that the total was taken from, if any.
@@ -156,16 +157,16 @@ struct Branch {
 }
 
 struct Bank {
-    /// The total of each branch, if it was given.
+    /// The expected total of every bank, if it was given.
     total: Option<i64>,
-    /// The branches by their keys in EDN, `nil` where the history has no keys.
+    /// The banks by key, in EDN. The key is `nil` if the history has no keys.
     branches: BTreeMap<String, Branch>,
     allow_negative: bool,
     findings: Vec<Finding>,
     /// Descriptions of the violations found, so that each is reported once.
     told: Vec<String>,
     counts: Counts,
-    /// Where the open operation of each process was invoked.
+    /// The index of the invocation of each process's open operation.
     open: HashMap<i64, u64>,
 }
 
@@ -205,7 +206,7 @@ impl Bank {
         self.counts.keys = self.counts.keys.max(balances.len() as u64);
         let sum: Option<i128> = balances.iter().map(|b| b.map(i128::from)).sum();
         let Some(sum) = sum else {
-            self.add("wrong-total", &[invoked], entry, "lacks a balance");
+            self.add("wrong-total", &[invoked], entry, "is missing a balance");
             return;
         };
         let sum = i64::try_from(sum).unwrap_or(i64::MAX);
@@ -218,8 +219,8 @@ impl Bank {
         let (total, first) = (branch.total, branch.first);
         if sum != total {
             let should = match first {
-                Some(_) => format!("and the first read of the accounts has {total}"),
-                None => format!("and there is {total} in the bank"),
+                Some(_) => format!("but the first read has a total of {total}"),
+                None => format!("but the expected total is {total}"),
             };
             let ops: Vec<u64> = first.into_iter().chain([invoked]).collect();
             self.add(
@@ -231,15 +232,14 @@ impl Bank {
         }
         let overdrawn = balances.iter().flatten().find(|&&balance| balance < 0);
         if let Some(balance) = overdrawn.filter(|_| !self.allow_negative) {
-            let why =
-                format!("has a balance of {balance}, and no transfer takes more than there is");
+            let why = format!("has a balance of {balance}, but accounts may not be overdrawn");
             self.add("negative-balance", &[invoked], entry, &why);
         }
     }
 
     fn add(&mut self, anomaly: &str, ops: &[u64], entry: &Entry<'_>, why: &str) {
         let same = self.findings.iter().filter(|f| f.anomaly == anomaly);
-        if same.count() >= TOLD_MAX {
+        if same.count() >= REPORTED_MAX {
             return;
         }
         if self.told.iter().any(|told| told == why) {
@@ -259,8 +259,8 @@ impl Bank {
     }
 }
 
-/// The key of the branch that an entry is about, and what it says of it: `[key {account balance}]` where the key
-/// has no field.
+/// Returns the key of the bank that an entry refers to, and the entry's value for that bank. Without a `:key` field,
+/// the value may have the form `[key {account balance}]`.
 fn branch<'a>(entry: &Entry<'a>) -> [Value<'a>; 2] {
     let is_compound = |value: Value<'_>| value.parts().is_some();
     match entry.value.pair() {
@@ -271,7 +271,7 @@ fn branch<'a>(entry: &Entry<'a>) -> [Value<'a>; 2] {
     }
 }
 
-/// Whether an operation is a transfer, by its name or its value.
+/// Returns whether an operation is a transfer, based on its name or the shape of its value.
 fn is_transfer(entry: &Entry<'_>) -> bool {
     if entry.function == Some(known::TRANSFER) {
         return true;
@@ -285,7 +285,7 @@ fn is_transfer(entry: &Entry<'_>) -> bool {
     is_map && ["from", "to", "amount"].into_iter().all(has)
 }
 
-/// The balance that a read returned for each account; `None` for an account without a balance.
+/// Returns the balance that a read observed for each account, or `None` for an account without a balance.
 fn balances(entry: &Entry<'_>) -> Result<Vec<Option<i64>>, String> {
     let (skipped, each) = match entry.value.token() {
         Token::Open(Shape::Map, _) => (1, 2),
@@ -293,8 +293,7 @@ fn balances(entry: &Entry<'_>) -> Result<Vec<Option<i64>>, String> {
         _ => {
             let function = entry.function.map_or("", |f| entry.symbols.spelling(f));
             return Err(format!(
-                "the answer of this {function:?} is {}, and not the balances of accounts, such as \
-                 {{0 10, 1 25}}",
+                "the result of this {function:?} is {}, but expected account balances such as {{0 10, 1 25}}",
                 entry.value.display(entry.symbols)
             ));
         }
@@ -304,11 +303,11 @@ fn balances(entry: &Entry<'_>) -> Result<Vec<Option<i64>>, String> {
         Token::Nil => Ok(None),
         Token::Int(balance) => Ok(Some(balance)),
         Token::Text(_) => Err(format!(
-            "the balance {} is text; record it as a number, or say --compare-as-text",
+            "the balance {} is a string; record it as a number, or pass --compare-as-text",
             balance.display(entry.symbols)
         )),
         _ => Err(format!(
-            "the balance {} is no whole number; count in the smallest coin",
+            "the balance {} is not an integer; record amounts in the smallest unit, such as cents",
             balance.display(entry.symbols)
         )),
     };

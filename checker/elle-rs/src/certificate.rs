@@ -1,4 +1,4 @@
-//! Certificates: verdicts that can be checked without trusting the checker.
+//! Certificates, which let a verdict be verified without trusting the checker.
 //!
 //! ```json
 //! {"format": 1, "kind": "linearizability", "model": "kv-map", "entries": 8,
@@ -7,85 +7,91 @@
 //!  "entries": 8, "verdict": "valid", "order": [0, 2, 5]}
 //! ```
 //!
-//! Operations and transactions go by the place of their invocation among the entries of the history
-//! (in our own format: by their index). [`crate::verify`] checks certificates.
+//! Operations and transactions are identified by the position of their invocation among the entries of the history
+//! (in keyquake's own format, by their index). [`crate::verify`] verifies certificates.
 //!
 //! # Linearizability
 //!
-//! `valid` has a witness for every part (key): an order of its operations that explains them all.
-//! `violated` has one part with a proof: a pattern that no order allows, and the operations in it;
-//! `null` in place of one is the beginning.
+//! A `valid` certificate has a witness for every part (key), which is an order of the part's operations that explains
+//! all results. A `violated` certificate has a single part with a proof. The proof names a pattern that no order
+//! allows and lists the operations that form it. `null` instead of an operation denotes the initial state.
 //!
-//! | pattern | operations | why there is no order |
+//! | pattern | operations | why no order exists |
 //! |---|---|---|
-//! | `thin-air` | observer | it saw what no operation can have put |
-//! | `replaced-twice` | two updates, or additions to a counter that only goes one way | both replaced the same value |
-//! | `circle` | updates | each saw what the one before it put, round and round |
-//! | `backwards` | first, then | the values force that order, time the other |
-//! | `crossed` | a1, b2, b1, a2 | a1 completed before b2 began, b1 before a2; the values tie a1 to a2 and b1 to b2, and nothing stands between |
-//! | `taken-twice` | two dequeues | both took what was put in once |
-//! | `overtaken` | enqueue, dequeue, others | the others were put in before that enqueue began, and not all of them were taken when that dequeue completed |
-//! | `never-free` | dequeue, enqueues | at every moment of the dequeue one of these is surely in the queue, that must not be |
-//! | `twice` | a read of a set | it saw an element twice |
-//! | `apart` | two reads of a set | each saw something that the other did not, and nothing is ever removed |
-//! | `no-multiple` | an answer of a counter | no number of additions gives that |
-//! | `out-of-bounds` | answers of a counter, or sizes and reads of a set, one or two | no choice of additions gives so little, or so much; or what the second saw, after the first |
-//! | `crowded` | acquires, or releases | too few of the other kind touch the time in which all of these were |
-//! | `search` | culprit, others | all that may matter until the culprit returned: a search finds no order |
+//! | `thin-air` | observer | it observed a value that no operation could have written |
+//! | `replaced-twice` | two updates, or additions to a monotonic counter | both replaced the same value |
+//! | `circle` | updates | they form a cycle in which each observed the value that its predecessor wrote |
+//! | `backwards` | first, second | the values force this order, but real time forces the opposite |
+//! | `crossed` | a1, b2, b1, a2 | a1 completed before b2 started, and b1 before a2; the values tie a1 to a2 and b1 to b2, with nothing in between |
+//! | `taken-twice` | two dequeues | both returned an element that was enqueued once |
+//! | `overtaken` | enqueue, dequeue, others | the others were enqueued before this enqueue started, but not all had been dequeued when this dequeue completed |
+//! | `never-free` | dequeue, enqueues | throughout the dequeue, one of these elements is certainly in the queue, which contradicts its result |
+//! | `twice` | a read of a set | it returned an element twice |
+//! | `apart` | two reads of a set | each returned an element that the other did not, although nothing is ever removed |
+//! | `no-multiple` | a result of a counter | no number of additions produces this value |
+//! | `out-of-bounds` | one or two results of a counter, or sizes and reads of a set | the value is too low or too high for any choice of additions, or the second result cannot follow the first |
+//! | `crowded` | acquires, or releases | too few operations of the opposite kind overlap the interval that contains all of these |
+//! | `search` | culprit, others | a search finds no order for these, which are all operations that can matter until the culprit completed |
 //!
-//! A drain of a queue counts as one dequeue for each value in its answer, in order, and one that
-//! found the queue empty. All of these have the place of the drain, so a witness has that place
-//! once for each.
+//! A drain of a queue counts as one dequeue for each value that it returned, in order, plus one dequeue that found
+//! the queue empty. They all share the position of the drain, so that position appears in a witness once for each of
+//! them.
 //!
-//! An append that a read shows is an update: from the text in front of it to that text with its
-//! own at the end. (Where reads show it behind several texts, the first read in the order of texts
-//! counts.) An append that no read shows is a write.
+//! An append whose text appears in a read is treated as an update from the preceding text to that text plus the
+//! appended suffix. If reads show it after several different prefixes, the first read in text order is used. An
+//! append that appears in no read is treated as a write.
 //!
 //! # Transactions
 //!
-//! `valid` has an `order` of all that took effect: at the serializable levels and repeatable read it
-//! explains every read, below read committed and at it every write and read is in the order of the
-//! versions. For snapshot isolation it has `moments`: the place for a start, `-1 - place` for a
-//! commit. Of a bank it has the `total`, and `overdrafts` if these are allowed.
+//! A `valid` certificate has an `order` of all transactions that took effect. At the serializable levels and
+//! repeatable read, this order explains every read. At read committed and below, every write and read is consistent
+//! with the version order. For snapshot isolation, the certificate has `moments`, in which a transaction's position
+//! denotes its start and `-1 - position` its commit. For a bank, it has the `total`, and `overdrafts` if they are
+//! allowed.
 //!
-//! `violated` names the `anomaly` and has a `cycle`, or what `shows` it. Each step of a cycle has its reason:
+//! A `violated` certificate names the `anomaly` and has either a `cycle` or, in `shows`, the operations that
+//! demonstrate it. Each edge of a cycle has a reason:
 //!
-//! | kind | rule | `before` must come before `after`, because |
+//! | kind | rule | why `before` must precede `after` |
 //! |---|---|---|
 //! | `wr` | `read` | `after` read `value`, which `before` wrote |
-//! | `ww` | see below | `before` wrote `value`, `after` wrote `next`, which is later |
-//! | `rw` | see below | `before` read `value` (or nothing), `after` wrote `next`, which is later |
-//! | `process` | | one process did them so |
-//! | `realtime` | | `before` was complete when `after` began |
+//! | `ww` | see below | `before` wrote `value`, and `after` wrote the later version `next` |
+//! | `rw` | see below | `before` read `value` (or nothing), and `after` wrote the later version `next` |
+//! | `process` | | one process ran them in this order |
+//! | `realtime` | | `before` completed before `after` started |
 //!
-//! `next` is later than `value` by `list` or `unread` (a list was read with `value` in it and
-//! `next` not before it), `initial` (`value` is nothing), `writes-follow-reads` (`after` had read
-//! `value`), `atomic-visibility` (a transaction that read or wrote `next` had read something from
-//! the writer of `value`), `growing` (of counters, the greater is the later), `process` or
-//! `realtime` (a transaction with `value`, read or written, came before one with `next`).
+//! The rule states why `next` is a later version than `value`:
 //!
-//! | anomaly | `ops` | `values` | what is seen |
+//! - `list` or `unread`: a read returned a list that contains `value`, and `next` does not precede it there.
+//! - `initial`: `value` is the initial, empty state.
+//! - `writes-follow-reads`: `after` had read `value`.
+//! - `atomic-visibility`: a transaction that read or wrote `next` had read something from the writer of `value`.
+//! - `growing`: the key is a counter, so the greater value is the later version.
+//! - `process` or `realtime`: a transaction that read or wrote `value` preceded one that read or wrote `next`.
+//!
+//! | anomaly | `ops` | `values` | observation |
 //! |---|---|---|---|
-//! | `internal` | one | | a read of the key contradicts what its own transaction read or did |
-//! | `thin-air` | reader | read | no transaction wrote it |
-//! | `G1a` | writer, reader | read | the writer was answered as failed, and no other wrote it |
-//! | `G1b` | writer, reader | read, later | the writer wrote `later` over what was read |
-//! | `dirty-update` | failed, next | its own, next's | a list has the second behind the first |
-//! | `lost-update` | two | | both read the key alike, and then wrote to it |
-//! | `duplicate-elements` | reader | element | it is in the list more often than it was appended |
-//! | `incompatible-order` | two readers | | neither list begins with the other |
-//! | `incompatible-order` | writer, reader | first, second | appended in this order, and read in the other |
-//! | `lost-append` | writer, reader | first, second | both appended, and only the second read |
-//! | `future-read` | one | read | it read, as another's, what it wrote itself |
-//! | `cyclic-versions` | some | | each overwrote what another of them had written |
-//! | `long-fork` | two readers | two keys | one saw the write of the first key alone, the other that of the second |
-//! | `wrong-total` | two reads, or one | | their totals differ, or one lacks a balance or has another total than the `total` |
-//! | `negative-balance` | read | | a balance in it is below zero |
-//! | `G-single`, `G-nonadjacent` | some | | no order of their starts and commits explains what they read of each other |
-//! | `G2-item` | some | | no order of them does |
+//! | `internal` | one | | a read of the key contradicts an earlier read or write of the same transaction |
+//! | `thin-air` | reader | read | no transaction wrote the value |
+//! | `G1a` | writer, reader | read | the writer failed, and no other transaction wrote the value |
+//! | `G1b` | writer, reader | read, later | the writer overwrote the value that was read with `later` |
+//! | `dirty-update` | failed, next | the value of each | a list contains the second value after the first |
+//! | `lost-update` | two | | both read the same version of the key and then wrote to it |
+//! | `duplicate-elements` | reader | element | the element appears in the list more often than it was appended |
+//! | `incompatible-order` | two readers | | neither list is a prefix of the other |
+//! | `incompatible-order` | writer, reader | first, second | they were appended in this order but read in reverse |
+//! | `lost-append` | writer, reader | first, second | both were appended, but only the second was read |
+//! | `future-read` | one | read | it read a value before writing that value itself |
+//! | `cyclic-versions` | several | | each overwrote a value that another of them had written |
+//! | `long-fork` | two readers | two keys | one saw only the write to the first key, the other only that to the second |
+//! | `wrong-total` | one or two reads | | their totals differ, a balance is missing, or a total differs from `total` |
+//! | `negative-balance` | read | | it contains a negative balance |
+//! | `G-single`, `G-nonadjacent` | several | | no order of their starts and commits explains what they read from each other |
+//! | `G2-item` | several | | no serial order explains what they read from each other |
 //!
-//! The last two come with `-process` and `-realtime` where the order must be such. They stand for a cycle
-//! whatever the order of versions: `verify` tries all orders anew.
+//! The anomalies in the last two rows get the suffix `-process` or `-realtime` if the order must also respect process
+//! order or real time. They mean that every version order leads to a cycle, which `verify` confirms by trying all
+//! orders again.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -94,41 +100,41 @@ use serde::{Deserialize, Serialize};
 
 use crate::history::stream::packed;
 
-/// The kind of a certificate that is about one order of operations.
+/// The certificate kind for linearizability checks.
 pub const LINEARIZABILITY: &str = "linearizability";
 
-/// The kind of a certificate that is about the isolation of transactions.
+/// The certificate kind for transaction isolation checks.
 pub const TRANSACTIONS: &str = "transactions";
 
-/// The version written, and the newest one read.
+/// The format version that this release writes, and the newest that it can read.
 pub const FORMAT: u32 = 1;
 
-/// A verdict with the evidence for it.
+/// A verdict together with its evidence.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Certificate {
-    /// The version of this format.
+    /// The version of the certificate format.
     pub format: u32,
-    /// What is certified: [`LINEARIZABILITY`] or [`TRANSACTIONS`].
+    /// The kind of check: [`LINEARIZABILITY`] or [`TRANSACTIONS`].
     pub kind: String,
-    /// The model, by its name.
+    /// The name of the model.
     pub model: String,
-    /// The isolation level, by its name; only for transactions.
+    /// The name of the isolation level. Set only for transactions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<String>,
-    /// The initial value of registers, where it is a number.
+    /// The initial value of registers, if it is a number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub initial: Option<i64>,
-    /// The initial value in EDN, where it is no number.
+    /// The initial value in EDN, if it is not a number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub initial_value: Option<String>,
-    /// Whether `19` and `"19"`, or `:red` and `"red"`, count as one value.
+    /// Whether `19` and `"19"`, or `:red` and `"red"`, are treated as equal.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compared_as_text: bool,
-    /// Entries in the history. A history with another count is refused.
+    /// The number of entries in the history. Verification rejects a history of a different length.
     pub entries: u64,
     /// `valid` or `violated`.
     pub verdict: String,
-    /// For linearizability: all parts of a valid history, or the part that is violated.
+    /// For linearizability, all parts of a valid history, or the one part that is violated.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parts: Vec<CertifiedPart>,
     /// The order of transactions that explains the history.
@@ -146,27 +152,27 @@ pub struct Certificate {
     /// Whether accounts of a bank may be overdrawn.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overdrafts: bool,
-    /// Numbers in `cycle` and `shows` that stand for keys and values of another kind, and these as
-    /// they were written: for readers, as nothing is verified by them.
+    /// The original spelling of non-numeric keys and values, by the numbers that represent them in `cycle` and
+    /// `shows`. This is only for human readers. Verification does not use it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub names: BTreeMap<i64, String>,
-    /// The name of the anomaly in transactions.
+    /// The name of the transaction anomaly.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anomaly: Option<String>,
     /// The edges of the cycle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cycle: Option<Vec<Hop>>,
-    /// The operations and values of an anomaly that is no cycle.
+    /// The operations and values of an anomaly that is not a cycle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shows: Option<Shows>,
 }
 
-/// The verdict on one part (key) of a history.
+/// The verdict for one part (key) of a history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertifiedPart {
-    /// The key, in EDN; `null` where there are no keys.
+    /// The key in EDN, or `null` if the history has no keys.
     pub key: Option<String>,
-    /// An order of the operations that explains all answers.
+    /// An order of the operations that explains all results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub witness: Option<Vec<u64>>,
     /// The operations that no order explains.
@@ -174,12 +180,12 @@ pub struct CertifiedPart {
     pub proof: Option<Proof>,
 }
 
-/// Why no order explains a part.
+/// A proof that a part is not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proof {
     /// The name of the pattern.
     pub pattern: String,
-    /// The operations of the pattern; `null` stands for the beginning of the history.
+    /// The operations that form the pattern. `null` denotes the initial state.
     pub ops: Vec<Option<u64>>,
 }
 
@@ -192,7 +198,7 @@ pub struct Hop {
     pub after: u64,
     /// `ww`, `wr`, `rw`, `process` or `realtime`.
     pub kind: String,
-    /// The rule by which the edge is known.
+    /// The rule from which the edge was inferred.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule: Option<String>,
     /// The key that both transactions used.
@@ -206,34 +212,34 @@ pub struct Hop {
     pub next: Option<i64>,
 }
 
-/// The operations and values that show an anomaly.
+/// The operations and values that demonstrate an anomaly.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shows {
-    /// The key that they used.
+    /// The key that the operations accessed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<i64>,
-    /// The operations, by their roles.
+    /// The operations, in the order that the [module documentation](self) lists for the anomaly.
     pub ops: Vec<u64>,
-    /// The values, by their roles.
+    /// The values, in the order that the [module documentation](self) lists for the anomaly.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<i64>,
 }
 
-/// Why a certificate can't be read.
+/// An error from reading a certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
-    /// The file is no certificate.
-    #[error("{path}: no certificate: {reason}")]
+    /// The file cannot be read or is not a certificate.
+    #[error("{path}: invalid certificate: {reason}")]
     Malformed {
         /// The path of the file.
         path: String,
-        /// The error in its text.
+        /// The I/O or parse error.
         reason: String,
     },
     /// The certificate was written by a later release.
     #[error(
-        "{path}: the certificate has format version {found}, and this release reads up to {FORMAT}; \
-         verify it with the release that wrote it, or a later one"
+        "{path}: the certificate has format version {found}, but this release supports versions up to {FORMAT}; \
+         verify it with the release that wrote it or a later one"
     )]
     Newer {
         /// The path of the file.
@@ -244,7 +250,7 @@ pub enum CertificateError {
 }
 
 impl Certificate {
-    /// Reads a certificate.
+    /// Reads a certificate from a file.
     pub fn read(path: &Path) -> Result<Certificate, CertificateError> {
         let text = std::fs::read(path).map_err(|error| CertificateError::Malformed {
             path: path.display().to_string(),
@@ -253,7 +259,7 @@ impl Certificate {
         Certificate::parse(&text, path)
     }
 
-    /// Reads a certificate from its text; `path` is only for messages.
+    /// Parses a certificate. `path` is used only in error messages.
     pub fn parse(text: &[u8], path: &Path) -> Result<Certificate, CertificateError> {
         let text = &packed::utf8(text).map_err(|error| CertificateError::Malformed {
             path: path.display().to_string(),
@@ -277,13 +283,14 @@ impl Certificate {
         serde_json::from_slice(text).map_err(malformed)
     }
 
-    /// Its text: one line, the same bytes for the same verdict.
+    /// Serializes the certificate as one line of JSON. The same verdict always produces the same bytes.
     pub fn text(&self) -> String {
-        // A certificate holds strings, numbers and lists: JSON has all of them.
+        // Serialization cannot fail, because a certificate contains only strings, numbers and lists.
         serde_json::to_string(self).unwrap_or_default() + "\n"
     }
 
-    /// The operations of a counterexample, by place, each once; none of a valid verdict.
+    /// Returns the positions of the counterexample's operations, sorted and deduplicated. The result is empty for a
+    /// valid verdict.
     pub fn counterexample(&self) -> Vec<u64> {
         let proofs = self.parts.iter().filter_map(|part| part.proof.as_ref());
         let proven = proofs.flat_map(|proof| proof.ops.iter().flatten());

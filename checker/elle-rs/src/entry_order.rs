@@ -1,4 +1,5 @@
-//! Makes a verdict undecided if another order of the same entries changes it.
+//! Implements [`Verdict`] for reports, so that a verdict becomes inconclusive if it depends on the order of the
+//! entries.
 
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -8,7 +9,8 @@ use crate::levels::Ruled;
 use crate::txn::{self, Decision, Proof};
 use crate::{linear, transactions};
 
-/// Whether a pattern is an anomaly for any initial value: it names no value that may be older than the history.
+/// Returns whether a pattern is an anomaly regardless of the initial value, that is, whether it involves no value
+/// that could predate the history.
 fn is_wrong_anyway(model: linear::ModelName, pattern: &str) -> bool {
     use linear::ModelName::{CasRegister, KvMap, Register};
     match pattern {
@@ -18,7 +20,7 @@ fn is_wrong_anyway(model: linear::ModelName, pattern: &str) -> bool {
     }
 }
 
-/// A key is violated only if it is in both orders.
+/// A key is violated only if it is violated in both orders.
 impl Verdict for linear::Report {
     fn is_violated(&self) -> bool {
         let mut parts = self.parts.iter();
@@ -38,7 +40,8 @@ impl Verdict for linear::Report {
         self
     }
 
-    /// Anomalies of sets and queues name the missing element, not the unknown one that was read instead.
+    /// Treats any violation of a set or queue as a possible unwritten read, because their anomalies name the missing
+    /// element rather than the unknown element that was read instead.
     fn has_unwritten_read(&self) -> bool {
         use linear::ModelName::{FifoQueue, Set, UnorderedQueue};
         let is_bag = matches!(self.model, Set | FifoQueue | UnorderedQueue);
@@ -58,7 +61,7 @@ impl Verdict for linear::Report {
             {
                 part.outcome = linear::Outcome::Undecided {
                     reason: format!(
-                        "{reason}, and what was there then is unknown; if nothing was, this is wrong: {}",
+                        "{reason}, and the earlier state is unknown; if it was empty, this is a violation: {}",
                         finding.explanation
                     ),
                 };
@@ -68,7 +71,7 @@ impl Verdict for linear::Report {
     }
 }
 
-/// The worst verdict on each key: violated, undecided, valid.
+/// Returns the worst verdict for each key: 2 for violated, 1 for undecided and 0 for valid.
 fn by_key(report: &linear::Report) -> BTreeMap<Option<String>, u8> {
     let mut verdicts = BTreeMap::new();
     for part in &report.parts {
@@ -122,8 +125,7 @@ impl Verdict for transactions::Report {
     fn without_beginning(mut self, reason: &str) -> Self {
         if let Some(explanation) = self.thin_air() {
             let reason = format!(
-                "{reason}, and what was written before it is unknown; if nothing was, this is wrong: \
-                 {explanation}"
+                "{reason}, and earlier writes are unknown; if there were none, this is a violation: {explanation}"
             );
             self.outcome.decision = Decision::Undecided { reason };
             self.outcome.ruled = Ruled::default();
@@ -136,7 +138,7 @@ impl Verdict for transactions::Report {
 }
 
 impl transactions::Report {
-    /// The explanation of a value that no known transaction wrote.
+    /// Returns the explanation of a `thin-air` finding, which is a read of a value that no known transaction wrote.
     fn thin_air(&self) -> Option<&str> {
         let Decision::Violated { findings } = &self.outcome.decision else {
             return None;
@@ -151,7 +153,7 @@ impl transactions::Report {
         if matches!(self.outcome.decision, Decision::Undecided { .. }) && self.certificate.is_some()
         {
             self.certificate = None;
-            self.uncertified = Some("nothing was decided".to_owned());
+            self.uncertified = Some("the check was inconclusive".to_owned());
         }
     }
 }

@@ -1,18 +1,18 @@
-//! A violated guarantee, readable by people and programs.
+//! Findings, which describe a violated guarantee in both human-readable and machine-readable form.
 
 use serde::{Deserialize, Serialize};
 
 use crate::history::Key;
 
-/// An anomaly seen in a history.
+/// An anomaly found in a history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// Its name in the field: `stale-read`, `lost-update`, `G-single-realtime`, …
+    /// The conventional name of the anomaly, such as `stale-read`, `lost-update` or `G-single-realtime`.
     pub anomaly: String,
     /// The key of the operations, if they share one.
     pub key: Option<Key>,
-    /// The operations that show the anomaly, by the index of their invocations.
+    /// The invocation indexes of the operations that demonstrate the anomaly.
     pub ops: Vec<u64>,
-    /// The anomaly in words, with values, processes, nodes and times.
+    /// A human-readable description, including values, processes, nodes and times.
     pub explanation: String,
 }

@@ -1,9 +1,9 @@
-//! Transactions on one of several objects, as Jepsen's `independent` records them: the object stands in a
-//! field `:key`, or before the steps, `[key steps]`. Objects share no registers and no lists.
+//! Transactions on one of several objects, as recorded by Jepsen's `independent`. The object is given in a `:key`
+//! field, or precedes the steps as in `[key steps]`. Objects share no registers or lists.
 
 use crate::history::stream::{Shape, Token, Value, known};
 
-/// Whether a value is a step such as `[:r key value]`.
+/// Returns whether a value is a step such as `[:r key value]`.
 fn is_step(value: Value<'_>) -> bool {
     let names = [known::R, known::W, known::APPEND, known::READ, known::WRITE];
     let is_sequence = matches!(value.token(), Token::Open(Shape::Sequence, _));
@@ -11,13 +11,13 @@ fn is_step(value: Value<'_>) -> bool {
     is_sequence && name.is_some_and(|name| names.contains(&name))
 }
 
-/// The object of a transaction (`nil` if there is only one) and its steps. `key` is the field.
+/// Splits a transaction into its object (`nil` if there is only one) and its steps. `key` is the `:key` field.
 #[inline(always)]
 pub(crate) fn split<'a>(key: Value<'a>, value: Value<'a>) -> [Value<'a>; 2] {
     if !key.is_nil() {
         return [key, value];
     }
-    // A fast path: nearly all transactions begin with one of these steps.
+    // Fast path: nearly all transactions start with one of these steps.
     if let [
         Token::Open(Shape::Sequence, _),
         Token::Open(Shape::Sequence, _),
@@ -41,11 +41,11 @@ pub(crate) fn split<'a>(key: Value<'a>, value: Value<'a>) -> [Value<'a>; 2] {
     }
 }
 
-/// Puts `[object key]` on an empty tape.
+/// Replaces the contents of `tape` with `[object key]`.
 pub(crate) fn pair(object: Value<'_>, key: Value<'_>, tape: &mut Vec<Token>) {
     let length = object.tokens().len() + key.tokens().len();
     tape.clear();
-    // No value has more tokens than 32 bits can count.
+    // The token count of a value always fits in 32 bits.
     tape.push(Token::Open(Shape::Sequence, length as u32));
     tape.extend_from_slice(object.tokens());
     tape.extend_from_slice(key.tokens());

@@ -1,8 +1,8 @@
-//! Consistency checkers: they take histories and return verdicts with reasons.
+//! Consistency checkers that take a history and return a verdict with an explanation.
 //!
-//! [`history`] holds the events of a run, [`linear`] decides linearizability, [`list_append`] isolation of
-//! list-append transactions. A violation is reported as a [`Finding`]: the name of the anomaly, the few
-//! operations that show it, and an explanation.
+//! [`history`] defines the events of a run, [`linear`] checks linearizability, and [`list_append`] checks the
+//! isolation of list-append transactions. A violation is reported as a [`Finding`], which contains the name of the
+//! anomaly, the few operations that demonstrate it, and an explanation.
 
 #![warn(missing_docs)]
 

@@ -1,7 +1,7 @@
-//! Long forks: two readers see two writes in opposite orders (Cerone et al. 2015).
+//! Detects long forks, in which two readers observe two writes in opposite orders (Cerone et al. 2015).
 //!
-//! Each key is written once, and some transactions only read a group of keys. Of two readers of a group,
-//! one must have seen all writes that the other saw. `rw_register` checks everything else.
+//! Each key is written once, and some read-only transactions read a group of keys. Of any two readers of a group, one
+//! must observe all writes that the other observed. `rw_register` checks everything else.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,8 @@ use crate::txn::schedule::complete::BUDGET;
 use crate::txn::store::{Id, NONE, Step, StepKind};
 use crate::txn::{Decision, Outcome, Proof, Store};
 
-/// Decides whether transactions satisfy a level; undecided if a key is written twice.
+/// Checks whether transactions satisfy an isolation level. A history without anomalies is inconclusive if a key is
+/// written twice.
 pub fn check_store(store: &Store, level: Level) -> Outcome {
     check_within(store, level, BUDGET)
 }
@@ -25,8 +26,8 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64) -> Outcome 
             outcome.proof = Proof::None;
             outcome.decision = Decision::Undecided {
                 reason: format!(
-                    "key {} is written more than once, so this is no history of the model \
-                     long-fork; ask for the model rw-register",
+                    "key {} is written more than once, which the long-fork model does not allow; use the \
+                     rw-register model",
                     store.key_text(key)
                 ),
             };
@@ -60,7 +61,7 @@ fn written_twice(store: &Store) -> Option<u32> {
     None
 }
 
-/// Whether an acknowledged transaction only read, and several keys.
+/// Returns whether any acknowledged read-only transaction read several keys.
 pub(crate) fn has_groups(store: &Store) -> bool {
     let mut acknowledged = store.ids().filter(|&id| store.is_ok(id));
     acknowledged.any(|id| is_group(store.steps_of(id)))
@@ -70,7 +71,7 @@ fn is_group(steps: &[Step]) -> bool {
     steps.len() > 1 && steps.iter().all(|step| step.kind() == StepKind::Read)
 }
 
-/// By key: whether any transaction wrote it.
+/// Returns, for each key, whether any transaction wrote it.
 fn written(store: &Store) -> Vec<bool> {
     let mut written = vec![false; store.keys.len()];
     for step in store.ids().flat_map(|id| store.steps_of(id)) {
@@ -79,12 +80,12 @@ fn written(store: &Store) -> Vec<bool> {
     written
 }
 
-/// Two readers of a group of which each saw a write that the other missed.
+/// Finds two readers of a group that each observed a write that the other missed.
 fn fork(store: &Store) -> Option<Finding> {
-    // A value of a key that was never written is an anomaly of its own, and shows no order of writes.
+    // Reading a value from a key that was never written is a separate anomaly, and reveals no order of writes.
     let written = written(store);
     let is_written = |key: u32| written[key as usize];
-    // By the keys of a group: each reader, with the writes that it saw.
+    // For each group of keys, its readers and the writes that each observed.
     let mut groups: BTreeMap<Vec<u32>, Vec<(Vec<bool>, Id)>> = BTreeMap::new();
     for id in store.ids().filter(|&id| store.is_ok(id)) {
         let steps = store.steps_of(id);
@@ -100,7 +101,7 @@ fn fork(store: &Store) -> Option<Finding> {
         groups.entry(keys).or_default().push((seen, id));
     }
     groups.into_iter().find_map(|(keys, mut readers)| {
-        // The sets of writes seen must form a chain, so sorted by size, each contains the last.
+        // The sets of observed writes must form a chain, so when sorted by size, each must contain the previous one.
         readers.sort_by_cached_key(|(seen, id)| (seen.iter().filter(|&&saw| saw).count(), *id));
         readers.windows(2).find_map(|pair| {
             let [(less, a), (more, b)] = pair else {
@@ -112,8 +113,8 @@ fn fork(store: &Store) -> Option<Finding> {
             };
             let (first, second) = (only(less, more)?, only(more, less)?);
             let explanation = format!(
-                "{} saw the write of key {} and not that of key {}, and {} saw the second and not \
-                 the first: they disagree about which came first",
+                "{} observed the write to key {} but not to key {}, and {} observed the reverse, so they disagree \
+                 about which write came first",
                 store.describe(*a),
                 store.key_text(keys[first]),
                 store.key_text(keys[second]),

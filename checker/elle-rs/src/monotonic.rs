@@ -1,9 +1,9 @@
-//! Counters that only grow: of two values of a key the greater is the later, so the order of all versions
-//! is known. `rw_register` checks everything else.
+//! Checks transactions on monotonic counters. The greater of two values of a key is the later one, so the version
+//! order is fully known. `rw_register` checks everything else.
 //!
-//! A history may also contain only maps of the values that each transaction read (`{:x 3, :y 1}`), without
-//! the increments. Then a transaction that read less of a counter comes before one that read more, and this
-//! order must have no cycle.
+//! A history may also contain only the values that each transaction read (`{:x 3, :y 1}`), without the increments. A
+//! transaction that read a lower value of a counter then precedes one that read a higher value, and this order must
+//! be acyclic.
 
 use std::collections::VecDeque;
 
@@ -16,8 +16,8 @@ use crate::txn::schedule::complete::BUDGET;
 use crate::txn::store::{Id, NONE, Step};
 use crate::txn::{Counts, Decision, Outcome, Proof, Store};
 
-/// Decides whether transactions on counters satisfy a level. A write has the new value of the counter, each
-/// value once.
+/// Checks whether transactions on counters satisfy an isolation level. Each write must record the new value of the
+/// counter, and each value must be written only once.
 pub fn check_store(store: &Store, level: Level) -> Outcome {
     check_within(store, level, BUDGET)
 }
@@ -29,14 +29,14 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64) -> Outcome 
     rw_register::check_within(store, level, budget, true)
 }
 
-/// The suffixes of anomalies for the orders besides data, the weakest first.
+/// The anomaly names for data dependencies alone, with process order, and with real-time order.
 const ORDERS: [&str; 3] = [
     "non-monotonic",
     "non-monotonic-process",
     "non-monotonic-realtime",
 ];
 
-/// Checks a history of values read, in linear time.
+/// Checks a history that contains only the values read, in linear time.
 fn check_seen(store: &Store, level: Level) -> Outcome {
     let counts = Counts {
         reads: store.steps.len() as u64,
@@ -62,7 +62,7 @@ fn check_seen(store: &Store, level: Level) -> Outcome {
     }
 }
 
-/// The value that a step read; `None` is less than any other.
+/// Returns the value that a step read. `None` compares less than any value.
 fn value(store: &Store, step: Step) -> Option<i64> {
     (step.argument != NIL).then(|| store.numbers.value(step.argument))
 }
@@ -92,14 +92,14 @@ fn cycle_finding(store: &Store, name: &str, round: &[Id]) -> Finding {
         });
         let why = match key {
             Some(key) => format!(
-                "it saw less of key {}, which only grows",
+                "it read a lower value of key {}, which only increases",
                 store.key_text(key)
             ),
             None if store.process[id as usize] == store.process[next as usize] => {
-                format!("process {} did it first", store.process_name(id))
+                format!("process {} ran it first", store.process_name(id))
             }
             None => format!(
-                "it had completed at {} when {b} began at {}",
+                "it completed at {}, before {b} started at {}",
                 store.completion_time(id),
                 store.begin_time(next)
             ),
@@ -110,15 +110,15 @@ fn cycle_finding(store: &Store, name: &str, round: &[Id]) -> Finding {
     store.finding(name, None, round, words.join("; "))
 }
 
-/// The order of transactions that their reads show. Its nodes are transactions, then the moments at which a
-/// counter grew or a transaction completed.
+/// The order of transactions implied by their reads. The first nodes are the transactions, and the rest are the times
+/// at which a counter increased or a transaction completed.
 struct ReadOrder {
     transactions: u32,
     after: Rows<u32>,
 }
 
 impl ReadOrder {
-    /// Adds the orders of processes (1) and of real time (2).
+    /// Builds the graph. If `orders` is 1, it includes process order, and if it is 2, also real-time order.
     fn new(store: &Store, orders: usize) -> ReadOrder {
         let mut edges: Vec<(u32, u32)> = Vec::new();
         let mut nodes = store.len() as u32;
@@ -132,7 +132,7 @@ impl ReadOrder {
         for mut readers in by_key {
             readers.sort_unstable();
             for (nth, same) in readers.chunk_by(|a, b| a.0 == b.0).enumerate() {
-                // `nodes` is the moment at which the counter exceeds this value.
+                // Node `nodes` represents the time at which the counter exceeds this value.
                 for &(_, id) in same {
                     edges.push((id, nodes));
                     edges.extend((nth > 0).then(|| (nodes - 1, id)));
@@ -153,7 +153,7 @@ impl ReadOrder {
             let tick = |clock: u32| nodes + clock;
             edges.extend((0..store.clock).map(|clock| (tick(clock), tick(clock + 1))));
             for id in acknowledged() {
-                // Everything completed in one tick is before all that begins in the next.
+                // Everything that completes in one tick precedes everything that starts in the next.
                 edges.push((id, tick(store.ended[id as usize]) + 1));
                 edges.push((tick(store.begun[id as usize]), id));
             }
@@ -165,11 +165,11 @@ impl ReadOrder {
         }
     }
 
-    /// A short cycle of transactions.
+    /// Finds a short cycle of transactions.
     fn round(&self) -> Option<Vec<Id>> {
         let start = self.on_a_round()?;
         let whole = self.shortest(start)?;
-        // The limit of nodes from which a shorter cycle is searched.
+        // The maximum number of nodes from which to search for a shorter cycle.
         const TRIED: usize = 64;
         let others = whole
             .iter()
@@ -180,8 +180,7 @@ impl ReadOrder {
         Some(shortest.into_iter().filter(is_transaction).collect())
     }
 
-    /// Removes nodes without predecessors until only cycles and their successors are left; returns a node
-    /// on a cycle.
+    /// Returns a node on a cycle. Removes nodes without predecessors until only cycles and their successors remain.
     fn on_a_round(&self) -> Option<u32> {
         let nodes = self.after.keys();
         let mut before = vec![0u32; nodes.len()];
@@ -197,7 +196,7 @@ impl ReadOrder {
                 }
             }
         }
-        // Each remaining node has a predecessor, so following these leads into a cycle.
+        // Each remaining node has a predecessor, so following predecessors leads into a cycle.
         let is_left = |node: u32| before[node as usize] > 0;
         let mut back = vec![NONE; nodes.len()];
         for node in nodes.clone().filter(|&node| is_left(node)) {
@@ -212,7 +211,7 @@ impl ReadOrder {
         Some(node)
     }
 
-    /// The shortest cycle through a node.
+    /// Returns the shortest cycle through a node.
     fn shortest(&self, start: u32) -> Option<Vec<u32>> {
         let mut from = vec![NONE; self.after.keys().len()];
         let mut waiting = VecDeque::from([start]);

@@ -1,8 +1,8 @@
-//! Linearizability of registers, from events in memory: reads, writes, swaps and compare-and-sets, key by
-//! key. [`crate::linear`] decides them, and its reports also have certificates.
+//! Checks the linearizability of registers, key by key, using in-memory events. It supports reads, writes, swaps and
+//! compare-and-sets. This module wraps [`crate::linear`], whose reports also provide certificates.
 //!
-//! Pending operations (answered `info`, or never) may have taken effect at any later moment or not at all.
-//! The old value of a pending swap is unknown, so it counts as a write.
+//! A pending (indeterminate) operation is one that completed as `info` or not at all. It may have taken effect at any
+//! later time, or never. The old value of a pending swap is unknown, so it is treated as a write.
 
 use rustc_hash::FxHashMap;
 
@@ -12,16 +12,16 @@ use crate::history::pairs::{Outcome as Ended, Pair, pair};
 use crate::history::{Action, Event, Key, Value};
 use crate::linear;
 
-/// The default budget of the search of one key: some seconds, and some hundreds of megabytes at worst.
+/// The default search budget per key. At worst, it takes a few seconds and a few hundred megabytes.
 pub const SWEEP_BUDGET: u64 = linear::Options::BUDGET;
 
-/// The verdict on one key.
+/// The verdict for one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The register is linearizable.
     Valid {
-        /// The order that shows it, as indices of invocations: every acknowledged operation, and the
-        /// pending ones that took effect. [`verify`] replays it.
+        /// A linearization, as indexes of invocations. It contains every acknowledged operation, and the pending
+        /// operations that took effect. [`verify`] replays it.
         witness: Vec<u64>,
     },
     /// The register is not linearizable.
@@ -29,34 +29,34 @@ pub enum Outcome {
         /// The anomaly.
         finding: Finding,
     },
-    /// The register was not decided.
+    /// The check of the register was inconclusive.
     Undecided {
-        /// The reason.
+        /// Why no verdict was reached.
         reason: String,
     },
 }
 
-/// The verdict on one key, with the number of its operations.
+/// The verdict and operation counts for one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyReport {
     /// The key.
     pub key: Key,
-    /// Operations that took effect, or may have.
+    /// The number of operations that took effect or may have.
     pub operations: u64,
-    /// Operations without a known outcome.
+    /// The number of indeterminate operations.
     pub pending: u64,
-    /// Compare-and-sets that found another value than they expected.
+    /// The number of compare-and-sets that found a value other than the expected one.
     pub refused: u64,
     /// The verdict.
     pub outcome: Outcome,
 }
 
-/// Decides each register of a history, in the order of their keys. Events of other objects are skipped.
+/// Checks each register of a history, in key order. Events for other objects are skipped.
 pub fn check(events: &[Event]) -> Result<Vec<KeyReport>, Malformed> {
     check_within(events, SWEEP_BUDGET)
 }
 
-/// [`check`] with another budget for the search, in steps per key.
+/// Like [`check`], but with a custom search budget, in steps per key.
 pub fn check_within(events: &[Event], budget: u64) -> Result<Vec<KeyReport>, Malformed> {
     let reports = linear::check_run(events, budget)?.into_iter();
     let reports = reports.map(|register| KeyReport {
@@ -73,8 +73,8 @@ pub fn check_within(events: &[Event], budget: u64) -> Result<Vec<KeyReport>, Mal
     Ok(reports.collect())
 }
 
-/// Checks that `witness` (indices of invocations) explains all answers on `key`. It must contain each
-/// acknowledged operation once and no failed one, and respect real time.
+/// Checks that `witness`, a list of invocation indexes, explains all results on `key`. It must contain each
+/// acknowledged operation exactly once, contain no failed operation, and respect real time.
 pub fn verify(events: &[Event], key: Key, witness: &[u64]) -> Result<(), String> {
     let action = |position: u32| match &events[position as usize] {
         Event::Op(op) if op.action.key() == Some(key) => Some(&op.action),
@@ -91,13 +91,13 @@ pub fn verify(events: &[Event], key: Key, witness: &[u64]) -> Result<(), String>
     for index in witness {
         let pair = left.remove(index).ok_or_else(|| {
             format!(
-                "event {index} invokes nothing on key {key}, or what failed, or stands there twice"
+                "event {index} is not an invocation on key {key}, belongs to a failed operation, or appears twice"
             )
         })?;
         let answer = pair.complete.filter(|_| pair.outcome == Ended::Ok);
         if answer.is_some_and(|completed| completed < latest) {
             return Err(format!(
-                "operation {index} had completed before one that stands earlier began"
+                "operation {index} completed before an operation that precedes it in the witness started"
             ));
         }
         latest = latest.max(pair.invoke);
@@ -105,7 +105,7 @@ pub fn verify(events: &[Event], key: Key, witness: &[u64]) -> Result<(), String>
         value = done
             .and_then(|action| replay(action, answer.is_some(), value))
             .ok_or_else(|| {
-                format!("operation {index} cannot have come back so while the value was {value:?}")
+                format!("the result of operation {index} is impossible when the value is {value:?}")
             })?;
     }
     match left.iter().find(|(_, pair)| pair.outcome == Ended::Ok) {
@@ -114,7 +114,7 @@ pub fn verify(events: &[Event], key: Key, witness: &[u64]) -> Result<(), String>
     }
 }
 
-/// The value after an operation; `None` if it is impossible at the value `now`.
+/// Returns the value after an operation, or `None` if the operation is impossible when the value is `now`.
 fn replay(action: &Action, answered: bool, now: Option<Value>) -> Option<Option<Value>> {
     match *action {
         Action::Read { value, .. } => (answered && value == now).then_some(now),

@@ -1,9 +1,9 @@
-//! Isolation of *mini-transactions*: each write of a key follows a read of it by the same
-//! transaction, so which version it replaced is known ("MTC", arXiv 2504.02344).
+//! Checks the isolation of *mini-transactions*, which read each key before they write it. The version that each write
+//! replaced is therefore known ("MTC", arXiv 2504.02344).
 //!
-//! With that rule the order of all versions is known, and for serializability and snapshot
-//! isolation the answer is complete, except where the write of a pending transaction was read: the
-//! version that it replaced is unknown.
+//! This determines the entire version order, so the check is complete for serializability and snapshot isolation. The
+//! exception is a write of an indeterminate transaction that was read, because the version that it replaced is
+//! unknown.
 
 use crate::levels::Level;
 use crate::rw_register;
@@ -11,7 +11,8 @@ use crate::txn::schedule::complete::BUDGET;
 use crate::txn::store::{NONE, Step, StepKind};
 use crate::txn::{Decision, Outcome, Proof, Store};
 
-/// Decides whether mini-transactions satisfy a level; undecided if one of them writes a key without reading it first.
+/// Checks whether mini-transactions satisfy an isolation level. A history without anomalies is inconclusive if a
+/// transaction writes a key without reading it first.
 pub fn check_store(store: &Store, level: Level) -> Outcome {
     check_within(store, level, BUDGET)
 }
@@ -25,8 +26,8 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64) -> Outcome 
         outcome.proof = Proof::None;
         outcome.decision = Decision::Undecided {
             reason: format!(
-                "{} wrote to key {} without having read it, so this is no history of \
-                 read-modify-write transactions; ask for the model rw-register",
+                "{} wrote key {} without reading it first, so this is not a history of read-modify-write \
+                 transactions; use the rw-register model",
                 store.describe(id),
                 store.key_text(key)
             ),
@@ -35,7 +36,7 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64) -> Outcome 
     outcome
 }
 
-/// The first write of an acknowledged transaction to a key that it had not read.
+/// Returns the first write by an acknowledged transaction to a key that it had not read.
 fn blind_write(store: &Store) -> Option<(u32, u32)> {
     let mut read: Vec<u32> = vec![NONE; store.keys.len()];
     for id in store.ids().filter(|&id| store.is_ok(id)) {

@@ -1,4 +1,4 @@
-//! Checks the transactions of a file, with the model and level given by name.
+//! Checks the transactions in a history file against a model and an isolation level.
 
 use std::fmt;
 use std::path::Path;
@@ -6,25 +6,26 @@ use std::str::FromStr;
 
 use crate::certificate::Certificate;
 use crate::history::stream::{Format, Reader, Torn, order};
+use crate::history::words::counted;
 use crate::levels::{Level, Ruled, nearest};
 use crate::proof::Subject;
 use crate::txn::{self, Decision, Outcome, Store, Transactions, TransactionsError};
 use crate::{bank, list_append, long_fork, monotonic, rmw, rw_register};
 
-/// The kind of transactions.
+/// The kind of transactional workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Model {
-    /// Append to lists and read them whole.
+    /// Transactions append to lists and read entire lists.
     ListAppend,
-    /// Write and read registers, each value once per key.
+    /// Transactions write and read registers. Each value is written at most once per key.
     RwRegister,
-    /// Write and read registers, and write only keys that the transaction has read.
+    /// Transactions write and read registers, and write only keys that they have read.
     Rmw,
-    /// Read all accounts of a bank, between which others move money.
+    /// Transactions transfer money between the accounts of a bank, or read all accounts.
     Bank,
-    /// Write registers, each once, and read groups of them.
+    /// Transactions write each register once, or read groups of registers.
     LongFork,
-    /// Write registers that only grow, and read them.
+    /// Transactions write and read registers whose values only increase.
     Monotonic,
 }
 
@@ -37,13 +38,13 @@ const NAMES: [(Model, &str); 6] = [
     (Model::Monotonic, "monotonic"),
 ];
 
-/// The name of no model of transactions.
+/// The error returned when parsing an unknown [`Model`] name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no model of transactions \"{name}\"; did you mean {nearest}?")]
+#[error("unknown transaction model \"{name}\"; did you mean {nearest}?")]
 pub struct UnknownModel {
     /// The unknown name.
     pub name: String,
-    /// The model with the nearest name.
+    /// The model with the most similar name.
     pub nearest: &'static str,
 }
 
@@ -51,7 +52,7 @@ impl FromStr for Model {
     type Err = UnknownModel;
 
     fn from_str(name: &str) -> Result<Self, UnknownModel> {
-        // Accepts Jepsen's own names of these workloads.
+        // Also accept Jepsen's names for these workloads.
         let name = match name {
             "append" => "list-append",
             "wr" => "rw-register",
@@ -72,26 +73,26 @@ impl fmt::Display for Model {
     }
 }
 
-/// Model, level, budget and the options of banks.
+/// The model, isolation level and search budget of a check, and the options for banks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// The kind of transactions.
+    /// The kind of transactional workload.
     pub model: Model,
     /// The isolation level to check.
     pub level: Level,
-    /// The steps for a search for an order of transactions, where one is needed.
+    /// The maximum number of steps in the search for an order of transactions, if one is needed.
     pub budget: u64,
-    /// The total of a bank's accounts; `None` takes it from the first read.
+    /// The total of a bank's accounts. If `None`, it is taken from the first read.
     pub total: Option<i64>,
     /// Whether accounts of a bank may be overdrawn.
     pub allow_negative: bool,
 }
 
 impl Options {
-    /// The default steps of a search.
+    /// The default search budget, in steps.
     pub const BUDGET: u64 = crate::txn::schedule::complete::BUDGET;
 
-    /// The options with defaults for everything else.
+    /// Creates options with the given model and level, and defaults for everything else.
     pub fn new(model: Model, level: Level) -> Options {
         Options {
             model,
@@ -103,24 +104,24 @@ impl Options {
     }
 }
 
-/// The verdict on a file.
+/// The result of checking a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     /// The model that was checked.
     pub model: Model,
-    /// The verdict. It is never `valid` for a torn history, or without acknowledged transactions.
+    /// The verdict. It is never `valid` for a truncated history, or if no transaction was acknowledged.
     pub outcome: Outcome,
-    /// The torn end of the file, if any (for a bank, the reason of the verdict has it).
+    /// Set if the file is truncated. For a bank, truncation is reported in the verdict's reason instead.
     pub torn: Option<Torn>,
-    /// The certificate of the verdict, if there is one.
+    /// The certificate for the verdict, if there is one.
     pub certificate: Option<Certificate>,
     /// The reason why there is no certificate.
     pub uncertified: Option<String>,
-    /// The key of each finding in EDN, as a [`Finding`] has only keys that are whole numbers.
+    /// The key of each finding in EDN. A [`Finding`] itself can only hold integer keys.
     pub keys: Vec<Option<String>>,
-    /// The reason why `valid` is no pass here: no answer in the history could have been wrong.
+    /// If set, the reason why `valid` proves nothing, namely that no response in the history could have been wrong.
     pub vacuous: Option<String>,
-    /// Further assumptions of the verdict.
+    /// Additional assumptions on which the verdict depends.
     pub notes: Vec<String>,
 }
 
@@ -158,7 +159,7 @@ pub fn check_from(reader: Reader, model: Model, level: Level) -> Result<Report, 
     check_with(reader, &Options::new(model, level))
 }
 
-/// Checks a history from a reader, with all options.
+/// Checks a history from a reader, with custom options.
 pub fn check_with(reader: Reader, options: &Options) -> Result<Report, TransactionsError> {
     order::judge(reader, |reader| check_as_given(reader, options))
 }
@@ -190,7 +191,10 @@ fn check_as_given(reader: Reader, options: &Options) -> Result<Report, Transacti
         outcome: &outcome,
     };
     let certified = match store.seen_only {
-        true => Err("there are none of counters that say only what was seen".to_owned()),
+        true => Err(
+            "certificates are not available for counter histories that record only the values read"
+                .to_owned(),
+        ),
         false => subject.of_store(store).map(|certificate| Certificate {
             compared_as_text,
             ..with_names(store, certificate)
@@ -202,8 +206,8 @@ fn check_as_given(reader: Reader, options: &Options) -> Result<Report, Transacti
     report.vacuous = vacuous(store, &report);
     if read.others > 0 {
         report.notes.push(format!(
-            "{} operations under a key of their own are no transactions and were passed over",
-            read.others
+            "skipped {} on single keys, which are not transactions",
+            counted(read.others, "operation")
         ));
     }
     report.torn = read.torn;
@@ -228,7 +232,7 @@ fn check_bank(reader: Reader, options: &Options) -> Result<Report, TransactionsE
     report.notes.extend(judged.note);
     if !options.level.forbids("wrong-total") {
         report.vacuous = Some(format!(
-            "{} permits that a bank has any total; ask for snapshot-isolation or more",
+            "{} allows a bank to have any total; check snapshot-isolation or a stronger level",
             options.level
         ));
     }
@@ -251,7 +255,7 @@ fn decide(store: &Store, options: &Options) -> Outcome {
     }
 }
 
-/// Makes `thin-air` undecided if transactions with unknown steps may have written the value.
+/// Makes `thin-air` findings inconclusive if transactions with unknown steps may have written the value.
 fn excuse_unsaid(store: &Store, outcome: &mut Outcome) {
     let Decision::Violated { findings } = &mut outcome.decision else {
         return;
@@ -263,23 +267,22 @@ fn excuse_unsaid(store: &Store, outcome: &mut Outcome) {
     if findings.is_empty() {
         outcome.decision = Decision::Undecided {
             reason: format!(
-                "something was read that no known transaction wrote, and there are {} of which \
-                 nobody knows whether they took effect, nor what they were to write; record the \
-                 steps of each transaction when it is invoked",
-                store.unsaid
+                "a read returned a value that no known transaction wrote, but the history has {} with unknown \
+                 steps; record the steps of each transaction in its invocation",
+                counted(store.unsaid, "indeterminate transaction")
             ),
         };
     }
 }
 
-/// The reason why a history without anomalies is not valid.
+/// Returns the reason why a history without anomalies still cannot be called valid.
 fn doubt(read: &Transactions, outcome: &Outcome) -> Option<String> {
     let (store, level) = (&read.store, outcome.level);
     if let Some(torn) = &read.torn {
         return Some(torn.to_string());
     }
     if store.is_empty() {
-        let reason = "the history has no operations of clients, so it says nothing of the store";
+        let reason = "the history has no client operations, so it proves nothing about the store";
         return Some(reason.to_owned());
     }
     if outcome.counts.committed == 0 {
@@ -292,8 +295,8 @@ fn doubt(read: &Transactions, outcome: &Outcome) -> Option<String> {
         let without = level.without_time();
         if without != level {
             return Some(format!(
-                "no transaction was invoked, only completed, so nobody knows which of them came \
-                 before another in time; ask for {without}, which does not need it"
+                "the history has only completions, so the order of transactions in time is unknown; check \
+                 {without}, which does not depend on it"
             ));
         }
     }
@@ -305,7 +308,7 @@ fn is_in_real_time(level: &str) -> bool {
     level == "strict-serializable" || (level.starts_with("strong-") && !sessions)
 }
 
-/// The levels that the findings rule out; only levels that were checked may hold.
+/// Returns the levels that the findings rule out. Only levels that were checked are listed as possibly holding.
 fn ruled(decision: &Decision, looked_at: impl Fn(&str) -> bool) -> Ruled {
     match decision {
         Decision::Violated { findings } => {
@@ -330,7 +333,7 @@ fn with_names(store: &Store, mut certificate: Certificate) -> Certificate {
     certificate
 }
 
-/// Puts the names of keys and values into the findings; returns the key of each finding.
+/// Restores the names of keys and values in the findings, and returns the key of each finding.
 fn name_keys(store: &Store, outcome: &mut Outcome) -> Vec<Option<String>> {
     match &mut outcome.decision {
         Decision::Valid => Vec::new(),
@@ -357,16 +360,15 @@ fn vacuous(store: &Store, report: &Report) -> Option<String> {
     let level = report.outcome.level;
     if store.seen_only && !level.forbids("non-monotonic") {
         return Some(format!(
-            "{level} permits that two see counters grow in different orders; ask for \
-             snapshot-isolation or more"
+            "{level} allows readers to observe increments in different orders; check snapshot-isolation or a \
+             stronger level"
         ));
     }
     if report.outcome.counts.reads == 0 {
-        return Some("no transaction read what another could have written".to_owned());
+        return Some("no transaction read a value that another could have written".to_owned());
     }
     (report.model == Model::LongFork && !long_fork::has_groups(store)).then(|| {
-        "no transaction read a group of keys, so no fork could have been seen; ask for the model \
-         rw-register"
+        "no transaction read a group of keys, so no long fork could have been observed; use the rw-register model"
             .to_owned()
     })
 }

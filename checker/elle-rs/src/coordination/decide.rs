@@ -1,4 +1,4 @@
-//! Decides the verdict on one object, by a search for an order of its operations.
+//! Checks a single object by searching for a linearization of its operations.
 
 use rustc_hash::FxHashMap;
 
@@ -9,12 +9,12 @@ use crate::linear::{
     Found, Method, Model, NEVER, Operation, Outcome, PartReport, Question, search_with_states,
 };
 
-/// Operations that a finding names beside the impossible one.
+/// The maximum number of operations that a finding lists in addition to the impossible one.
 const OTHERS_SHOWN: usize = 4;
-/// Possible states that an explanation names.
+/// The maximum number of possible states that an explanation lists.
 const STATES_SHOWN: usize = 3;
 
-/// Decides whether the operations on an object are linearizable. `describe` puts a state into words.
+/// Checks whether the operations on an object are linearizable. `describe` formats a state for explanations.
 pub fn decide<M: Model>(
     object: &Object<M::Op>,
     model: &M,
@@ -34,7 +34,7 @@ pub fn decide<M: Model>(
             states.dedup();
             states.truncate(STATES_SHOWN);
             let explanation = format!(
-                "{} can't have been answered so: in every order of the operations before it, {}",
+                "{} has an impossible result: in every order of the preceding operations, {}",
                 object.operations[culprit as usize].words,
                 states.join(", or "),
             );
@@ -49,7 +49,8 @@ pub fn decide<M: Model>(
         }
         Found::Exhausted { open, .. } => Outcome::Undecided {
             reason: format!(
-                "the search for an order gave up after {budget} steps, where {open} operations were open at once"
+                "the search for a linearization gave up after {budget} steps, at a point with {open} concurrent \
+                 operations"
             ),
         },
     };
@@ -65,7 +66,7 @@ pub fn decide<M: Model>(
     }
 }
 
-/// The impossible operation, and the last ones before it.
+/// Returns the impossible operation, followed by the last few operations that started before it completed.
 fn shown<O>(object: &Object<O>, culprit: u32) -> Vec<u32> {
     let end = object.operations[culprit as usize].finish;
     let before = (0..).zip(&object.operations);

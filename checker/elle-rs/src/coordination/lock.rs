@@ -1,7 +1,8 @@
-//! Locks that know their holder, and permits.
+//! Models of locks that track their holder, and of semaphores.
 //!
-//! The holder is the client that an answer names (`{:client "n1-a", :fence 7}`), else the process. Where some answers
-//! name it and an operation was never answered, its client is unknown, and any holder explains it.
+//! The holder is the client named in a response (`{:client "n1-a", :fence 7}`), or otherwise the process. If
+//! responses name clients, the client of an operation without a response may be unknown. An unknown client matches
+//! any holder.
 
 use rustc_hash::FxHashMap;
 
@@ -13,7 +14,7 @@ use crate::history::stream::conventions::integer;
 use crate::history::stream::{Call, Reader, Shape, Token, Value, known};
 use crate::linear::{self, Outcome};
 
-/// A client by number; `None` if it is unknown.
+/// A client number, or `None` if the client is unknown.
 type Holder = Option<u32>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -22,20 +23,20 @@ enum LockOp {
     Release(Holder),
 }
 
-/// Holders and fences of a lock or of permits.
+/// The holders and fencing tokens of a lock or semaphore.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct LockState {
-    /// Sorted by holder.
+    /// Each holder with its hold count, sorted by holder.
     held: Vec<(Holder, u32)>,
-    /// The fence of the present hold.
+    /// The fencing token of the current hold.
     fence: Option<i64>,
     highest_fence: i64,
 }
 
 struct LockModel {
-    /// How often the lock can be taken at a time, or the number of permits.
+    /// The maximum hold count of the lock, or the number of permits.
     limit: u32,
-    /// Whether several clients can hold permits at once.
+    /// Whether several clients can hold permits concurrently.
     shared: bool,
     fenced: bool,
 }
@@ -57,7 +58,7 @@ impl LockModel {
         }
     }
 
-    /// The state after an answer with this fence; `None` if no lock answers so.
+    /// Returns the state after a response with this fencing token, or `None` if a correct lock cannot return it.
     fn with_fence(&self, mut state: LockState, answered: Option<i64>) -> Option<LockState> {
         if let (true, Some(fence)) = (self.fenced, answered) {
             if state.fence.is_some_and(|now| now != fence)
@@ -118,7 +119,7 @@ impl linear::Model for LockModel {
                     let mut after = state.clone();
                     after.held.remove(at);
                     if times > 1 {
-                        // Only the holder releases a lock, so this release tells which client an unknown holder is.
+                        // Only the holder can release a lock, so this release identifies an unknown holder.
                         let left = if self.shared {
                             holder
                         } else {
@@ -151,7 +152,7 @@ fn add(held: &mut Vec<(Holder, u32)>, client: Holder, times: u32) {
     }
 }
 
-/// An acquire or release before the clients of the history are known.
+/// An acquire or release whose client has not been resolved yet.
 struct RawOp {
     is_acquire: bool,
     process: i64,
@@ -184,7 +185,7 @@ pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
     if !report.parts.iter().any(is_answered) {
         for part in &mut report.parts {
             part.outcome = Outcome::Undecided {
-                reason: "no operation was answered".to_owned(),
+                reason: "no operation received a response".to_owned(),
             };
         }
     } else if model.fenced && !has_fence {
@@ -194,8 +195,8 @@ pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
             .filter(|part| matches!(part.outcome, Outcome::Valid { .. }));
         for part in valid {
             part.outcome = Outcome::Undecided {
-                reason: "no response has a fence; record it as the :value or as {:fence N}, or check a model without \
-                         fences"
+                reason: "no response contains a fencing token; record it as the :value or as {:fence N}, or use a \
+                         model without fencing"
                     .to_owned(),
             };
         }
@@ -250,14 +251,14 @@ impl Clients {
             .held
             .iter()
             .map(|&(holder, times)| match (model.shared, times) {
-                (true, times) => format!("{} had {times} of the permits", name(holder)),
+                (true, times) => format!("{} held {times} of the permits", name(holder)),
                 (false, 1) => format!("{} held the lock", name(holder)),
                 (false, times) => format!("{} held the lock {times} times", name(holder)),
             });
         let mut text = holds.collect::<Vec<_>>().join(" and ");
         if text.is_empty() {
             text = if model.shared {
-                "nobody had a permit"
+                "no client held a permit"
             } else {
                 "the lock was free"
             }
@@ -270,7 +271,7 @@ impl Clients {
     }
 }
 
-/// The acquire or release of a call; `None` if the lock refused it.
+/// Converts a call to an acquire or release. Returns `None` if the lock rejected the call.
 fn take(call: &Call<'_>, is_fenced: bool) -> Result<Option<(Option<String>, RawOp)>, String> {
     let is_acquire = match call.function {
         Some(known::ACQUIRE) => true,
@@ -280,7 +281,7 @@ fn take(call: &Call<'_>, is_fenced: bool) -> Result<Option<(Option<String>, RawO
                 .function
                 .map_or("nil", |name| call.symbols.spelling(name));
             return Err(format!(
-                "the operation {name:?} is not known; there are :acquire and :release"
+                "unknown operation {name:?}; expected :acquire or :release"
             ));
         }
     };
@@ -290,7 +291,7 @@ fn take(call: &Call<'_>, is_fenced: bool) -> Result<Option<(Option<String>, RawO
         asked = asked.pair().map_or(value, |[_, value]| value);
         answer = answer.pair().map_or(answer, |[_, value]| value);
     }
-    // `false`: the lock was taken, or there was nothing to release.
+    // `false` means that the lock was already held, or that there was nothing to release.
     if call.outcome == pairs::Outcome::Fail || answer.token() == Token::Bool(false) {
         return Ok(None);
     }
@@ -321,7 +322,7 @@ fn take(call: &Call<'_>, is_fenced: bool) -> Result<Option<(Option<String>, RawO
         name: name
             .filter(|name| !name.is_nil())
             .map(|name| spelled(call, name)),
-        // Hazelcast answers 0 where there is no fence.
+        // Hazelcast returns 0 if there is no fencing token.
         fence: number.filter(|fence| is_acquire && *fence > 0),
     };
     Ok(Some((key, op)))

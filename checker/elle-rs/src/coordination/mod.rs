@@ -1,4 +1,4 @@
-//! Linearizability of locks that know their holder, of permits, and of registers that count their versions.
+//! Linearizability checks for locks that track their holder, semaphores and versioned registers.
 //!
 //! ```
 //! # use elle_rs::coordination::{Model, Options, check};
@@ -23,29 +23,30 @@ use crate::history::stream::order::{self, Verdict};
 use crate::history::stream::{Plain, ReadError, Reader, Torn};
 use crate::linear::{Outcome, PartReport};
 
-/// The kind of their certificates.
+/// The certificate kind for these checks.
 pub const KIND: &str = "coordination";
 
-/// An object, by what its operations promise.
+/// The kind of object that a history is checked against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Model {
-    /// A lock that only its holder releases.
+    /// A lock that only its holder can release.
     OwnerMutex,
-    /// A lock that its holder may take again; it is free after as many releases.
+    /// A lock that its holder can acquire repeatedly. It is free again after the same number of releases.
     ReentrantMutex,
-    /// An [`OwnerMutex`](Model::OwnerMutex) that answers each acquire with a higher fence.
+    /// An [`OwnerMutex`](Model::OwnerMutex) that returns a higher fencing token for each acquire.
     FencedMutex,
-    /// A [`ReentrantMutex`](Model::ReentrantMutex) with fences: one for as long as it is held.
+    /// A [`ReentrantMutex`](Model::ReentrantMutex) with fencing tokens. The token stays the same while the lock is
+    /// held.
     ReentrantFencedMutex,
-    /// A number of permits; a client gives back only what it has.
+    /// A fixed number of permits. A client can release only the permits that it holds.
     Semaphore,
-    /// A register that tells the version of its value, one higher after each update.
+    /// A register that reports the version of its value. Each update increments the version by one.
     VersionedRegister,
 }
 
 impl Model {
-    /// The models.
+    /// All models.
     pub const ALL: &[Model] = &[
         Model::OwnerMutex,
         Model::ReentrantMutex,
@@ -55,7 +56,7 @@ impl Model {
         Model::VersionedRegister,
     ];
 
-    /// Its name on the command line and in certificates.
+    /// Returns the name used on the command line and in certificates.
     pub const fn name(self) -> &'static str {
         match self {
             Model::OwnerMutex => "owner-mutex",
@@ -74,9 +75,9 @@ impl fmt::Display for Model {
     }
 }
 
-/// The name of no model of coordination.
+/// The error returned when parsing an unknown [`Model`] name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no model of locks, permits or versioned registers")]
+#[error("{0:?} is not a lock, semaphore or versioned-register model")]
 pub struct UnknownModel(pub String);
 
 impl FromStr for Model {
@@ -88,21 +89,21 @@ impl FromStr for Model {
     }
 }
 
-/// Model, limits and budget of a check.
+/// The model, limits and search budget of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Options {
     /// The kind of lock or register.
     pub model: Model,
-    /// The permits of a semaphore (required), or how often the holder may take a reentrant lock (unlimited
-    /// if `None`).
+    /// The number of permits of a semaphore (required), or the maximum hold count of a reentrant lock (unlimited if
+    /// `None`).
     pub permits: Option<u32>,
-    /// Steps that the search for an order may take on each key.
+    /// The maximum number of search steps per key.
     pub budget: u64,
 }
 
 impl Options {
-    /// The options with the default budget.
+    /// Creates options with the default budget.
     pub fn new(model: Model) -> Options {
         Options {
             model,
@@ -112,47 +113,47 @@ impl Options {
     }
 }
 
-/// Why a history could not be checked.
+/// An error that prevents a history from being checked.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CheckError {
-    /// The file can't be read.
+    /// The history cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The model has no such operation.
+    /// An operation does not fit the model.
     #[error("line {line}: {}; the model is {model}", Plain(reason))]
     NotOfModel {
         /// The line of the invocation.
         line: u64,
         /// The model that was checked.
         model: Model,
-        /// The unknown operation.
+        /// Why the operation does not fit.
         reason: String,
     },
     /// The number of permits is missing.
-    #[error("a semaphore needs its number of permits")]
+    #[error("the semaphore model requires the number of permits")]
     NoPermits,
 }
 
-/// The verdict on a history, key by key.
+/// The verdict for each key of a history.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Report {
     /// The options of the check.
     pub options: Options,
-    /// The verdict on each object, in the order of their first operations.
+    /// The verdict for each object, ordered by the object's first operation.
     pub parts: Vec<PartReport>,
-    /// Operations read, including failed ones.
+    /// The number of operations read, including failed ones.
     pub read: u64,
-    /// Invocations and completions of clients.
+    /// The number of client invocations and completions.
     pub entries: u64,
-    /// Where the file was torn off, if it was.
+    /// Set if the file is truncated.
     pub torn: Option<Torn>,
     compared_as_text: bool,
 }
 
 impl Report {
-    /// The certificate of the verdict; `None` if nothing was decided.
+    /// Returns the certificate for the verdict, or `None` if the check was inconclusive.
     pub fn certificate(&self) -> Option<Certificate> {
         let violated = self.parts.iter().find(|part| is_violated(part));
         let parts = match violated {
@@ -217,7 +218,7 @@ impl Verdict for Report {
     }
 }
 
-/// Checks a history.
+/// Checks whether a history is linearizable with respect to the model in `options`.
 pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
     if options.model == Model::Semaphore && options.permits.is_none() {
         return Err(CheckError::NoPermits);

@@ -1,4 +1,4 @@
-//! Groups the calls of a history by the object that they use.
+//! Groups the calls of a history by the object that they access.
 
 use rustc_hash::FxHashMap;
 
@@ -11,7 +11,7 @@ pub struct TimedOp<O> {
     pub start: Time,
     pub finish: Time,
     pub op: O,
-    /// The operation as findings name it: "release by process 3 (line 8)".
+    /// The description used in findings, such as "release by process 3 (line 8)".
     pub words: String,
 }
 
@@ -32,7 +32,7 @@ pub struct Objects<O> {
 }
 
 impl<O> Objects<O> {
-    /// Reads a history. `take` returns operation and object of a call, or `None` if the call had no effect.
+    /// Reads a history. `take` returns the key and the operation of a call, or `None` if the call had no effect.
     pub fn read(
         reader: Reader,
         options: &Options,
@@ -87,7 +87,7 @@ impl<O> Objects<O> {
             });
             self.objects.len() - 1
         });
-        // Readers refuse histories with more events than [`Time`] can number.
+        // Readers reject histories with more events than [`Time`] can represent.
         let moment = |place: u64| Time::try_from(place + 1).unwrap_or(NEVER - 1);
         self.objects[at].operations.push(TimedOp {
             start: moment(call.invoked),
@@ -98,7 +98,7 @@ impl<O> Objects<O> {
         Ok(())
     }
 
-    /// The report, from the verdict on each object.
+    /// Builds the report by calling `decide` on each object.
     pub fn report(
         self,
         options: &Options,
@@ -126,12 +126,12 @@ fn words(call: &Call<'_>) -> String {
     let when = match (call.line, call.completed) {
         (0, _) => format!("event {}", call.invoked),
         (line, Some(_)) => format!("line {line}"),
-        (line, None) => format!("line {line}, never answered"),
+        (line, None) => format!("line {line}, no response"),
     };
     format!("{} by process {process} ({when})", function.escape_debug())
 }
 
-/// The key of a call that has the field `:key`.
+/// Returns the `:key` field of a call in EDN, if the call has one.
 pub fn key_field(call: &Call<'_>) -> Option<String> {
     let has_key = !call.key.tokens().is_empty() && !call.key.is_nil();
     has_key.then(|| spelled(call, call.key))

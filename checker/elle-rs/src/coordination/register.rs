@@ -1,7 +1,9 @@
-//! Registers that tell the version of their value, as etcd's do: `[version value]`, or `[key [version value]]`.
+//! The model of registers that report the version of their value, as etcd's do. Values have the form
+//! `[version value]` or `[key [version value]]`.
 //!
-//! Each update makes the version one higher. Some stores count the versions of all keys together; then they skip
-//! numbers here. What only such a skip speaks against is undecided: the history may also lack an update.
+//! Each update increments the version by one. Some stores use one version counter for all keys, so the versions of a
+//! single key have gaps. If such gaps are the only problem, the result is inconclusive, because a gap can also mean
+//! that an update is missing from the history.
 
 use std::cell::RefCell;
 
@@ -15,10 +17,10 @@ use crate::history::stream::conventions::integer;
 use crate::history::stream::{Call, Reader, Shape, Token, Value, known};
 use crate::linear::{self, Outcome};
 
-/// A value by number; 0 is `nil`.
+/// An interned value. 0 is `nil`.
 type ValueNumber = u32;
 
-/// An operation with the version in its answer.
+/// An operation and the version in its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct RegisterOp {
     version: Option<i64>,
@@ -35,7 +37,7 @@ enum Action {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct RegisterState {
     version: i64,
-    /// Whether the version is exact; else it is a lower bound.
+    /// Whether the version is exact. Otherwise it is a lower bound.
     is_exact: bool,
     value: ValueNumber,
 }
@@ -52,8 +54,8 @@ const EMPTY: RegisterState = RegisterState {
     value: 0,
 };
 
-/// Returns the initial state that the history suggests: the version before the lowest one, and a value that was read
-/// but never written. ZooKeeper, for example, gives a new node the version 0.
+/// Infers the initial state from the history, using the lowest version that must have existed and a value that was
+/// read but never written. ZooKeeper, for example, creates a node with version 0.
 fn suggested_start(object: &Object<RegisterOp>) -> RegisterState {
     let ops = || object.operations.iter().map(|one| one.op);
     let written: FxHashSet<ValueNumber> = ops()
@@ -78,7 +80,8 @@ fn suggested_start(object: &Object<RegisterOp>) -> RegisterState {
 }
 
 impl VersionedRegister {
-    /// The state after an update that was answered with this version; `None` if no register answers so.
+    /// Returns the state after an update that reported this version, or `None` if a correct register cannot report
+    /// it.
     fn updated(
         &self,
         state: &RegisterState,
@@ -148,7 +151,7 @@ pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
     let is_silent = !objects.objects.iter().any(tells);
     let mut report = objects.report(options, |object| {
         let describe = |state: &RegisterState| {
-            format!("it was {} at version {}", values.spelled(state.value), state.version)
+            format!("the register held {} at version {}", values.spelled(state.value), state.version)
         };
         let judge = |skips, initial| decide(object, &VersionedRegister { skips, initial }, options.budget, describe);
         let mut report = judge(false, EMPTY);
@@ -156,8 +159,8 @@ pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
             && matches!(judge(true, EMPTY).outcome, Outcome::Valid { .. })
         {
             let reason = format!(
-                "versions skip numbers: an update is missing in the history, or the store counts the versions of all \
-                 keys together, and --model cas-register is the one to ask for; {}",
+                "the versions have gaps: either an update is missing from the history, or the store uses one \
+                 version counter for all keys, in which case use --model cas-register; {}",
                 finding.explanation
             );
             report.outcome = Outcome::Undecided { reason };
@@ -166,7 +169,7 @@ pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
             let start = suggested_start(object);
             if start != EMPTY && matches!(judge(false, start).outcome, Outcome::Valid { .. }) {
                 let reason = format!(
-                    "the model starts with nil at version 0, and the history is linearizable only if {} at first",
+                    "the model starts with nil at version 0, but the history is linearizable only if {} initially",
                     describe(&start)
                 );
                 report.outcome = Outcome::Undecided { reason };
@@ -177,7 +180,7 @@ pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
     if is_silent {
         for part in &mut report.parts {
             part.outcome = Outcome::Undecided {
-                reason: "no answer tells a version; ask for --model cas-register".to_owned(),
+                reason: "no response contains a version; use --model cas-register".to_owned(),
             };
         }
     }
@@ -213,8 +216,8 @@ impl Values {
     }
 }
 
-/// The read or update of a call; `None` if it failed. `keyed`: whether values are `[key [version value]]`,
-/// once this is known.
+/// Converts a call to a read or update. Returns `None` if the call failed. `keyed` records whether values have the
+/// form `[key [version value]]`, once that is known.
 fn take(
     call: &Call<'_>,
     keyed: &mut Option<bool>,
@@ -224,7 +227,7 @@ fn take(
     let is_read = call.function == Some(known::READ);
     let wrong = || {
         format!(
-            "the value {} is not [version value], nor [key [version value]]",
+            "expected [version value] or [key [version value]], found {}",
             call.input.display(call.symbols)
         )
     };
@@ -236,7 +239,7 @@ fn take(
             .function
             .map_or("nil", |name| call.symbols.spelling(name));
         return Err(format!(
-            "the operation {name:?} is not known; there are :read, :write and :cas"
+            "unknown operation {name:?}; expected :read, :write or :cas"
         ));
     }
     if call.outcome == pairs::Outcome::Fail || is_read && !is_ok || call.swapped == Some(false) {
@@ -275,7 +278,7 @@ fn take(
     Ok(Some((key, op)))
 }
 
-/// The depth of pairs nested in the second place.
+/// Returns how deeply pairs are nested in the second element.
 fn depth(value: Value<'_>) -> usize {
     let mut depth = 0;
     let mut inner = value;

@@ -1,9 +1,9 @@
-//! Strongly connected components, without recursion (Tarjan 1972): a graph of a million
-//! transactions in one chain is a million deep.
+//! Strongly connected components (Tarjan 1972). The implementation is iterative, because a chain of a million
+//! transactions would need a recursion depth of a million.
 
 use super::view::{Edge, View};
 
-/// The component of each state on a cycle; other states have [`Components::ALONE`].
+/// The component of each state that is on a cycle. All other states have [`Components::ALONE`].
 pub(super) struct Components {
     of: Vec<u32>,
     /// The states on cycles, in the order in which their components were closed.
@@ -17,20 +17,20 @@ impl Components {
         self.members.is_empty()
     }
 
-    /// Whether two states lie on one cycle.
+    /// Returns whether two states are on a common cycle.
     pub fn together(&self, a: u32, b: u32) -> bool {
         let component = self.of[a as usize];
         component != Self::ALONE && component == self.of[b as usize]
     }
 }
 
-/// Finds the components of more than one state. (No edge leads from a node to itself.)
+/// Finds the components that have more than one state. The graph has no self-loops.
 pub(super) fn components(view: View<'_>) -> Components {
     walk(view, 0..view.states())
 }
 
-/// The components of a view with a subset of `full`'s edges. A state on no cycle of `full` is on no
-/// cycle of `view`.
+/// Finds the components of a view whose edges are a subset of those of `full`. Only the states in `all` are searched,
+/// because a state that is on no cycle of `full` is on no cycle of `view`.
 pub(super) fn components_within(view: View<'_>, full: View<'_>, all: &Components) -> Components {
     let members = all.members.iter().copied();
     match (full.apart, view.apart) {
@@ -45,7 +45,7 @@ pub(super) fn components_within(view: View<'_>, full: View<'_>, all: &Components
     }
 }
 
-/// Visits the states reachable from these.
+/// Runs Tarjan's algorithm on the states in `from`.
 fn walk(view: View<'_>, from: impl Iterator<Item = u32> + Clone) -> Components {
     let states = view.states() as usize;
     let mut tarjan = Tarjan {
@@ -74,14 +74,14 @@ fn walk(view: View<'_>, from: impl Iterator<Item = u32> + Clone) -> Components {
 
 struct Tarjan<'a> {
     view: View<'a>,
-    /// 0: not visited. States outside the search have the number of finished ones.
+    /// The visit number of each state, or 0 if it is unvisited. States outside the search are marked as finished.
     number: Vec<u32>,
-    /// 0: finished.
+    /// The low-link value of each state, or 0 once the state is finished.
     low: Vec<u32>,
     of: Vec<u32>,
     members: Vec<u32>,
     on_path: Vec<u32>,
-    /// (state, next edge).
+    /// The explicit call stack, as (state, next edge).
     calls: Vec<(u32, u32)>,
     numbered: u32,
 }
@@ -128,7 +128,7 @@ impl Tarjan<'_> {
         }
     }
 
-    /// Closes the component of `root` and the states above it on the path.
+    /// Pops the component that consists of `root` and the states above it on the stack.
     fn close(&mut self, root: u32) {
         let alone = self.on_path.last() == Some(&root);
         while let Some(state) = self.on_path.pop() {

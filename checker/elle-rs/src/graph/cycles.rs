@@ -1,8 +1,8 @@
-//! One shortest cycle of each kind that a level forbids.
+//! Finds a shortest cycle of each kind that an isolation level forbids.
 //!
-//! Whether there is a forbidden cycle at all is decided without a search, in linear time. What it
-//! should be called takes a search from each edge that its kind must have; that is under a
-//! budget of steps, and a kind not found within it may go unnamed beside those that were.
+//! Whether any forbidden cycle exists is decided in linear time, without a search. Classifying cycles requires a
+//! search from each edge of the type that the cycle kind must contain. This search has a step budget, so a kind that
+//! is not found within the budget may be missing from the result.
 
 use std::collections::VecDeque;
 
@@ -48,7 +48,7 @@ pub(crate) struct Hop {
 
 pub(crate) struct Cycle {
     pub kind: CycleKind,
-    /// The order that the cycle needs besides data: none, of processes, or real time.
+    /// The order that the cycle needs in addition to data dependencies: none, process order or real-time order.
     pub order: Kinds,
     pub hops: Vec<Hop>,
 }
@@ -64,13 +64,13 @@ impl Cycle {
     }
 }
 
-/// Edges visited in the search for one kind of cycle.
+/// The maximum number of edges visited in the search for one kind of cycle.
 const SEARCH_STEPS: u64 = 4_000_000;
 
 const DEPENDENCIES: Kinds = Kinds::WW.with(Kinds::WR);
 const ALL: Kinds = DEPENDENCIES.with(Kinds::RW).with(Kinds::TAIL);
 
-/// The edges that must be acyclic, where `worst` is the last kind of cycle that is forbidden.
+/// Returns the view that must be acyclic if `worst` is the last forbidden kind of cycle.
 pub(crate) fn view_of<'a>(graph: &'a Graph<'a>, worst: CycleKind, order: Kinds) -> View<'a> {
     let (kinds, apart) = match worst {
         CycleKind::G0 => (Kinds::WW, false),
@@ -85,7 +85,7 @@ pub(crate) fn view_of<'a>(graph: &'a Graph<'a>, worst: CycleKind, order: Kinds) 
     }
 }
 
-/// Whether edges deduced from an order of time count beside that order.
+/// Returns [`Kinds::TIMED`] if the edges inferred from process or real-time order apply together with `order`.
 fn timed(graph: &Graph<'_>, order: Kinds) -> Kinds {
     if order != Kinds::NONE && order == graph.deduced_from {
         return Kinds::TIMED;
@@ -93,7 +93,8 @@ fn timed(graph: &Graph<'_>, order: Kinds) -> Kinds {
     Kinds::NONE
 }
 
-/// The cycles of these kinds in data alone, then with each of these orders; the worst first.
+/// Finds cycles of the given kinds, first from data dependencies alone and then with each of `orders`. Returns the
+/// worst cycle first.
 pub(crate) fn forbidden(graph: &Graph<'_>, kinds: &[CycleKind], orders: &[Kinds]) -> Vec<Cycle> {
     let Some(&worst) = kinds.last() else {
         return Vec::new();
@@ -124,7 +125,8 @@ pub(crate) fn forbidden(graph: &Graph<'_>, kinds: &[CycleKind], orders: &[Kinds]
 
 struct Searcher<'a> {
     graph: &'a Graph<'a>,
-    /// How each state was reached: (state, edge). Valid if its `met` is the current round.
+    /// The (state, edge) through which each state was reached. An entry is valid only if the state's `met` equals the
+    /// current round.
     reached: Vec<(u32, u32)>,
     distance: Vec<u32>,
     met: Vec<u32>,
@@ -144,7 +146,7 @@ impl<'a> Searcher<'a> {
         }
     }
 
-    /// The shortest cycle of a kind, or one of the shortest found within the budget. `all` holds the
+    /// Returns the shortest cycle of a kind, or the shortest that was found within the budget. `all` holds the
     /// components of `full`.
     fn find(
         &mut self,
@@ -189,7 +191,7 @@ impl<'a> Searcher<'a> {
             let mut nth = 0;
             while let Some((to, edge)) = self.graph.nth(node, nth) {
                 nth += 1;
-                // (The first edge of a G-single has a kind that the way back must not have.)
+                // The first edge of a G-single has a kind that the return path must not use, so `view` excludes it.
                 if edge.plain() != first || !view.kinds.with(first).counts(edge) {
                     continue;
                 }
@@ -211,7 +213,7 @@ impl<'a> Searcher<'a> {
         best
     }
 
-    /// Any cycle, for a graph where no named kind was found within the budget.
+    /// Returns any cycle. This is the fallback if no specific kind was found within the budget.
     fn any(&mut self, view: View<'a>, within: &Components) -> Option<Cycle> {
         let mut steps = u64::MAX;
         for node in 0..self.graph.transactions {
@@ -229,7 +231,7 @@ impl<'a> Searcher<'a> {
         None
     }
 
-    /// The shortest path from the end of an edge back to its start.
+    /// Closes an edge into a cycle by finding the shortest path from its target back to its source.
     fn around(
         &mut self,
         view: View<'a>,
@@ -297,7 +299,7 @@ impl<'a> Searcher<'a> {
         None
     }
 
-    /// The cycle along the recorded path, without the helper nodes.
+    /// Builds the cycle from the recorded path, omitting helper nodes.
     fn cycle(&self, view: View<'a>, (from, to, kind): (u32, u32, Kinds), goal: u32) -> Cycle {
         let mut edges = Vec::new();
         let mut state = goal;
@@ -348,7 +350,7 @@ fn classify(hops: &[Hop], deduced_from: Kinds) -> (CycleKind, Kinds) {
     let missed = (0..hops.len()).filter(|&at| is_rw(at)).count();
     let adjacent = (0..hops.len()).any(|at| is_rw(at) && is_rw(at + 1));
     let kind = match missed {
-        // An edge deduced from time stands for a read that would have missed a write.
+        // An edge inferred from time represents a read that would have missed a write.
         0 if deduced => CycleKind::GSingle,
         0 if has(Kinds::WR) => CycleKind::G1c,
         0 => CycleKind::G0,

@@ -1,12 +1,13 @@
-//! Which transaction must come before which, and why: compressed rows, one byte of reason per edge.
+//! The dependency graph of transactions, in compressed sparse row form with one byte per edge for its kind.
 //!
-//! The orders of processes and of real time take no rows. A transaction leads to the next of its
-//! process, and to the *tick* it completed at; a tick leads to the next one and to the
-//! transactions that begin at it (which stand together, being numbered as they begin). So real
-//! time takes a node and two edges a transaction, where all pairs would be quadratic.
+//! Process order and real-time order are not stored in the rows. A transaction has an implicit edge to the next
+//! transaction of its process, and one to the *tick* at which it completed. A tick has edges to the next tick and to
+//! the transactions that start at it. Those transactions are contiguous, because transactions are numbered in start
+//! order. Real-time order therefore costs one node and two edges per transaction, instead of a quadratic number of
+//! edges.
 //!
-//! Other helpers stand between the many and the many where every one of the first comes before
-//! every one of the second.
+//! Similarly, if every transaction of one group precedes every transaction of another, a helper node connects the two
+//! groups.
 
 mod components;
 mod cycles;
@@ -34,24 +35,24 @@ impl Kinds {
     pub const RW: Kinds = Kinds(4);
     /// One process ran the first transaction before the second.
     pub const PROCESS: Kinds = Kinds(8);
-    /// The first transaction had completed when the second began.
+    /// The first transaction completed before the second started.
     pub const REALTIME: Kinds = Kinds(16);
-    /// The second half of a `RW` edge, out of a helper.
+    /// The second half of an `RW` edge, leaving a helper node.
     pub const TAIL: Kinds = Kinds(32);
-    /// The edge was deduced from an order of time, so it counts only beside that order.
+    /// The edge was inferred from process or real-time order, so it applies only together with that order.
     pub const TIMED: Kinds = Kinds(64);
 
     pub const fn with(self, other: Kinds) -> Kinds {
         Kinds(self.0 | other.0)
     }
 
-    /// The kind without the mark [`Kinds::TIMED`].
+    /// Returns the kind without the [`Kinds::TIMED`] flag.
     #[inline]
     pub const fn plain(self) -> Kinds {
         Kinds(self.0 & !Self::TIMED.0)
     }
 
-    /// Whether an edge of this kind counts in this set.
+    /// Returns whether this set includes an edge of the given kind.
     #[inline]
     pub const fn counts(self, edge: Kinds) -> bool {
         self.has(edge.plain()) && (!edge.has(Self::TIMED) || self.has(Self::TIMED))
@@ -63,12 +64,12 @@ impl Kinds {
     }
 }
 
-/// Nodes below `transactions` are transactions, then helpers, then ticks.
+/// A dependency graph. Nodes below `transactions` are transactions. Helper nodes follow, and ticks come last.
 pub(crate) struct Graph<'a> {
     pub transactions: u32,
-    /// The strongest order that edges were deduced from.
+    /// The strongest order from which edges were inferred.
     pub deduced_from: Kinds,
-    /// The first tick.
+    /// The node of the first tick.
     ticks_at: u32,
     ticks: u32,
     offsets: Vec<u32>,
@@ -77,11 +78,11 @@ pub(crate) struct Graph<'a> {
     /// The next transaction of the same process that took effect.
     next_of_process: Vec<u32>,
     ended: &'a [u32],
-    /// For each tick, the first transaction that began at it or later.
+    /// For each tick, the first transaction that started at that tick or later.
     first_begun: Vec<u32>,
 }
 
-/// Gives its edges twice: to be counted, then to be stored.
+/// A source of edges. It is iterated twice, first to count the edges and then to store them.
 pub(crate) trait Edges {
     /// Calls `give` with each edge, in the same order each time, and returns the number of helpers. Helpers
     /// are numbered after the transactions.
@@ -89,8 +90,8 @@ pub(crate) trait Edges {
 }
 
 impl<'a> Graph<'a> {
-    /// Builds the rows. `orders` names the orders that count besides data; only transactions that
-    /// `took_effect` are in the order of their process.
+    /// Builds the graph. `orders` selects the orders that apply in addition to data dependencies. Process order
+    /// includes only the transactions that `took_effect`.
     pub fn new(
         store: &'a Store,
         edges: &impl Edges,
@@ -162,7 +163,7 @@ impl<'a> Graph<'a> {
         self.targets.len() as u64 + in_process.count() as u64 + to_ticks + from_ticks
     }
 
-    /// The nth edge of a node; `None` after the last.
+    /// Returns the nth edge of a node, or `None` past the last edge.
     #[inline]
     pub fn nth(&self, node: u32, nth: u32) -> Option<(u32, Kinds)> {
         if node >= self.ticks_at {
@@ -199,7 +200,7 @@ impl<'a> Graph<'a> {
         (begun < self.first_begun[tick + 2]).then_some((begun, Kinds::REALTIME))
     }
 
-    /// The tick that a node stands for, if any.
+    /// Returns the tick that a node represents, if any.
     pub fn tick(&self, node: u32) -> Option<u32> {
         node.checked_sub(self.ticks_at)
     }
@@ -222,7 +223,8 @@ fn next_of_process(store: &Store, took_effect: &[bool]) -> Vec<u32> {
     next
 }
 
-/// The clock stops at the last tick at which a transaction completed.
+/// Returns the first transaction that started at or after each tick. The clock stops at the last tick at which a
+/// transaction completed.
 fn first_begun(store: &Store) -> Vec<u32> {
     let mut first = vec![0u32; store.clock as usize + 2];
     let mut id = 0;

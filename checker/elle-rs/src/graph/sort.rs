@@ -1,8 +1,8 @@
-//! Topological order of all states (Kahn 1962).
+//! Topological sort of all states (Kahn 1962).
 
 use super::view::View;
 
-/// The states in topological order; `None` if there is a cycle.
+/// Returns the states in topological order, or `None` if there is a cycle.
 pub(crate) fn sort(view: View<'_>) -> Option<Vec<u32>> {
     let states = view.states();
     let mut before = vec![0u32; states as usize];
@@ -10,14 +10,14 @@ pub(crate) fn sort(view: View<'_>) -> Option<Vec<u32>> {
         view.each(state, |to, _| before[to as usize] += 1);
     }
     let mut order: Vec<u32> = Vec::with_capacity(states as usize);
-    // A stack keeps related transactions together, in the order and in the processor's caches. Only the
-    // roots are taken first in, first out.
+    // A stack keeps related transactions close together, both in the order and in the CPU caches. Only the roots are
+    // processed first in, first out.
     let mut ready: Vec<u32> = Vec::new();
     for root in 0..states {
         if before[root as usize] != 0 {
             continue;
         }
-        // Marks the root as taken.
+        // Mark the root as visited.
         before[root as usize] = u32::MAX;
         ready.push(root);
         while let Some(state) = ready.pop() {

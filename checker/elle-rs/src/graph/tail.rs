@@ -3,8 +3,8 @@
 use super::Kinds;
 use crate::txn::store::{Id, NONE};
 
-/// Every transaction of `whole` (sorted) missed the write of every one in `unread`; `helper` is the node
-/// between them, if there is one.
+/// Emits read-write edges from every transaction in `whole` (sorted) to every transaction in `unread`, whose writes
+/// they missed. The edges pass through the node `helper` unless it is `NONE`.
 pub(crate) fn tail(
     helper: u32,
     whole: &[Id],
@@ -19,8 +19,8 @@ pub(crate) fn tail(
         }
         return;
     }
-    // A transaction that both read and wrote would reach itself through the helper, so it gets edges of its
-    // own. Two such transactions are a lost update: one cycle among them is enough.
+    // A transaction that both read and wrote would reach itself through the helper, so it gets direct edges. Two such
+    // transactions are a lost update, and one cycle among them is enough.
     let mut writers: Vec<Id> = unread.to_vec();
     writers.sort_unstable();
     let writes = |id: &Id| writers.binary_search(id).is_ok();

@@ -1,10 +1,10 @@
-//! A graph seen through the edges that count, as states.
+//! A view of a graph as states, restricted to certain kinds of edges.
 //!
-//! Plainly, a state is a node. *Apart*, it is the graph of snapshot isolation: state `2t` is the
-//! start of transaction `t`, `2t + 1` its commit. A missed write leads from a start to a commit,
-//! everything else from a commit to a start, a start to its own commit. A cycle there is a cycle
-//! of transactions without two missed writes in a row, which is what snapshot isolation forbids,
-//! and without one, an order of all states is an order of starts and commits.
+//! Normally, each node is one state. If `apart` is set, the view is the graph for snapshot isolation, in which state
+//! `2t` is the start of transaction `t` and `2t + 1` is its commit. An anti-dependency (a missed write) leads from a
+//! start to a commit, every other dependency leads from a commit to a start, and each start leads to its own commit.
+//! A cycle in this graph is a cycle of transactions without two consecutive anti-dependencies, which is what snapshot
+//! isolation forbids. If there is no cycle, a topological order of the states is an order of starts and commits.
 
 use super::{Graph, Kinds};
 
@@ -18,7 +18,7 @@ pub(crate) struct View<'a> {
 /// The edges from the start of a transaction to the commit of another.
 const MISSED: Kinds = Kinds::RW.with(Kinds::TAIL);
 
-/// The nth edge of a state, if it counts in this view.
+/// The result of looking up the nth edge of a state in a view.
 pub(crate) enum Edge {
     To(u32, Kinds),
     Skipped,

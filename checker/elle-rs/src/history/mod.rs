@@ -1,7 +1,7 @@
-//! What happened in a run, as data: operations and faults in one order.
+//! Histories, which record the operations and faults of a run in a single order.
 //!
-//! The words are Jepsen's: an operation is *invoked*, and completes as `ok` (it took effect),
-//! `fail` (it certainly did not) or `info` (unknown).
+//! The terminology is Jepsen's. An operation is *invoked*, and completes as `ok` (it took effect), `fail` (it
+//! definitely did not) or `info` (its outcome is unknown).
 
 use serde::{Deserialize, Serialize};
 
@@ -10,45 +10,45 @@ pub mod pairs;
 pub mod stream;
 pub mod words;
 
-/// The number of a key; each client spells it as its store needs.
+/// A key number. Each client encodes it as its store requires.
 pub type Key = u64;
 
 /// A written value. Workloads write each value at most once per key.
 pub type Value = u64;
 
-/// One line of a history.
+/// One entry of a history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// An invocation or completion by a client.
     Op(Op),
-    /// A step of a fault, with its evidence.
+    /// A state change of a fault, with its evidence.
     Fault(FaultEvent),
-    /// The beginning of a phase of the run.
+    /// The start of a phase of the run.
     Phase(PhaseEvent),
-    /// The end of a node that no fault had killed.
+    /// The exit of a node that was not killed by a fault.
     Exit(ExitEvent),
-    /// The outcome of an operator's step, with the permitted outcomes. Since version 2 of the file.
+    /// The observed and allowed outcomes of an operator step. Added in file format version 2.
     Outcome(OutcomeEvent),
-    /// The beginning or end of a planned outage. Since version 2 of the file.
+    /// The start or end of a planned outage. Added in file format version 2.
     Outage(OutageEvent),
 }
 
 /// An invocation or a completion of one operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Op {
-    /// Position in the history, strictly growing over all events.
+    /// The position in the history, strictly increasing across all events.
     pub index: u64,
-    /// Nanoseconds since the run began, on a monotonic clock.
+    /// Nanoseconds since the start of the run, on a monotonic clock.
     pub time_ns: u64,
-    /// The logical process; it has at most one open operation, and none after an `info`.
+    /// The logical process. It has at most one open operation, and invokes no more after an `info`.
     pub process: u32,
     /// The kind of the event.
     pub kind: Kind,
     /// The request (on `Invoke`) or the response (on `Ok`).
     pub action: Action,
-    /// The node that got the request, as its position in the cluster (0 is the first).
+    /// The index of the node that received the request, starting at 0.
     pub node: Option<u16>,
-    /// The class and text of the error behind a `fail` or `info`.
+    /// The class and message of the error that caused a `fail` or `info`.
     pub error: Option<String>,
 }
 
@@ -59,51 +59,50 @@ pub enum Kind {
     Invoke,
     /// The operation took effect, and `action` holds the response.
     Ok,
-    /// The operation certainly took no effect.
+    /// The operation definitely did not take effect.
     Fail,
-    /// The operation may take effect at any later moment, or never.
+    /// The operation is indeterminate. It may take effect at any later time, or never.
     Info,
 }
 
-/// What an operation does. Results are `None` until an `Ok` fills them.
+/// What an operation does. Results are `None` except in an `Ok` event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
-    /// Read a register. On `Ok`, `value` is what was read (`None`: no such key).
+    /// Reads a register.
     Read {
-        /// The register read.
+        /// The register to read.
         key: Key,
-        /// The value read; `None` before an `Ok`, and for a missing key.
+        /// The value that was read. `None` if the key does not exist or the event is not an `Ok`.
         value: Option<Value>,
     },
-    /// Write a register blindly.
+    /// Writes a register unconditionally.
     Write {
-        /// The register written.
+        /// The register to write.
         key: Key,
         /// The new value.
         value: Value,
     },
-    /// Write and get the old value in one step (`SET … GET`). On `Ok`, `old` is the previous value (`None`:
-    /// no such key).
+    /// Atomically writes a register and returns its previous value (`SET … GET`).
     Swap {
-        /// The register written.
+        /// The register to write.
         key: Key,
         /// The new value.
         value: Value,
-        /// The previous value; `None` before an `Ok`, and for a missing key.
+        /// The previous value. `None` if the key did not exist or the event is not an `Ok`.
         old: Option<Value>,
     },
-    /// Compare-and-set. On `Ok`, `swapped` says whether the key had the `expected` value.
+    /// Compares and sets a register. On `Ok`, `swapped` reports whether the key had the `expected` value.
     Cas {
-        /// The register compared and set.
+        /// The register to compare and set.
         key: Key,
         /// The value that the key must have for the write to happen.
         expected: Value,
         /// The new value if the key had the expected one.
         value: Value,
-        /// On `Ok`: whether the new value was written.
+        /// Whether the new value was written. Meaningful only on `Ok`.
         swapped: bool,
     },
-    /// A list-append transaction: its steps take effect in one instant.
+    /// A list-append transaction, whose steps take effect atomically.
     Txn {
         /// The steps of the transaction, in order.
         steps: Vec<Step>,
@@ -111,7 +110,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// The key of an operation on a single key; `None` for a transaction.
+    /// Returns the key of a single-key operation, or `None` for a transaction.
     pub fn key(&self) -> Option<Key> {
         match *self {
             Action::Read { key, .. }
@@ -126,134 +125,134 @@ impl Action {
 /// One step of a list-append transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
-    /// Add `value` at the end of the list under `key`.
+    /// Appends `value` to the list at `key`.
     Append {
-        /// The list appended to.
+        /// The list to append to.
         key: Key,
         /// The new last element.
         value: Value,
     },
-    /// Read the whole list.
+    /// Reads the entire list.
     Read {
-        /// The list read.
+        /// The list to read.
         key: Key,
-        /// Its elements, oldest first; `None` where the result is not known.
+        /// The elements, oldest first, or `None` if the result is unknown.
         list: Option<Vec<Value>>,
     },
 }
 
-/// A step in the life of a fault: armed → effective → healed.
+/// A state change in the lifecycle of a fault: armed → effective → healed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultEvent {
-    /// Position in the history, strictly growing over all events.
+    /// The position in the history, strictly increasing across all events.
     pub index: u64,
-    /// Nanoseconds since the run began, on a monotonic clock.
+    /// Nanoseconds since the start of the run, on a monotonic clock.
     pub time_ns: u64,
-    /// Position of the fault in the plan, from 0.
+    /// The index of the fault in the plan, starting at 0.
     pub fault: u32,
     /// The fault's name in the plan (`kill`, `pause`, `partition-halves`, …).
     pub name: String,
-    /// The nodes it was aimed at, by position.
+    /// The indexes of the target nodes.
     pub nodes: Vec<u16>,
-    /// The step that the fault has reached.
+    /// The state that the fault has reached.
     pub step: FaultStep,
-    /// The observation that shows the step took effect (or that it did not).
+    /// The observation that shows whether the state change took effect.
     pub evidence: String,
 }
 
-/// The steps of a fault.
+/// The states of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum FaultStep {
-    /// The fault is about to be applied; its undo is in the heal journal.
+    /// The fault is about to be applied, and its undo action is in the heal journal.
     Armed,
-    /// The fault was observed to be in force.
+    /// The fault was observed to be in effect.
     Effective,
-    /// The fault was applied, but no observation shows that it was in force.
+    /// The fault was applied, but no observation confirms that it took effect.
     Ineffective,
-    /// The fault was undone, and observed to be undone.
+    /// The fault was undone, and an observation confirms it.
     Healed,
     /// The fault could not be undone.
     HealFailed,
 }
 
-/// The beginning of a phase.
+/// The start of a phase.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PhaseEvent {
-    /// Position in the history, strictly growing over all events.
+    /// The position in the history, strictly increasing across all events.
     pub index: u64,
-    /// Nanoseconds since the run began, on a monotonic clock.
+    /// Nanoseconds since the start of the run, on a monotonic clock.
     pub time_ns: u64,
-    /// The phase that begins here.
+    /// The phase that starts here.
     pub phase: Phase,
 }
 
-/// The end of a node that no fault had killed.
+/// The exit of a node that was not killed by a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExitEvent {
-    /// Position in the history, strictly growing over all events.
+    /// The position in the history, strictly increasing across all events.
     pub index: u64,
-    /// Nanoseconds since the run began, on a monotonic clock: when it was noticed.
+    /// When the exit was noticed, in nanoseconds since the start of the run, on a monotonic clock.
     pub time_ns: u64,
-    /// The node, as its position in the cluster (0 is the first).
+    /// The index of the node, starting at 0.
     pub node: u16,
-    /// The manner of the end, in words (`exited with code 1`).
+    /// A description of how the process exited, such as `exited with code 1`.
     pub ending: String,
 }
 
-/// The outcome of an operator's step, with the permitted outcomes.
+/// The observed and allowed outcomes of an operator step.
 ///
-/// Outcomes are words of the rollout (`accepted`, `refused NAME`, `halts NAME`, `serves`, …).
+/// Outcomes use the rollout model's terms (`accepted`, `refused NAME`, `halts NAME`, `serves`, …).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutcomeEvent {
-    /// Position in the history, strictly growing over all events.
+    /// The position in the history, strictly increasing across all events.
     pub index: u64,
-    /// Nanoseconds since the run began, on a monotonic clock: when it was known.
+    /// When the outcome became known, in nanoseconds since the start of the run, on a monotonic clock.
     pub time_ns: u64,
-    /// Position in the plan of the operator's step, from 0.
+    /// The index of the operator step in the plan, starting at 0.
     pub fault: u32,
-    /// The invariant that any other outcome breaks (`ROL-GATE`).
+    /// The invariant that any other outcome violates, such as `ROL-GATE`.
     pub invariant: String,
-    /// The step or node that the outcome belongs to, in words.
+    /// A description of the step or node that the outcome belongs to.
     pub subject: String,
-    /// The position of the node, for the outcome of a node's process; `None` for a call.
+    /// The index of the node if this is the outcome of a node's process, or `None` if it is that of a call.
     pub node: Option<u16>,
-    /// The permitted outcomes.
+    /// The allowed outcomes.
     pub expected: Vec<String>,
-    /// The rule that permits these outcomes.
+    /// The rule that allows these outcomes.
     pub because: String,
     /// The observed outcome.
     pub observed: String,
-    /// The observation that shows the outcome.
+    /// The evidence for the observed outcome.
     pub evidence: String,
 }
 
-/// The beginning or end of a planned outage: the cluster can't serve while a majority may not apply
-/// committed entries.
+/// The start or end of a planned outage, during which the cluster cannot serve because a majority is not allowed to
+/// apply committed entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutageEvent {
-    /// Position in the history, strictly growing over all events.
+    /// The position in the history, strictly increasing across all events.
     pub index: u64,
-    /// Nanoseconds since the run began, on a monotonic clock.
+    /// Nanoseconds since the start of the run, on a monotonic clock.
     pub time_ns: u64,
-    /// Whether the outage begins here; else it ends.
+    /// `true` at the start of the outage, and `false` at its end.
     pub begins: bool,
-    /// The reason for the outage, in words.
+    /// A human-readable reason for the outage.
     pub reason: String,
 }
 
 /// The phases of a run, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Phase {
-    /// Workloads and nemesis are at work.
+    /// The workloads and the nemesis are running.
     Main,
     /// All faults are healed, every node is up, and each key is read back.
     Final,
-    /// The history is complete. Its absence means the run was cut short.
+    /// The history is complete. If this phase is missing, the run was interrupted.
     End,
 }
 
 impl Event {
-    /// Position of the event in its history.
+    /// Returns the position of the event in its history.
     pub fn index(&self) -> u64 {
         match self {
             Event::Op(op) => op.index,
@@ -265,7 +264,7 @@ impl Event {
         }
     }
 
-    /// Nanoseconds since the run began.
+    /// Returns the time of the event, in nanoseconds since the start of the run.
     pub fn time_ns(&self) -> u64 {
         match self {
             Event::Op(op) => op.time_ns,

@@ -4,70 +4,70 @@ use rustc_hash::FxHashMap;
 
 use super::{Action, Event, Kind, Op, Step};
 
-/// The end of an operation.
+/// The outcome of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The operation took effect.
     Ok,
-    /// The operation certainly took no effect.
+    /// The operation definitely did not take effect.
     Fail,
-    /// Unknown: the operation was answered `info`, or not before the history ends.
+    /// The operation is indeterminate. It completed as `info`, or did not complete before the end of the history.
     Pending,
 }
 
-/// One operation, as the positions of its events.
+/// An operation, identified by the positions of its events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pair {
-    /// Position of the invocation in the slice of events (not its index field).
+    /// The position of the invocation in the event slice (not its `index` field).
     pub invoke: u32,
-    /// Position of the completion; `None` where the history has none.
+    /// The position of the completion, or `None` if the history has none.
     pub complete: Option<u32>,
-    /// The end of the operation.
+    /// The outcome of the operation.
     pub outcome: Outcome,
 }
 
-/// Events that don't form operations, so that no checker can judge the history.
+/// An error in the structure of a history that prevents its events from being paired into operations.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
     /// A completion by a process without an open operation.
     #[error(
-        "event {index}: process {process} completes an operation that it did not invoke; \
-         the history is incomplete or its recorder is wrong"
+        "event {index}: process {process} completes an operation that it never invoked; the history is incomplete \
+         or was recorded incorrectly"
     )]
     NotInvoked {
-        /// Index of the completion.
+        /// The index of the completion.
         index: u64,
         /// The process of the completion.
         process: u32,
     },
     /// A process with two open operations.
     #[error(
-        "event {index}: process {process} invokes an operation while its operation {open} is \
-         still open; processes do one thing at a time, so its recorder is wrong"
+        "event {index}: process {process} invokes an operation while its operation {open} is still open; a process \
+         runs one operation at a time, so the history was recorded incorrectly"
     )]
     TwoOpen {
-        /// Index of the second invocation.
+        /// The index of the second invocation.
         index: u64,
         /// The process of both invocations.
         process: u32,
-        /// Index of the first invocation.
+        /// The index of the first invocation.
         open: u64,
     },
-    /// An `ok` for another request than the open one.
+    /// An `ok` whose request differs from that of the open invocation.
     #[error(
-        "event {index}: process {process} completes another operation than its open one, {open}; \
-         the recorder is wrong"
+        "event {index}: the completion by process {process} does not match its open operation {open}; the history \
+         was recorded incorrectly"
     )]
     OtherAction {
-        /// Index of the completion.
+        /// The index of the completion.
         index: u64,
         /// The process of the completion.
         process: u32,
-        /// Index of the invocation.
+        /// The index of the invocation.
         open: u64,
     },
-    /// More events than the checkers can number.
-    #[error("the history has {events} events, and the checkers can number {}; check a part of it", u32::MAX - 2)]
+    /// The history has more events than the checkers support.
+    #[error("the history has {events} events, but the limit is {}; check only part of it", u32::MAX - 2)]
     TooLong {
         /// The number of events.
         events: usize,
@@ -116,15 +116,14 @@ pub fn pair(events: &[Event]) -> Result<Vec<Pair>, Malformed> {
     Ok(pairs)
 }
 
-/// Checks event by event that a history can be read as operations, and refuses what [`pair`] refuses. For
-/// histories that don't fit into memory.
+/// A streaming validator that rejects the same histories as [`pair`]. Use it for histories that don't fit in memory.
 #[derive(Default)]
 pub struct Pairing {
     open: FxHashMap<u32, Op>,
 }
 
 impl Pairing {
-    /// Takes the next event.
+    /// Validates the next event.
     pub fn event(&mut self, event: &Event) -> Result<(), Malformed> {
         let Event::Op(op) = event else { return Ok(()) };
         if op.kind != Kind::Invoke {
@@ -145,7 +144,7 @@ fn two_open(op: &Op, before: &Op) -> Malformed {
     }
 }
 
-/// Refuses a completion without an open invocation, or of another request.
+/// Rejects a completion that has no open invocation or does not match it.
 #[inline]
 fn check_answer(op: &Op, asked: Option<&Op>) -> Result<(), Malformed> {
     let (index, process) = (op.index, op.process);
@@ -162,7 +161,7 @@ fn check_answer(op: &Op, asked: Option<&Op>) -> Result<(), Malformed> {
     Ok(())
 }
 
-/// Whether two actions are the same request, whatever the responses.
+/// Returns whether two actions are the same request, ignoring their responses.
 fn same_request(a: &Action, b: &Action) -> bool {
     match (a, b) {
         (Action::Read { key: a, .. }, Action::Read { key: b, .. }) => a == b,

@@ -1,4 +1,4 @@
-//! Descriptions of operations, for explanations.
+//! Formats operations for use in explanations.
 
 use std::fmt::{self, Display};
 
@@ -16,7 +16,7 @@ pub fn time(ns: u64) -> impl Display {
     Seconds(ns)
 }
 
-/// A node by its position, as plans name it: `n1` is the first.
+/// Formats a node index as the name used in plans. Index 0 is `n1`.
 pub fn node(position: u16) -> impl Display {
     struct Node(u16);
     impl Display for Node {
@@ -27,12 +27,18 @@ pub fn node(position: u16) -> impl Display {
     Node(position)
 }
 
-/// A register's value; a missing key is `nil`.
+/// Formats the value of a register, using `nil` for a missing key.
 pub fn value(value: Option<Value>) -> String {
     value.map_or_else(|| "nil".to_owned(), |value| value.to_string())
 }
 
-/// A list; the middle of a long one is left out.
+/// Formats a count with a noun that has a regular plural, such as "1 key" or "2 keys".
+pub(crate) fn counted<N: Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
+    let plural = if count == N::from(1) { "" } else { "s" };
+    format!("{count} {noun}{plural}")
+}
+
+/// Formats a list, omitting the middle of a long one.
 pub fn list(list: &[Value]) -> String {
     elements(list)
 }
@@ -52,18 +58,18 @@ pub(crate) fn elements<T: ToString>(list: &[T]) -> String {
     format!("[{}, … {between} more …, {}]", words(head), words(tail))
 }
 
-/// A transaction; of a long one, the last steps are only counted.
+/// Formats a transaction. For a long one, the last steps are replaced by their count.
 pub(crate) fn transaction(steps: impl ExactSizeIterator<Item = String>) -> String {
     const SHOWN: usize = 8;
     let more = steps.len().saturating_sub(SHOWN);
     let mut shown: Vec<String> = steps.take(SHOWN).collect();
     if more > 0 {
-        shown.push(format!("{more} more steps"));
+        shown.push(counted(more, "more step"));
     }
     format!("transaction ({})", shown.join("; "))
 }
 
-/// An operation with its response, if it has one: "read of 17 by process 3 on n2".
+/// Formats an operation and its result, if any. For example, "read of 17 by process 3 on n2".
 pub fn operation(events: &[Event], invoke: u32, complete: Option<u32>) -> String {
     let Some(Event::Op(asked)) = events.get(invoke as usize) else {
         return format!("operation at position {invoke}");

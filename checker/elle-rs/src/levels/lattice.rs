@@ -1,15 +1,15 @@
-//! The lattice of isolation levels: implications between levels and between anomalies, and the anomalies
-//! that each level forbids.
+//! The lattice of isolation levels: the implications between levels and between anomalies, and the anomalies that
+//! each level forbids.
 //!
-//! It is the transactional part of Elle's (`elle.consistency-model`), after Adya (1999), Bailis et al.
-//! (2013), Cerone et al. (2015), Daudjee and Salem (2006).
+//! This is the transactional part of Elle's lattice (`elle.consistency-model`), which is based on Adya (1999), Bailis
+//! et al. (2013), Cerone et al. (2015), and Daudjee and Salem (2006).
 
 use std::sync::LazyLock;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
 
-/// Each level with those directly below it.
+/// Each level with the levels that it directly implies.
 const LEVELS: [(&str, &[&str]); 26] = [
     (
         "strict-serializable",
@@ -36,7 +36,7 @@ const LEVELS: [(&str, &[&str]); 26] = [
             "view-serializable",
         ],
     ),
-    // Levels of what clients observe: for them, an order that explains all reads is enough.
+    // These levels are defined by what clients observe, so an order that explains all reads satisfies them.
     (
         "view-serializable",
         &[
@@ -90,7 +90,7 @@ const LEVELS: [(&str, &[&str]); 26] = [
     ("read-uncommitted", &[]),
 ];
 
-/// The anomalies that each level forbids in addition to those of lower levels.
+/// The anomalies that each level forbids in addition to those of weaker levels.
 const FORBIDDEN: [(&str, &[&str]); 20] = [
     (
         "read-uncommitted",
@@ -129,7 +129,7 @@ const FORBIDDEN: [(&str, &[&str]); 20] = [
     ("causal-cerone", &["internal", "G1a"]),
 ];
 
-/// Pairs: the first anomaly implies the second.
+/// Pairs of anomalies in which the first implies the second.
 const IMPLIED: [(&str, &str); 18] = [
     ("G0", "G1c"),
     ("G1a", "G1"),
@@ -154,7 +154,7 @@ const IMPLIED: [(&str, &str); 18] = [
 const PROCESS: &str = "-process";
 const REALTIME: &str = "-realtime";
 
-/// All anomalies that an anomaly implies, itself included.
+/// Returns all anomalies that an anomaly implies, including itself.
 fn implied(anomaly: &str) -> Vec<String> {
     let mut all = vec![anomaly.to_owned()];
     let mut at = 0;
@@ -170,7 +170,8 @@ fn implied(anomaly: &str) -> Vec<String> {
             .filter(|(from, _)| *from == base)
             .map(|(_, to)| format!("{to}{suffix}"));
         let mut more: Vec<String> = more.collect();
-        // A cycle in data is also one with the order of processes, and that is one with real time.
+        // A cycle of data dependencies is still a cycle when process order is added, and again when real-time order
+        // is added.
         if base.starts_with('G') && suffix != REALTIME {
             let next = if suffix.is_empty() { PROCESS } else { REALTIME };
             more.push(format!("{base}{next}"));
@@ -203,12 +204,12 @@ pub(super) fn implies(level: &str, other: &str) -> bool {
     level == other || BELOW.get(level).is_some_and(|below| below.contains(other))
 }
 
-/// Whether no history with an anomaly satisfies a level.
+/// Returns whether an anomaly rules out a level.
 pub(super) fn rules_out(anomaly: &str, level: &str) -> bool {
     forbidding(anomaly).any(|weaker| implies(level, weaker))
 }
 
-/// The weakest levels that forbid an anomaly.
+/// Returns the weakest levels that forbid an anomaly.
 fn forbidding(anomaly: &str) -> impl Iterator<Item = &'static str> {
     let implied = implied(anomaly);
     let forbidding = FORBIDDEN.iter().filter(move |(_, forbidden)| {
@@ -218,7 +219,7 @@ fn forbidding(anomaly: &str) -> impl Iterator<Item = &'static str> {
     forbidding.map(|&(level, _)| level)
 }
 
-/// Adya's names of levels that are in the lattice and that no check decides.
+/// Adya's names for levels that are in the lattice but cannot be checked directly.
 const ALIASES: [(&str, &str); 6] = [
     ("PL-2+", "consistent-view"),
     ("PL-CS", "cursor-stability"),
@@ -228,7 +229,7 @@ const ALIASES: [(&str, &str); 6] = [
     ("PL-3U", "update-serializable"),
 ];
 
-/// The weakest of `levels` that implies the named one.
+/// Returns the weakest of `levels` that implies the named level.
 pub(super) fn weakest_that_implies(name: &str, levels: &[&'static str]) -> Option<&'static str> {
     let alias = ALIASES
         .iter()
@@ -239,25 +240,27 @@ pub(super) fn weakest_that_implies(name: &str, levels: &[&'static str]) -> Optio
     stronger().find(|level| !stronger().any(|other| other != *level && implies(level, other)))
 }
 
-/// The levels that a history's anomalies rule out. A check looks only for the anomalies that its level
-/// forbids, so at a weaker level than strict serializability fewer can be ruled out.
+/// The isolation levels that a history's anomalies rule out.
+///
+/// A check searches only for the anomalies that its level forbids. A check at a level weaker than strict
+/// serializability may therefore rule out fewer levels.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ruled {
     /// The weakest levels that are ruled out.
     pub not: Vec<String>,
-    /// The stronger levels, which are ruled out with them.
+    /// The stronger levels that are ruled out as a consequence.
     pub also_not: Vec<String>,
     /// The strongest levels that may still hold.
     pub may_hold: Vec<String>,
 }
 
 impl Ruled {
-    /// The levels that these anomalies rule out.
+    /// Returns the levels that the given anomalies rule out.
     pub fn by<'a>(anomalies: impl IntoIterator<Item = &'a str>) -> Ruled {
         Ruled::among(anomalies, |_| true)
     }
 
-    /// Like [`Ruled::by`], but only levels that were checked may hold.
+    /// Like [`Ruled::by`], but lists a level in `may_hold` only if it was checked.
     pub(crate) fn among<'a>(
         anomalies: impl IntoIterator<Item = &'a str>,
         looked_at: impl Fn(&str) -> bool,

@@ -1,4 +1,4 @@
-//! Isolation levels: names, forbidden anomalies, and the levels that the anomalies of a history rule out.
+//! Isolation levels, with their names, the anomalies that they forbid, and the levels that an anomaly rules out.
 
 mod lattice;
 mod spelling;
@@ -11,36 +11,37 @@ pub(crate) use spelling::nearest;
 
 use crate::graph::{CycleKind, Kinds};
 
-/// An isolation level that the checkers decide. It forbids everything that the levels it implies forbid;
-/// [`Ruled`] has the whole lattice.
+/// An isolation level that can be checked. A level forbids everything that the levels it implies forbid. [`Ruled`]
+/// covers the full lattice, including levels that cannot be checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Level {
-    /// Writes have one order: no `G0`.
+    /// Writes are totally ordered. Forbids `G0`.
     ReadUncommitted,
-    /// Only committed, final states are read: no `G1`.
+    /// Transactions read only committed, final values. Forbids `G1`.
     ReadCommitted,
-    /// No cycles over single keys. (For operations on single keys it forbids the same as serializability,
-    /// except contradictions within a transaction.)
+    /// Forbids dependency cycles over individual keys. For operations on individual keys, this is the same as
+    /// serializability, except that it allows inconsistencies within a transaction.
     RepeatableRead,
-    /// Reads come from one snapshot, and of two concurrent writers of a key one aborts.
+    /// Each transaction reads from a single snapshot, and if two concurrent transactions write the same key, one
+    /// aborts.
     SnapshotIsolation,
-    /// All transactions fit into one order.
+    /// The transactions are equivalent to some serial order.
     Serializable,
-    /// No `G0`, and each process's writes follow each other.
+    /// Forbids `G0`, and requires writes to respect process order.
     StrongSessionReadUncommitted,
-    /// No `G1`, and each process reads nothing from its own future.
+    /// Forbids `G1`, and forbids a process to read from its own future.
     StrongSessionReadCommitted,
-    /// Snapshot isolation, and each process sees its own past.
+    /// Snapshot isolation in which each process sees its own earlier transactions.
     StrongSessionSnapshotIsolation,
-    /// One order of all transactions, which keeps the order of each process.
+    /// Serializability with a serial order that respects process order.
     StrongSessionSerializable,
-    /// No `G0`, and writes follow each other as in real time.
+    /// Forbids `G0`, and requires writes to respect real-time order.
     StrongReadUncommitted,
-    /// No `G1`, and no read of a value from the future.
+    /// Forbids `G1`, and forbids reading a value from the future.
     StrongReadCommitted,
-    /// Snapshot isolation, and each transaction sees all that had completed before it began.
+    /// Snapshot isolation in which each transaction sees all transactions that completed before it started.
     StrongSnapshotIsolation,
-    /// One order of all transactions, which keeps their order in real time.
+    /// Serializability with a serial order that respects real-time order.
     StrictSerializable,
 }
 
@@ -51,7 +52,7 @@ use Level::{
     StrongSnapshotIsolation,
 };
 
-/// The name of each level and its aliases (Adya's among them).
+/// The name and aliases of each level, including Adya's names.
 const NAMES: [(Level, &str, &[&str]); 13] = [
     (
         StrictSerializable,
@@ -116,19 +117,22 @@ const NAMES: [(Level, &str, &[&str]); 13] = [
     (ReadUncommitted, "read-uncommitted", &["RU", "PL-1"]),
 ];
 
-/// The name of no level that the checkers decide.
+/// The error returned when parsing a name that is not a checkable [`Level`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnknownLevel {
     /// No level has this name.
-    #[error("there is no isolation level \"{name}\"; did you mean {nearest}? There are: {all}", all = all_names())]
+    #[error("unknown isolation level \"{name}\"; did you mean {nearest}? Supported levels: {all}", all = all_names())]
     Misspelt {
         /// The unknown name.
         name: String,
-        /// The level with the nearest name.
+        /// The level with the most similar name.
         nearest: &'static str,
     },
-    /// The level is known, but no check decides it.
-    #[error("{name} is a level that is not decided here; {stronger} implies it and is. There are: {all}", all = all_names())]
+    /// The level is known but cannot be checked directly.
+    #[error(
+        "the level {name} cannot be checked directly; check {stronger}, which implies it. Supported levels: {all}",
+        all = all_names()
+    )]
     Undecided {
         /// The name of the level.
         name: String,
@@ -177,18 +181,18 @@ impl fmt::Display for Level {
 }
 
 impl Level {
-    /// All levels, the strongest first.
+    /// Returns all levels, strongest first.
     pub fn all() -> impl Iterator<Item = Level> {
         NAMES.into_iter().map(|(level, ..)| level)
     }
 
-    /// The usual name.
+    /// Returns the canonical name of the level.
     pub fn name(self) -> &'static str {
         let name = NAMES.iter().find(|(level, ..)| *level == self);
         name.map_or("", |&(_, name, _)| name)
     }
 
-    /// The cycles that the level forbids, worst first.
+    /// Returns the kinds of cycles that the level forbids, worst first.
     pub(crate) fn cycles(self) -> &'static [CycleKind] {
         use CycleKind::{G0, G1c, G2Item, GNonadjacent, GSingle};
         match self {
@@ -203,7 +207,7 @@ impl Level {
         }
     }
 
-    /// The orders that the level respects besides data, the weakest first.
+    /// Returns the orders that the level respects in addition to data dependencies, weakest first.
     pub(crate) fn orders(self) -> &'static [Kinds] {
         match self {
             ReadUncommitted | ReadCommitted | RepeatableRead | SnapshotIsolation | Serializable => {
@@ -213,7 +217,7 @@ impl Level {
             | StrongSessionReadCommitted
             | StrongSessionSnapshotIsolation
             | StrongSessionSerializable => &[Kinds::NONE, Kinds::PROCESS],
-            // Real time includes the order of each process.
+            // Real-time order includes process order.
             StrongReadUncommitted
             | StrongReadCommitted
             | StrongSnapshotIsolation
@@ -221,7 +225,7 @@ impl Level {
         }
     }
 
-    /// Whether a check of this level also decides another level of the lattice.
+    /// Returns whether checking this level also checks another level of the lattice.
     pub(crate) fn judges(self, other: &str) -> bool {
         Level::all().any(|level| level.name() == other) && lattice::implies(self.name(), other)
     }
@@ -236,22 +240,22 @@ impl Level {
         }
     }
 
-    /// Whether the level forbids an anomaly.
+    /// Returns whether the level forbids an anomaly.
     pub fn forbids(self, anomaly: &str) -> bool {
         lattice::rules_out(anomaly, self.name())
     }
 
-    /// Whether a transaction reads from one snapshot and its own writes.
+    /// Returns whether a transaction must read from a single snapshot plus its own writes.
     pub(crate) fn is_snapshot_or_more(self) -> bool {
         self.forbids("internal")
     }
 
-    /// Whether the level permits reads that missed a write.
+    /// Returns whether the level allows a read to miss a write.
     pub(crate) fn is_weak(self) -> bool {
         self.cycles().len() <= 2
     }
 
-    /// Whether it is a snapshot isolation level, and not a serializable one.
+    /// Returns whether this is a snapshot isolation level rather than a serializable one.
     pub(crate) fn is_snapshot(self) -> bool {
         self.cycles().last() == Some(&CycleKind::GNonadjacent)
     }

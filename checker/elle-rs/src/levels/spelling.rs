@@ -1,6 +1,6 @@
-//! Suggests the nearest name for a misspelt one.
+//! Suggests the most similar name for a misspelled one.
 
-/// The name with the least edit distance; the first of several.
+/// Returns the name with the smallest edit distance. The first name wins a tie.
 pub(crate) fn nearest(name: &str, names: impl Iterator<Item = &'static str>) -> &'static str {
     let name = name.to_ascii_lowercase();
     names
@@ -8,7 +8,7 @@ pub(crate) fn nearest(name: &str, names: impl Iterator<Item = &'static str>) -> 
         .unwrap_or_default()
 }
 
-/// The edit distance (Levenshtein 1966).
+/// Returns the edit distance (Levenshtein 1966).
 fn distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();

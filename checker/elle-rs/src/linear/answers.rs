@@ -1,10 +1,12 @@
-//! Answers that change the meaning of a request: `false` for a refusal, and values that the store chose.
+//! Interprets responses that change the meaning of a request, namely `false` for a rejection and values that the
+//! store chose.
 
 use super::ModelName;
 use crate::history::stream::conventions::meaning_of_false;
 use crate::history::stream::{Call, Kind, Outcome, Token, is_status, known};
 
-/// The outcome of a call, where the answer `false` means a refusal. Where booleans are values, it is one.
+/// Returns the outcome of a call, treating the response `false` as a rejection. If the argument is itself a boolean,
+/// `false` is an ordinary value.
 pub(super) fn outcome(call: &Call<'_>, model: ModelName) -> Outcome {
     let refused = call.outcome == Outcome::Ok && call.output.token() == Token::Bool(false);
     if !refused || matches!(call.input.token(), Token::Bool(_)) {
@@ -18,7 +20,7 @@ pub(super) fn outcome(call: &Call<'_>, model: ModelName) -> Outcome {
     }
 }
 
-/// Whether the invocation lacks the written value and the answer has it.
+/// Returns whether the store chose the written value, so that it appears in the response but not in the invocation.
 pub(super) fn is_chosen(call: &Call<'_>, model: ModelName) -> bool {
     if !call.input.is_nil() || call.outcome != Outcome::Ok {
         return false;

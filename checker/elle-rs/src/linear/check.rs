@@ -1,4 +1,4 @@
-//! Reads a history and decides each of its parts.
+//! Reads a history and checks each of its parts.
 
 use rayon::prelude::*;
 use rustc_hash::FxHashSet;
@@ -26,22 +26,22 @@ use crate::certificate::Proof;
 use crate::history::stream::{Reader, Token, order};
 use crate::sort::sort_by_number;
 
-/// Model, initial value and budget of a check.
+/// The model, initial value and search budget of a check.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The model of the object.
     pub model: ModelName,
-    /// The initial value of each register; `nil` if not given.
+    /// The initial value of each register, or `None` for `nil`.
     pub initial: Option<i64>,
-    /// The limit of steps for the search of one part.
+    /// The maximum number of search steps per part.
     pub budget: u64,
 }
 
 impl Options {
-    /// The default budget: some seconds, and some hundreds of megabytes at worst.
+    /// The default budget. At worst, it takes a few seconds and a few hundred megabytes.
     pub const BUDGET: u64 = 20_000_000;
 
-    /// The options with the default budget.
+    /// Creates options with the default budget.
     pub fn new(model: ModelName) -> Self {
         Options {
             model,
@@ -54,19 +54,20 @@ impl Options {
 /// Which counterexample a search reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Counterexample {
-    /// The first violated part gets a minimal one, which is easier to read in a certificate or a picture.
+    /// Minimizes the counterexample of the first violated part, which makes certificates and diagrams easier to read.
     Minimal,
-    /// Any that proves the violation. Verdicts and findings are the same, and take about half the time.
+    /// Reports any counterexample that proves the violation. This gives the same verdicts and findings in about half
+    /// the time.
     Any,
 }
 
-/// Checks a history. Parts are decided in parallel, on the threads of rayon's pool.
+/// Checks whether a history is linearizable. Parts are checked in parallel on rayon's thread pool.
 pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
     check_with(reader, options, None, Counterexample::Minimal)
 }
 
-/// Checks a history of registers with any initial value, in EDN or JSON: `:none`, `"red"`, `{:a 1}`. A word
-/// without quotes is text. It replaces [`Options::initial`].
+/// Like [`check`], but for registers with an arbitrary initial value, which overrides [`Options::initial`]. The value
+/// is given in EDN or JSON, such as `:none`, `"red"` or `{:a 1}`. An unquoted word is treated as a string.
 pub fn check_holding(
     reader: Reader,
     options: &Options,
@@ -75,7 +76,7 @@ pub fn check_holding(
     check_with(reader, options, Some(initial), Counterexample::Minimal)
 }
 
-/// Like [`check`], or [`check_holding`] if `initial` is given, with a choice of the counterexample.
+/// Like [`check`], or [`check_holding`] if `initial` is given, but lets the caller choose the kind of counterexample.
 pub fn check_with(
     reader: Reader,
     options: &Options,
@@ -155,8 +156,8 @@ fn decided(
     }
 }
 
-/// Whether a value that no operation wrote may be a written one in another form: a map or list that
-/// contains one, where only plain values are written. The result is the reason.
+/// Detects a read that returned a written value wrapped in a map or list, although only scalars are written. Returns
+/// the reason to report instead of a violation.
 fn written_within(seen: ValueId, part: &Part, operations: &Operations<'_>) -> Option<String> {
     let values = &operations.values;
     let is_plain = |value_id: ValueId| values.value(value_id).parts().is_none();
@@ -169,14 +170,14 @@ fn written_within(seen: ValueId, part: &Part, operations: &Operations<'_>) -> Op
     let inner = inner.find(|&inner| inner != NIL && written().any(|value| value == inner))?;
     let told = |value_id| values.display(value_id, &operations.symbols);
     Some(format!(
-        "a read was answered with {}, which nobody wrote, but has {} in it, which was written; record the value \
-         alone, as it is written",
+        "a read returned {}, which was never written but contains the written value {}; record only the value, in \
+         the form in which it was written",
         told(seen),
         told(inner)
     ))
 }
 
-/// Makes a violation undecided if data missing from the history can explain it.
+/// Makes a verdict inconclusive if it could be caused by data that is missing from the history.
 fn leave_open(report: &mut PartReport, part: &Part, operations: &Operations<'_>) {
     let wrapped = |proof: &Proof| {
         let place = proof.ops.first().copied().flatten()?;
@@ -187,10 +188,10 @@ fn leave_open(report: &mut PartReport, part: &Part, operations: &Operations<'_>)
     };
     let reason = match &report.outcome {
         Outcome::Valid { .. } => part.doubt.clone(),
-        Outcome::Violated { finding, .. } if part.unsaid > 0 => Some(format!(
-            "only answers tell what was written here, and {} of the writes were never answered; if nothing of \
-             theirs was seen, this is wrong: {}",
-            part.unsaid, finding.explanation
+        Outcome::Violated { finding, .. } if part.unknown_writes > 0 => Some(format!(
+            "the written values appear only in responses, and {} of the writes received no response; if no read \
+             observed those writes, this is a violation: {}",
+            part.unknown_writes, finding.explanation
         )),
         Outcome::Violated { proof, .. } => wrapped(proof),
         Outcome::Undecided { .. } => None,
@@ -214,7 +215,7 @@ pub(super) fn decide_parts(
         set,
         culprit: None,
     };
-    // For a few thousand operations, waking other threads takes longer than an exact algorithm.
+    // For a few thousand operations, waking other threads takes longer than running an exact algorithm.
     const FEW: u64 = 10_000;
     let parts = &operations.parts;
     let exact: Vec<Result<PartReport, Option<String>>> = if operations.read < FEW {
@@ -225,7 +226,7 @@ pub(super) fn decide_parts(
     let complete = |(report, part): (Result<PartReport, Option<String>>, &Part)| {
         report.unwrap_or_else(|note| decider.searched(part, note))
     };
-    // A search runs on one thread, so only several of them gain from the pool.
+    // Each search is single-threaded, so the pool helps only if there are several.
     let searches = exact.iter().filter(|report| report.is_err()).count();
     let mut reports: Vec<PartReport> = if searches > 1 {
         exact.into_par_iter().zip(parts).map(complete).collect()
@@ -243,7 +244,7 @@ struct Decider<'a> {
     options: &'a Options,
     initial: ValueId,
     set: Option<&'a SetModel>,
-    /// The operation that can't return, if a search has found it: then its conflict is minimised.
+    /// The operation with an impossible result, if a search has already found it. If set, its conflict is minimized.
     culprit: Option<u32>,
 }
 
@@ -280,8 +281,8 @@ impl Decider<'_> {
         }
     }
 
-    /// Minimises the counterexample of the first violated part, which is the one that is certified. That
-    /// takes more searches than finding it, so the others stay as they are.
+    /// Minimizes the counterexample of the first violated part, which is the one that gets certified. Minimizing
+    /// takes more searches than finding the violation, so the other parts are left as they are.
     fn minimise_first(&self, reports: &mut [PartReport]) {
         let mut reports = reports.iter_mut().zip(&self.operations.parts);
         let first = reports.find_map(|(report, part)| match &mut report.outcome {
@@ -292,11 +293,11 @@ impl Decider<'_> {
             return;
         };
         let culprit = match proof.ops[..] {
-            // The dequeues of a drain share its place, which names none of them.
+            // The dequeues of a drain share its position, so the position does not identify one of them.
             [Some(place), ..] if part.drains.is_empty() => part.id_at(place),
             _ => None,
         };
-        // Leaving operations out does not change which one can't return.
+        // Omitting operations does not change which operation has the impossible result.
         let decider = Decider { culprit, ..*self };
         if culprit.is_some()
             && let Outcome::Violated { proof: smaller, .. } = decider.searched(part, None).outcome
@@ -305,7 +306,7 @@ impl Decider<'_> {
         }
     }
 
-    /// The verdict of an exact algorithm, or the reason why none applies.
+    /// Returns the verdict of an exact algorithm, or the reason why none applies.
     fn exactly(&self, part: &Part) -> Result<PartReport, Option<String>> {
         if !part.drains.is_empty() {
             return self.drained(part);
@@ -330,8 +331,8 @@ impl Decider<'_> {
         Ok(self.report(part, Method::Exact, None, outcome))
     }
 
-    /// Decides a queue with drains. A violation is real if it remains with the dequeues of each drain in
-    /// any order; a witness must keep their order.
+    /// Checks a queue with drains. A violation is real only if it persists when the dequeues of each drain may occur
+    /// in any order. A witness, however, must preserve their order.
     fn drained(&self, part: &Part) -> Result<PartReport, Option<String>> {
         let decide = |part: &Part| {
             let (model, values) = (self.options.model, &self.operations.values);
@@ -353,7 +354,8 @@ impl Decider<'_> {
             }
             Some(exact::Decision::Nothing(note)) => Err(Some(note)),
             _ => Err(Some(
-                "drains took values in an order of their own".to_owned(),
+                "the order found does not match the order in which drains returned their values"
+                    .to_owned(),
             )),
         }
     }
@@ -425,8 +427,7 @@ impl Decider<'_> {
         };
         let explain = |culprit| {
             let explanation = format!(
-                "{} cannot be explained: no order of the operations before and around it lets it \
-                 come back so",
+                "{} is not linearizable: no order of the earlier and concurrent operations allows this result",
                 describe.operation(culprit)
             );
             describe.finding("nonlinearizable", &[culprit], explanation)
@@ -434,7 +435,7 @@ impl Decider<'_> {
         self.outcome(part, (model, &question), found, describe, &explain)
     }
 
-    /// Converts the result of a search. `explain` gets the operation that can't return.
+    /// Converts the result of a search to an outcome. `explain` receives the operation with the impossible result.
     fn outcome(
         &self,
         part: &Part,
@@ -470,7 +471,7 @@ impl Decider<'_> {
             }
             Found::Exhausted { from, to, open } => Outcome::Undecided {
                 reason: format!(
-                    "the search for an order{} gave up {}, where {open} operations were open at once",
+                    "the search for a linearization{} gave up {}, at a point with {open} concurrent operations",
                     describe.of_key(),
                     describe.gave_up(from, to, self.options.budget),
                 ),
@@ -479,8 +480,8 @@ impl Decider<'_> {
     }
 }
 
-/// The places of the invocations. The dequeues of a drain share one, which is listed once; the values of a
-/// drain without an end may always matter.
+/// Returns the positions of the invocations. The dequeues of a drain share one position, which is listed once. Drains
+/// that may have had an effect are always included, because the values of an unfinished drain may matter.
 fn places(part: &Part, ids: &[u32]) -> Vec<u64> {
     let mut places: Vec<u64> = ids.iter().map(|&id| part.place(id)).collect();
     if !part.chain.is_empty() {

@@ -6,8 +6,8 @@ use super::ops::{Micro, Op, Ops};
 use super::part::Part;
 use super::values::{NIL, ValueId};
 
-/// The parts of a history of several registers: transactions that share a register are in one part,
-/// directly or through others. A part has the name of its first register, or none if it is the only part.
+/// Splits a multi-register history into connected components. Transactions that share a register, directly or
+/// transitively, belong to the same part. A part is named after its first register, unless it is the only part.
 pub(super) fn parts(whole: Part, ops: &Ops) -> Vec<Part> {
     let keys = |op: Op| {
         let steps = ops.transaction(op.a).iter();
@@ -17,7 +17,7 @@ pub(super) fn parts(whole: Part, ops: &Ops) -> Vec<Part> {
     for entry in &whole.entries {
         let mut keys = keys(entry.op);
         let first = keys.next().filter(|&first| first != NIL);
-        // A transaction without steps belongs to no part, and a register without a name can't give one.
+        // A transaction without steps belongs to no part, and a register without a key cannot name one.
         let Some(first) = first else {
             return vec![whole];
         };
@@ -46,7 +46,7 @@ pub(super) fn parts(whole: Part, ops: &Ops) -> Vec<Part> {
     }
 }
 
-/// Disjoint sets of registers.
+/// A union-find structure over registers.
 #[derive(Default)]
 struct Sets {
     above: FxHashMap<ValueId, ValueId>,
@@ -56,7 +56,7 @@ impl Sets {
     fn root(&mut self, of: ValueId) -> ValueId {
         let mut at = of;
         while let Some(&above) = self.above.get(&at) {
-            // Halves the path for later queries.
+            // Shorten the path for later queries.
             if let Some(&higher) = self.above.get(&above) {
                 self.above.insert(at, higher);
             }
@@ -68,7 +68,7 @@ impl Sets {
     fn join(&mut self, a: ValueId, b: ValueId) {
         let (a, b) = (self.root(a), self.root(b));
         if a != b {
-            // The least number is the root, so the order of the calls does not matter.
+            // The smallest ID becomes the root, so the result does not depend on the order of the calls.
             self.above.insert(a.max(b), a.min(b));
         }
     }

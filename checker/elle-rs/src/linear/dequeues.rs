@@ -1,4 +1,4 @@
-//! Splits drains into single dequeues with their own times.
+//! Splits drains into individual dequeues, each with its own start and finish time.
 
 use rustc_hash::FxHashMap;
 
@@ -9,7 +9,7 @@ use super::part::{Entry, Part};
 use super::values::{NIL, ValueId};
 use crate::sort::sort_by_number;
 
-/// A time between those of the history: the time, the drain, and the step in it.
+/// A finer-grained time, consisting of a time in the history, the drain, and the step within the drain.
 type StepTime = (Time, u32, u32);
 
 /// Later than all events of the history.
@@ -17,14 +17,14 @@ const LATE: Time = NEVER - 1;
 
 struct Piece {
     start: StepTime,
-    /// `None`: pending.
+    /// `None` if the operation is indeterminate.
     finish: Option<StepTime>,
     entry: Entry,
 }
 
 impl Part {
-    /// The part with drains split into dequeues. `earliest`: each dequeue begins only when those before it
-    /// can have; every order that keeps the order of the drains remains possible.
+    /// Returns the part with each drain split into dequeues. If `earliest` is set, each dequeue starts only once the
+    /// preceding ones can have started. Every order that preserves the order within the drains remains possible.
     pub fn taken_apart(&self, earliest: bool) -> Part {
         let mut pieces: Vec<Piece> = Vec::with_capacity(self.entries.len());
         let mut put: FxHashMap<ValueId, Time> = FxHashMap::default();
@@ -52,7 +52,7 @@ impl Part {
         );
         moments.sort_unstable();
         let mut part = Part::new(self.key, self.name);
-        // The number of values that drains without an end may have taken in addition.
+        // The number of additional values that unfinished drains may have dequeued.
         let mut unseen = left.saturating_sub(seen);
         let mut is_free = left > 0;
         for (number, drain) in (0..).zip(&self.drains) {
@@ -92,7 +92,7 @@ impl Part {
                 let start = (from, number + 1, 2 * last + nth);
                 pieces.push(drain.piece(start, None, op));
             }
-            // An earlier unanswered dequeue can have taken whatever a later one can.
+            // An earlier indeterminate dequeue can take any value that a later one can.
             if last == 0 {
                 (unseen, is_free) = (0, false);
             }
@@ -120,7 +120,7 @@ impl Drain {
     }
 }
 
-/// Numbers the moments.
+/// Converts the fine-grained times to consecutive integers.
 fn timed(pieces: Vec<Piece>) -> Vec<Entry> {
     let mut moments: Vec<StepTime> = pieces
         .iter()

@@ -1,4 +1,4 @@
-//! Descriptions of operations for findings: with nodes and times for the history of a run, with lines for files.
+//! Describes operations in findings, using nodes and times for the history of a run, and line numbers for a file.
 
 use super::model::{NEVER, Time};
 use super::names::ModelName;
@@ -29,7 +29,7 @@ impl Describe<'_> {
         self.entry(id).op
     }
 
-    /// " at 1.204000 s", for the history of a run.
+    /// Formats a time as " at 1.204000 s". The result is empty unless the history is from a run.
     fn at(&self, time: Time) -> String {
         let event = self.operations.events.get(time.wrapping_sub(1) as usize);
         event.map_or(String::new(), |event| {
@@ -37,7 +37,7 @@ impl Describe<'_> {
         })
     }
 
-    /// The time of an invocation, as [`Self::at`] has it.
+    /// Formats the time of an invocation like [`Self::at`].
     pub fn began(&self, id: u32) -> String {
         self.at(self.entry(id).start)
     }
@@ -50,19 +50,20 @@ impl Describe<'_> {
         !self.operations.events.is_empty()
     }
 
-    /// ", which began at 1.204000 s and completed at 1.300000 s,", for the history of a run.
+    /// Formats an interval as " (started at 1.204000 s, completed at 1.300000 s)". The result is empty unless the
+    /// history is from a run.
     pub fn during(&self, id: u32) -> String {
         if !self.is_of_run() {
             return String::new();
         }
         format!(
-            ", which began{} and completed{},",
+            " (started{}, completed{})",
             self.began(id),
             self.completed(id)
         )
     }
 
-    /// The place where a search gave up, and its steps.
+    /// Describes where in the history a search gave up.
     pub fn gave_up(&self, from: Time, to: Time, steps: u64) -> String {
         let places = [from, to].map(|time| time.saturating_sub(1));
         let events = places.map(|place| self.operations.events.get(place as usize));
@@ -79,7 +80,7 @@ impl Describe<'_> {
         format!("after {steps} steps between events {from} and {to}")
     }
 
-    /// A failed write of this value.
+    /// Describes a failed write of a value.
     pub fn failed_write(&self, place: u32, value: ValueId) -> String {
         if !self.operations.events.is_empty() {
             return words::operation(self.operations.events, place, None);
@@ -91,7 +92,7 @@ impl Describe<'_> {
         )
     }
 
-    /// "line 40", or "event 39" if the history has no lines.
+    /// Formats a position as "line 40", or as "event 39" if the history has no lines.
     fn place(&self, place: u64) -> String {
         match self.operations.lines.line(place) {
             Some(line) => format!("line {line}"),
@@ -99,7 +100,8 @@ impl Describe<'_> {
         }
     }
 
-    /// "read of 17 by process 3 on n2" for the history of a run, else "read of 17 by process 3 (line 40)".
+    /// Formats an operation as "read of 17 by process 3 on n2" for the history of a run, and otherwise as "read of 17
+    /// by process 3 (line 40)".
     pub fn operation(&self, id: u32) -> String {
         let entry = self.entry(id);
         if !self.operations.events.is_empty() {
@@ -108,9 +110,9 @@ impl Describe<'_> {
         }
         let place = u64::from(entry.place);
         let when = match (self.operations.lines.line(place), entry.finish) {
-            (Some(line), NEVER) => format!("line {line}, never answered"),
+            (Some(line), NEVER) => format!("line {line}, no response"),
             (Some(line), _) => format!("line {line}"),
-            (None, NEVER) => format!("event {place} on, never answered"),
+            (None, NEVER) => format!("event {place}, no response"),
             (None, finish) => format!("events {place} to {}", finish - 1),
         };
         let op = self.action(id);
@@ -137,17 +139,19 @@ impl Describe<'_> {
             OpKind::Acquire => "acquire".to_owned(),
             OpKind::Release => "release".to_owned(),
             OpKind::Add if op.b != NIL && is_set => format!("first add of {a}"),
-            OpKind::Add if op.b != NIL => format!("add of {a} to get {}", self.value(op.b)),
+            OpKind::Add if op.b != NIL => format!("add of {a} returning {}", self.value(op.b)),
             OpKind::Add => format!("add of {a}"),
             OpKind::Remove => format!("remove of {a}"),
-            OpKind::Present => format!("finding {a} there"),
-            OpKind::Absent => format!("finding {a} not there"),
+            OpKind::Present => format!("lookup that found {a}"),
+            OpKind::Absent => format!("lookup that did not find {a}"),
             OpKind::Enqueue => format!("enqueue of {a}"),
             OpKind::Dequeue if !self.part.chain.has(place) => format!("dequeue of {a}"),
             OpKind::Dequeue => format!("drain of {a}"),
-            OpKind::DequeueNothing if self.part.chain.has(place) => "drain to the end".to_owned(),
-            OpKind::DequeueNothing => "dequeue of nothing".to_owned(),
-            OpKind::DequeueUnseen => "dequeue never answered".to_owned(),
+            OpKind::DequeueNothing if self.part.chain.has(place) => {
+                "drain that found the queue empty".to_owned()
+            }
+            OpKind::DequeueNothing => "dequeue that found the queue empty".to_owned(),
+            OpKind::DequeueUnseen => "indeterminate dequeue".to_owned(),
             OpKind::Transaction => {
                 let steps = self.operations.ops.transaction(op.a).iter();
                 let steps = steps.map(|micro| match *micro {
@@ -180,7 +184,8 @@ impl Describe<'_> {
         }
     }
 
-    /// "counter 7: ", if there are keys. Findings of a run have a field for the key.
+    /// Returns a prefix such as "counter 7: " if the history has keys. Findings for a run carry the key in a field
+    /// instead.
     fn of_object(&self) -> String {
         let object = match self.operations.model {
             _ if self.part.key == NIL || self.is_of_run() => {
@@ -196,7 +201,8 @@ impl Describe<'_> {
         format!("{object} {}: ", self.value(self.part.key))
     }
 
-    /// The hint to set the initial value, where that can explain the value read: no write had certainly taken effect.
+    /// Returns a hint to set the initial value if that could explain the read, that is, if no write had definitely
+    /// taken effect yet.
     pub fn if_initial(&self, observer: u32, seen: &str) -> String {
         let began = self.entry(observer).start;
         let mut entries = self.part.entries.iter();
@@ -215,10 +221,10 @@ impl Describe<'_> {
             true => quoted,
             false => format!("'{quoted}'"),
         };
-        format!("; if it was there before everything, say --initial {word}")
+        format!("; if that is the initial value, pass --initial {word}")
     }
 
-    /// " of key 7", if there are keys.
+    /// Returns a suffix such as " of key 7" if the history has keys.
     pub fn of_key(&self) -> String {
         match self.part.key {
             NIL => String::new(),

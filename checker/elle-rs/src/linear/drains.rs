@@ -1,7 +1,7 @@
-//! `:drain` empties a queue: it dequeues value after value, in the order of its answer, until the queue is
-//! empty. So it is split into dequeues within its time, of which the last found nothing.
+//! Support for `:drain`, which dequeues values in the order of its response until the queue is empty. A drain is
+//! split into dequeues within its interval, the last of which finds the queue empty.
 //!
-//! A drain without a final answer took the values that it lists, and may have taken any others.
+//! An indeterminate drain dequeued the values that it lists, and may have dequeued any others.
 
 use super::ModelName;
 use super::model::{Model, Time};
@@ -19,17 +19,17 @@ pub(super) fn has(model: ModelName) -> bool {
 #[derive(Clone)]
 pub(super) struct Drain {
     pub start: Time,
-    /// [`NEVER`](super::model::NEVER) if the drain has no final answer.
+    /// [`NEVER`](super::model::NEVER) if the drain is indeterminate.
     pub finish: Time,
     pub place: u32,
     pub process: i64,
-    /// The values taken, in order.
+    /// The dequeued values, in order.
     pub taken: Vec<ValueId>,
-    /// Whether the drain went on until the queue was empty; else it is a dequeue that took several values.
+    /// Whether the drain continued until the queue was empty. Otherwise it is a batch dequeue of several values.
     pub to_end: bool,
 }
 
-/// The values that a drain took; `None` if it failed.
+/// Returns the values that a drain dequeued, or `None` if it failed.
 pub(super) fn taken(
     call: &Call<'_>,
     model: ModelName,
@@ -39,46 +39,47 @@ pub(super) fn taken(
         return Ok(None);
     }
     let Some(parts) = call.output.parts() else {
-        // A client that records each value as a dequeue of its own ends with `nil` or a word, such as `:exhausted`.
+        // A client that records each value as a separate dequeue completes the drain with `nil` or a keyword such as
+        // `:exhausted`.
         return match call.output.token() {
             Token::Int(_) | Token::Word(_) => Err(unknown(
                 call,
-                ":drain, answered with the list of what it took",
+                "a :drain that returns the list of dequeued values",
             )),
             _ => Ok(Some(Vec::new())),
         };
     };
     let taken = parts.map(|value| match model {
         ModelName::PriorityQueue if value.int().is_none() => {
-            Err(unknown(call, "priorities that are whole numbers"))
+            Err(unknown(call, "integer priorities"))
         }
         _ => Ok(values.intern(value)),
     });
     taken.collect::<Result<_, _>>().map(Some)
 }
 
-/// The drains of a part. The second value of a dequeue's op, less one, is its position in `links`.
+/// The drains of a part. The `b` value of a dequeue's op, minus one, is its index in `links`.
 #[derive(Clone, Default)]
 pub(super) struct Chain {
-    /// By dequeue: its drain, and the number of values taken before.
+    /// For each dequeue, its drain and the number of values that the drain dequeued before it.
     links: Vec<(u32, u32)>,
-    /// The places where drains were invoked.
+    /// The positions at which drains were invoked.
     places: Vec<u32>,
-    /// The drains that may have taken a value, or found the queue empty.
+    /// The drains that may have dequeued a value or found the queue empty.
     effective: Vec<u32>,
-    /// The drains that are dequeues of several values.
+    /// The drains that are batch dequeues.
     batches: Vec<u32>,
 }
 
 impl Chain {
-    /// Adds the next drain. `is_effective`: it may have taken a value, or found the queue empty.
+    /// Adds the next drain. `is_effective` is true if it may have dequeued a value or found the queue empty.
     pub fn add(&mut self, drain: &Drain, is_effective: bool) {
         self.places.push(drain.place);
         self.effective.extend(is_effective.then_some(drain.place));
         self.batches.extend((!drain.to_end).then_some(drain.place));
     }
 
-    /// The op of one dequeue of a drain.
+    /// Creates the op for one dequeue of a drain.
     pub fn op(&mut self, verb: OpKind, a: ValueId, link: (u32, u32)) -> Op {
         self.links.push(link);
         let b = self.links.len() as ValueId;
@@ -91,7 +92,7 @@ impl Chain {
         Some((drain as usize, nth))
     }
 
-    /// Does the next dequeue of a drain; `false` if `op` is another one.
+    /// Advances a drain by one dequeue. Returns `false` if `op` is not the drain's next dequeue.
     fn step(&self, done: &mut [u32], op: &Op) -> bool {
         let Some((drain, nth)) = self.link(op) else {
             return true;
@@ -101,7 +102,7 @@ impl Chain {
         is_next
     }
 
-    /// Whether these ops take the values of each drain in its own order.
+    /// Returns whether `ops` preserves the order of the values within each drain.
     pub fn is_kept(&self, mut ops: impl Iterator<Item = Op>) -> bool {
         let mut done = vec![0; self.places.len()];
         ops.all(|op| self.step(&mut done, &op))
@@ -111,7 +112,7 @@ impl Chain {
         self.places.is_empty()
     }
 
-    /// The places of the drains that may have had an effect.
+    /// Returns the positions of the drains that may have had an effect.
     pub fn effective(&self) -> impl Iterator<Item = u64> {
         self.effective.iter().map(|&place| place.into())
     }
@@ -121,7 +122,7 @@ impl Chain {
     }
 }
 
-/// A queue with drains that take their values in order.
+/// A queue model in which each drain must dequeue its values in order.
 pub(super) struct Drained<'a, M> {
     pub model: M,
     pub chain: &'a Chain,
@@ -129,7 +130,7 @@ pub(super) struct Drained<'a, M> {
 
 impl<M: Model<Op = Op>> Model for Drained<'_, M> {
     type Op = Op;
-    /// The contents of the queue, and the number of values that each drain has taken.
+    /// The contents of the queue, and the number of values that each drain has dequeued.
     type State = (M::State, Vec<u32>);
 
     fn initial(&self) -> Self::State {

@@ -1,9 +1,10 @@
-//! Finds the object of an operation: in the field `:key`, or in the values, as Jepsen's `independent` wraps
-//! them: `[key value]`.
+//! Finds the key of an operation, which is either in the `:key` field or in the value, wrapped as `[key value]` by
+//! Jepsen's `independent`.
 //!
-//! A value may itself be a pair, so a single value does not show whether it is wrapped: in one history all
-//! values are, or none. Invocations show it, as a plain read asks for `nil` and a wrapped one for `[key
-//! nil]`; so does any value that is no pair. Where neither is found, both readings are judged.
+//! A value may itself be a pair, so a single value does not show whether it is wrapped. However, either all values of
+//! a history are wrapped or none are. Invocations reveal which, because a plain read has the value `nil` and a
+//! wrapped read has `[key nil]`. Any value that is not a pair reveals it too. If the history has neither, both
+//! interpretations are checked.
 
 use super::ModelName;
 use super::ops::unknown;
@@ -14,25 +15,26 @@ use crate::history::stream::{Call, Outcome, Shape, Symbol, Token, Value, known};
 pub(super) enum Reading {
     /// The values are `[key value]`.
     Wrapped,
-    /// The values contain no keys; these have a field, if there are any.
+    /// The values contain no keys. Any keys are in the `:key` field.
     Plain,
 }
 
-/// The reason why a call can't be read.
+/// The reason why a call cannot be interpreted.
 pub(super) enum Refused {
-    /// The values don't fit this reading.
+    /// The values don't fit this interpretation.
     Reading(String),
     /// The model has no such operation.
     Op(String),
 }
 
-/// Whether the objects of a model have keys. The keys of several registers stand in the steps of transactions.
+/// Returns whether the objects of a model have keys. For `multi-register`, the keys are in the transaction steps
+/// instead.
 pub(super) fn has_keys(model: ModelName) -> bool {
     model != ModelName::MultiRegister
 }
 
 impl Reading {
-    /// The key of a call without a field for it, and the call without the key.
+    /// Splits a call that has no `:key` field into its key and the call without the key.
     pub fn split<'a>(
         self,
         call: &Call<'a>,
@@ -40,14 +42,16 @@ impl Reading {
     ) -> Result<(Value<'a>, Call<'a>), Refused> {
         match self {
             Reading::Plain if asks_for_a_key(call, model) => Err(Refused::Reading(
-                "it asks for a key, and the values of others have none".to_owned(),
+                "the value of this operation contains a key, but those of other operations do not"
+                    .to_owned(),
             )),
             Reading::Plain => Ok((Value::NIL, *call)),
             Reading::Wrapped => unwrapped(call, model),
         }
     }
 
-    /// Like [`Reading::split`], for values that are `[version value]`: a read without a key asks for `[nil nil]`.
+    /// Like [`Reading::split`], but for values of the form `[version value]`, where a read without a key has the
+    /// value `[nil nil]`.
     pub fn split_versioned<'a>(
         self,
         call: &Call<'a>,
@@ -56,14 +60,17 @@ impl Reading {
         match self {
             Reading::Plain => Ok((Value::NIL, *call)),
             Reading::Wrapped => unwrapped(call, model).and_then(|(key, call)| match key.is_nil() {
-                true => Err(Refused::Reading("its key is nil".to_owned())),
+                true => Err(Refused::Reading(
+                    "the key of this operation is nil".to_owned(),
+                )),
                 false => Ok((key, call)),
             }),
         }
     }
 }
 
-/// Request and response with `[key old new]` changed to `[key [old new]]`; `None` if the call has another form.
+/// Returns the request and response with `[key old new]` rewritten to `[key [old new]]`, or `None` if the call has a
+/// different form.
 pub(super) fn regrouped(call: &Call<'_>) -> Option<[Vec<Token>; 2]> {
     let is_cas = call.function == Some(known::CAS);
     let is_swap = call.function == Some(known::SWAP) && call.input.pair().is_some();
@@ -96,7 +103,7 @@ pub(super) fn regrouped(call: &Call<'_>) -> Option<[Vec<Token>; 2]> {
     ])
 }
 
-/// Whether a request makes sense only with a key.
+/// Returns whether a request makes sense only if it contains a key.
 fn asks_for_a_key(call: &Call<'_>, model: ModelName) -> bool {
     let named = !call.input.is_nil() && call.input.pair().is_none();
     match call.function {
@@ -108,7 +115,7 @@ fn asks_for_a_key(call: &Call<'_>, model: ModelName) -> bool {
                 !key.is_nil() && key.pair().is_none() && asked.pair().is_some()
             })
         }
-        // The answer is `[key true]`, or `[key [old new]]`.
+        // The response is `[key true]` or `[key [old new]]`.
         Some(known::ADD | known::REMOVE | known::CONTAINS | known::SWAP) => {
             let told = |answer: Value<'_>| match answer.token() {
                 Token::Bool(_) => call.function != Some(known::SWAP),
@@ -127,7 +134,7 @@ fn asks_for_a_key(call: &Call<'_>, model: ModelName) -> bool {
     }
 }
 
-/// Whether an operation has no value of its own.
+/// Returns whether an operation takes no value argument.
 fn only_asks(function: Symbol) -> bool {
     matches!(
         function,
@@ -143,7 +150,7 @@ fn only_asks(function: Symbol) -> bool {
 }
 
 fn unwrapped<'a>(call: &Call<'a>, model: ModelName) -> Result<(Value<'a>, Call<'a>), Refused> {
-    // A lock may be named without a value, and so may a text to get or delete.
+    // A lock operation may give only the key, and so may a get or delete on a map.
     let may_name = match call.function {
         Some(known::GET | known::DELETE) => model == ModelName::KvMap,
         _ => model == ModelName::Mutex,
@@ -153,7 +160,8 @@ fn unwrapped<'a>(call: &Call<'a>, model: ModelName) -> Result<(Value<'a>, Call<'
         None if may_name && !call.input.is_nil() => [call.input, Value::NIL],
         None => {
             return Err(Refused::Reading(
-                "it names no key, and the values of others are [key value]".to_owned(),
+                "this operation has no key, but other operations have the form [key value]"
+                    .to_owned(),
             ));
         }
     };
@@ -162,7 +170,7 @@ fn unwrapped<'a>(call: &Call<'a>, model: ModelName) -> Result<(Value<'a>, Call<'
             if told == key {
                 answer
             } else if call.outcome == Outcome::Ok && call.function.is_some_and(only_asks) {
-                let understood = "answers about the key that was asked for";
+                let understood = "a response for the requested key";
                 return Err(Refused::Op(unknown(call, understood)));
             } else {
                 call.output
@@ -178,7 +186,7 @@ fn unwrapped<'a>(call: &Call<'a>, model: ModelName) -> Result<(Value<'a>, Call<'
     Ok((key, call))
 }
 
-/// Whether this is a possible answer by itself, so that the value before it is a key.
+/// Returns whether `answer` is a valid result on its own, which implies that the value before it is a key.
 fn is_answer(call: &Call<'_>, answer: Value<'_>, model: ModelName) -> bool {
     match call.function {
         Some(known::SWAP) => answer.pair().is_some(),

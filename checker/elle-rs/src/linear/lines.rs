@@ -1,21 +1,21 @@
-//! The lines of a file on which operations were invoked.
+//! Tracks the lines of a file on which operations were invoked.
 
 use rustc_hash::FxHashMap;
 
-/// Maps places to lines. Nearly always each entry has one line, so all lines have the same distance from
-/// their places; only the others are stored.
+/// Maps positions to line numbers. Nearly always there is one entry per line, so the difference between line and
+/// position is constant. Only the exceptions are stored.
 #[derive(Default)]
 pub(super) struct Lines {
-    /// The distance of the first line from its place.
+    /// The difference between the first line number and its position.
     ahead: Option<u64>,
     others: FxHashMap<u64, u64>,
-    /// The last line, and whether two operations share a line: then lines can't identify them.
+    /// The most recent line, and whether two operations share a line, in which case lines cannot identify them.
     latest: u64,
     is_shared: bool,
 }
 
 impl Lines {
-    /// Stores the line of a place; 0 where the format has no lines.
+    /// Records the line of a position. `line` is 0 if the format has no lines.
     #[inline]
     pub fn learn(&mut self, place: u64, line: u64) {
         if line == 0 {
@@ -29,7 +29,7 @@ impl Lines {
         }
     }
 
-    /// The line of a place; `None` where the format has no lines, or operations share them.
+    /// Returns the line of a position, or `None` if the format has no lines or operations share lines.
     pub fn line(&self, place: u64) -> Option<u64> {
         if self.is_shared {
             return None;

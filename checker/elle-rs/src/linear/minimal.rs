@@ -1,6 +1,6 @@
-//! Minimises counterexamples by sound steps: a linearizable history stays linearizable without its end,
-//! without reads, or without whole values (all operations that put, saw and took them). (Leaving out a
-//! single update is not sound: a read of its value would have no writer.)
+//! Minimizes counterexamples using only sound reductions. A linearizable history stays linearizable if its end is cut
+//! off, if reads are removed, or if a value is removed entirely, with all operations that wrote, read or dequeued it.
+//! Removing a single update is not sound, because a read of its value would have no writer.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -9,12 +9,12 @@ use super::ops::{Op, OpKind};
 use super::search::{Found, Searchable};
 use super::values::ValueId;
 
-/// The limits of searches for a smaller counterexample, and of steps in each.
+/// The maximum number of searches for a smaller counterexample, and of steps per search.
 const SEARCHES_MAX: usize = 64;
 const STEPS: u64 = 100_000;
 
-/// A small set of conflicting operations, the one that can't return first. `values_apart`: the values of
-/// this object are independent.
+/// Returns a small set of conflicting operations, starting with the one whose result is impossible. `values_apart` is
+/// true if the values of this object are independent of each other.
 pub(super) fn conflict(
     model: &dyn Searchable,
     question: &Question<Op>,
@@ -48,7 +48,7 @@ impl Conflict<'_> {
         self.question.classes[class as usize]
     }
 
-    /// Leaves operations out if the rest is still in conflict.
+    /// Removes operations if the remaining ones still conflict.
     fn leave_out(&mut self, out: impl Fn(u32) -> bool) -> bool {
         let without: Vec<u32> = self.kept.iter().copied().filter(|&id| !out(id)).collect();
         let found = impossible(self.model, self.question, &without, self.culprit);
@@ -118,7 +118,7 @@ impl Conflict<'_> {
         }
     }
 
-    /// The value that an operation puts or takes.
+    /// Returns the value that an operation writes, enqueues or dequeues.
     fn changes(&self, id: u32) -> Option<ValueId> {
         let op = self.op(id);
         match op.verb {
@@ -132,7 +132,7 @@ impl Conflict<'_> {
         touched.any(|value| out.contains(&value))
     }
 
-    /// These values, and all that replaced them in turn.
+    /// Returns the given values and all values that transitively replaced them.
     fn with_what_follows(&self, values: &[ValueId]) -> FxHashSet<ValueId> {
         let mut follows: FxHashMap<ValueId, Vec<ValueId>> = FxHashMap::default();
         for &id in &self.kept {
@@ -152,14 +152,14 @@ impl Conflict<'_> {
     }
 }
 
-/// The values that an operation puts, sees or takes; `None` if it depends on other values too.
+/// Returns the values that an operation writes, reads or dequeues, or `None` if it also depends on other values.
 fn values(op: Op) -> Option<[Option<ValueId>; 2]> {
     match op.verb {
         OpKind::Read | OpKind::Write | OpKind::Enqueue | OpKind::Dequeue => {
             Some([Some(op.a), None])
         }
         OpKind::Update => Some([Some(op.a), Some(op.b)]),
-        // With fewer values the queue is empty more often, and an unanswered dequeue may have taken none.
+        // With fewer values the queue is empty more often, and an indeterminate dequeue may have removed nothing.
         OpKind::DequeueNothing | OpKind::DequeueUnseen => Some([None, None]),
         _ => None,
     }
@@ -171,7 +171,7 @@ fn culprit_first(mut kept: Vec<u32>, culprit: u32) -> Vec<u32> {
     kept
 }
 
-/// The operations that may conflict with one that can't return; that one comes first.
+/// Returns the culprit, followed by the operations that may conflict with it.
 pub(super) fn until(model: &dyn Searchable, question: &Question<Op>, culprit: u32) -> Vec<u32> {
     let all = (0..question.operations.len() as u32).collect();
     culprit_first(until_return(model, question, all, culprit), culprit)
@@ -182,7 +182,7 @@ fn looks(model: &dyn Searchable, question: &Question<Op>, id: u32) -> bool {
     model.looks(&question.classes[class as usize])
 }
 
-/// The updates invoked before the culprit returned, and the reads that returned by then.
+/// Keeps the updates that were invoked before the culprit completed, and the reads that completed by then.
 fn until_return(
     model: &dyn Searchable,
     question: &Question<Op>,
@@ -199,7 +199,7 @@ fn until_return(
         .collect()
 }
 
-/// The operation that can't return, if these alone have no order either.
+/// Returns the operation with an impossible result, if the operations in `ids` are not linearizable on their own.
 fn impossible(
     model: &dyn Searchable,
     question: &Question<Op>,

@@ -1,10 +1,9 @@
-//! Linearizability of histories of any tool: does an order of the operations, each between its invocation
-//! and its completion, explain all answers?
+//! Checks linearizability of histories recorded by any tool. A history is linearizable if its operations can be
+//! ordered, each taking effect between its invocation and its completion, in a way that explains all results.
 //!
-//! [`check`] reads a history, splits it into independent parts (keys, elements), and decides each: by an
-//! exact polynomial algorithm where the object and the values allow one, else by a [`search`](self::search)
-//! with a budget in steps. Parts are decided in parallel; the verdict is the same on every machine and with
-//! any number of threads.
+//! [`check`] reads a history, splits it into independent parts (keys or elements) and checks each part. It uses an
+//! exact polynomial algorithm if the object and the values allow one, and otherwise a [`search`](self::search) with a
+//! step budget. Parts are checked in parallel. The verdict is the same on every host and with any number of threads.
 
 mod answers;
 mod by_values;

@@ -1,36 +1,36 @@
-//! The interface between the search and the objects that it decides.
+//! The interface between the search and the objects that it checks.
 
 use std::hash::Hash;
 
-/// An object on which each operation takes effect in one instant.
+/// A sequential specification of an object, on which each operation takes effect atomically.
 ///
-/// An operation includes its answer, so a step either explains the answer or is impossible. A model may be
-/// nondeterministic: then a step has several outcomes.
+/// An operation includes its result, so a step either produces that result or is impossible. A model may be
+/// nondeterministic, in which case a step has several outcomes.
 pub trait Model: Sync {
-    /// An operation with its answer. Equal ones are interchangeable.
+    /// An operation together with its result. Equal operations must be interchangeable.
     type Op: Clone + Eq + Hash + Send + Sync;
-    /// A state of the object. Equal ones have the same future.
+    /// A state of the object. Equal states must behave identically.
     type State: Clone + Eq + Hash + Send;
 
-    /// The initial state.
+    /// Returns the initial state.
     fn initial(&self) -> Self::State;
 
-    /// Calls `next` with each state after the operation; not at all if the operation can't return its
-    /// answer in this state.
+    /// Calls `next` with each possible state after the operation. Does not call it if the operation cannot produce
+    /// its result in this state.
     fn step(&self, state: &Self::State, op: &Self::Op, next: &mut dyn FnMut(Self::State));
 
-    /// Replaces operations by simpler ones that are equivalent within this history. Those that become equal
-    /// are interchangeable, which makes a search shorter.
+    /// Replaces operations with simpler ones that are equivalent within this history. Operations that become equal
+    /// are interchangeable, which shortens the search.
     fn simplify(&self, _ops: &mut [Self::Op]) {}
 
-    /// Whether the operation never changes the state. The search then never branches on it.
+    /// Returns whether the operation is read-only. The search never branches on a read-only operation.
     fn only_looks(&self, op: &Self::Op) -> bool;
 }
 
-/// A moment: the place of an entry in the history, plus one. 0 is before all events.
+/// A logical time, which is the position of an entry in the history plus one. 0 precedes all events.
 pub type Time = u32;
 
-/// The completion of a pending operation: after all events.
+/// The completion time of a pending (indeterminate) operation, which is later than all events.
 pub const NEVER: Time = u32::MAX;
 
 /// One operation of a [`Question`].
@@ -38,25 +38,25 @@ pub const NEVER: Time = u32::MAX;
 pub struct Operation {
     /// The time of the invocation.
     pub start: Time,
-    /// The time of the completion; [`NEVER`] if the operation is pending.
+    /// The time of the completion, or [`NEVER`] if the operation is pending.
     pub finish: Time,
-    /// The position of its class in [`Question::classes`].
+    /// The index of the operation's class in [`Question::classes`].
     pub class: u32,
 }
 
 impl Operation {
-    /// Whether the operation is pending, so that it may have had no effect.
+    /// Returns whether the operation is pending, meaning that it may or may not have taken effect.
     pub fn is_pending(&self) -> bool {
         self.finish == NEVER
     }
 }
 
-/// Operations to be put in an order: each between its invocation and its completion, pending ones
-/// at any time after their invocation, or never.
+/// The input of a search, which is a set of operations to linearize. Each must take effect between its invocation and
+/// its completion. A pending operation may take effect at any time after its invocation, or never.
 #[derive(Clone, Debug)]
 pub struct Question<O> {
-    /// The operations by invocation. No two moments are equal.
+    /// The operations in invocation order. All times are distinct.
     pub operations: Vec<Operation>,
-    /// The distinct operations with their answers.
+    /// The distinct operations, including their results.
     pub classes: Vec<O>,
 }

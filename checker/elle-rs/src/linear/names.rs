@@ -6,28 +6,28 @@ use std::str::FromStr;
 use crate::levels::nearest;
 use crate::transactions;
 
-/// A model by its name.
+/// The name of a built-in model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ModelName {
-    /// `read`, `write`.
+    /// A register with `read` and `write`.
     Register,
-    /// `read`, `write`, `cas`, `swap`.
+    /// A register with `read`, `write`, `cas` and `swap`.
     CasRegister,
     /// Transactions that read and write several registers.
     MultiRegister,
-    /// `get`, `put`, `append`, `delete`, `cas` and `swap` under keys.
+    /// A key-value map with `get`, `put`, `append`, `delete`, `cas` and `swap`.
     KvMap,
-    /// `acquire`, `release`.
+    /// A lock with `acquire` and `release`.
     Mutex,
-    /// `add`, `remove`, `contains`, `read`.
+    /// A set with `add`, `remove`, `contains` and `read`.
     Set,
-    /// `add`, `inc`, `dec`, `read`.
+    /// A counter with `add`, `inc`, `dec` and `read`.
     Counter,
-    /// `enqueue`, `dequeue`: first in, first out.
+    /// A first-in, first-out queue with `enqueue` and `dequeue`.
     FifoQueue,
-    /// `enqueue`, `dequeue`: in any order.
+    /// A queue with `enqueue` and `dequeue` that returns values in any order.
     UnorderedQueue,
-    /// `enqueue`, `dequeue`: the greatest number first.
+    /// A queue with `enqueue` and `dequeue` that returns the greatest number first.
     PriorityQueue,
 }
 
@@ -46,7 +46,7 @@ impl ModelName {
         ModelName::PriorityQueue,
     ];
 
-    /// The name on the command line and in certificates.
+    /// Returns the name used on the command line and in certificates.
     pub fn name(self) -> &'static str {
         match self {
             ModelName::Register => "register",
@@ -69,16 +69,17 @@ impl fmt::Display for ModelName {
     }
 }
 
-/// The name of no model.
+/// The error returned when parsing an unknown [`ModelName`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{name:?} is no model; there are {}", ModelName::ALL.map(ModelName::name).join(", "))]
+#[error("unknown model {name:?}; expected one of {}", ModelName::ALL.map(ModelName::name).join(", "))]
 pub struct UnknownModel {
     /// The unknown name.
     pub name: String,
 }
 
 impl UnknownModel {
-    /// The models with the unknown name in theirs, as three have `queue`; else the nearest.
+    /// Suggests the models whose names contain the unknown name (three contain `queue`, for example), or otherwise
+    /// the most similar name.
     pub fn suggestions(&self) -> String {
         const LETTERS_MIN: usize = 3;
         let name = self.name.to_ascii_lowercase();
@@ -92,7 +93,7 @@ impl UnknownModel {
         }
     }
 
-    /// The nearest name of a model, of operations or transactions.
+    /// Returns the most similar name among the linearizability and transaction models.
     pub fn nearest(&self) -> &'static str {
         let of_transactions = self.name.parse::<transactions::Model>().err();
         let of_transactions = of_transactions.map(|error| error.nearest);

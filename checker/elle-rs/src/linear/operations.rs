@@ -18,56 +18,56 @@ use crate::history::stream::{
 };
 use crate::history::{Event, Key};
 
-/// Why a history could not be checked.
+/// An error that prevents a history from being checked.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckError {
-    /// The file can't be read.
+    /// The history cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The history has operations that the model does not know.
+    /// An operation does not fit the model.
     #[error("line {line}: {}; the model is {model}", Plain(reason))]
     NotOfModel {
-        /// The line of the invocation (0 where the format has none).
+        /// The line of the invocation, or 0 if the format has no lines.
         line: u64,
         /// The model that was checked.
         model: ModelName,
-        /// The unknown operation.
+        /// Why the operation does not fit.
         reason: String,
     },
-    /// The history has more events than the checker can number.
+    /// The history has more events than the checker supports.
     #[error(
-        "event {place}: a history of more than 2^31 events can't be checked; check a part of it"
+        "event {place}: histories with more than 2^31 events are not supported; check only part of it"
     )]
     TooLong {
-        /// The place of the first event beyond the limit.
+        /// The position of the first event beyond the limit.
         place: u64,
     },
 }
 
 pub(super) struct Operations<'a> {
     pub model: ModelName,
-    /// The events of a run; for these, places are positions among them.
+    /// The events, if the history is from a run. Positions are then indexes into this slice.
     pub events: &'a [Event],
     pub parts: Vec<Part>,
-    /// The parts for the other reading of the values, where the history does not show which is right.
+    /// The parts under the other interpretation of the values, if the history does not show which is correct.
     pub otherwise: Option<Vec<Part>>,
     pub values: Values,
     pub ops: Ops,
     pub symbols: Symbols,
     pub lines: Lines,
     pub torn: Option<Torn>,
-    /// Operations of clients, including failed ones and pending reads.
+    /// The number of client operations, including failed ones and indeterminate reads.
     pub read: u64,
-    /// Invocations and completions of clients.
+    /// The number of client invocations and completions.
     pub entries: u64,
 }
 
 impl Operations<'_> {
-    /// The initial value of registers, given as text.
+    /// Parses the initial value of registers.
     pub fn initial(&mut self, text: &str) -> ValueId {
         let tokens = value_in(text, &mut self.symbols);
         let colon = |word: Symbol| format!(":{}", self.symbols.spelling(word));
-        // Tries the value as a keyword too: JSON has none, and the colon is easily forgotten.
+        // Also try the value as a keyword or a string, because JSON has no keywords and the colon is easy to forget.
         let others = match tokens[..] {
             [Token::Keyword(word)] => {
                 let with_colon = self.symbols.find(&colon(word)).map(Token::Text);
@@ -91,7 +91,7 @@ pub(super) fn read(reader: Reader, model: ModelName) -> Result<Operations<'stati
     let mut ops = Ops::default();
     let mut lines = Lines::default();
     let mut sorters = Sorter::for_each_reading(model);
-    // Whether keys have the field `:key`.
+    // Whether keys are given in the `:key` field.
     let mut fields = None;
     let mut transaction = None;
     let mut read = 0;
@@ -108,15 +108,15 @@ pub(super) fn read(reader: Reader, model: ModelName) -> Result<Operations<'stati
         };
         let has_field = !call.key.tokens().is_empty() && !call.key.is_nil();
         if has_keys(model) && !has_field && call.function == Some(known::TXN) {
-            // Transactions among operations with the field `:key` belong to another workload.
+            // If the other operations have a `:key` field, transactions belong to a different workload.
             let refused = ops.of_call(&call, model, &mut values).err();
             transaction = transaction.or(refused.map(not_of_model));
             continue;
         }
         if has_keys(model) && *fields.get_or_insert(has_field) != has_field {
             let reason = match has_field {
-                true => "it has a :key, and operations before it have none",
-                false => "it has no :key, and operations before it have one",
+                true => "this operation has a :key, but earlier operations do not",
+                false => "this operation has no :key, but earlier operations do",
             };
             return Err(not_of_model(reason.to_owned()));
         }
@@ -181,7 +181,7 @@ pub(super) fn read(reader: Reader, model: ModelName) -> Result<Operations<'stati
     })
 }
 
-/// Reads the registers of a run. Operations on other objects belong to another workload, and are skipped.
+/// Reads the register operations of a run. Operations on other objects belong to other workloads and are skipped.
 pub(super) fn read_run(events: &[Event]) -> Result<(Vec<Key>, Operations<'_>), Malformed> {
     let model = ModelName::CasRegister;
     let mut calls = KeyedCalls::new(events)?;
@@ -198,7 +198,7 @@ pub(super) fn read_run(events: &[Event]) -> Result<(Vec<Key>, Operations<'_>), M
         let part = registers
             .entry(key)
             .or_insert_with(|| Part::new(name, name));
-        // `KeyedCalls` has refused histories with more events.
+        // The cast cannot overflow, because `KeyedCalls` rejects longer histories.
         let moment = |place: u64| place as Time + 1;
         let finish = call.completed.map_or(NEVER, moment);
         if let Some(op) = op {

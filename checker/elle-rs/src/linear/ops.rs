@@ -1,4 +1,4 @@
-//! Operations with their answers, in one compact form for all models.
+//! A compact representation of operations and their results, shared by all models.
 
 use super::ModelName;
 use super::answers;
@@ -9,50 +9,50 @@ use crate::independent;
 /// The kind of an operation. `a` and `b` are the values of its [`Op`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum OpKind {
-    /// Read value a; for a set, its elements or its size.
+    /// Read `a`. For a set, `a` is its elements or its size.
     Read,
-    /// Wrote value a.
+    /// Wrote `a`.
     Write,
-    /// Replaced value a by b: a swap, or a compare-and-set that succeeded (or may have).
+    /// Replaced `a` with `b`. This is a swap, or a compare-and-set that succeeded or may have succeeded.
     Update,
-    /// Found another value than a.
+    /// A compare-and-set found a value other than `a`.
     Refused,
-    /// Appended text a.
+    /// Appended the string `a`.
     Append,
     /// Deleted the value.
     Delete,
-    /// Reads and writes of several registers in one instant: list a of [`Ops`].
+    /// Atomically read and wrote several registers. `a` identifies the steps in [`Ops`].
     Transaction,
     /// Acquired the lock.
     Acquire,
     /// Released the lock.
     Release,
-    /// Added a to a set or counter; b is the new number of the counter, or `nil` if unknown.
+    /// Added `a` to a set or counter. `b` is the new value of the counter, or `nil` if it is unknown.
     Add,
-    /// Removed a from a set that contained it.
+    /// Removed `a` from a set that contained it.
     Remove,
-    /// Found a in the set.
+    /// Found `a` in the set.
     Present,
-    /// Found a missing from the set.
+    /// Did not find `a` in the set.
     Absent,
-    /// Put a into the queue.
+    /// Enqueued `a`.
     Enqueue,
-    /// Took a out of the queue.
+    /// Dequeued `a`.
     Dequeue,
     /// Found the queue empty.
     DequeueNothing,
-    /// Took an unknown value out of the queue, or found it empty.
+    /// Dequeued an unknown value, or found the queue empty.
     DequeueUnseen,
 }
 
-/// An operation with its answer.
+/// An operation together with its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Op {
     /// The kind of the operation.
     pub verb: OpKind,
-    /// Its first value.
+    /// The first value. Its meaning depends on the [`OpKind`].
     pub a: ValueId,
-    /// Its second value.
+    /// The second value. Its meaning depends on the [`OpKind`].
     pub b: ValueId,
 }
 
@@ -66,7 +66,7 @@ impl Op {
         Op { verb, a, b }
     }
 
-    /// The value that the operation puts into a register, if any.
+    /// Returns the value that the operation writes to a register, if any.
     pub fn puts(self) -> Option<ValueId> {
         match self.verb {
             OpKind::Write => Some(self.a),
@@ -79,9 +79,9 @@ impl Op {
 /// One step of a transaction on several registers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Micro {
-    /// Read the value of a key.
+    /// A read, as (key, value).
     Read(ValueId, ValueId),
-    /// Wrote the value of a key.
+    /// A write, as (key, value).
     Write(ValueId, ValueId),
 }
 
@@ -94,14 +94,14 @@ pub struct Ops {
 type Compiled = Result<Option<Op>, String>;
 
 impl Ops {
-    /// The steps of a transaction.
+    /// Returns the steps of a transaction.
     pub fn transaction(&self, number: u32) -> &[Micro] {
         self.transactions
             .get(number as usize)
             .map_or(&[], |steps| steps)
     }
 
-    /// The op of a call, without its key; `None` if the call shows nothing and had no effect.
+    /// Converts a call, without its key, to an op. Returns `None` if the call reveals nothing and had no effect.
     pub(super) fn of_call(
         &mut self,
         call: &Call<'_>,
@@ -159,7 +159,7 @@ impl Ops {
         if only_reads && !known {
             return Ok(None);
         }
-        // Numbers equal transactions equally, so that their ops are equal.
+        // Intern the steps, so that equal transactions get equal ops.
         let tokens: Vec<Token> = micros
             .iter()
             .flat_map(|micro| match *micro {
@@ -184,15 +184,15 @@ pub(super) fn unknown(call: &Call<'_>, understood: &str) -> String {
     });
     let answer = match call.output.is_nil() || call.output == call.input {
         true => String::new(),
-        false => format!(", answered with {},", call.output.display(call.symbols)),
+        false => format!(" with result {}", call.output.display(call.symbols)),
     };
     format!(
-        "the operation {name} {}{answer} is not known; there are {understood}",
+        "unsupported operation {name} {}{answer}; expected {understood}",
         call.input.display(call.symbols)
     )
 }
 
-/// The written value, which stands in the answer if the store chose it.
+/// Returns the written value, which is in the response if the store chose it.
 fn put<'a>(call: &Call<'a>, model: ModelName) -> Value<'a> {
     match answers::is_chosen(call, model) {
         true => call.output,
@@ -224,13 +224,13 @@ fn register(call: &Call<'_>, model: ModelName, values: &mut Values) -> Compiled 
         Some(known::SWAP) if with_cas && !ok => Op::new(OpKind::Write, values.intern(call.input)),
         Some(known::SWAP) if with_cas => {
             let Some([old, new]) = call.output.pair() else {
-                return Err(unknown(call, ":swap new, answered with [old new]"));
+                return Err(unknown(call, ":swap new, returning [old new]"));
             };
             Op::update(values.intern(old), values.intern(new))
         }
         Some(known::APPEND) if model == ModelName::KvMap => {
             if call.input.is_nil() {
-                return Err(unknown(call, ":append of a text"));
+                return Err(unknown(call, ":append with a string"));
             }
             Op::new(OpKind::Append, values.intern(call.input))
         }
@@ -239,9 +239,9 @@ fn register(call: &Call<'_>, model: ModelName, values: &mut Values) -> Compiled 
             return Err(unknown(
                 call,
                 match model {
-                    ModelName::Register => ":read and :write",
-                    ModelName::CasRegister => ":read, :write, :cas and :swap",
-                    _ => ":get (:read), :put (:write), :append, :delete, :cas and :swap",
+                    ModelName::Register => ":read or :write",
+                    ModelName::CasRegister => ":read, :write, :cas or :swap",
+                    _ => ":get (:read), :put (:write), :append, :delete, :cas or :swap",
                 },
             ));
         }
@@ -256,7 +256,7 @@ fn mutex(call: &Call<'_>) -> Compiled {
     match call.function {
         Some(known::ACQUIRE) => Ok(Some(Op::new(OpKind::Acquire, NIL))),
         Some(known::RELEASE) => Ok(Some(Op::new(OpKind::Release, NIL))),
-        _ => Err(unknown(call, ":acquire and :release")),
+        _ => Err(unknown(call, ":acquire or :release")),
     }
 }
 
@@ -271,7 +271,7 @@ fn set(call: &Call<'_>, values: &mut Values) -> Compiled {
         _ => None,
     };
     let op = match call.function {
-        // The answer `false` means that the element was there already.
+        // The result `false` means that the element was already present.
         Some(known::ADD) if said == Some(false) => Op::new(OpKind::Present, element(values)),
         Some(known::ADD) => {
             let b = if said == Some(true) { 1 } else { NIL };
@@ -288,17 +288,14 @@ fn set(call: &Call<'_>, values: &mut Values) -> Compiled {
             Some(true) => Op::new(OpKind::Present, element(values)),
             Some(false) => Op::new(OpKind::Absent, element(values)),
             None => {
-                return Err(unknown(
-                    call,
-                    ":contains element, answered with true or false",
-                ));
+                return Err(unknown(call, ":contains element, returning true or false"));
             }
         },
         Some(known::READ) if !ok => return Ok(None),
         Some(known::READ) => {
             let is_map = matches!(call.output.token(), Token::Open(Shape::Map, _));
             if !call.output.is_nil() && (is_map || call.output.parts().is_none()) {
-                return Err(unknown(call, ":read, answered with the elements"));
+                return Err(unknown(call, "a :read that returns the elements"));
             }
             Op::new(OpKind::Read, values.intern(call.output))
         }
@@ -306,10 +303,10 @@ fn set(call: &Call<'_>, values: &mut Values) -> Compiled {
         // A set may be missing until its first element is added.
         Some(known::SIZE) => match call.output.int().or(call.output.is_nil().then_some(0)) {
             Some(size @ 0..) => Op::new(OpKind::Read, values.intern_token(Token::Int(size))),
-            _ => return Err(unknown(call, ":size, answered with how many there are")),
+            _ => return Err(unknown(call, "a :size that returns the number of elements")),
         },
         _ => {
-            let understood = ":add, :remove, :contains, :size and :read";
+            let understood = ":add, :remove, :contains, :size or :read";
             return Err(unknown(call, understood));
         }
     };
@@ -325,9 +322,9 @@ fn counter(call: &Call<'_>, values: &mut Values) -> Compiled {
         value.int().ok_or_else(|| match value.token() {
             Token::Text(_) => unknown(
                 call,
-                "whole numbers; for those in quotes, say --compare-as-text",
+                "integers (pass --compare-as-text to accept quoted ones)",
             ),
-            _ => unknown(call, "whole numbers"),
+            _ => unknown(call, "integers"),
         })
     };
     let add = |sign: i64| {
@@ -337,7 +334,7 @@ fn counter(call: &Call<'_>, values: &mut Values) -> Compiled {
             number(call.input)?
         };
         by.checked_mul(sign)
-            .ok_or_else(|| unknown(call, "numbers of 64 bits"))
+            .ok_or_else(|| unknown(call, "64-bit integers"))
     };
     let op = match call.function {
         Some(known::ADD | known::INC) => {
@@ -363,7 +360,7 @@ fn counter(call: &Call<'_>, values: &mut Values) -> Compiled {
             Op::new(OpKind::Read, values.intern_token(Token::Int(count)))
         }
         _ => {
-            let understood = ":add, :inc, :dec, :add-and-get and :read";
+            let understood = ":add, :inc, :dec, :add-and-get or :read";
             return Err(unknown(call, understood));
         }
     };
@@ -376,7 +373,7 @@ fn queue(call: &Call<'_>, model: ModelName, values: &mut Values) -> Compiled {
     }
     let mut whole = |value: Value<'_>| match model {
         ModelName::PriorityQueue if value.int().is_none() => {
-            Err(unknown(call, "priorities that are whole numbers"))
+            Err(unknown(call, "integer priorities"))
         }
         _ => Ok(values.intern(value)),
     };
@@ -385,7 +382,7 @@ fn queue(call: &Call<'_>, model: ModelName, values: &mut Values) -> Compiled {
         Some(known::DEQUEUE) if call.outcome != Outcome::Ok => Op::new(OpKind::DequeueUnseen, NIL),
         Some(known::DEQUEUE) if call.output.is_nil() => Op::new(OpKind::DequeueNothing, NIL),
         Some(known::DEQUEUE) => Op::new(OpKind::Dequeue, whole(call.output)?),
-        _ => return Err(unknown(call, ":enqueue, :dequeue and :drain")),
+        _ => return Err(unknown(call, ":enqueue, :dequeue or :drain")),
     };
     Ok(Some(op))
 }

@@ -1,4 +1,4 @@
-//! Parts of a history that can be decided independently, such as the operations on one key.
+//! Parts of a history that can be checked independently, such as the operations on one key.
 
 use rustc_hash::FxHashMap;
 
@@ -14,7 +14,7 @@ pub(super) struct Entry {
     /// [`NEVER`] if the operation is pending.
     pub finish: Time,
     pub op: Op,
-    /// The place of the invocation in the history.
+    /// The position of the invocation in the history.
     pub place: u32,
     pub process: i64,
 }
@@ -29,20 +29,20 @@ impl Entry {
 pub(super) struct Part {
     /// The key, if the history has keys.
     pub key: ValueId,
-    /// The name of the part in certificates: its key, its element, or both.
+    /// The name of the part in certificates, which is its key, its element, or both.
     pub name: ValueId,
-    /// The operations by invocation.
+    /// The operations in invocation order.
     pub entries: Vec<Entry>,
-    /// The values of failed writes, each with the start of one such write.
+    /// The values of failed writes, each with the start time of one such write.
     pub failed: FxHashMap<ValueId, Time>,
-    /// Drains, which are split into dequeues later.
+    /// The drains, which are split into dequeues later.
     pub drains: Vec<Drain>,
-    /// The order of those dequeues.
+    /// The order of the dequeues within each drain.
     pub chain: Chain,
-    /// The reason why an order of the values does not make the part valid.
+    /// If set, the reason why a linearization does not prove that the part is valid.
     pub doubt: Option<String>,
-    /// The number of pending writes that are left out because their values are unknown.
-    pub unsaid: usize,
+    /// The number of indeterminate writes that are omitted because their values are unknown.
+    pub unknown_writes: usize,
 }
 
 impl Part {
@@ -55,7 +55,7 @@ impl Part {
             drains: Vec::new(),
             chain: Chain::default(),
             doubt: None,
-            unsaid: 0,
+            unknown_writes: 0,
         }
     }
 
@@ -76,7 +76,7 @@ impl Part {
         });
     }
 
-    /// The question for a search.
+    /// Builds the input for a search.
     pub fn question(&self) -> Question<Op> {
         let mut classes = Vec::new();
         let mut numbers: FxHashMap<Op, u32> = FxHashMap::default();
@@ -107,7 +107,7 @@ impl Part {
         found.ok().map(|id| id as u32)
     }
 
-    /// Invocations and (`true`) returns, in the order of time.
+    /// Returns the invocations (`false`) and completions (`true`) in chronological order.
     pub fn events(&self) -> Vec<(u32, bool)> {
         let mut events: Vec<(Time, u32, bool)> = Vec::with_capacity(self.entries.len() * 2);
         for (id, entry) in (0..).zip(&self.entries) {
@@ -121,7 +121,7 @@ impl Part {
         events.map(|(_, id, returns)| (id, returns)).collect()
     }
 
-    /// The number of operations, and of pending ones.
+    /// Returns the total number of operations and the number of pending operations.
     pub fn counts(&self) -> [u64; 2] {
         let pending = self.entries.iter().filter(|entry| entry.is_pending());
         let open = self.drains.iter().filter(|drain| drain.finish == NEVER);

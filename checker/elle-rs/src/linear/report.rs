@@ -1,26 +1,26 @@
-//! The verdict on a history and its parts, and its certificate.
+//! The verdicts for a history and its parts, and their certificates.
 
 use super::names::ModelName;
 use crate::Finding;
 use crate::certificate::{Certificate, CertifiedPart, FORMAT, LINEARIZABILITY, Proof};
 use crate::history::stream::Torn;
 
-/// The method by which a part was decided.
+/// The method by which a part was checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Method {
     /// An exact polynomial algorithm.
     Exact,
-    /// A search for an order.
+    /// A search for a linearization.
     Search,
 }
 
-/// The verdict on a part.
+/// The verdict for a part.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The part is linearizable.
     Valid {
-        /// An order that shows it, as places of invocations: every answered operation, and the pending ones
-        /// that took effect.
+        /// A linearization, as positions of invocations. It contains every acknowledged operation, and the pending
+        /// operations that took effect.
         witness: Vec<u64>,
     },
     /// The part is not linearizable.
@@ -30,56 +30,56 @@ pub enum Outcome {
         /// The proof for the certificate.
         proof: Proof,
     },
-    /// The part was not decided.
+    /// The check of the part was inconclusive.
     Undecided {
-        /// The reason.
+        /// Why no verdict was reached.
         reason: String,
     },
 }
 
-/// The verdict on a part.
+/// The verdict and statistics for a part.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartReport {
-    /// The name of the part in certificates, in EDN: the key, or `None` where the history has none. For
-    /// sets and queues that are decided element by element, the element, or `[key element]`.
+    /// The name of the part in certificates, in EDN. This is the key, or `None` if the history has no keys. For sets
+    /// and queues that are checked per element, it is the element or `[key element]`.
     pub key: Option<String>,
-    /// The key of the object, in EDN; `None` where the history has none.
+    /// The key of the object in EDN, or `None` if the history has no keys.
     pub object: Option<String>,
-    /// Operations that took effect, or may have.
+    /// The number of operations that took effect or may have.
     pub operations: u64,
-    /// Operations without an answer, or answered `info`.
+    /// The number of indeterminate operations, which completed as `info` or not at all.
     pub pending: u64,
-    /// The method that decided the part.
+    /// The method that produced the verdict.
     pub method: Method,
-    /// Why the part was searched, though its model has an exact algorithm.
+    /// Why a search was needed although the model has an exact algorithm.
     pub note: Option<String>,
     /// The verdict.
     pub outcome: Outcome,
 }
 
-/// The verdict on a history, by its parts in the order of their first operations.
+/// The result of checking a history.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// The model.
+    /// The model that was checked.
     pub model: ModelName,
-    /// The verdicts on the parts.
+    /// The verdict for each part, ordered by the part's first operation.
     pub parts: Vec<PartReport>,
     /// The initial value of registers, if it is a number.
     pub initial: Option<i64>,
-    /// The initial value in EDN, if it is no number.
+    /// The initial value in EDN, if it is not a number.
     pub initial_value: Option<String>,
     /// Whether values were compared as text.
     pub compares_as_text: bool,
-    /// Operations read, including failed ones and pending reads.
+    /// The number of operations read, including failed ones and indeterminate reads.
     pub read: u64,
-    /// Invocations and completions of clients.
+    /// The number of client invocations and completions.
     pub entries: u64,
-    /// The torn end of the history, if any: nothing is known about the missing entries.
+    /// Set if the history is truncated, in which case nothing is known about the missing entries.
     pub torn: Option<Torn>,
 }
 
 impl PartReport {
-    /// The part for a certificate; `None` if it is undecided.
+    /// Returns the part's entry for a certificate, or `None` if its check was inconclusive.
     pub fn certified(&self) -> Option<CertifiedPart> {
         let (witness, proof) = match &self.outcome {
             Outcome::Valid { witness } => (Some(witness.clone()), None),
@@ -96,8 +96,8 @@ impl PartReport {
 }
 
 impl Report {
-    /// The certificate of the verdict; for a violated history it has the first violated part. `None` if
-    /// nothing was decided.
+    /// Returns the certificate for the verdict, or `None` if the check was inconclusive. The certificate of a
+    /// violated history contains the first violated part.
     pub fn certificate(&self) -> Option<Certificate> {
         let is_violated = |part: &&PartReport| matches!(part.outcome, Outcome::Violated { .. });
         let parts = match self.parts.iter().find(is_violated) {
@@ -118,7 +118,8 @@ impl Report {
     }
 }
 
-/// The certificate of a history with this number of entries: takes all valid parts, or one violated part.
+/// Builds the certificate for a history with the given number of entries. `parts` must be either all parts of a valid
+/// history or one violated part.
 pub fn certificate(model: ModelName, entries: u64, parts: Vec<CertifiedPart>) -> Certificate {
     let is_violated = parts.iter().any(|part| part.proof.is_some());
     Certificate {

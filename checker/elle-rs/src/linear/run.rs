@@ -1,4 +1,4 @@
-//! Decides the registers of a run from its events in memory.
+//! Checks the registers of a run, using its in-memory events.
 
 use super::check::{Counterexample, Options, decide_parts};
 use super::names::ModelName;
@@ -10,19 +10,19 @@ use super::values::NIL;
 use crate::history::pairs::Malformed;
 use crate::history::{Event, Key};
 
-/// The verdict on one register of a run.
+/// The verdict for one register of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RegisterReport {
     /// The key of the register.
     pub key: Key,
-    /// The compare-and-sets that found another value than they expected.
+    /// The number of compare-and-sets that found a value other than the expected one.
     pub refused: u64,
-    /// The verdict. Operations are named by the indices of their invocations, as in certificates.
+    /// The verdict. As in certificates, operations are identified by the indexes of their invocations.
     pub part: PartReport,
 }
 
-/// Decides each register of a run, in the order of their keys, with `budget` steps for the search of each.
-/// Events of other objects are skipped.
+/// Checks each register of a run, in key order, with at most `budget` search steps per register. Events for other
+/// objects are skipped.
 pub fn check_run(events: &[Event], budget: u64) -> Result<Vec<RegisterReport>, Malformed> {
     let (keys, operations) = read_run(events)?;
     let options = Options {
@@ -42,7 +42,7 @@ pub fn check_run(events: &[Event], budget: u64) -> Result<Vec<RegisterReport>, M
     Ok(reports.collect())
 }
 
-/// Replaces the positions of events by their indices.
+/// Replaces positions in the event slice with the events' `index` fields.
 fn by_index(events: &[Event], key: Key, mut report: PartReport) -> PartReport {
     let name = |place: &mut u64| *place = events[*place as usize].index();
     match &mut report.outcome {

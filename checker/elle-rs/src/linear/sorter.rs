@@ -1,4 +1,4 @@
-//! Groups the operations of a history by object, for one reading of its values.
+//! Groups the operations of a history by object, under one interpretation of its values.
 
 use rustc_hash::FxHashMap;
 
@@ -17,11 +17,11 @@ use crate::sort::sort_by_number;
 
 pub(super) struct Sorter {
     reading: Reading,
-    /// The versions, where values are read as `[version value]`.
+    /// The versions, if values are interpreted as `[version value]`.
     versions: Option<Versions>,
     parts: Vec<Part>,
     by_key: FxHashMap<ValueId, usize>,
-    /// Whether the store chose some values, so that only answers have them.
+    /// Whether the store chose some values, so that they appear only in responses.
     chosen: bool,
 }
 
@@ -36,7 +36,7 @@ impl Sorter {
         }
     }
 
-    /// A sorter for each possible reading of a model's values.
+    /// Creates a sorter for each possible interpretation of a model's values.
     pub fn for_each_reading(model: ModelName) -> Vec<Sorter> {
         if !has_keys(model) {
             return vec![Sorter::new(Reading::Plain, false)];
@@ -55,12 +55,13 @@ impl Sorter {
         sorters
     }
 
-    /// Keeps one of the sorters that differ only in where keys stand: here they have a field.
+    /// Drops the sorters that differ only in where they expect the key, because the history has a `:key` field.
     pub fn with_key_fields(sorters: &mut Vec<Sorter>) {
         sorters.retain(|sorter| sorter.reading == Reading::Wrapped);
     }
 
-    /// Keeps the sorters with versions if any answer has one, else the others: `nil` may be a value.
+    /// Keeps the sorters with versions if any response has a version. Otherwise keeps the others, because `nil` may
+    /// be an ordinary value.
     pub fn settle_versions(sorters: &mut Vec<Sorter>) {
         let has_any = |sorter: &Sorter| sorter.versions.as_ref().is_some_and(Versions::has_any);
         let are_told = sorters.iter().any(has_any);
@@ -95,7 +96,7 @@ impl Sorter {
         }
     }
 
-    /// Adds a call with its start and finish.
+    /// Adds a call with its start and finish times.
     pub fn take(
         &mut self,
         call: &Call<'_>,
@@ -164,7 +165,7 @@ impl Sorter {
         Ok(())
     }
 
-    /// The parts that can be decided independently.
+    /// Returns the parts that can be checked independently.
     pub fn finish(mut self, model: ModelName, ops: &Ops, values: &mut Values) -> Vec<Part> {
         if drains::has(model) {
             self.take_batches_apart(values);
@@ -191,7 +192,7 @@ impl Sorter {
         }
     }
 
-    /// Splits answers with several messages: lists, in a queue where no list was put.
+    /// Splits batch dequeues into their messages. A dequeued list is a batch if no list was ever enqueued.
     fn take_batches_apart(&mut self, values: &mut Values) {
         let is = |entry: &Entry, verb: OpKind, values: &Values| {
             entry.op.verb == verb && values.is_sequence(entry.op.a)
@@ -211,8 +212,8 @@ impl Sorter {
                 let taken = values.parts_of(batch.op.a);
                 let taken = taken.iter().map(|value| values.intern(Value::over(value)));
                 let taken: Vec<ValueId> = taken.collect();
-                // An empty list is no proof of an empty queue: a consumer may be answered before it has
-                // asked all partitions.
+                // An empty list does not prove that the queue is empty, because a consumer may return before it has
+                // polled all partitions.
                 if !taken.is_empty() {
                     part.drains.push(Drain {
                         start: batch.start,
@@ -229,7 +230,7 @@ impl Sorter {
 }
 
 impl Part {
-    /// Leaves out pending writes of values that the store chose, as these are unknown.
+    /// Removes indeterminate writes whose values the store chose, because those values are unknown.
     fn forget_unsaid(&mut self) {
         let is_unsaid = |entry: &Entry| {
             let puts = matches!(entry.op.verb, OpKind::Write | OpKind::Enqueue | OpKind::Add);
@@ -237,12 +238,12 @@ impl Part {
         };
         let before = self.entries.len();
         self.entries.retain(|entry| !is_unsaid(entry));
-        self.unsaid = before - self.entries.len();
+        self.unknown_writes = before - self.entries.len();
     }
 }
 
-/// Splits sets that were never read as a whole, and unordered queues that were never found empty, into one
-/// part for each element: the elements are independent.
+/// Splits sets and unordered queues into one part per element. The elements are independent if the set was never read
+/// in full, or the queue was never found empty.
 fn by_element(wholes: Vec<Part>, values: &mut Values) -> Vec<Part> {
     let sees_the_whole = |entry: &Entry| {
         matches!(
@@ -265,7 +266,7 @@ fn by_element(wholes: Vec<Part>, values: &mut Values) -> Vec<Part> {
                     key => values.pair(key, element),
                 };
                 parts.push(Part {
-                    unsaid: whole.unsaid,
+                    unknown_writes: whole.unknown_writes,
                     ..Part::new(whole.key, name)
                 });
                 parts.len() - 1

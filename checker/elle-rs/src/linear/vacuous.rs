@@ -1,5 +1,5 @@
-//! Detects histories that can't be called valid: no answer could have been wrong, or the verdict depends on
-//! the meaning of the values.
+//! Detects histories that must not be reported as valid, either because no response could have been wrong or because
+//! the verdict depends on how the values are interpreted.
 
 use super::model::NEVER;
 use super::names::ModelName;
@@ -21,14 +21,14 @@ fn undecided(reports: &[PartReport], reason: String) -> PartReport {
     }
 }
 
-/// Summarises the answers about an object.
+/// A summary of the responses for an object.
 #[derive(Default)]
 struct Answers {
-    /// Whether any operation was answered.
+    /// Whether any operation was acknowledged.
     answered: bool,
-    /// Whether an answer shows the state of the object.
+    /// Whether any response reveals the state of the object.
     seen: bool,
-    /// Whether the object ever had content.
+    /// Whether the object was ever non-empty.
     anything: bool,
 }
 
@@ -46,7 +46,7 @@ impl Answers {
         let (seen, anything) = match op.verb {
             OpKind::Read => (true, is_something(op.a)),
             OpKind::Write | OpKind::Append | OpKind::Enqueue => (false, op.a != NIL),
-            // The answer to an addition may show that the element was missing.
+            // The response to an addition may reveal that the element was absent.
             OpKind::Add => (op.b != NIL, true),
             OpKind::Delete | OpKind::DequeueUnseen => (false, false),
             OpKind::Refused | OpKind::Absent | OpKind::DequeueNothing => (true, false),
@@ -75,7 +75,7 @@ pub(super) struct InitialModel {
     pub initial: ValueId,
 }
 
-/// The reason why valid parts show nothing about the store; `None` if they do.
+/// Returns an inconclusive report if all parts are valid but prove nothing about the store.
 pub(super) fn nothing(
     operations: &Operations<'_>,
     decides: &InitialModel,
@@ -104,42 +104,42 @@ pub(super) fn nothing(
     let reason = match told {
         Answers { seen: true, anything: true, .. } => return None,
         _ if operations.read == 0 => {
-            "the history has no operations of clients, so it says nothing of the store".to_owned()
+            "the history has no client operations, so it proves nothing about the store".to_owned()
         }
         Answers { answered: false, .. } => format!(
-            "no operation was answered, of {}: the clients may never have reached the store",
+            "no operation was acknowledged ({} invoked); the clients may never have reached the store",
             operations.read
         ),
         Answers { seen: false, .. } => {
-            "nothing was read: no answer says what the store held, so none can be wrong; let clients \
-             read as well"
+            "nothing was read, so no response could have been wrong; add reads to the workload"
                 .to_owned()
         }
         Answers { .. } => {
-            "nothing was ever there: all that was read is what was there before everything, and nothing \
-             is known to have been put there; let clients write as well"
+            "all reads returned the initial state, and no write is known to have taken effect; add writes to the \
+             workload"
                 .to_owned()
         }
     };
     Some(undecided(reports, reason))
 }
 
-/// The verdict where pairs may be values or `[key value]`: undecided, unless it is the same for both.
+/// Compares the verdicts for a history whose pairs could be either plain values or `[key value]`. Returns an
+/// inconclusive report if they differ.
 pub(super) fn either(wrapped: &[PartReport], plain: &[PartReport]) -> Option<PartReport> {
     let said = |parts: &[PartReport]| {
         let any = |is: fn(&Outcome) -> bool| parts.iter().any(|part| is(&part.outcome));
         if any(|outcome| matches!(outcome, Outcome::Violated { .. })) {
             "it is not linearizable"
         } else if any(|outcome| matches!(outcome, Outcome::Undecided { .. })) {
-            "it is undecided"
+            "the check is inconclusive"
         } else {
             "it is linearizable"
         }
     };
     let (with_keys, without) = (said(wrapped), said(plain));
     let reason = format!(
-        "nothing tells whether the values are [key value] or pairs of their own: with keys \
-         {with_keys}, without {without}; give the keys a field :key, or ask for [key nil]"
+        "it is unclear whether the values are [key value] or plain pairs: with keys {with_keys}, and without keys \
+         {without}; put the keys in a :key field, or invoke reads with [key nil]"
     );
     (with_keys != without).then(|| undecided(wrapped, reason))
 }

@@ -1,4 +1,4 @@
-//! Numbers the values of a history, including compound ones.
+//! Interns the values of a history, including compound values.
 
 use std::hash::BuildHasher;
 
@@ -6,23 +6,23 @@ use rustc_hash::FxBuildHasher;
 
 use crate::history::stream::{Shape, Symbols, Token, Value};
 
-/// The number of a value.
+/// The ID of an interned value.
 pub type ValueId = u32;
 
-/// The number of `nil`.
+/// The ID of `nil`.
 pub const NIL: ValueId = 0;
 
-/// Stands for all values that no operation looks for.
+/// A placeholder for all values that no operation reads or expects.
 pub(super) const UNSEEN: ValueId = ValueId::MAX;
 
-/// All distinct values of a history.
+/// A table of all distinct values in a history.
 pub struct Values {
-    /// The symbol of the empty string, once known.
+    /// The ID of the empty string, once it is known.
     empty_text: Option<ValueId>,
     tape: Vec<Token>,
-    /// The end of each value on the tape; it begins at the end of the one before.
+    /// The end offset of each value on the tape. Each value starts where the previous one ends.
     ends: Vec<usize>,
-    /// Open addressing; `0` is free, else the number plus one.
+    /// An open-addressing hash table. A slot holds the ID plus one, or `0` if it is free.
     table: Vec<u32>,
 }
 
@@ -40,17 +40,17 @@ impl Default for Values {
 }
 
 impl Values {
-    /// The number of a value, which is added if it is new.
+    /// Returns the ID of a value, adding the value if it is new.
     pub fn intern(&mut self, value: Value<'_>) -> ValueId {
         self.number(value.tokens())
     }
 
-    /// The number of a value that is one token.
+    /// Returns the ID of a single-token value, adding the value if it is new.
     pub fn intern_token(&mut self, token: Token) -> ValueId {
         self.number(&[token])
     }
 
-    /// The number of `[a b]`.
+    /// Returns the ID of `[a b]`.
     pub(super) fn pair(&mut self, a: ValueId, b: ValueId) -> ValueId {
         let parts = [self.tokens(a), self.tokens(b)].concat();
         let open = Token::Open(Shape::Sequence, parts.len() as u32);
@@ -94,12 +94,12 @@ impl Values {
         &self.tape[start..self.ends[at]]
     }
 
-    /// The value with this number.
+    /// Returns the value with this ID.
     pub fn value(&self, value_id: ValueId) -> Value<'_> {
         Value::over(self.tokens(value_id))
     }
 
-    /// The value as a whole number, if it is one.
+    /// Returns the value as an integer, if it is one.
     pub fn int(&self, value_id: ValueId) -> Option<i64> {
         self.value(value_id).int()
     }
@@ -124,7 +124,7 @@ impl Values {
         self.table[self.slot(tokens)].checked_sub(1)
     }
 
-    /// The value in EDN, for messages.
+    /// Formats the value as EDN for use in messages, truncating it if it is long.
     pub fn display(&self, value_id: ValueId, symbols: &Symbols) -> String {
         const SHOWN: usize = 120;
         let words = self.value(value_id).display(symbols).to_string();

@@ -1,5 +1,6 @@
-//! Registers with a version for each value, as in etcd: `[version value]`, with `nil` for the version in
-//! invocations. The values are decided; the versions must not contradict real time.
+//! Registers whose values have versions, as in etcd. Values have the form `[version value]`, with `nil` as the
+//! version in invocations. The values are checked for linearizability, and the versions only for consistency with
+//! real time.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -22,7 +23,10 @@ pub(super) struct Versions {
 }
 
 fn no_version() -> Refused {
-    Refused::Reading("it has no version, and the values of others are [version value]".to_owned())
+    Refused::Reading(
+        "this operation has no version, but other operations have the form [version value]"
+            .to_owned(),
+    )
 }
 
 impl Versions {
@@ -30,12 +34,12 @@ impl Versions {
         !self.told.is_empty()
     }
 
-    /// The call without versions, and the version in its answer.
+    /// Returns the call with its versions removed, and the version in its response.
     pub fn split<'a>(call: &Call<'a>) -> Result<(Call<'a>, Option<i64>), Refused> {
         let input = match call.input.pair() {
             Some([version, asked]) if version.is_nil() => asked,
             Some(_) => return Err(no_version()),
-            // Some clients send the value alone.
+            // Some clients send only the value.
             None => call.input,
         };
         if call.outcome != Outcome::Ok || call.output.is_nil() {
@@ -66,7 +70,8 @@ impl Versions {
         });
     }
 
-    /// A contradiction between versions and time: an answer with an older version after one with a newer.
+    /// Finds a contradiction between versions and real time, such as a response with an older version after one with
+    /// a newer version.
     pub fn contradiction(&mut self, key: ValueId) -> Option<String> {
         let told = self.told.get_mut(&key)?;
         let mut ended: Vec<(Time, i64)> = told
@@ -85,8 +90,8 @@ impl Versions {
             let is_twice = told.changes && !made.insert(told.version);
             if is_old || is_twice {
                 return Some(format!(
-                    "an order explains the values, but not their versions: {} was told after {latest}, or made \
-                     twice",
+                    "the values are linearizable, but their versions are not: version {} was returned after \
+                     version {latest}, or was created twice",
                     told.version
                 ));
             }

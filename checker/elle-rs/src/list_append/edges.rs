@@ -1,7 +1,7 @@
-//! The edges between transactions that the lists show.
+//! Infers the dependencies between transactions from the lists.
 //!
-//! Unread appends come after all reads; where many transactions read the whole list, a *tail* node stands
-//! between them and those appends.
+//! Appends that were never read come after all reads. If many transactions read the complete list, a *tail* node
+//! connects them to those appends.
 
 use super::lists::{Length, Lists};
 use crate::graph::{Edges, Kinds, tail};
@@ -12,7 +12,7 @@ use crate::txn::store::{Id, NONE, Store};
 struct End {
     key: u32,
     unread: Vec<Id>,
-    /// The transactions that read the whole list.
+    /// The transactions that read the complete list.
     whole: Vec<Id>,
     /// The tail node, if there is one.
     tail: u32,
@@ -82,7 +82,7 @@ impl<'a> ListEdges<'a> {
         }
     }
 
-    /// The unread appends of keys with several ones: their order is open.
+    /// Returns the unread appends of the keys that have more than one. Their relative order is unknown.
     pub fn rival_appends(&self) -> Rows<Use> {
         let rivals = self.ends.iter().filter(|end| end.unread.len() > 1);
         let all = rivals.flat_map(|end| {

@@ -48,8 +48,7 @@ impl Explanation<'_> {
                         next: Some(next),
                         rule: "list",
                         why: format!(
-                            "{{a}} appended {value} to key {name}, and {{b}} appended {next} right \
-                             behind it"
+                            "{{a}} appended {value} to key {name}, and {{b}} appended {next} directly after it"
                         ),
                     });
                 }
@@ -65,8 +64,8 @@ impl Explanation<'_> {
                             next: Some(next),
                             rule: "unread",
                             why: format!(
-                                "{{a}} appended {value} to key {name}, the last element that \
-                                 anybody read, and nobody read the {next} that {{b}} appended"
+                                "{{a}} appended {value} to key {name}, which is the last element that any read \
+                                 returned, and {{b}} appended {next}, which no read returned"
                             ),
                         });
                     }
@@ -89,7 +88,7 @@ impl Explanation<'_> {
             next: None,
             rule: "read",
             why: format!(
-                "{{b}} read the {value} that {{a}} appended to key {}",
+                "{{b}} read {value}, which {{a}} appended to key {}",
                 store.key_text(key)
             ),
         })
@@ -117,7 +116,7 @@ impl Explanation<'_> {
             next: Some(next),
             rule,
             why: format!(
-                "{{a}} read key {} as {}, without the {next} that {{b}} appended",
+                "{{a}} read key {} as {}, which does not include {{b}}'s append of {next}",
                 store.key_text(key),
                 words::elements(&read)
             ),

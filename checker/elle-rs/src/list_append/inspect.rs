@@ -1,4 +1,4 @@
-//! Finds anomalies in the lists themselves, without a graph.
+//! Finds the anomalies that are visible in the lists themselves, without a dependency graph.
 
 use rustc_hash::FxHashSet;
 
@@ -8,7 +8,7 @@ use crate::history::words;
 use crate::txn::store::{Id, NONE, SpecialRead, StepKind, Store};
 use crate::txn::words::Findings;
 
-/// Inspects each list, then the reads of each transaction. Reports the first anomaly of each kind per key.
+/// Inspects each list and then the reads of each transaction. Reports the first anomaly of each kind per key.
 pub(super) fn inspect(store: &Store, lists: &Lists, findings: &mut Findings) {
     let mut inspector = Inspector {
         store,
@@ -22,8 +22,8 @@ pub(super) fn inspect(store: &Store, lists: &Lists, findings: &mut Findings) {
     inspector.reads();
 }
 
-/// Finds reads that contradict their own transaction. One finding is enough: a store with this bug shows it
-/// all the time.
+/// Finds a read that contradicts its own transaction. One finding is enough, because a store with this bug shows it
+/// constantly.
 pub(super) fn internal(store: &Store, findings: &mut Findings) {
     for special in &store.special_reads {
         let SpecialRead::Internal {
@@ -41,15 +41,15 @@ pub(super) fn internal(store: &Store, findings: &mut Findings) {
             .find(|step| std::ptr::eq(&store.special_reads[step.argument as usize], special))
             .map_or(0, |step| step.key());
         let before = seen.map_or_else(
-            || "whatever was there".to_owned(),
+            || "the previous contents".to_owned(),
             |(branch, length)| {
                 words::elements(&store.values(&store.branch(key, branch)[..length as usize]))
             },
         );
         findings.add(store, "internal", key, &[*transaction], || {
             format!(
-                "within {}, key {} was read as {}, where {before} and then its own {:?} should \
-                 have been",
+                "within {}, key {} was read as {}, but the expected result is {before} followed by the \
+                 transaction's own appends {:?}",
                 store.describe(*transaction),
                 store.key_text(key),
                 words::elements(&store.values(read)),
@@ -82,7 +82,7 @@ impl Inspector<'_> {
         let writer = failed.transaction;
         self.findings.add(store, "G1a", key, &[writer, reader], || {
             format!(
-                "{} has {} in it, appended by {}, which was answered as failed",
+                "{} contains {}, which was appended by the failed {}",
                 store.describe_read_of(reader, key, failed.value),
                 store.value_text(failed.value),
                 store.describe(writer)
@@ -94,8 +94,7 @@ impl Inspector<'_> {
         self.findings
             .add(store, "dirty-update", key, &[writer, next], || {
                 format!(
-                    "{} appended {} to key {} behind {}, which {} had appended and which was \
-                     answered as failed",
+                    "{} appended {} to key {} after {}, which was appended by the failed {}",
                     store.describe(next),
                     store.value_text(lists.order(key)[position as usize]),
                     store.key_text(key),
@@ -105,14 +104,14 @@ impl Inspector<'_> {
             });
     }
 
-    /// Finds appends of a transaction that stand in another order than its own, or of which an earlier one
-    /// is missing.
+    /// Finds appends of one transaction that appear out of order, or that appear without an earlier append of the
+    /// same transaction.
     fn own_order(&mut self, key: u32) {
         let (store, lists) = (self.store, self.lists);
         for pair in lists.appends(key).windows(2) {
             let [a, b] = pair else { continue };
             let in_order = a.position != NONE && a.position < b.position;
-            // Reads of a failed transaction are reported as such.
+            // Reads from a failed transaction are reported separately.
             let same = a.transaction == b.transaction && !self.failed(a);
             if !same || b.position == NONE || in_order {
                 continue;
@@ -131,11 +130,14 @@ impl Inspector<'_> {
                     let key = store.key_text(key);
                     if a.position == NONE {
                         format!(
-                            "{what} appended {first} and then {second} to key {key}, but {read} \
-                             has only the second"
+                            "{what} appended {first} and then {second} to key {key}, but {read} contains only the \
+                             second"
                         )
                     } else {
-                        format!("{what} appended {first} before {second} to key {key}, but {read}")
+                        format!(
+                            "{what} appended {first} before {second} to key {key}, but {read} has them in the \
+                             opposite order"
+                        )
                     }
                 });
         }
@@ -162,7 +164,7 @@ impl Inspector<'_> {
         let (store, lists) = (self.store, self.lists);
         let last = self.last_of_transaction();
         let mut next_append = lists.first_append();
-        // By key: the last reader with the lengths of its last and its longest read, and the last writer.
+        // For each key, the last reader with the lengths of its last and longest reads, and the last writer.
         let mut read: Vec<(Id, u32, u32)> = vec![(NONE, 0, 0); store.keys.len()];
         let mut appended: Vec<Id> = vec![NONE; store.keys.len()];
         let mut updaters = Updaters::new(lists);
@@ -189,7 +191,7 @@ impl Inspector<'_> {
                     None => {}
                     Some(Length::Misfit) => self.incompatible(key, id, nth),
                     Some(Length::Fits(length)) => {
-                        // Below repeatable read, a later read of a transaction may be shorter.
+                        // Below repeatable read, a later read in the same transaction may return a shorter list.
                         let (reader, _, longest) = read[key as usize];
                         let earlier = if reader == id { longest } else { 0 };
                         read[key as usize] = (id, length, length.max(earlier));
@@ -214,8 +216,7 @@ impl Inspector<'_> {
         }
         self.findings.add(store, "G1b", key, &[writer, id], || {
             format!(
-                "{} ends with {}, which is not the last that {} appended to it: an intermediate \
-                 state",
+                "{} ends with {}, which is an intermediate state, because {} later appended more to that key",
                 store.describe_read_of(id, key, lists.order(key)[end as usize]),
                 store.value_text(lists.order(key)[end as usize]),
                 store.describe(writer)
@@ -223,7 +224,7 @@ impl Inspector<'_> {
         });
     }
 
-    /// Finds a reader's own earlier append among the elements that others appended.
+    /// Finds a reader's own earlier append among the elements that other transactions appended.
     fn own_before(&mut self, key: u32, id: Id, nth: usize, length: u32) {
         let own = self.lists.appends_of(key, id);
         if let Some(append) = own.iter().find(|append| append.position < length) {
@@ -240,7 +241,7 @@ impl Inspector<'_> {
             self.findings
                 .add(store, "duplicate-elements", key, &[id], || {
                     let read = store.describe_read_at(id, nth);
-                    format!("{read} has {value} in it twice")
+                    format!("{read} contains {value} twice")
                 });
         }
     }
@@ -249,21 +250,21 @@ impl Inspector<'_> {
         let store = self.store;
         self.findings.add(store, "future-read", key, &[id], || {
             format!(
-                "{} has {} in it, which that transaction appended only later",
+                "{} contains {}, which the same transaction appended only later",
                 store.describe_read_of(id, key, value),
                 store.value_text(value)
             )
         });
     }
 
-    /// Reports two effective transactions that read the same list and both appended to it.
+    /// Reports two transactions that took effect, read the same list and both appended to it.
     fn lost_update(&mut self, key: u32, first: Id, second: Id) {
         let store = self.store;
         self.findings
             .add(store, "lost-update", key, &[first, second], || {
                 format!(
-                    "{} and {} both read key {} alike and both appended to it: one of them did \
-                     not see the other",
+                    "{} and {} both read the same version of key {} and then appended to it, so one of them missed \
+                     the other's append",
                     store.describe(first),
                     store.describe(second),
                     store.key_text(key),
@@ -281,7 +282,7 @@ impl Inspector<'_> {
             .add(store, "incompatible-order", key, &[longest, id], || {
                 let end = lists.order(key)[end as usize];
                 format!(
-                    "{}, but {}: neither begins with the other",
+                    "{} conflicts with {}: neither list is a prefix of the other",
                     store.describe_read_at(id, nth),
                     store.describe_read_of(longest, key, end)
                 )
@@ -293,7 +294,7 @@ impl Inspector<'_> {
             let writer = failed.transaction;
             self.findings.add(store, "G1a", key, &[writer, id], || {
                 format!(
-                    "{} has {} in it, appended by {}, which was answered as failed",
+                    "{} contains {}, which was appended by the failed {}",
                     store.describe_read_at(id, nth),
                     store.value_text(failed.value),
                     store.describe(writer)
@@ -303,7 +304,7 @@ impl Inspector<'_> {
     }
 }
 
-/// By key and length read: the first transaction that read this and appended.
+/// For each key and list length, the first transaction that read that length and then appended.
 struct Updaters {
     at: Vec<u32>,
     first: Vec<Id>,
@@ -323,7 +324,7 @@ impl Updaters {
         }
     }
 
-    /// Another transaction than `id` with the same read; adds `id`.
+    /// Records that `id` read this length, and returns an earlier transaction that did the same, if any.
     fn other(&mut self, key: u32, length: u32, id: Id) -> Option<Id> {
         let first = &mut self.first[(self.at[key as usize] + length) as usize];
         if *first == NONE {

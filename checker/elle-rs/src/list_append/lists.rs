@@ -1,4 +1,4 @@
-//! The order of each list, from its longest read, and the writer of each element.
+//! Infers the order of each list from its longest read, and finds the writer of each element.
 
 use rustc_hash::FxHashMap;
 
@@ -7,21 +7,21 @@ use crate::txn::store::{Id, NONE, Step, StepKind, Store};
 use crate::txn::table::Table;
 use crate::txn::words::Findings;
 
-/// All lists, in rows by key.
+/// All lists, with one row per key.
 pub(super) struct Lists {
-    /// The start of each key's row in `order` and `writers`, and the end of the last one.
+    /// The start of each key's row in `order` and `writers`, followed by the end of the last row.
     at: Vec<u32>,
     order: Vec<u32>,
-    /// The transaction that appended each element; [`NONE`] if none took effect.
+    /// The transaction that appended each element, or [`NONE`] if no such transaction took effect.
     writers: Vec<Id>,
-    /// By key: the length of its first branch that agrees with its order.
+    /// For each key, the length of the prefix of its first branch that agrees with its order.
     fits: Vec<u32>,
-    /// The same length for other branches.
+    /// The same length for the other branches.
     others_fit: FxHashMap<(u32, u32), u32>,
-    /// The start of each key's row in `appends`, which is sorted by transaction.
+    /// The start of each key's row in `appends`. Each row is sorted by transaction.
     appends_at: Vec<u32>,
     appends: Vec<Append>,
-    /// By transaction: whether it was acknowledged, or is pending with an append that was read.
+    /// For each transaction, whether it was acknowledged, or is indeterminate and has an append that was read.
     pub took_effect: Vec<bool>,
     /// The reason why the writers of elements are ambiguous, if they are.
     pub ambiguous: Option<String>,
@@ -31,11 +31,11 @@ pub(super) struct Lists {
 pub(super) struct Append {
     pub transaction: Id,
     pub value: u32,
-    /// The position in the list; [`NONE`] if no read shows the append.
+    /// The position in the list, or [`NONE`] if no read observed the append.
     pub position: u32,
 }
 
-/// The first read of a key by a transaction.
+/// The length of a transaction's first read of a key.
 pub(super) enum Length {
     Fits(u32),
     /// The read contradicts the order.
@@ -67,7 +67,7 @@ impl Lists {
         &self.appends[from as usize..to as usize]
     }
 
-    /// The start of each key's appends, for cursors over all transactions.
+    /// Returns the start of each key's appends, for use as cursors while iterating over all transactions.
     pub fn first_append(&self) -> Vec<u32> {
         self.appends_at.clone()
     }
@@ -76,7 +76,7 @@ impl Lists {
         self.appends[at as usize]
     }
 
-    /// The appends of one transaction, in its order.
+    /// Returns the appends of one transaction to a key, in the order in which it made them.
     pub fn appends_of(&self, key: u32, transaction: Id) -> &[Append] {
         let appends = self.appends(key);
         let from = appends.partition_point(|append| append.transaction < transaction);
@@ -84,7 +84,7 @@ impl Lists {
         &appends[from..to]
     }
 
-    /// The first element from `position` on with an effective writer, and that writer.
+    /// Returns the position and writer of the first element at or after `position` whose writer took effect.
     #[inline]
     pub fn writer_from(&self, key: u32, position: u32) -> Option<(u32, Id)> {
         let writers = self.writers(key).get(position as usize..)?;
@@ -92,13 +92,13 @@ impl Lists {
         Some((position + skip as u32, writers[skip]))
     }
 
-    /// The writer of the last element with an effective one.
+    /// Returns the last writer of a list that took effect.
     pub fn last_writer(&self, key: u32) -> Option<Id> {
         let mut writers = self.writers(key).iter().rev().copied();
         writers.find(|&writer| writer != NONE)
     }
 
-    /// The result of a step, if it is the first read of its key.
+    /// Returns the result of a step, if the step is its transaction's first read of the key.
     #[inline]
     pub fn first_read(&self, store: &Store, step: Step) -> Option<Length> {
         let key = step.key();
@@ -122,7 +122,8 @@ impl Lists {
         }
     }
 
-    /// The lengths that a transaction read of a key: one, unless it contradicts itself.
+    /// Returns the lengths that a transaction read for a key. There is only one, unless its reads contradict each
+    /// other.
     pub fn reads_of(&self, store: &Store, key: u32, id: Id) -> impl Iterator<Item = u32> {
         let steps = store
             .steps_of(id)
@@ -134,8 +135,8 @@ impl Lists {
         })
     }
 
-    /// A transaction that read the list beyond this position, preferably the first after the append;
-    /// [`NONE`] if there is none.
+    /// Returns a transaction whose read includes this position, preferring the first such transaction after the
+    /// append. Returns [`NONE`] if there is none.
     pub fn reader_of(&self, store: &Store, key: u32, position: u32) -> Id {
         let from = self.appends(key).first().map_or(0, |a| a.transaction);
         let beyond = |&id: &Id| {
@@ -162,8 +163,8 @@ impl Lists {
     }
 }
 
-/// Orders every list and finds the writer of each element. With `own_in_place`, a transaction read its own
-/// appends at their final positions (below snapshot isolation, other appends may still have come between).
+/// Orders every list and finds the writer of each element. If `own_in_place` is set, a transaction is assumed to read
+/// its own appends at their final positions. Below snapshot isolation, other appends may still come in between.
 pub(super) fn order(store: &Store, own_in_place: bool, findings: &mut Findings) -> Lists {
     let mut lists = longest(store);
     let extensions = if own_in_place {
@@ -177,8 +178,8 @@ pub(super) fn order(store: &Store, own_in_place: bool, findings: &mut Findings) 
     lists
 }
 
-/// Picks the longest branch of each key, and compares the others with it. Until rows are laid out, `at`
-/// holds the branch.
+/// Picks the longest branch of each key and compares the other branches with it. Until the rows are laid out, `at`
+/// holds the chosen branch.
 fn longest(store: &Store) -> Lists {
     let mut lists = Lists {
         at: vec![0; store.keys.len() + 1],
@@ -213,10 +214,11 @@ fn longest(store: &Store) -> Lists {
     lists
 }
 
-/// Elements after all that others read, which only their own transactions read: by key, the longest such extension.
+/// Returns, for each key, the longest run of elements that only their own transaction read, and that follow all
+/// elements that others read.
 fn extensions(store: &Store, lists: &Lists) -> FxHashMap<u32, Vec<u32>> {
     let mut best: FxHashMap<u32, Vec<u32>> = FxHashMap::default();
-    // By key: the transaction that appended to it last, and its number of appends.
+    // For each key, the transaction that appended to it last, and how many appends it made.
     let mut own: Vec<(Id, u32)> = vec![(NONE, 0); store.keys.len()];
     for id in store.ids().filter(|&id| store.is_ok(id)) {
         let steps = store.steps_of(id);
@@ -321,7 +323,7 @@ impl Lists {
                     let reader = self.reader_of(store, key, position);
                     findings.add(store, "thin-air", key, &[reader], || {
                         format!(
-                            "{} has {} in it, which no transaction ever appended to key {}",
+                            "{} contains {}, which no transaction appended to key {}",
                             store.describe_read_of(reader, key, value),
                             store.value_text(value),
                             store.key_text(key)
@@ -334,7 +336,7 @@ impl Lists {
                     let reader = self.reader_of(store, key, position);
                     findings.add(store, "duplicate-elements", key, &[reader], || {
                         format!(
-                            "{} has {} in it twice",
+                            "{} contains {} twice",
                             store.describe_read_of(reader, key, value),
                             store.value_text(value)
                         )
@@ -351,7 +353,7 @@ impl Lists {
         }
     }
 
-    /// Enters the append of a value. A failed transaction gives way to another one.
+    /// Records the append of a value. If several transactions appended it, one that did not fail takes precedence.
     fn enter(&mut self, store: &Store, key: u32, at: u32, table: &mut Table) {
         let append = self.appends[at as usize];
         let before = table.insert(append.value, at);
@@ -367,7 +369,7 @@ impl Lists {
         } else if !failed(before) {
             self.ambiguous.get_or_insert_with(|| {
                 format!(
-                    "value {} was appended to key {} more than once, so nobody can say whose it is",
+                    "value {} was appended to key {} more than once, so its writer is ambiguous",
                     store.value_text(append.value),
                     store.key_text(key)
                 )

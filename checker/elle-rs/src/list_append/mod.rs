@@ -1,17 +1,15 @@
-//! Isolation of list-append transactions, by Elle's cycle analysis, in linear time.
+//! Checks the isolation of list-append transactions in linear time, using Elle's cycle analysis.
 //!
-//! Each key is a list, transactions append unique values and read whole lists. A list read
-//! shows the order of its appends (`lists`), so the order in which transactions must have taken
-//! effect can be read off (`edges`), and a cycle in it is an anomaly with a name; other
-//! anomalies stand in the lists themselves (`inspect`).
+//! Each key holds a list. Transactions append unique values and read entire lists. A read reveals the order of the
+//! appends (`lists`), which yields the dependencies between transactions (`edges`). A cycle of dependencies is a
+//! named anomaly. Other anomalies are visible in the lists themselves (`inspect`).
 //!
-//! For the serializable levels the answer is complete: if nothing is found, any order that
-//! respects the graph explains every read, and one is given. For the snapshot-isolation levels it
-//! is complete too, except for keys with several appends that were never read: an order of them is
-//! searched for, and where none is found soon, every order is tried, under a budget. An anomaly
-//! that is found is always a real one.
+//! For the serializable levels, the check is complete. If it finds nothing, any order that respects the graph
+//! explains every read, and one such order is returned. The check is also complete for the snapshot isolation levels,
+//! except for keys with several appends that were never read. For these, it first tries to find an order quickly, and
+//! then tries every order within a budget. Every reported anomaly is real.
 //!
-//! Pending transactions of which an append was read took effect; the others are left out.
+//! An indeterminate transaction took effect if one of its appends was read. Otherwise it is ignored.
 
 mod edges;
 mod explain;
@@ -33,18 +31,17 @@ use edges::ListEdges;
 use explain::Explanation;
 use lists::Lists;
 
-/// Decides whether a history's transactions satisfy a level. Events that are no transactions
-/// are passed over.
+/// Checks whether the transactions of a history satisfy an isolation level. Other events are skipped.
 pub fn check(events: &[Event], level: Level) -> Result<Outcome, Malformed> {
     Ok(check_store(&from_events(events)?, level))
 }
 
-/// Decides whether transactions on lists satisfy a level.
+/// Checks whether list-append transactions satisfy an isolation level.
 pub fn check_store(store: &Store, level: Level) -> Outcome {
     check_within(store, level, BUDGET)
 }
 
-/// Like [`check_store`], with this many steps for the search through all orders, where no other method decides.
+/// Like [`check_store`], but with a step budget for the exhaustive search that runs if no other method is conclusive.
 pub(crate) fn check_within(store: &Store, level: Level, budget: u64) -> Outcome {
     let store = &*store.at_level(level);
     let mut findings = Findings::default();
@@ -55,7 +52,7 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64) -> Outcome 
     findings
         .all
         .retain(|finding| level.forbids(&finding.anomaly));
-    // A permitted anomaly need not fit the order of transactions that is found.
+    // If the level allows an anomaly that is present, the order that is found may not explain every read.
     let explains = findings.all.len() == found;
     let mut counts = count(store, &lists);
     let judged = match &lists.ambiguous {
@@ -99,7 +96,8 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64) -> Outcome 
     conclude(judged, &check, doubt, budget, explains, counts)
 }
 
-/// The certificate of an outcome, for a history with this number of entries; or the reason why there is none.
+/// Returns the certificate for an outcome, given the number of entries in the history. The error explains why no
+/// certificate exists.
 pub fn certificate(store: &Store, outcome: &Outcome, entries: u64) -> Result<Certificate, String> {
     let subject = Subject {
         model: "list-append",

@@ -1,5 +1,5 @@
-//! Draws transactions as boxes below each other: a cycle, with the reason for each edge and the last one
-//! leading back to the first; or the transactions that show an anomaly.
+//! Draws transactions as a column of boxes. For a cycle, each edge is labeled with its reason, and the last edge
+//! leads back to the first box. For other anomalies, the boxes are the transactions that demonstrate the anomaly.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::certificate::{Certificate, Hop};
 const LEFT: i32 = 12;
 /// The distance between two boxes.
 const BETWEEN: i32 = 44;
-/// The limits of steps per transaction, and of characters per step.
+/// The maximum number of steps per transaction, and of characters per step.
 const STEPS: usize = 12;
 const TOLD: usize = 72;
 
@@ -31,7 +31,7 @@ pub(super) fn draw(certificate: &Certificate, scene: &Scene, left_out: usize) ->
         svg.text(
             LEFT,
             y,
-            &format!("{left_out} more transactions are not drawn"),
+            &format!("transactions not shown: {left_out}"),
             FAINT,
             false,
         );
@@ -126,7 +126,7 @@ fn round(svg: &mut Svg, scene: &Scene, (cycle, names): (&[Hop], &Names), mut y: 
     svg.text(x + CHARACTER, (to + bottom) / 2, &reason(hop), ink, false);
 }
 
-/// The lines of a box, each with whether it is about the relevant keys.
+/// The lines of a box, each with a flag that selects bold text.
 type Content = Vec<(String, bool)>;
 
 fn content(
@@ -140,7 +140,7 @@ fn content(
     let until = match drawn.end {
         End::Ok(end) => format!("{words} {begun} to {}", number(end)),
         End::Failed(end) => format!("{words} {begun} to {}, failed", number(end)),
-        End::Open => format!("from {word} {begun} on, never answered"),
+        End::Open => format!("from {word} {begun}, no response"),
     };
     let mut lines = vec![(format!("{name}: process {}, {until}", drawn.process), true)];
     let matters = |key: Option<i64>| key.is_some_and(|key| keys.contains(&key));
@@ -163,7 +163,7 @@ fn content(
     lines
 }
 
-/// Draws a box; returns its right and bottom edges.
+/// Draws a box, and returns the coordinates of its right and bottom edges.
 fn boxed(
     svg: &mut Svg,
     (place, drawn): (u64, &Drawn),
@@ -189,10 +189,10 @@ fn ink(hop: &Hop) -> &'static str {
     }
 }
 
-/// The names of numbers that stand for other keys and values.
+/// The names of the numbers that represent non-numeric keys and values.
 type Names = BTreeMap<i64, String>;
 
-/// A number, or its name; old certificates have no names.
+/// Formats a number, using its name if it has one. Old certificates have no names.
 fn number(value: i64, names: &Names) -> String {
     match (names.get(&value), value.checked_sub(i64::MIN)) {
         (Some(name), _) => shortened(name, TOLD / 2),
@@ -201,7 +201,7 @@ fn number(value: i64, names: &Names) -> String {
     }
 }
 
-/// The reason for an edge of a cycle.
+/// Returns the label for an edge of a cycle.
 fn reason(hop: &Hop, names: &Names, numbers: &EntryNumbers) -> String {
     let number = |value| number(value, names);
     let told = |value: Option<i64>| value.map_or_else(|| "nothing".to_owned(), number);
@@ -215,16 +215,16 @@ fn reason(hop: &Hop, names: &Names, numbers: &EntryNumbers) -> String {
         "wr" => format!("wr: its write of {value} to key {key} was read"),
         "ww" => format!("ww: wrote {value} to key {key}, then {next} was written{rule}"),
         "rw" => format!("rw: read key {key} as of {value}, and missed {next}{rule}"),
-        "process" => "process: one process did them in this order".to_owned(),
+        "process" => "process: one process ran them in this order".to_owned(),
         _ => format!(
-            "realtime: {} {} came after this was complete",
+            "realtime: {} {} started after this transaction completed",
             numbers.word(),
             numbers.number(hop.after)
         ),
     }
 }
 
-/// The meaning of an anomaly's values.
+/// Describes an anomaly in terms of its values.
 fn seen(anomaly: &str, values: &[i64], names: &Names) -> String {
     let value = |at: usize| {
         values
@@ -233,25 +233,33 @@ fn seen(anomaly: &str, values: &[i64], names: &Names) -> String {
     };
     let (first, second) = (value(0), value(1));
     match anomaly {
-        "internal" => "what it read contradicts what it did or read itself".to_owned(),
-        "thin-air" => format!("{first} was read, and nobody ever wrote it"),
-        "G1a" => format!("{first} was read, and whoever wrote it failed"),
-        "G1b" => format!("{first} was read, though its writer had replaced it by {second}"),
-        "dirty-update" => format!("{second} was written over {first}, whose writer failed"),
-        "lost-update" => "both read alike and wrote: one did not see the other".to_owned(),
-        "cyclic-versions" => "each overwrote what another of them had written".to_owned(),
-        "duplicate-elements" => format!("{first} stands in the list more than once"),
-        "incompatible-order" if values.is_empty() => {
-            "neither list begins with the other".to_owned()
+        "internal" => {
+            "a read contradicts an earlier read or write of the same transaction".to_owned()
         }
-        "incompatible-order" => format!("{first} was appended before {second}, and read behind it"),
-        "lost-append" => format!("{first} and {second} were appended, and only {second} read"),
-        "future-read" => format!("{first} was read by the one that wrote it, as another's"),
+        "thin-air" => format!("{first} was read, but no transaction wrote it"),
+        "G1a" => format!("{first} was read, but the transaction that wrote it failed"),
+        "G1b" => format!("{first} was read, but its writer had overwritten it with {second}"),
+        "dirty-update" => format!("{second} was written over {first}, whose writer failed"),
+        "lost-update" => {
+            "both read the same version and then wrote, so one missed the other's write".to_owned()
+        }
+        "cyclic-versions" => "each overwrote a value that another of them had written".to_owned(),
+        "duplicate-elements" => format!("{first} appears in the list more than once"),
+        "incompatible-order" if values.is_empty() => {
+            "neither list is a prefix of the other".to_owned()
+        }
+        "incompatible-order" => {
+            format!("{first} was appended before {second}, but was read after it")
+        }
+        "lost-append" => format!("{first} and {second} were appended, but only {second} was read"),
+        "future-read" => format!("a transaction read {first} before it wrote that value itself"),
         "long-fork" => {
-            format!("one saw key {first} written and key {second} not, one the opposite")
+            format!(
+                "one observed the write to key {first} but not to key {second}, and the other the reverse"
+            )
         }
         "wrong-total" => "the totals differ".to_owned(),
-        "negative-balance" => "a balance is below zero".to_owned(),
+        "negative-balance" => "a balance is negative".to_owned(),
         other => other.to_owned(),
     }
 }

@@ -1,5 +1,5 @@
-//! Draws operations as bars in a lane for each process. Time goes to the right, with one column per event:
-//! the width of a gap has no meaning.
+//! Draws operations as bars, with one lane per process. Time runs from left to right with one column per event, so
+//! distances are not to scale.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ const LEFT: i32 = 12;
 const BAR: i32 = 22;
 const ROW: i32 = 30;
 const GAP: i32 = 14;
-/// The limit of characters in a bar.
+/// The maximum number of characters in a bar.
 const TOLD: usize = 40;
 
 const FIRST: &str = "#f6b8a8";
@@ -42,7 +42,10 @@ pub(super) fn draw(certificate: &Certificate, scene: &Scene, left_out: usize) ->
     svg.text(LEFT, top, &title, INK, true);
     let why = |proof: &Proof| match is_about_order {
         true => why(proof),
-        false => vec![format!("{}: these operations show it", proof.pattern)],
+        false => vec![format!(
+            "{}: these operations demonstrate the anomaly",
+            proof.pattern
+        )],
     };
     for line in proof.map(why).unwrap_or_default() {
         top += LINE;
@@ -53,7 +56,7 @@ pub(super) fn draw(certificate: &Certificate, scene: &Scene, left_out: usize) ->
         svg.text(
             LEFT,
             top,
-            &format!("{left_out} more operations are not drawn"),
+            &format!("operations not shown: {left_out}"),
             FAINT,
             false,
         );
@@ -91,7 +94,7 @@ pub(super) fn draw(certificate: &Certificate, scene: &Scene, left_out: usize) ->
         LEFT,
         top + LINE,
         &format!(
-            "time, an event a column; {} of the history below",
+            "time (one column per event), labeled with the {} of the history",
             numbers.words()
         ),
         FAINT,
@@ -118,7 +121,7 @@ fn bar(
     let x = columns.at[&place];
     let end = match drawn.end {
         End::Ok(end) | End::Failed(end) if end != place => columns.at[&end],
-        // A completion without an invocation has no bar.
+        // A completion without an invocation has no duration, so make the bar as wide as its text.
         End::Ok(_) | End::Failed(_) => x + room(drawn),
         End::Open => columns.end,
     };
@@ -131,7 +134,7 @@ fn bar(
     svg.operation(place, [x, y, end - x, BAR], fill, &all);
     svg.text(x + CHARACTER, y + 15, &caption(drawn), INK, false);
     if drawn.end == End::Open {
-        // An unknown end is drawn as a torn edge.
+        // Draw a jagged edge for an indeterminate operation.
         let steps = (0..=4).map(|at| [end + if at % 2 == 0 { 0 } else { 5 }, y + at * BAR / 4]);
         svg.line(&steps.collect::<Vec<_>>(), INK, false);
     }
@@ -148,15 +151,15 @@ fn caption(drawn: &Drawn) -> String {
     shortened(&whole(drawn), TOLD)
 }
 
-/// The minimum width of an operation's bar.
+/// Returns the minimum width of an operation's bar.
 fn room(drawn: &Drawn) -> i32 {
     width(&caption(drawn)) + 2 * CHARACTER
 }
 
-/// The columns of events: each operation is as wide as its text.
+/// The x coordinates of events, spaced so that each operation is wide enough for its text.
 struct Columns {
     at: BTreeMap<u64, i32>,
-    /// The end of operations without a completion.
+    /// The right edge of operations without a completion.
     end: i32,
 }
 
@@ -200,7 +203,7 @@ impl Columns {
     }
 }
 
-/// The rows of a process: one, unless it has operations after one without an end.
+/// The rows of each process. A process needs more than one only if it has operations after an indeterminate one.
 #[derive(Default)]
 struct Rows {
     of: BTreeMap<u64, (i64, usize)>,
@@ -227,7 +230,7 @@ impl Rows {
     }
 }
 
-/// The usual name of the anomaly, as far as the operations show it.
+/// Returns the conventional name of the anomaly, if the operations are enough to identify it.
 fn anomaly(proof: &Proof, scene: &Scene) -> &'static str {
     let is_read = |nth: usize| {
         let place = proof.ops.get(nth).copied().flatten();
@@ -246,58 +249,69 @@ fn why(proof: &Proof) -> Vec<String> {
     let told = match (proof.pattern.as_str(), &proof.ops[..]) {
         ("crossed", &[None, ..]) => {
             return vec![
-                "the red operation shows what was there at first,".to_owned(),
-                "but the blue one had replaced that before the red one began".to_owned(),
+                "the red operation observed the initial value,".to_owned(),
+                "but the blue operation had replaced it before the red one started".to_owned(),
             ];
         }
         ("crossed", &[_, _, None, _]) => {
             return vec![
-                "the blue operation shows what was there at first,".to_owned(),
-                "but the red one had replaced that before the blue one began".to_owned(),
+                "the blue operation observed the initial value,".to_owned(),
+                "but the red operation had replaced it before the blue one started".to_owned(),
             ];
         }
         ("crossed", &[red, _, _, last]) if red == last => {
             return vec![
-                "the values tie the blue operations together, with nothing between;".to_owned(),
-                "but the red one began after one of them had completed, and completed before another began"
+                "the values require the blue operations to be adjacent,".to_owned(),
+                "but the red operation started after one of them completed, and completed before another started"
                     .to_owned(),
             ];
         }
         ("crossed", &[_, blue, first, _]) if blue == first => {
             return vec![
-                "the values tie the red operations together, with nothing between;".to_owned(),
-                "but the blue one began after one of them had completed, and completed before another began"
+                "the values require the red operations to be adjacent,".to_owned(),
+                "but the blue operation started after one of them completed, and completed before another started"
                     .to_owned(),
             ];
         }
         (pattern, _) => pattern,
     };
     let told = match told {
-        "thin-air" => &["the red operation saw what nobody can have put"][..],
-        "replaced-twice" => &["the red and the blue operation both replaced the same value"],
-        "circle" => &["each of these saw what the one before it put, round and round"],
+        "thin-air" => {
+            &["the red operation observed a value that no operation could have written"][..]
+        }
+        "replaced-twice" => &["the red and blue operations both replaced the same value"],
+        "circle" => &[
+            "these operations form a cycle in which each observed the value that the previous one wrote",
+        ],
         "backwards" => &[
-            "the values say that the red operation comes before the blue one,",
-            "but the blue one had completed before the red one began",
+            "the values require the red operation to precede the blue one,",
+            "but the blue one completed before the red one started",
         ],
         "crossed" => &[
-            "the values tie the red operations together, and the blue ones, with nothing between;",
-            "but a red one completed before a blue one began, and a blue one before a red one",
+            "the values require the red operations to be adjacent, and likewise the blue ones,",
+            "but a red one completed before a blue one started, and a blue one before a red one",
         ],
-        "taken-twice" => &["both took what was put in once"],
-        "overtaken" => &["what was put in first was not taken first"],
-        "never-free" => &["at every moment of the red operation something was surely there"],
-        "twice" => &["the red operation saw something twice"],
-        "apart" => &["the red and the blue operation each saw something that the other did not"],
-        "no-multiple" | "out-of-bounds" => &["no choice of the additions gives what was seen"],
-        "crowded" => &["too few of the other kind stand between these"],
-        "search" => &["no order of these operations lets the red one come back as it did"],
+        "taken-twice" => &["both operations dequeued a value that was enqueued only once"],
+        "overtaken" => &["the value that was enqueued first was not dequeued first"],
+        "never-free" => {
+            &["throughout the red operation, the queue held a value that contradicts its result"]
+        }
+        "twice" => &["the red operation returned an element twice"],
+        "apart" => &["the red and blue operations each returned an element that the other did not"],
+        "no-multiple" | "out-of-bounds" => {
+            &["no combination of the additions produces the observed value"]
+        }
+        "crowded" => &[
+            "acquires and releases must alternate, but too few of the opposite kind occur between these",
+        ],
+        "search" => &["no order of these operations allows the result of the red one"],
         _ => &["no order explains these operations"],
     };
     told.iter().map(|&line| line.to_owned()).collect()
 }
 
-/// The colour of an operation: one of two blocks, or that of the operation that can't return.
+/// Returns the color of an operation, which marks it as part of one of two conflicting blocks or as the operation
+/// with the impossible result.
 fn colour(proof: Option<&Proof>, place: u64) -> &'static str {
     let Some(proof) = proof else { return PLAIN };
     let at = proof.ops.iter().position(|&op| op == Some(place));
@@ -310,7 +324,7 @@ fn colour(proof: Option<&Proof>, place: u64) -> &'static str {
     }
 }
 
-/// The operations with completions to mark, each with the place of its completion.
+/// Returns the operations whose completions should be marked, each with the position of its completion.
 fn marks(proof: Option<&Proof>, scene: &Scene) -> Vec<(u64, u64)> {
     let Some(proof) = proof else {
         return Vec::new();

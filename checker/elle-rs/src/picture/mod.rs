@@ -1,9 +1,9 @@
-//! Pictures of counterexamples: SVG without scripts, with only the operations that a certificate names, as
-//! the history has them.
+//! Draws counterexamples as SVG diagrams without scripts. A diagram shows only the operations that a certificate
+//! names, as they appear in the history.
 //!
-//! For linearizability, a lane per process with a bar for each operation, from its invocation to its
-//! completion; for a cycle, its transactions below each other with the reason of each edge between them;
-//! for other anomalies, the operations that show them.
+//! For linearizability, it has one lane per process, with a bar from each operation's invocation to its completion.
+//! For a cycle, it has a column of transactions with the reason for each edge. For other anomalies, it has the
+//! operations that demonstrate them.
 
 mod boxes;
 mod lanes;
@@ -13,31 +13,33 @@ mod svg;
 use crate::certificate::{Certificate, TRANSACTIONS};
 use crate::history::stream::{ReadError, Reader, order};
 
-/// The limit of operations in a picture. If there are more, the first ones that the certificate names are
-/// drawn, and the number of others is given.
+/// The maximum number of operations in a diagram. If a certificate names more, the diagram shows the first ones and
+/// the number of omitted operations.
 pub const DRAWN_MAX: usize = 400;
 
-/// The reason why there is no picture.
+/// An error that prevents a diagram from being drawn.
 #[derive(Debug, thiserror::Error)]
 pub enum PictureError {
-    /// The history can't be read.
+    /// The history cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),
     /// The certificate has no counterexample.
-    #[error("the verdict is {verdict}: there is no counterexample to draw")]
+    #[error("the verdict is {verdict}, so there is no counterexample to draw")]
     Nothing {
         /// The verdict of the certificate.
         verdict: String,
     },
-    /// The certificate is of another history.
-    #[error("entry {place} of the history invokes nothing: the certificate is about another one")]
+    /// The certificate belongs to a different history.
+    #[error(
+        "entry {place} of the history is not an invocation; the certificate belongs to a different history"
+    )]
     Missing {
-        /// The place where the history has no invocation.
+        /// The position at which the certificate expects an invocation.
         place: u64,
     },
 }
 
-/// Draws the counterexample of a certificate. `reader` reads its history.
+/// Draws the counterexample of a certificate as SVG. `reader` must read the history that the certificate is for.
 pub fn draw(certificate: &Certificate, reader: Reader) -> Result<String, PictureError> {
     let mut wanted = certificate.counterexample();
     if certificate.verdict != "violated" || wanted.is_empty() {
@@ -60,7 +62,7 @@ pub fn draw(certificate: &Certificate, reader: Reader) -> Result<String, Picture
     })
 }
 
-/// The operations to draw, in the order in which the certificate names them.
+/// Returns the operations to draw, in the order in which the certificate names them.
 fn named_first(certificate: &Certificate) -> Vec<u64> {
     let proofs = certificate
         .parts

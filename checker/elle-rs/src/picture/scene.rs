@@ -1,4 +1,4 @@
-//! Reads the operations of a picture from the history.
+//! Reads the operations of a diagram from the history.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::history::stream::{Entry, ReadError, Reader, Value};
 pub(super) enum End {
     Ok(u64),
     Failed(u64),
-    /// The operation was not answered, or answered `info`.
+    /// The operation is indeterminate. It completed as `info`, or not at all.
     Open,
 }
 
@@ -21,18 +21,18 @@ pub(super) struct Step {
 pub(super) struct Drawn {
     pub process: i64,
     pub end: End,
-    /// The lines of the invocation and of the completion; 0 if missing.
+    /// The lines of the invocation and the completion, or 0 if missing.
     pub lines: [u64; 2],
     pub call: String,
     pub answer: Option<String>,
-    /// The parts of its value, from the answer if there is one.
+    /// The elements of the value, taken from the response if there is one.
     pub steps: Vec<Step>,
 }
 
-/// Operations by the place of their invocation.
+/// The operations to draw, by the position of their invocation.
 pub(super) type Scene = BTreeMap<u64, Drawn>;
 
-/// Reads the operations invoked at these places.
+/// Reads the operations that were invoked at the given positions.
 pub(super) fn read(mut reader: Reader, wanted: &[u64]) -> Result<Scene, ReadError> {
     let mut wanted = wanted.to_vec();
     wanted.sort_unstable();
@@ -50,7 +50,7 @@ pub(super) fn read(mut reader: Reader, wanted: &[u64]) -> Result<Scene, ReadErro
             continue;
         }
         let mut place = open.remove(&process);
-        // In histories without invocations, a completion is an operation.
+        // In a history without invocations, each completion is an operation.
         if place.is_none() && wanted.binary_search(&entry.place).is_ok() {
             place = Some(entry.place);
             scene.insert(entry.place, invoked(&entry, process));
@@ -82,7 +82,7 @@ fn invoked(entry: &Entry<'_>, process: i64) -> Drawn {
     }
 }
 
-/// The numbers that identify entries: their lines, if each has its own, else their places.
+/// The numbers that label entries. These are line numbers if each entry has its own line, and positions otherwise.
 pub(super) struct EntryNumbers {
     lines: Option<BTreeMap<u64, u64>>,
 }
@@ -164,7 +164,7 @@ fn steps(entry: &Entry<'_>) -> Vec<Step> {
         .collect()
 }
 
-/// A text of at most `most` characters, with its middle left out.
+/// Shortens a text to at most `most` characters by omitting its middle.
 pub(super) fn shortened(text: &str, most: usize) -> String {
     let count = text.chars().count();
     if count <= most {

@@ -1,5 +1,5 @@
-//! Writes SVG, as far as the pictures need it. Every text has an explicit width, so that it looks the same
-//! in any font, and the picture grows with its content.
+//! A minimal SVG writer for the diagrams. Every text has an explicit width, so that the layout is the same in any
+//! font, and the canvas grows with its content.
 
 use std::fmt::Write;
 
@@ -44,7 +44,7 @@ impl Svg {
         self.reach(x + width(text), y + 4);
     }
 
-    /// Adds the shape of an operation. `place` is the place of its invocation, `told` its full description.
+    /// Adds the shape of an operation. `place` is the position of its invocation, and `told` is its tooltip.
     pub fn operation(&mut self, place: u64, [x, y, w, h]: [i32; 4], fill: &str, told: &str) {
         let _ = writeln!(
             self.body,
@@ -73,7 +73,7 @@ impl Svg {
         );
     }
 
-    /// Adds the head of an arrow with this tip, which points away from the second point.
+    /// Adds an arrowhead with its tip at `[x, y]`, pointing in the direction `[dx, dy]`.
     pub fn head(&mut self, [x, y]: [i32; 2], [dx, dy]: [i32; 2], ink: &str) {
         let (back_x, back_y) = (x - 7 * dx, y - 7 * dy);
         let _ = writeln!(

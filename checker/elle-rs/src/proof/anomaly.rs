@@ -1,4 +1,5 @@
-//! Finds the operations and values that show an anomaly other than a cycle. The finding names the transactions.
+//! Finds the operations and values that demonstrate an anomaly other than a cycle, given the transactions that the
+//! finding names.
 
 use crate::Finding;
 use crate::certificate::Shows;
@@ -7,10 +8,10 @@ use crate::txn::Store;
 use crate::txn::numbers::NIL;
 use crate::txn::store::{Id, SpecialRead, StepKind};
 
-/// The limit of transactions without an order in a certificate: the verifier tries all their orders.
+/// The maximum number of unordered transactions in a certificate. The verifier tries all of their orders.
 const FEW: usize = 12;
 
-/// The evidence for a finding; `None` if the transactions that it names don't show the anomaly.
+/// Returns the evidence for a finding, or `None` if the transactions that it names don't demonstrate the anomaly.
 pub(super) fn shows(store: &Store, finding: &Finding) -> Option<Shows> {
     let ids: Option<Vec<Id>> = finding.ops.iter().map(|&place| id(store, place)).collect();
     let ids = ids?;
@@ -65,7 +66,7 @@ pub(super) fn shows(store: &Store, finding: &Finding) -> Option<Shows> {
     }
 }
 
-/// The values of an anomaly between two transactions, by their roles.
+/// Returns the values of an anomaly between two transactions, in the order that certificates require.
 fn pair(store: &Store, anomaly: &str, key: u32, one: Id, other: Id) -> Option<Vec<i64>> {
     let (a, b) = (Part::of(store, one, key), Part::of(store, other, key));
     let failed = |id: Id| store.outcome[id as usize] == Outcome::Fail;
@@ -112,7 +113,7 @@ fn foreign_prefixes(part: &Part) -> impl Iterator<Item = &[i64]> {
     })
 }
 
-/// Finds two successive writes of a transaction that some list of the reader `shows` to be an anomaly.
+/// Finds two successive writes of a transaction for which `shows` detects an anomaly in one of the reader's lists.
 fn own_order(
     writer: &Part,
     reader: &Part,
@@ -136,9 +137,9 @@ fn was_read(store: &Store, key: u32, first: &[i64], second: &[i64]) -> Option<Ve
 /// The reads and writes of a transaction on one key.
 struct Part {
     writes: Vec<i64>,
-    /// The values of other transactions that it read: in the first read, and in contradicting ones.
+    /// The values written by other transactions that it read, in its first read and in any contradicting reads.
     others: Vec<Vec<i64>>,
-    /// All its reads; for a register, the value if there was one.
+    /// The results of all its reads. For a register, a result holds the value, if there was one.
     all: Vec<Vec<i64>>,
 }
 
@@ -167,7 +168,7 @@ impl Part {
                 ),
                 _ => true,
             };
-            // Reads of its own writes show no others.
+            // A read of the transaction's own write reveals nothing about other transactions.
             let is_other = |value: &i64| !part.writes.contains(value);
             let others = if fits && store.are_lists {
                 read.len() - part.writes.len()
@@ -220,7 +221,7 @@ fn twice(list: &[i64]) -> Option<i64> {
     list.iter().copied().find(|&value| !met.insert(value))
 }
 
-/// The two keys that show a long fork.
+/// Finds the two keys that demonstrate a long fork.
 fn fork(store: &Store, a: Id, b: Id) -> Option<Shows> {
     let saw = |id: Id, key: u32| {
         let part = Part::of(store, id, key);

@@ -1,5 +1,5 @@
-//! Makes certificates for verdicts on transactions ([`crate::linear::Report`] does so for linearizability).
-//! [`crate::verify`] checks them with code of its own.
+//! Builds certificates for verdicts on transactions. [`crate::linear::Report`] does the same for linearizability.
+//! [`crate::verify`] checks certificates with independent code.
 
 mod anomaly;
 
@@ -49,7 +49,7 @@ impl Subject<'_> {
         }
     }
 
-    /// The certificate of a verdict on transactions, or the reason why there is none.
+    /// Returns the certificate for a verdict on transactions. The error explains why no certificate exists.
     pub fn of_store(&self, store: &Store) -> Result<Certificate, String> {
         match (&self.outcome.decision, &self.outcome.proof) {
             (Decision::Undecided { .. }, _) => Err(undecided()),
@@ -66,7 +66,7 @@ impl Subject<'_> {
                 let (finding, shows) = shown.next().ok_or_else(|| {
                     let names: Vec<&str> = findings.iter().map(|f| f.anomaly.as_str()).collect();
                     format!(
-                        "no few operations show {} alone; the explanation says what does",
+                        "no small set of operations demonstrates {} on its own; see the explanation instead",
                         names.join(" or ")
                     )
                 })?;
@@ -83,14 +83,13 @@ impl Subject<'_> {
         let level = self.outcome.level;
         if store.contradicts() && !level.is_snapshot_or_more() {
             return Err(format!(
-                "{level} permits that a transaction's reads contradict each other, as they do \
-                 here, and no order of transactions explains that"
+                "reads within a transaction contradict each other, which {level} allows but no order of \
+                 transactions can explain"
             ));
         }
         if !level.forbids("incompatible-order") && !store.branches.is_empty() {
             return Err(format!(
-                "{level} permits lists that contradict each other, as some do here, and then \
-                 there is no order of versions to show"
+                "some lists contradict each other, which {level} allows, so there is no version order to certify"
             ));
         }
         match proof {
@@ -114,11 +113,13 @@ impl Subject<'_> {
 }
 
 fn undecided() -> String {
-    "nothing was decided".to_owned()
+    "the check was inconclusive".to_owned()
 }
 
 fn not_shown(level: Level) -> String {
-    format!("{level} permits an anomaly that is there, and no order of transactions explains that")
+    format!(
+        "the history has an anomaly that {level} allows but no order of transactions can explain"
+    )
 }
 
 fn hop(because: &Because) -> Hop {

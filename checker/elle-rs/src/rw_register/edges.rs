@@ -1,22 +1,26 @@
-//! The edges between transactions that versions show.
+//! Infers the dependencies between transactions from the version order.
 //!
-//! Version `a` comes before version `b` if `a` is the initial one; if the writer of `b` had read `a`
-//! (*writes follow reads*); if a transaction that read `b`, but not from the writer of `a`, had also read a
-//! value of that writer (*atomic visibility*); or if real time shows it (`zones`).
+//! Version `a` precedes version `b` in these cases:
+//!
+//! - `a` is the initial version.
+//! - The writer of `b` had read `a` (*writes follow reads*).
+//! - A transaction that read `b`, but not from the writer of `a`, also read a value from that writer (*atomic
+//!   visibility*).
+//! - Real time implies it (`zones`).
 
 use super::versions::{INITIAL, Touch, UNKNOWN, Versions};
 use super::zones::{self, Zones};
 use crate::graph::{Edges, Kinds, tail};
 use crate::txn::store::{Id, NONE, Step, StepKind, Store};
 
-/// The rules that a level permits for deducing edges.
+/// The inference rules that an isolation level allows.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Deduce {
     pub writes_follow_reads: bool,
     pub atomic_visibility: bool,
-    /// Whether the greater of two values is the later, as for counters.
+    /// Whether the greater of two values is the later version, as with counters.
     pub growing: bool,
-    /// The order of processes, of real time, or neither.
+    /// Process order, real-time order, or neither.
     pub order: Kinds,
     /// Whether starts and commits are separate, as in snapshot isolation.
     pub apart: bool,
@@ -26,7 +30,7 @@ pub(super) struct RegisterEdges<'a> {
     pub store: &'a Store,
     pub versions: &'a Versions,
     pub deduce: Deduce,
-    /// (key, version, later version), from atomic visibility.
+    /// The (key, version, later version) triples inferred from atomic visibility.
     pub visible: Vec<(u32, u32, u32)>,
 }
 
@@ -46,12 +50,13 @@ impl<'a> RegisterEdges<'a> {
     }
 }
 
-/// A transaction that reads a write of X sees all of X: if it read another version of a key that X wrote
-/// too, that version is the later one, and so is its own write there.
+/// Infers version order from atomic visibility. A transaction that reads one write of X observes all of X. If it read
+/// a different version of another key that X wrote, that version is later than X's, and so is its own write to that
+/// key.
 fn visible(store: &Store, versions: &Versions) -> Vec<(u32, u32, u32)> {
     let mut pairs = Vec::new();
     let mut cursors = versions.touches.starts();
-    // By key: the transaction that read it last, and the value.
+    // For each key, the transaction that read it last, and the version that it read.
     let mut read: Vec<(Id, u32)> = vec![(NONE, 0); store.keys.len()];
     let mut wrote: Vec<(Id, u32)> = vec![(NONE, 0); store.keys.len()];
     let mut reads: Vec<(u32, Touch)> = Vec::new();
@@ -119,7 +124,7 @@ struct Scratch {
 }
 
 impl Scratch {
-    /// Collects the readers of each version of a key. Versions are positions in its row.
+    /// Collects the readers of each version of a key. Versions are identified by their positions in the key's row.
     fn fill(&mut self, start: usize, row: &[Touch]) {
         self.at.clear();
         self.at.resize(row.len() + 2, 0);
@@ -230,7 +235,7 @@ impl RegisterEdges<'_> {
         }
     }
 
-    /// Adds an edge from each reader of a version to each writer of the next ones.
+    /// Adds an edge from each reader of a version to each writer of a following version.
     fn missed(
         &self,
         readers: &[Id],

@@ -49,7 +49,7 @@ impl Explanation<'_> {
             next: None,
             rule: "read",
             why: format!(
-                "{{b}} read the {value} that {{a}} wrote to key {}",
+                "{{b}} read {value}, which {{a}} wrote to key {}",
                 self.edges.store.key_text(key)
             ),
         })
@@ -57,7 +57,8 @@ impl Explanation<'_> {
 
     fn written_behind(&self, key: u32, hop: &Hop) -> Option<Evidence> {
         let versions = self.edges.versions;
-        // An intermediate write may have been read and overwritten, or seen after another transaction's write.
+        // An intermediate write may have been read and then overwritten, or observed after another transaction's
+        // write.
         let row = versions.touches.row(key);
         let of = |id: u32| {
             let writes = move |touch: &&Touch| touch.is_write && touch.transaction == id;
@@ -76,8 +77,7 @@ impl Explanation<'_> {
                 next: Some(next),
                 rule,
                 why: format!(
-                    "{{a}} wrote {value} to key {name}, and {{b}} wrote {next} there later: \
-                     {because}"
+                    "{{a}} wrote {value} to key {name}, and {{b}} later wrote {next} ({because})"
                 ),
             })
         })
@@ -106,17 +106,17 @@ impl Explanation<'_> {
             next: Some(next),
             rule,
             why: format!(
-                "{{a}} read key {} as {}, before {{b}} wrote {next} there: {because}",
+                "{{a}} read key {} as {} before {{b}} wrote {next} to it ({because})",
                 store.key_text(key),
                 store.value_text(read.value)
             ),
         })
     }
 
-    /// The rule by which a version comes before another, and its explanation.
+    /// Returns the rule by which one version precedes another, and its explanation.
     fn before(&self, key: u32, version: u32, later: u32) -> Option<(&'static str, &'static str)> {
         if version == INITIAL {
-            return Some(("initial", "nothing was there at first"));
+            return Some(("initial", "the initial state precedes every write"));
         }
         let (edges, versions) = (self.edges, self.edges.versions);
         if version >= UNKNOWN || version == later {
@@ -124,16 +124,18 @@ impl Explanation<'_> {
         }
         let mut updates = versions.updates(key);
         if edges.deduce.writes_follow_reads && updates.any(|pair| pair == (version, later)) {
-            return Some(("writes-follow-reads", "who wrote it had read the former"));
+            return Some((
+                "writes-follow-reads",
+                "the writer of the second value had read the first",
+            ));
         }
         if edges.visible.binary_search(&(key, version, later)).is_ok() {
-            let because =
-                "who read or wrote the latter had read something from who wrote the former";
+            let because = "a transaction that read or wrote the second value had read from the writer of the first";
             return Some(("atomic-visibility", because));
         }
         let value = |version: u32| self.value(&versions.touch(version));
         if edges.deduce.growing && value(version) < value(later) {
-            return Some(("growing", "values only grow"));
+            return Some(("growing", "values only increase"));
         }
         let start = versions.touches.range(key).start;
         let timed = match edges.deduce.order {
@@ -152,9 +154,13 @@ impl Explanation<'_> {
             return None;
         }
         if edges.deduce.order == Kinds::PROCESS {
-            return Some(("process", "one process met them so, one after the other"));
+            return Some((
+                "process",
+                "one process accessed the two values in this order",
+            ));
         }
-        let because = "the former was there before the last transaction that met the latter began";
+        let because =
+            "the first value existed before the last transaction that accessed the second started";
         Some(("realtime", because))
     }
 }

@@ -1,13 +1,13 @@
-//! Isolation of transactions that read and write registers, by Elle's cycle analysis.
+//! Checks the isolation of transactions that read and write registers, using Elle's cycle analysis.
 //!
-//! Values are unique per key, so the write that a read saw is known; which of two versions is the
-//! later is known only in part (`edges`, `zones`). At the levels with an order of transactions, or
-//! of starts and commits, `valid` means that such an order was found that explains every read
-//! (`txn::schedule`). A cycle is always a real anomaly. Where there is neither, every order is
-//! tried, under a budget: to decide is NP-hard where writes are blind (Biswas and Enea 2019).
-//! Where each transaction reads what it overwrites, only pending transactions leave anything open.
+//! Values are unique per key, so the write that a read observed is known. The version order, however, is only
+//! partially known (`edges`, `zones`). For levels that require an order of transactions, or of starts and commits,
+//! `valid` means that such an order was found and explains every read (`txn::schedule`). A cycle is always a real
+//! anomaly. If neither an order nor a cycle is found, every order is tried within a budget, because the problem is
+//! NP-hard with blind writes (Biswas and Enea 2019). If each transaction reads what it overwrites, only indeterminate
+//! transactions leave the order open.
 //!
-//! Pending transactions of which a write was read took effect; the others are left out.
+//! An indeterminate transaction took effect if one of its writes was read. Otherwise it is ignored.
 
 mod edges;
 mod explain;
@@ -27,13 +27,13 @@ use edges::{Deduce, RegisterEdges};
 use explain::Explanation;
 use versions::Versions;
 
-/// Decides whether transactions on registers satisfy a level.
+/// Checks whether register transactions satisfy an isolation level.
 pub fn check_store(store: &Store, level: Level) -> Outcome {
     check_within(store, level, BUDGET, false)
 }
 
-/// Like [`check_store`], with this many steps for a complete search. With `growing`, the greater of two
-/// values is the later.
+/// Like [`check_store`], but with a step budget for the exhaustive search. If `growing` is set, the greater of two
+/// values is the later version.
 pub(crate) fn check_within(store: &Store, level: Level, budget: u64, growing: bool) -> Outcome {
     let store = &*store.at_level(level);
     let deduce = |level: Level| Deduce {
@@ -47,13 +47,13 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64, growing: bo
     findings
         .all
         .retain(|finding| level.forbids(&finding.anomaly));
-    // A permitted anomaly need not fit the order of transactions that is found.
+    // If the level allows an anomaly that is present, the order that is found may not explain every read.
     let explains = findings.all.len() == found;
     let mut counts = count(store, &versions);
     let judged = match &versions.ambiguous {
         Some(reason) => ambiguous(findings, reason),
         None => {
-            // Without invocations, real time does not show the order of a process.
+            // Without invocations, real-time order does not include process order.
             let is_clean = found == 0 && !store.completions_only;
             let stronger = if is_clean { stronger(level) } else { &[] };
             let mut proofs = stronger
@@ -70,7 +70,7 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64, growing: bo
                 if !one_order {
                     return sort(view);
                 }
-                // If the stronger levels are violated, this one may be too, so cycles come first.
+                // The stronger levels did not hold, so this one may be violated too. Check for cycles first.
                 if !stronger.is_empty() {
                     sort(view)?;
                 }
@@ -101,8 +101,8 @@ pub(crate) fn check_within(store: &Store, level: Level, budget: u64, growing: bo
     conclude(judged, &check, doubt, budget, explains, counts)
 }
 
-/// Stronger levels with more order between transactions: if one of them holds, a search finds an order
-/// sooner, as fewer are possible.
+/// Returns the stronger levels to try first. They constrain the order more, so if one of them holds, the search finds
+/// an order sooner.
 fn stronger(level: Level) -> &'static [Level] {
     match level {
         Level::Serializable | Level::StrongSessionSerializable | Level::RepeatableRead => {
@@ -116,7 +116,7 @@ fn stronger(level: Level) -> &'static [Level] {
     }
 }
 
-/// An order that the level permits and that explains every read.
+/// Searches for an order that the level allows and that explains every read.
 fn explanation(store: &Store, versions: &Versions, level: Level, deduce: Deduce) -> Option<Proof> {
     let edges = RegisterEdges::new(store, versions, deduce);
     let graph = Graph::new(store, &edges, orders(level), &versions.took_effect);
@@ -137,7 +137,7 @@ fn valid(level: Level, counts: Counts, proof: Proof) -> Outcome {
     }
 }
 
-/// The rules for deducing edges at a level: breaking them must violate it.
+/// Returns the inference rules for a level. A rule may be used only if breaking it violates the level.
 fn deduce(level: Level) -> Deduce {
     let one_order = level.cycles().contains(&CycleKind::GNonadjacent);
     let order = level.orders().last().map_or(Kinds::NONE, |&order| order);

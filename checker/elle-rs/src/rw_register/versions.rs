@@ -10,30 +10,30 @@ use crate::txn::store::{Id, NONE, SpecialRead, StepKind, Store};
 use crate::txn::table::Table;
 use crate::txn::words::Findings;
 
-/// The version of a value that a failed transaction wrote, or none.
+/// The version of a value that was written by a failed transaction, or by no transaction.
 pub(super) const UNKNOWN: u32 = u32::MAX - 1;
 pub(super) use crate::txn::schedule::INITIAL;
 
-/// A write of a register by a transaction, or its first read of one.
+/// A transaction's write to a register, or its first read of a register.
 #[derive(Clone, Copy)]
 pub(crate) struct Touch {
     pub transaction: Id,
     pub value: u32,
-    /// The position of the write: its own, or that of the value read.
+    /// The position of this write or, for a read, of the write that it observed.
     pub version: u32,
     pub is_write: bool,
-    /// Whether this is the last write of its transaction to the key, which others may read.
+    /// Whether this is the transaction's last write to the key, which is the only one that others may read.
     pub is_last: bool,
 }
 
 pub(crate) struct Versions {
-    /// By key, in the order of transactions.
+    /// The accesses to each key, in transaction order.
     pub touches: Rows<Touch>,
-    /// By transaction: whether it was acknowledged, or is pending with a write that was read.
+    /// For each transaction, whether it was acknowledged, or is indeterminate and has a write that was read.
     pub took_effect: Vec<bool>,
     /// The reason why the writers of values are ambiguous, if they are.
     pub ambiguous: Option<String>,
-    /// The effective writes, and those of them that were never read.
+    /// The number of writes that took effect, and how many of them were never read.
     pub writes: u64,
     pub unread: u64,
 }
@@ -90,7 +90,8 @@ impl Versions {
         self.touches.items[version as usize]
     }
 
-    /// Fills the table with the writes of a key. If two wrote the same value, a failed one gives way to the other.
+    /// Fills the table with the writes of a key. If two transactions wrote the same value, one that did not fail
+    /// takes precedence.
     fn writers(&mut self, store: &Store, key: u32, table: &mut Table) {
         let range = self.touches.range(key);
         table.clear(range.len());
@@ -118,8 +119,7 @@ impl Versions {
             } else if !failed(&self.touch(before)) {
                 self.ambiguous.get_or_insert_with(|| {
                     format!(
-                        "value {} was written to key {} more than once, so nobody can say whose \
-                         it is",
+                        "value {} was written to key {} more than once, so its writer is ambiguous",
                         store.value_text(touch.value),
                         store.key_text(key)
                     )
@@ -128,7 +128,7 @@ impl Versions {
         }
     }
 
-    /// Finds the write behind each read.
+    /// Finds the write that each read observed.
     fn readers(&mut self, store: &Store, key: u32, table: &Table, findings: &mut Findings) {
         for at in self.touches.range(key) {
             let read = self.touches.items[at];
@@ -144,7 +144,7 @@ impl Versions {
             if found == NONE {
                 findings.add(store, "thin-air", key, &[reader], || {
                     format!(
-                        "{} is of a value that no transaction ever wrote to key {}",
+                        "{} returned a value that no transaction wrote to key {}",
                         store.describe_read_of(reader, key, read.value),
                         store.key_text(key)
                     )
@@ -156,7 +156,7 @@ impl Versions {
             if store.outcome[writer as usize] == Outcome::Fail {
                 findings.add(store, "G1a", key, &[writer, reader], || {
                     format!(
-                        "{} is of a value written by {}, which was answered as failed",
+                        "{} returned a value that was written by the failed {}",
                         store.describe_read_of(reader, key, read.value),
                         store.describe(writer)
                     )
@@ -167,7 +167,7 @@ impl Versions {
             if writer == reader {
                 findings.add(store, "future-read", key, &[reader], || {
                     format!(
-                        "{} is of a value that the same transaction wrote only later",
+                        "{} returned a value that the same transaction wrote only later",
                         store.describe_read_of(reader, key, read.value)
                     )
                 });
@@ -177,8 +177,7 @@ impl Versions {
             if !write.is_last {
                 findings.add(store, "G1b", key, &[writer, reader], || {
                     format!(
-                        "{} is of a value that is not the last that {} wrote there: an \
-                         intermediate state",
+                        "{} returned an intermediate value, which its writer, {}, later overwrote",
                         store.describe_read_of(reader, key, read.value),
                         store.describe(writer)
                     )
@@ -201,8 +200,8 @@ impl Versions {
         };
         findings.add(store, "lost-update", key, &[first, second], || {
             format!(
-                "{} and {} both read key {} alike and both wrote to it: one of them did not see \
-                 the other",
+                "{} and {} both read the same version of key {} and then wrote to it, so one of them missed the \
+                 other's write",
                 store.describe(first),
                 store.describe(second),
                 store.key_text(key),
@@ -210,8 +209,8 @@ impl Versions {
         });
     }
 
-    /// Reports a transaction that read a key twice and saw the writes of two others: in either order of
-    /// these, one of the reads is wrong.
+    /// Reports a transaction that read a key twice and observed the writes of two different transactions. In either
+    /// order of those writers, one of the reads is wrong.
     fn unlike_reads(&self, store: &Store, key: u32, findings: &mut Findings) {
         if store.later_reads.is_empty() {
             return;
@@ -229,8 +228,8 @@ impl Versions {
         let reader = first.transaction;
         findings.add(store, "G-single", key, &[reader, one, other], || {
             format!(
-                "{} read key {} as {} and as {}, of two others: {} and {}. Whichever of them came \
-                 first, it did not read both when they were the latest",
+                "{} read key {} as both {} and {}, which were written by {} and {}; whichever write came first, \
+                 one of the reads is stale",
                 store.describe(reader),
                 store.key_text(key),
                 store.value_text(first.value),
@@ -241,9 +240,9 @@ impl Versions {
         });
     }
 
-    /// Finds a cycle of versions: each was written by a transaction that had read the one before.
+    /// Finds a cycle of versions in which each was written by a transaction that had read the previous one.
     fn cyclic(&self, store: &Store, key: u32, findings: &mut Findings) {
-        // A cycle has a transaction that read the write of one with a higher number.
+        // Any cycle contains a transaction that read from a transaction with a higher ID.
         let mut updates = self.updates(key);
         let is_later = |(read, write): (u32, u32)| {
             read != INITIAL && self.touch(read).transaction > self.touch(write).transaction
@@ -267,8 +266,7 @@ impl Versions {
         findings.add(store, "cyclic-versions", key, &round, || {
             let told: Vec<String> = round.iter().take(8).map(|&id| store.describe(id)).collect();
             format!(
-                "each of {} transactions overwrote in key {} what another of them had \
-                 written there, all the way round: {}",
+                "{} transactions form a cycle on key {} in which each overwrote a value that another wrote: {}",
                 round.len(),
                 store.key_text(key),
                 told.join(", ")
@@ -276,7 +274,7 @@ impl Versions {
         });
     }
 
-    /// For each transaction that read a key and then wrote it: the version read, and its own.
+    /// Returns the version read and the version written by each transaction that read a key and then wrote it.
     pub fn updates(&self, key: u32) -> impl Iterator<Item = (u32, u32)> + '_ {
         let row = self.touches.row(key);
         row.iter().enumerate().filter_map(move |(at, read)| {
@@ -311,7 +309,7 @@ impl Versions {
         self.unread += unread;
     }
 
-    /// The reads and final writes of each transaction, for a search for an order.
+    /// Returns the reads and final writes of each transaction, as input for the search for an order.
     pub fn uses(&self, store: &Store) -> Rows<Use> {
         let filler = Use {
             key: 0,
@@ -349,7 +347,7 @@ impl Versions {
 
 /// Finds a cycle of transactions.
 fn round(next: &FxHashMap<Id, Vec<Id>>, from: impl Iterator<Item = Id>) -> Option<Vec<Id>> {
-    // The position of each transaction on the current path, or `None` if it leads to no cycle.
+    // The position of each visited transaction on the current path, or `None` if it leads to no cycle.
     let mut places: FxHashMap<Id, Option<usize>> = FxHashMap::default();
     for first in from {
         let mut way: Vec<(Id, usize)> = Vec::new();
@@ -380,8 +378,8 @@ fn round(next: &FxHashMap<Id, Vec<Id>>, from: impl Iterator<Item = Id>) -> Optio
     None
 }
 
-/// Reports a read that contradicts its own transaction. One finding is enough: a store with this bug shows
-/// it all the time.
+/// Reports a read that contradicts its own transaction. One finding is enough, because a store with this bug shows it
+/// constantly.
 pub(super) fn internal(store: &Store, findings: &mut Findings) {
     let steps = store.ids().flat_map(|id| store.steps_of(id));
     let Some(step) = (!store.special_reads.is_empty())
@@ -406,7 +404,7 @@ pub(super) fn internal(store: &Store, findings: &mut Findings) {
     let expected = own.last().copied().or(seen.map(|(value, _)| value));
     findings.add(store, "internal", step.key(), &[*transaction], || {
         format!(
-            "within {}, key {} was read as {}, where {} should have been",
+            "within {}, key {} was read as {}, but the transaction's earlier steps require {}",
             store.describe(*transaction),
             store.key_text(step.key()),
             store.value_text(read.first().copied().unwrap_or(NIL)),

@@ -1,9 +1,9 @@
-//! The order of one register's versions, as far as time shows it (Gibbons and Korach 1997).
+//! Infers the version order of a register from real time (Gibbons and Korach 1997).
 //!
-//! A version existed at the latest when the first transaction that wrote or read it completed, and still
-//! existed or was to come when the last of them began. So `a` is earlier than `b` if its earliest end lies
-//! before the latest begin of `b`. A chain of helpers, one per version and sorted by ends, puts the
-//! transactions that wrote or read `a` before the writer of `b`.
+//! A version existed no later than when the first transaction that wrote or read it completed. It had not been
+//! replaced yet when the last such transaction started. Version `a` therefore precedes version `b` if the earliest
+//! completion of `a` is before the latest start of `b`. A chain of helper nodes, one per version and sorted by
+//! completion, orders the transactions that wrote or read `a` before the writer of `b`.
 
 use rustc_hash::FxHashMap;
 
@@ -13,12 +13,12 @@ use crate::txn::store::{Id, NONE, Store};
 
 #[derive(Clone, Copy)]
 struct Zone {
-    /// The position in the row of the key.
+    /// The position in the key's row.
     version: u32,
     writer: Id,
-    /// The earliest end of the version's transactions; [`NONE`] if no end is known.
+    /// The earliest completion among the version's transactions, or [`NONE`] if none is known.
     end: u32,
-    /// The latest begin of them.
+    /// The latest start among the version's transactions.
     begin: u32,
 }
 
@@ -30,16 +30,16 @@ pub(super) struct Zones {
     by_begin: Vec<u32>,
 }
 
-/// The numbers and kinds of a register's helpers.
+/// The numbering and layout of a register's helper nodes.
 pub(super) struct Chain {
     pub first: u32,
-    /// Whether read-write and write-write edges need helpers of their own.
+    /// Whether read-write and write-write edges need separate helper nodes.
     pub apart: bool,
 }
 
 impl Zones {
-    /// Collects the zones. If two of them contradict each other, only the times of writers count: stale
-    /// reads still show as cycles.
+    /// Collects the zones. If two of them contradict each other, only the times of the writers are used. Stale reads
+    /// then still appear as cycles.
     pub fn fill(&mut self, store: &Store, versions: &Versions, row: &[Touch], start: usize) {
         self.collect(store, versions, row);
         for touch in row.iter().filter(|touch| !touch.is_write) {
@@ -93,8 +93,8 @@ impl Zones {
         }
     }
 
-    /// Whether two versions each come before the other. Then one of them is forward (it ends before it
-    /// begins), and the other's end lies within it, or both are.
+    /// Returns whether two versions must each precede the other. In that case, at least one zone is forward (its
+    /// `end` precedes its `begin`) and contains the other's `end`.
     fn contradict(&self) -> bool {
         self.zones.iter().enumerate().any(|(at, zone)| {
             let after = self.zones[at + 1..].iter();
@@ -104,8 +104,8 @@ impl Zones {
         })
     }
 
-    /// Gives the edges; returns the number of helpers. `updates` are the transactions that read a version
-    /// and wrote another, sorted: (transaction, version read, version written).
+    /// Emits the edges and returns the number of helper nodes. `updates` is a sorted list of (transaction, version
+    /// read, version written), for the transactions that read one version and wrote another.
     pub fn edges<'r>(
         &self,
         chain: &Chain,
@@ -120,7 +120,7 @@ impl Zones {
         let latest = self.zones.iter().map(|zone| zone.begin).max().unwrap_or(0);
         let linked = self.zones.partition_point(|zone| zone.end < latest) as u32;
         let both = Kinds::WW.with(Kinds::TAIL).with(Kinds::TIMED);
-        // The helpers of read-write and of write-write edges, with the kinds of these edges.
+        // The helper chains for read-write and write-write edges, each with the kind of its edges.
         let lanes: &[(u32, Kinds)] = &[
             (chain.first, if chain.apart { MISSED } else { both }),
             (
@@ -143,7 +143,8 @@ impl Zones {
         }
         for (at, zone) in (0..).zip(&self.zones) {
             let before = self.zones.partition_point(|other| other.end < zone.begin) as u32;
-            // The chain up to the version itself; after it come only versions that overlap with it.
+            // Use the chain only up to the version itself. The versions after it overlap with it, and get direct
+            // edges.
             if let Some(last) = before.min(at).checked_sub(1) {
                 for &(first, kind) in lanes {
                     give(first + last, zone.writer, kind);
@@ -163,9 +164,9 @@ impl Zones {
         linked * lanes.len() as u32
     }
 
-    /// A transaction that read a version and wrote another comes before the writers of later versions, but
-    /// not before itself: it enters the chain only after its own version. The versions in between overlap
-    /// with its own, so they are few unless updates were lost.
+    /// Emits the edges of a transaction that read one version and wrote another. It precedes the writers of later
+    /// versions but must not precede itself, so it enters the chain only after its own version. The versions in
+    /// between overlap with its own, so there are few of them unless updates were lost.
     fn of_update(
         &self,
         (id, read, written): (Id, u32, u32),
@@ -206,7 +207,8 @@ impl Zones {
         self.zones.get(at as usize).copied()
     }
 
-    /// Whether time shows that a version comes before another, both as positions of their writes.
+    /// Returns whether real time shows that one version precedes another. Both are given as the positions of their
+    /// writes.
     pub fn before(&self, start: usize, version: u32, other: u32) -> bool {
         let zone = |version: u32| self.zone(version.checked_sub(start as u32)?);
         match (zone(version), zone(other)) {
@@ -220,7 +222,7 @@ const MISSES: Kinds = Kinds::RW.with(Kinds::TIMED);
 const MISSED: Kinds = Kinds::TAIL.with(Kinds::TIMED);
 const BEHIND: Kinds = Kinds::WW.with(Kinds::TIMED);
 
-/// The versions that one process used one after the other: (version, later version).
+/// Returns the pairs (version, later version) that a single process accessed consecutively.
 pub(super) fn of_processes(store: &Store, versions: &Versions, key: u32) -> Vec<(u32, u32)> {
     let mut pairs = Vec::new();
     let mut last: FxHashMap<u32, (Id, u32)> = FxHashMap::default();

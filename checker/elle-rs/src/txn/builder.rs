@@ -1,4 +1,4 @@
-//! Builds a [`Store`] from events, one after the other.
+//! Builds a [`Store`] incrementally from events.
 
 use rustc_hash::FxHashMap;
 
@@ -8,18 +8,18 @@ use super::store::{KEYS_MAX, NONE, SpecialRead, Step, StepKind, Store};
 use crate::history::Kind;
 use crate::history::pairs::Outcome;
 
-/// An event without its steps.
+/// The metadata of an event, without its steps.
 #[derive(Clone, Copy, Debug)]
 pub struct Head {
-    /// Position in the history, growing over all events.
+    /// The position in the history, strictly increasing across all events.
     pub index: u64,
-    /// Nanoseconds since the run began.
+    /// Nanoseconds since the start of the run.
     pub time_ns: u64,
     /// The number of the process.
     pub process: i64,
     /// The kind of the event.
     pub kind: Kind,
-    /// The node that got the request, by its position in the cluster.
+    /// The index of the node that received the request.
     pub node: Option<u16>,
 }
 
@@ -28,7 +28,7 @@ pub struct Head {
 pub enum Seen {
     /// The result is unknown.
     Unknown,
-    /// The list was empty, or the register never written.
+    /// The list was empty, or the register was never written.
     Nil,
     /// A register's value.
     Value(i64),
@@ -38,7 +38,7 @@ pub enum Seen {
 enum Access {
     Write(i64),
     Read(Seen),
-    /// A list that was read: its range in `elements`.
+    /// A list that was read, as its range in `elements`.
     List(u32, u32),
 }
 
@@ -50,7 +50,7 @@ struct Micro {
 
 struct Open {
     transaction: u32,
-    /// The steps of the invocation; empty if only the completion has them.
+    /// The steps of the invocation. Empty if only the completion has them.
     asked: Vec<Micro>,
     unsaid: bool,
 }
@@ -62,9 +62,11 @@ struct KeyState {
     own: Vec<u32>,
 }
 
-/// Takes events in the order of the history: the steps of a transaction first ([`Builder::write`],
-/// [`Builder::read`], [`Builder::read_list`]), then [`Builder::event`] with its process, time and kind. In
-/// a history without invocations, each completion is a transaction with an unknown begin.
+/// Builds a [`Store`] from events in history order.
+///
+/// For each event, first add the transaction's steps with [`Builder::write`], [`Builder::read`] and
+/// [`Builder::read_list`]. Then call [`Builder::event`] with the process, time and kind. In a history without
+/// invocations, each completion is a transaction with an unknown start time.
 pub struct Builder {
     store: Store,
     key_numbers: FxHashMap<i64, u32>,
@@ -73,21 +75,21 @@ pub struct Builder {
     spare: Vec<Vec<Micro>>,
     micros: Vec<Micro>,
     elements: Vec<i64>,
-    /// By key: the last transaction that used it, and its position in `touched`.
+    /// For each key, the last transaction that accessed it, and the key's index in `touched`.
     touched_by: Vec<(u32, u32)>,
     touched: Vec<KeyState>,
     touched_count: usize,
     completed_since: bool,
-    /// Whether the current event lacks its steps, so that unknown writes are possible.
+    /// Whether the steps of the current event are missing, so that it may contain unknown writes.
     unsaid: bool,
     /// Whether the history has invocations.
     invoked: bool,
-    /// The error for the first completion without an invocation, if the history has invocations.
+    /// The error for the first completion without an invocation. It is reported only if the history has invocations.
     alone: Option<Malformed>,
 }
 
 impl Builder {
-    /// Makes a builder for lists (append, read) or for registers (write, read).
+    /// Creates a builder for lists (append, read) if `lists` is set, and otherwise for registers (write, read).
     pub fn new(lists: bool) -> Self {
         Builder {
             store: Store {
@@ -110,7 +112,7 @@ impl Builder {
         }
     }
 
-    /// Takes the place of steps for an event that lacks them, though the transaction may have written.
+    /// Marks the steps of the current event as unknown, meaning that the transaction may have written any value.
     pub fn unsaid(&mut self) {
         self.unsaid = true;
     }
@@ -142,7 +144,7 @@ impl Builder {
         });
     }
 
-    /// Ends an event with the steps added since the last one.
+    /// Finishes an event, using the steps added since the previous event.
     pub fn event(&mut self, head: Head) -> Result<(), Malformed> {
         let result = self.take(head);
         self.micros.clear();
@@ -151,7 +153,7 @@ impl Builder {
         result
     }
 
-    /// The store with all transactions.
+    /// Returns the store with all transactions.
     pub fn finish(mut self) -> Result<Store, Malformed> {
         for open in std::mem::take(&mut self.open).into_iter().flatten() {
             self.store.unsaid += u32::from(open.unsaid);
@@ -160,7 +162,7 @@ impl Builder {
         let mut store = self.store;
         store.completions_only = self.alone.is_some();
         if store.completions_only && store.processes.len() == 1 {
-            // With a single process, the clients are unknown: each transaction gets a process of its own.
+            // A single process means that the clients are unknown, so give each transaction its own process.
             store.processes = vec![store.processes[0]; store.len()];
             store.process = store.ids().collect();
         }
@@ -230,7 +232,7 @@ impl Builder {
         result
     }
 
-    /// Takes a completion without an invocation as a whole transaction, if the history has no invocations.
+    /// Treats a completion without an invocation as an entire transaction, if the history has no invocations.
     fn complete_alone(&mut self, head: Head, index: u32, process: u32) -> Result<(), Malformed> {
         let error = Malformed::NotInvoked {
             index: head.index,
@@ -352,7 +354,7 @@ impl Builder {
         Ok(number as u32)
     }
 
-    /// The position in `touched` of a key's state within the transaction.
+    /// Returns the index in `touched` of a key's state within the transaction.
     fn touch(&mut self, id: u32, key: u32) -> usize {
         let by = &mut self.touched_by[key as usize];
         if by.0 == id {
@@ -371,7 +373,7 @@ impl Builder {
         at
     }
 
-    /// A register must still have the value that the transaction wrote or read before.
+    /// Records a read of a register, which must return the value that the transaction wrote or read before.
     fn register(&mut self, id: u32, key: u32, at: usize, value: u32) -> Step {
         let touched = &mut self.touched[at];
         let expected = touched.own.last().copied();
@@ -385,7 +387,8 @@ impl Builder {
         }
     }
 
-    /// A list must consist of the elements read before, then the transaction's own appends.
+    /// Records a read of a list, which must consist of the elements read before, followed by the transaction's own
+    /// appends.
     fn list(
         &mut self,
         id: u32,
@@ -455,10 +458,10 @@ impl Builder {
         )
     }
 
-    /// Finds or adds the branch of a list: the list is a prefix of it, or extends it.
+    /// Finds the branch that a list is a prefix or an extension of, or adds a new branch.
     fn place(&mut self, key: u32, from: u32, length: usize) -> Result<(u32, u32), Malformed> {
-        /// The limit of branches that a list is compared with. In a store with more contradictions, each
-        /// further one is a branch of its own.
+        /// The maximum number of branches that a list is compared with. If a store has more contradictions than this,
+        /// each further one becomes a separate branch.
         const COMPARED: u32 = 4;
         let from = from as usize;
         let others = self.store.branches.get(&key).map_or(0, Vec::len) as u32;

@@ -14,7 +14,7 @@ pub fn from_events(events: &[Event]) -> Result<Store, Malformed> {
     transactions.finish()
 }
 
-/// Reads transactions event by event, for a history that does not fit into memory.
+/// Reads transactions one event at a time, for histories that do not fit in memory.
 pub struct FromEvents(Builder);
 
 impl Default for FromEvents {
@@ -24,7 +24,7 @@ impl Default for FromEvents {
 }
 
 impl FromEvents {
-    /// Takes the next event.
+    /// Adds the next event.
     pub fn event(&mut self, event: &Event) -> Result<(), Malformed> {
         let builder = &mut self.0;
         let Event::Op(op) = event else { return Ok(()) };
@@ -46,7 +46,7 @@ impl FromEvents {
         builder.event(head(op))
     }
 
-    /// The store with all transactions.
+    /// Returns the store with all transactions.
     pub fn finish(self) -> Result<Store, Malformed> {
         self.0.finish()
     }

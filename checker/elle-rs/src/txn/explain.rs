@@ -1,11 +1,12 @@
-//! Explains cycles in words and as proofs: each edge with the operations that cause it.
+//! Explains cycles as text and as proofs, giving the operations that cause each edge.
 
 use super::report::{Because, Proof};
 use super::store::{Id, Store};
 use crate::Finding;
 use crate::graph::{Cycle, Hop, Kinds};
+use crate::history::words::counted;
 
-/// The limit of transactions that are described; of a longer cycle, the others are only counted.
+/// The maximum number of transactions described. For a longer cycle, the rest are only counted.
 const SHOWN: usize = 8;
 
 /// The key and values that order two transactions.
@@ -23,10 +24,10 @@ pub(crate) struct Evidence {
 pub(crate) trait Explain {
     fn store(&self) -> &Store;
 
-    /// The evidence for an edge; `None` for orders of processes and real time.
+    /// Returns the evidence for an edge, or `None` for process and real-time edges.
     fn evidence(&self, hop: &Hop) -> Option<Evidence>;
 
-    /// The finding for a cycle, with the reason of each edge.
+    /// Builds the finding for a cycle, with the reason for each edge.
     fn cycle(&self, cycle: &Cycle) -> Finding {
         let store = self.store();
         let hops = &cycle.hops;
@@ -48,14 +49,14 @@ pub(crate) trait Explain {
         }
         if count > SHOWN {
             told.push(format!(
-                "and {} more transactions in the same way back to T1",
-                count - SHOWN
+                "the cycle returns to T1 through {}",
+                counted(count - SHOWN, "more transaction")
             ));
         }
         told.push("so T1 would have to come before itself".to_owned());
         let keys = hops.iter().filter_map(|hop| self.evidence(hop));
         let mut keys = keys.map(|evidence| evidence.key);
-        // The key of the finding, if all edges are about the same one.
+        // The finding has a key only if all edges involve the same one.
         let key = keys.next().filter(|first| keys.all(|key| key == *first));
         let ids: Vec<Id> = hops.iter().map(|hop| hop.from).collect();
         store.finding(&cycle.name(), key, &ids, told.join("; "))
@@ -69,10 +70,10 @@ pub(crate) trait Explain {
         match hop.kind {
             Kinds::PROCESS => {
                 let process = store.process_name(hop.from);
-                format!("process {process} did {a} first")
+                format!("process {process} ran {a} first")
             }
             _ => format!(
-                "{a} had completed at {} when {b} began at {}",
+                "{a} completed at {}, before {b} started at {}",
                 store.completion_time(hop.from),
                 store.begin_time(hop.to)
             ),

@@ -1,4 +1,4 @@
-//! Decides a level from the graph of transactions: an order that respects it, or cycles.
+//! Checks an isolation level using the dependency graph, by finding either an order that respects it or cycles.
 
 use super::explain::Explain;
 use super::report::{Counts, Decision, Outcome, Proof};
@@ -13,15 +13,15 @@ pub(crate) struct Judgement {
     pub proof: Proof,
 }
 
-/// The orders that a level respects besides data.
+/// Returns the orders that a level respects in addition to data dependencies.
 pub(crate) fn orders(level: Level) -> Kinds {
     let orders = level.orders().iter();
     orders.fold(Kinds::NONE, |all, &order| all.with(order))
 }
 
-/// Judges the graph of effective transactions. `findings` are the forbidden anomalies found without the
-/// graph. `order` searches for an order of the states that explains every read; if it `may_miss` one,
-/// [`conclude`] decides when it finds none.
+/// Checks the graph of the transactions that took effect. `findings` holds the forbidden anomalies that were found
+/// without the graph. `order` searches for an order of the states that explains every read. If that search `may_miss`
+/// an order and finds none, [`conclude`] decides.
 pub(crate) fn judge(
     explanation: &impl Explain,
     graph: &Graph<'_>,
@@ -71,15 +71,15 @@ pub(crate) fn judge(
         },
         None => Judgement {
             decision: Decision::Undecided {
-                reason: "no order was found soon that explains all reads".to_owned(),
+                reason: "the quick search found no order that explains all reads".to_owned(),
             },
             proof: Proof::None,
         },
     }
 }
 
-/// The verdict where the writers of some values are unknown: edges may be wrong, so only the findings
-/// without the graph are reported.
+/// Returns the verdict for a history in which the writers of some values are ambiguous. The edges may then be wrong,
+/// so only findings that don't depend on the graph are reported.
 pub(crate) fn ambiguous(findings: Findings, reason: &str) -> Judgement {
     let mut findings = findings.all;
     findings.retain(|finding| ["internal", "thin-air"].contains(&finding.anomaly.as_str()));
@@ -95,9 +95,9 @@ pub(crate) fn ambiguous(findings: Findings, reason: &str) -> Judgement {
     }
 }
 
-/// The outcome at the level, after a complete search if the graph left it open. `doubt` is the reason why
-/// the graph does not decide. The proof of a level with one order of transactions is kept only if that
-/// order `explains` every read.
+/// Returns the outcome for the level, running an exhaustive search if the graph was inconclusive. `doubt` is the
+/// reason why it was. For a level that requires a total order, the proof is kept only if that order `explains` every
+/// read.
 pub(crate) fn conclude(
     judged: Judgement,
     check: &LevelCheck<'_>,
@@ -145,8 +145,8 @@ fn decide(check: &LevelCheck<'_>, doubt: Option<&str>, budget: u64) -> Judgement
     Judgement { decision, proof }
 }
 
-/// The transactions in the order of their states. Below the levels with one order of transactions or of
-/// starts and commits, this order does not explain the reads, but it orders the versions.
+/// Builds a proof from the transactions in the order of their states. For levels that require no total order of
+/// transactions or of starts and commits, this order determines the version order but does not explain the reads.
 pub(crate) fn proof(store: &Store, view: View<'_>, order: &[u32], took_effect: &[bool]) -> Proof {
     let index = |node: u32| u64::from(store.invoke[node as usize]);
     let counts = |&state: &u32| {

@@ -1,4 +1,4 @@
-//! Reads that contradict their own transaction. For levels that permit them, they count as reads of other
+//! Handles reads that contradict their own transaction. At levels that allow them, they are treated as reads of other
 //! transactions' writes.
 
 use std::borrow::Cow;
@@ -7,12 +7,12 @@ use super::store::{Id, NONE, SpecialRead, Step, StepKind, Store};
 use crate::history::words;
 use crate::levels::Level;
 
-/// The limit of branches that a list is compared with, as in `builder`.
+/// The maximum number of branches that a list is compared with, as in `builder`.
 const COMPARED: usize = 4;
 
 impl Store {
-    /// The values of other transactions in a special read: a branch and a length, or a register's value and
-    /// 0; `None` if it shows none.
+    /// Returns what a special read observed from other transactions, or `None` if it observed nothing. The result is
+    /// a branch and a length for a list, and the value and 0 for a register.
     pub(crate) fn special_read(&self, step: Step) -> Option<(u32, u32)> {
         match &self.special_reads[step.argument as usize] {
             SpecialRead::Branch {
@@ -25,7 +25,7 @@ impl Store {
         }
     }
 
-    /// The transactions as a level sees them: if it permits contradicting reads, these count as well.
+    /// Returns the transactions as seen by a level. If the level allows contradicting reads, they are included.
     pub(crate) fn at_level(&self, level: Level) -> Cow<'_, Store> {
         match self.contradicts() && !level.forbids("internal") {
             true => Cow::Owned(self.with_every_read()),
@@ -131,7 +131,7 @@ impl Store {
         )
     }
 
-    /// The result of a read that contradicts an earlier step of its transaction.
+    /// Returns the result of a read that contradicts an earlier step of its transaction.
     fn later_read(&self, step: Step) -> Option<&[u32]> {
         match (step.kind(), self.special_reads.get(step.argument as usize)) {
             (StepKind::Special, Some(SpecialRead::Internal { read, .. })) => Some(read),

@@ -1,4 +1,4 @@
-//! Transactions in a compact form, and the parts that their checkers share.
+//! A compact representation of transactions, and the code that the transaction checkers share.
 
 mod builder;
 mod events;

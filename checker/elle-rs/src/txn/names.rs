@@ -1,27 +1,27 @@
-//! Numbers keys and values that are no numbers: text, keywords, vectors, maps. Checkers use the numbers,
-//! and findings restore the names.
+//! Assigns numbers to non-numeric keys and values, such as strings, keywords, vectors and maps. The checkers work
+//! with the numbers, and findings restore the original names.
 
 use rustc_hash::FxHashMap;
 
 use crate::history::stream::{Shape, Symbols, Token, Value};
 
-/// Names are numbered from the least number up to this limit. A number of the history below the limit is
-/// numbered like a name, so that it equals no other.
+/// Names are numbered from `i64::MIN` up to this limit. An integer in the history that is below the limit is numbered
+/// like a name, so that it cannot collide with one.
 const END: i64 = i64::MIN + (1 << 32);
 
-/// The common first digits of names' numbers.
+/// The decimal prefix that the numbers of all names share.
 const BEGIN: &str = "-922337";
 
 #[derive(Clone, Default)]
 pub(crate) struct Names {
     plain: FxHashMap<Token, i64>,
-    /// Numbers of vectors, sets and maps, by their canonical form.
+    /// The numbers of vectors, sets and maps, by their canonical form.
     compound: FxHashMap<String, i64>,
-    /// The names by number, as first written.
+    /// The original spelling of each name, indexed by number.
     written: Vec<String>,
 }
 
-/// A number that needs no other.
+/// Returns the integer in a token, if it can be used without renumbering.
 #[inline]
 pub(crate) fn number(token: Token) -> Option<i64> {
     match token {
@@ -31,7 +31,7 @@ pub(crate) fn number(token: Token) -> Option<i64> {
 }
 
 impl Names {
-    /// The number of a key or value.
+    /// Returns the number of a key or value.
     #[inline(always)]
     pub fn of(&mut self, value: Value<'_>, symbols: &Symbols) -> i64 {
         match number(value.token()) {
@@ -55,13 +55,13 @@ impl Names {
         number
     }
 
-    /// The name behind a number.
+    /// Returns the name that a number represents.
     pub fn written(&self, number: i64) -> Option<&str> {
         let nth = usize::try_from(number.checked_sub(i64::MIN)?).ok()?;
         self.written.get(nth).map(String::as_str)
     }
 
-    /// Replaces the numbers of names in a text by the names.
+    /// Replaces the numbers of names in a text with the names.
     pub fn restored(&self, text: String) -> String {
         if self.written.is_empty() || !text.contains(BEGIN) {
             return text;
@@ -81,7 +81,7 @@ impl Names {
     }
 }
 
-/// A text that is the same for equal values, with sorted sets and maps.
+/// Returns a string that is identical for equal values, with sets and maps sorted.
 fn canonical(value: Value<'_>, symbols: &Symbols) -> String {
     let Token::Open(shape, _) = value.token() else {
         return value.display(symbols).to_string();

@@ -1,8 +1,8 @@
-//! Converts keys and values to 32-bit numbers: small ones stay the same, others are numbered.
+//! Maps keys and values to 32-bit numbers. Small values map to themselves, and the others are interned.
 
 use rustc_hash::FxHashMap;
 
-/// From this number on, a number is a position in `large`.
+/// Numbers from this one up encode an index into `large`.
 const LARGE: u32 = 1 << 31;
 
 /// The value of a register before the first write.
@@ -15,7 +15,7 @@ pub(crate) struct Numbers {
 }
 
 impl Numbers {
-    /// The number of a value; `None` if there are too many large ones.
+    /// Returns the number of a value, or `None` if there are too many large values.
     #[inline]
     pub fn of(&mut self, value: i64) -> Option<u32> {
         match u32::try_from(value) {
@@ -46,7 +46,7 @@ impl Numbers {
         }
     }
 
-    /// The length of the common prefix of two lists.
+    /// Returns the length of the common prefix of two lists.
     pub fn common(&self, list: &[u32], other: &[i64]) -> usize {
         let pairs = || list.iter().zip(other);
         let small = pairs().position(|(&number, &value)| i64::from(number) != value);

@@ -1,4 +1,4 @@
-//! Reads the transactions of a history file as a stream.
+//! Streams the transactions of a history file.
 
 use std::path::Path;
 
@@ -12,21 +12,21 @@ use crate::history::stream::{
 };
 use crate::independent;
 
-/// Why a file cannot be read as transactions.
+/// An error from reading a history as transactions.
 #[derive(Debug, thiserror::Error)]
 pub enum TransactionsError {
-    /// The file can't be read.
+    /// The file cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// An event is no transaction that the model knows.
+    /// An event is not a valid transaction for the model.
     #[error("line {line}: {}", Plain(reason))]
     Step {
-        /// The line on which the event begins.
+        /// The line on which the event starts.
         line: u64,
-        /// The error in the event.
+        /// What is wrong with the event.
         reason: String,
     },
-    /// The events don't form transactions.
+    /// The events cannot be paired into transactions.
     #[error(transparent)]
     Malformed(#[from] Malformed),
 }
@@ -35,18 +35,19 @@ pub enum TransactionsError {
 pub struct Transactions {
     /// The transactions.
     pub store: Store,
-    /// The number of all entries in the history.
+    /// The total number of entries in the history.
     pub entries: u64,
-    /// The torn end of the history, if any.
+    /// Set if the history is truncated.
     pub torn: Option<Torn>,
-    /// The number of skipped operations on single keys, which belong to another workload.
+    /// The number of skipped entries for single-key operations, which belong to another workload.
     pub others: u64,
 }
 
-/// Reads the transactions of a file, on lists or on registers. An event of a client is a transaction if its
-/// value is a list of steps, whatever its `:f`. Events of the nemesis are skipped, and so are operations on
-/// single keys, which have a `:key`. Steps may be on one of several objects: under a `:key`, or as `[object
-/// steps]`. Any other event of a client is an error.
+/// Reads the transactions of a file. They operate on lists if `lists` is set, and otherwise on registers.
+///
+/// A client event is a transaction if its value is a list of steps, regardless of its `:f`. The steps may apply to
+/// one of several objects, given in a `:key` field or as `[object steps]`. Nemesis events are skipped, and so are
+/// single-key operations, which have a `:key` but no steps. Any other client event is an error.
 pub fn read(
     path: &Path,
     format: Option<Format>,
@@ -55,12 +56,12 @@ pub fn read(
     read_from(Reader::open(path, format)?, lists)
 }
 
-/// Reads the transactions of a reader.
+/// Like [`read`], but reads from an open reader.
 pub fn read_from(reader: Reader, lists: bool) -> Result<Transactions, TransactionsError> {
     feed(reader, lists, false)
 }
 
-/// Reads transactions on counters: steps on registers, or maps of the values read.
+/// Reads transactions on counters, which are either register steps or maps of the values read.
 pub(crate) fn read_counters(reader: Reader) -> Result<Transactions, TransactionsError> {
     feed(reader, false, true)
 }
@@ -113,28 +114,28 @@ fn feed(mut reader: Reader, lists: bool, maps: bool) -> Result<Transactions, Tra
 struct Feeder {
     builder: Builder,
     lists: bool,
-    /// Whether answers may be maps of values, and whether they are.
+    /// Whether responses may be maps of values, and whether they are.
     maps: bool,
     seen_only: Option<bool>,
     names: Names,
     others: u64,
     first_line: Option<u64>,
-    /// Whether findings name lines, as the first event has no time.
+    /// Whether findings refer to lines, which they do if the first event has no time.
     lines: Option<bool>,
     /// The lines of the latest completion and of the latest invocation.
     latest_lines: [u64; 2],
-    /// Whether two invocations or two completions share a line: then lines can't identify them.
+    /// Whether two invocations or two completions share a line, in which case lines cannot identify them.
     is_line_shared: bool,
     latest_time: u64,
     /// A buffer for the key of a step with its object.
     pair: Vec<Token>,
-    /// Whether a process invoked a transaction while another was open, or completed one without an invocation.
+    /// Whether a process invoked a transaction while another was open, or completed one that it never invoked.
     is_out_of_turn: bool,
 }
 
 impl Feeder {
     fn moments(&self) -> TimeUnit {
-        // No store answers within a millisecond from the beginning, so such a clock counts another unit.
+        // No real history fits in one millisecond, so a clock that stays below this must use a different unit.
         const SHORT_NS: u64 = 1_000_000;
         match self.lines {
             Some(true) if self.is_line_shared => TimeUnit::Entries,
@@ -186,7 +187,7 @@ impl Feeder {
         if self.maps && entry.kind == Kind::Ok {
             let is_map = matches!(entry.value.token(), Token::Open(Shape::Map, _));
             if *self.seen_only.get_or_insert(is_map) != is_map {
-                return Err("some answers are maps and others are steps".to_owned());
+                return Err("some responses are maps, but others are lists of steps".to_owned());
             }
             if is_map {
                 return self.seen(entry);
@@ -211,8 +212,8 @@ impl Feeder {
                 let found = entry.value.display(entry.symbols);
                 let expected = self.expected();
                 Err(format!(
-                    "the value of this {function:?} is {found}, and not the steps of a \
-                     transaction, such as [{expected}]"
+                    "the value of this {function:?} is {found}, but expected the steps of a transaction, such as \
+                     [{expected}]"
                 ))
             }
         }
@@ -227,7 +228,7 @@ impl Feeder {
                 None if value.is_nil() => Seen::Nil,
                 None => {
                     let found = value.display(entry.symbols);
-                    return Err(format!("a counter has whole numbers, found {found}"));
+                    return Err(format!("a counter must be an integer, found {found}"));
                 }
             };
             self.builder.read(self.names.of(key, entry.symbols), seen);
@@ -242,7 +243,7 @@ impl Feeder {
         }
     }
 
-    /// The number of a key within an object; `nil` is the only object.
+    /// Returns the number of a key within an object. `object` is `nil` if there is only one.
     #[inline]
     fn key(&mut self, object: Value<'_>, key: Value<'_>, symbols: &Symbols) -> i64 {
         if object.is_nil() {
@@ -312,15 +313,15 @@ pub(crate) fn with_fields(error: TransactionsError, reader: &Reader) -> Transact
         (TransactionsError::Step { line, reason }, Some(fields)) => TransactionsError::Step {
             line,
             reason: format!(
-                "{reason}; there are the fields {fields}: if one has what was done, name it :value"
+                "{reason}; if one of the fields {fields} holds the operation's value, rename it to :value"
             ),
         },
         (error, _) => error,
     }
 }
 
-/// Adds line and client name to an error, if the history has them. An error about another entry than the
-/// current one is about the first.
+/// Adds the line and the client name to an error, if the history has them. An error that is not about the current
+/// entry is about the first entry.
 fn at_line(error: Malformed, entry: &Entry<'_>, first_line: u64) -> TransactionsError {
     let (index, process) = match error {
         Malformed::NotInvoked { index, process }
@@ -349,12 +350,12 @@ fn at_line(error: Malformed, entry: &Entry<'_>, first_line: u64) -> Transactions
     }
 }
 
-/// Whether a value has the keys of counters, and no steps.
+/// Returns whether a value lists the keys of counters rather than steps.
 fn is_asked_for(value: Value<'_>) -> bool {
     !value.is_nil() && !has_steps(value)
 }
 
-/// Whether a value is a list of lists, as the steps of a transaction are.
+/// Returns whether a value is a list of lists, as the steps of a transaction are.
 fn has_steps(value: Value<'_>) -> bool {
     let is_list = |value: Value<'_>| matches!(value.token(), Token::Open(Shape::Sequence, _));
     let first = value.parts().and_then(|mut parts| parts.next());

@@ -1,53 +1,54 @@
-//! The outcome of a check of transactions.
+//! The outcome of a transaction check.
 
 use super::store::Store;
 use crate::Finding;
 use crate::history::pairs::Outcome as Ended;
 use crate::levels::{Level, Ruled};
 
-/// The verdict at a level.
+/// The verdict for an isolation level.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// No anomaly that the level forbids.
+    /// The history has no anomaly that the level forbids.
     Valid,
-    /// Anomalies that the level forbids, worst first: those in the values themselves, then cycles in data
-    /// alone, with process order, and with real time.
+    /// The history has anomalies that the level forbids.
     Violated {
-        /// At most one per anomaly and key, and one cycle of each kind.
+        /// The anomalies, worst first. Anomalies in the values themselves come first, followed by cycles of data
+        /// dependencies, cycles with process order, and cycles with real-time order. There is at most one finding per
+        /// anomaly and key, and one cycle of each kind.
         findings: Vec<Finding>,
     },
-    /// The history does not decide the level.
+    /// The check was inconclusive.
     Undecided {
-        /// The reason.
+        /// Why no verdict was reached.
         reason: String,
     },
 }
 
-/// The size of a history.
+/// Statistics about a history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Transactions acknowledged.
+    /// The number of acknowledged transactions.
     pub committed: u64,
-    /// Transactions with an unknown outcome.
+    /// The number of transactions with an unknown outcome.
     pub indeterminate: u64,
-    /// Transactions with an unknown outcome that took effect, as their writes were read.
+    /// The number of indeterminate transactions that are known to have taken effect, because their writes were read.
     pub seen: u64,
-    /// Transactions that failed.
+    /// The number of failed transactions.
     pub aborted: u64,
-    /// Keys touched.
+    /// The number of keys accessed.
     pub keys: u64,
-    /// Reads of acknowledged transactions, one per key and transaction.
+    /// The number of reads by acknowledged transactions, counting one per key and transaction.
     pub reads: u64,
-    /// Appends or writes that took effect.
+    /// The number of appends or writes that took effect.
     pub appends: u64,
-    /// Effective appends or writes that were never read.
+    /// The number of appends or writes that took effect but were never read.
     pub unread: u64,
-    /// Edges of the graph.
+    /// The number of edges in the dependency graph.
     pub edges: u64,
 }
 
 impl Counts {
-    /// The numbers of keys and transactions.
+    /// Counts the keys and transactions of a store.
     pub(crate) fn of(store: &Store, took_effect: &[bool]) -> Counts {
         let mut counts = Counts {
             keys: store.keys.len() as u64,
@@ -76,14 +77,15 @@ pub struct Because {
     pub after: u64,
     /// `ww`, `wr`, `rw`, `process` or `realtime`.
     pub kind: &'static str,
-    /// The key, for edges in data.
+    /// The key, if the edge is a data dependency.
     pub key: Option<i64>,
-    /// The value that the first transaction wrote (`ww`, `wr`) or read last (`rw`; `None` if it found nothing).
+    /// The value that the first transaction wrote (`ww`, `wr`) or last read (`rw`). `None` if it read the initial
+    /// state.
     pub value: Option<i64>,
     /// The value that the second transaction wrote (`ww`, `rw`).
     pub next: Option<i64>,
-    /// The rule that orders the two values: `read`, `list`, `unread` (of a list), `initial`,
-    /// `writes-follow-reads`, `atomic-visibility`, `growing`, `process`, `realtime`.
+    /// The rule that orders the two values: `read`, `list`, `unread` (for lists), `initial`, `writes-follow-reads`,
+    /// `atomic-visibility`, `growing`, `process` or `realtime`.
     pub rule: Option<&'static str>,
 }
 
@@ -93,7 +95,7 @@ pub enum Proof {
     /// There is no evidence.
     #[default]
     None,
-    /// An order that explains every read: all effective transactions, by the index of their invocations.
+    /// An order that explains every read. It lists the invocation indexes of all transactions that took effect.
     Order(Vec<u64>),
     /// An order of starts (`false`) and commits (`true`) that explains every read.
     StartsAndCommits(Vec<(u64, bool)>),
@@ -101,14 +103,14 @@ pub enum Proof {
     Cycle(String, Vec<Because>),
 }
 
-/// The verdict, and what it rests on.
+/// A verdict together with its evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
     /// The level that was checked.
     pub level: Level,
     /// The verdict.
     pub decision: Decision,
-    /// The size of the history.
+    /// Statistics about the history.
     pub counts: Counts,
     /// The levels that the anomalies rule out.
     pub ruled: Ruled,

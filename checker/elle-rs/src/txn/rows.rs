@@ -1,4 +1,4 @@
-//! Items by key, in rows that keep their order.
+//! Items grouped into one row per key, preserving their order within each row.
 
 pub(crate) struct Rows<T> {
     at: Vec<u32>,
@@ -6,7 +6,7 @@ pub(crate) struct Rows<T> {
 }
 
 impl<T: Copy> Rows<T> {
-    /// Takes the items of an iterator, which runs twice.
+    /// Collects the items of an iterator, which is traversed twice.
     pub fn new(keys: usize, items: impl Iterator<Item = (u32, T)> + Clone, filler: T) -> Self {
         let mut at = vec![0u32; keys + 2];
         for (key, _) in items.clone() {
@@ -34,7 +34,7 @@ impl<T: Copy> Rows<T> {
         &self.items[self.range(key)]
     }
 
-    /// The start of each row, for cursors.
+    /// Returns the start of each row, for use as cursors.
     pub fn starts(&self) -> Vec<u32> {
         self.at.clone()
     }

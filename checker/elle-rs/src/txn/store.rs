@@ -1,7 +1,7 @@
-//! All transactions of a history, as rows of numbers.
+//! Stores all transactions of a history as columns of numbers.
 //!
-//! The store has the longest list read of each key, and each read is a length on it. The few reads that
-//! contradict it are stored as another *branch* or whole.
+//! For each key, the store keeps the longest list that was read, and represents each read as a prefix length. The few
+//! reads that contradict this list are stored as another *branch*, or in full.
 
 use rustc_hash::FxHashMap;
 
@@ -9,20 +9,20 @@ use super::names::Names;
 use super::numbers::Numbers;
 use crate::history::pairs::Outcome;
 
-/// The number of a transaction, in the order of invocation.
+/// The ID of a transaction, assigned in invocation order.
 pub(crate) type Id = u32;
 pub(crate) const NONE: u32 = u32::MAX;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StepKind {
-    /// An append or a write; the argument is the value.
+    /// An append or a write. The argument is the value.
     Write,
-    /// The first read of a key in its transaction. For a list, the argument is the number of elements from
-    /// other transactions, on the key's first branch; for a register, the value.
+    /// The first read of a key in its transaction. For a list, the argument is the number of elements from other
+    /// transactions, on the key's first branch. For a register, it is the value.
     Read,
     /// A later read with the same result, or a read of the transaction's own write.
     Repeated,
-    /// A read with a position in `special_reads` as its argument.
+    /// A read whose argument is an index into `special_reads`.
     Special,
     /// A read with an unknown result.
     Unanswered,
@@ -61,49 +61,51 @@ impl Step {
     }
 }
 
-/// A read with a result that does not fit into one number.
+/// A read whose result does not fit into one number.
 #[derive(Clone)]
 pub(crate) enum SpecialRead {
-    /// A read of a list on another branch than the first.
+    /// A read of a list on a branch other than the first.
     Branch {
         branch: u32,
         length: u32,
         /// Whether this is the first read of the key in its transaction.
         first: bool,
     },
-    /// A read that contradicts its own transaction, with the whole result.
+    /// A read that contradicts its own transaction, with its full result.
     Internal {
         transaction: Id,
         read: Vec<u32>,
-        /// The transaction's earlier read of the key, if any: a branch and a length, or a register's value and 0.
+        /// The transaction's earlier read of the key, if any. This is a branch and a length for a list, and the value
+        /// and 0 for a register.
         seen: Option<(u32, u32)>,
         /// The transaction's earlier writes to the key.
         own: Vec<u32>,
     },
 }
 
-/// The meaning of a transaction's times.
+/// The unit of a transaction's times.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum TimeUnit {
-    /// Nanoseconds since the run began.
+    /// Nanoseconds since the start of the run.
     #[default]
     Nanoseconds,
-    /// A clock with another unit: simulators count their steps.
+    /// Some other unit, such as the step count of a simulator.
     Steps,
-    /// Lines, in histories without times.
+    /// Line numbers, in histories without times.
     Lines,
-    /// Places among all entries, if these share one line.
+    /// Entry positions, if entries share a line.
     Entries,
 }
 
 /// The transactions of a history.
 #[derive(Clone, Default)]
 pub struct Store {
-    // By transaction. Indices of its events; `complete` is [`NONE`] unless it was acknowledged.
+    // Indexed by transaction. These are the indexes of its events, and `complete` is [`NONE`] unless it was
+    // acknowledged.
     pub(crate) invoke: Vec<u32>,
     pub(crate) complete: Vec<u32>,
-    /// Real time as ticks: the clock advances at each invocation after a completion, so `a` had completed
-    /// when `b` began iff `ended[a] < begun[b]`. `ended` is [`NONE`] unless the transaction was acknowledged.
+    /// Real time in ticks. The clock advances at each invocation that follows a completion, so `a` completed before
+    /// `b` started if and only if `ended[a] < begun[b]`. `ended` is [`NONE`] unless the transaction was acknowledged.
     pub(crate) begun: Vec<u32>,
     pub(crate) ended: Vec<u32>,
     pub(crate) process: Vec<u32>,
@@ -111,29 +113,29 @@ pub struct Store {
     pub(crate) node: Vec<u16>,
     pub(crate) times: Vec<[u64; 2]>,
     pub(crate) steps_at: Vec<(u32, u32)>,
-    // By step.
+    // Indexed by step.
     pub(crate) steps: Vec<Step>,
     pub(crate) special_reads: Vec<SpecialRead>,
-    /// By position in `special_reads`: the values of other transactions in contradicting reads, for levels
-    /// that permit these (see `later_reads`).
+    /// For each index into `special_reads`, what a contradicting read observed from other transactions. Used only at
+    /// levels that allow such reads (see `later_reads`).
     pub(crate) later_reads: FxHashMap<u32, (u32, u32)>,
-    // By key.
+    // Indexed by key.
     pub(crate) keys: Vec<i64>,
     pub(crate) lists: Vec<Vec<u32>>,
-    /// Lists that contradict the first branch of their key.
+    /// The lists that contradict the first branch of their key.
     pub(crate) branches: FxHashMap<u32, Vec<Vec<u32>>>,
-    /// Whether the keys are lists; else they are registers.
+    /// Whether the keys hold lists rather than registers.
     pub(crate) are_lists: bool,
     pub(crate) processes: Vec<i64>,
     /// The names of processes that have one.
     pub(crate) clients: FxHashMap<i64, String>,
     pub(crate) numbers: Numbers,
-    /// The names behind the numbers of keys and values.
+    /// The original names of the numbered keys and values.
     pub(crate) names: Names,
     pub(crate) time_unit: TimeUnit,
-    /// Whether the history has only completions, so that the begin of transactions is unknown.
+    /// Whether the history has only completions, so that start times are unknown.
     pub(crate) completions_only: bool,
-    /// Whether transactions have only the values read of growing counters.
+    /// Whether the transactions record only the values that they read from monotonic counters.
     pub(crate) seen_only: bool,
     /// The number of transactions with unknown steps, which may have written unknown values.
     pub(crate) unsaid: u32,
@@ -142,12 +144,12 @@ pub struct Store {
 }
 
 impl Store {
-    /// The number of transactions.
+    /// Returns the number of transactions.
     pub fn len(&self) -> usize {
         self.invoke.len()
     }
 
-    /// Whether some transaction read a value that contradicts its own reads or writes.
+    /// Returns whether any transaction read a value that contradicts its own reads or writes.
     pub(crate) fn contradicts(&self) -> bool {
         let contradicts = |special: &SpecialRead| matches!(special, SpecialRead::Internal { .. });
         self.special_reads.iter().any(contradicts)
@@ -157,7 +159,7 @@ impl Store {
         self.completions_only && self.processes.first() == self.processes.get(1)
     }
 
-    /// Whether there are no transactions.
+    /// Returns whether there are no transactions.
     pub fn is_empty(&self) -> bool {
         self.invoke.is_empty()
     }

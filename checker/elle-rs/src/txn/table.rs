@@ -2,7 +2,7 @@
 
 use super::store::NONE;
 
-/// Maps the values of a key to their writers, by open addressing.
+/// An open-addressing table that maps the values of a key to their writers.
 #[derive(Default)]
 pub(crate) struct Table {
     slots: Vec<(u32, u32)>,
@@ -26,7 +26,7 @@ impl Table {
         slot
     }
 
-    /// Inserts an entry and returns the one before, or [`NONE`].
+    /// Inserts an entry, and returns the previous entry or [`NONE`].
     pub fn insert(&mut self, value: u32, entry: u32) -> u32 {
         let slot = self.slot(value);
         std::mem::replace(&mut self.slots[slot], (value, entry)).1

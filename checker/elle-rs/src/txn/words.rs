@@ -1,4 +1,4 @@
-//! Descriptions of transactions, and findings about them.
+//! Formats transactions, and builds findings about them.
 
 use super::numbers::NIL;
 use super::store::{Id, NONE, SpecialRead, StepKind, Store, TimeUnit};
@@ -22,7 +22,7 @@ impl Store {
         numbers.iter().map(value).collect()
     }
 
-    /// The list that a step read: elements of other transactions, then its own.
+    /// Returns the list that a step read, which is the elements from other transactions followed by its own.
     pub(crate) fn list_read(&self, id: Id, nth: usize) -> Option<Vec<i64>> {
         let steps = self.steps_of(id);
         let step = steps.get(nth)?;
@@ -43,7 +43,7 @@ impl Store {
         Some(list)
     }
 
-    /// "[1, 2]", or "5".
+    /// Formats the result of a read, such as "[1, 2]" or "5".
     fn read_result(&self, id: Id, nth: usize) -> Option<String> {
         if self.are_lists {
             return self.list_read(id, nth).map(|read| words::elements(&read));
@@ -80,7 +80,7 @@ impl Store {
         name.cloned().unwrap_or_else(|| client.to_string())
     }
 
-    /// "by process 1 on n2".
+    /// Formats the client of a transaction, such as "by process 1 on n2".
     fn by_client(&self, id: Id) -> String {
         let mut words = format!("by process {}", self.process_name(id));
         let node = self.node[id as usize];
@@ -90,14 +90,14 @@ impl Store {
         words
     }
 
-    /// "transaction (append 3 to 5) by process 1 on n2".
+    /// Formats a transaction, such as "transaction (append 3 to 5) by process 1 on n2".
     pub(crate) fn describe(&self, id: Id) -> String {
         let steps = 0..self.steps_of(id).len();
         let transaction = words::transaction(steps.map(|nth| self.describe_step(id, nth)));
         format!("{transaction} {}", self.by_client(id))
     }
 
-    /// "the read of key 5 as [1, 2] by process 3 on n2 (begun at 1.2 s)".
+    /// Formats a read, such as "the read of key 5 as [1, 2] by process 3 on n2 (started at 1.2 s)".
     pub(crate) fn describe_first_read(&self, id: Id, key: u32) -> String {
         if id == NONE {
             return format!("a read of key {}", self.key_text(key));
@@ -113,7 +113,7 @@ impl Store {
             if self.completions_only {
                 "completed"
             } else {
-                "begun"
+                "started"
             },
             self.begin_time(id),
         )
@@ -140,13 +140,13 @@ impl Store {
         }
     }
 
-    /// "1.2 s to 1.3 s".
+    /// Formats the interval of a transaction, such as "1.2 s to 1.3 s".
     pub(crate) fn describe_time(&self, id: Id) -> String {
         if self.completions_only {
             return format!("completed at {}", self.completion_time(id));
         }
         if self.complete[id as usize] == NONE {
-            return format!("from {}, never answered", self.begin_time(id));
+            return format!("started at {}, no response", self.begin_time(id));
         }
         format!("{} to {}", self.begin_time(id), self.completion_time(id))
     }
@@ -171,13 +171,13 @@ impl Store {
     }
 }
 
-/// Collects findings: the first of each anomaly per key, and a limited number of each anomaly.
+/// Collects findings, keeping the first of each anomaly per key and a limited number per anomaly.
 #[derive(Default)]
 pub(crate) struct Findings {
     pub all: Vec<Finding>,
 }
 
-/// The limit of findings of one anomaly: a store with a bug may show it all the time.
+/// The maximum number of findings per anomaly, because a store with a bug may show it constantly.
 const ONE_ANOMALY_MAX: usize = 16;
 
 impl Findings {

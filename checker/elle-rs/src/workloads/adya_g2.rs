@@ -1,6 +1,6 @@
-//! `adya-g2`: of two transactions that each insert a row unless they find one, at most one succeeds.
+//! The `adya-g2` workload. Of two transactions that each insert a row unless they find one, at most one may succeed.
 //!
-//! Both read by a predicate, so the later one must see the other's row. If both were acknowledged, that is
+//! Both read with a predicate, so the later one must observe the other's row. If both were acknowledged, that is
 //! Adya's G2, an anti-dependency cycle.
 
 use super::Options;
@@ -20,7 +20,11 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
     }
     let inserts = object.operations.iter().filter(|one| one.is_ok());
     let inserts: Vec<&Operation<'_>> = inserts.collect();
-    let refused = object.operations.iter().filter(|one| !one.may_be()).count();
+    let refused = object
+        .operations
+        .iter()
+        .filter(|one| !one.may_have_happened())
+        .count();
     verdict.count("inserted", inserts.len());
     if let [first, second, ..] = inserts[..] {
         verdict.tally("G2", || object.key.clone().unwrap_or_default());
@@ -29,7 +33,7 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
             key: None,
             ops: vec![Some(first.invoked), Some(second.invoked)],
             explanation: format!(
-                "{} and {} both inserted a row, and neither saw the other's",
+                "{} and {} both inserted a row, and neither observed the other's",
                 object.name(first),
                 object.name(second)
             ),
@@ -37,8 +41,7 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
         });
     }
     if inserts.is_empty() || refused == 0 {
-        verdict.silent =
-            Some("no key has an insert that succeeded and one that was refused".to_owned());
+        verdict.silent = Some("no key has both a successful insert and a rejected one".to_owned());
     }
     Ok(verdict)
 }

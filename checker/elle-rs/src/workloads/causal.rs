@@ -1,16 +1,16 @@
-//! `causal`: registers that are causally consistent.
+//! The `causal` workload, which checks that registers are causally consistent.
 //!
-//! An operation causes what its process does later, and a write causes the reads of its value, and so on. No read
-//! may see a value that another write, caused by that value's and causing the read, replaced. These are the
-//! patterns that Bouajjani and others (POPL 2017) show to be all there is to it, by their names, where each value is
-//! written once per register:
+//! An operation causally precedes the later operations of its process, a write precedes the reads of its value, and
+//! the relation is transitive. A read must not return a value if another write lies causally between that value's
+//! write and the read. Bouajjani et al. (POPL 2017) show that if each value is written once per register, every
+//! violation matches one of these patterns, which keep the names from their paper:
 //!
 //! | pattern | operations |
 //! |---|---|
-//! | `ThinAirRead` | a read of what was never written |
-//! | `WriteCOInitRead` | a write, and a read that it causes and that saw the register as it was at first |
-//! | `WriteCORead` | a write, another that it causes, and a read that the second causes and that saw the first |
-//! | `CyclicCO` | operations of which each causes the next, round and round |
+//! | `ThinAirRead` | a read of a value that was never written |
+//! | `WriteCOInitRead` | a write, and a causally later read that returned the initial value |
+//! | `WriteCORead` | two causally ordered writes, and a causally later read that returned the first value |
+//! | `CyclicCO` | operations that form a cycle in the causal order |
 
 use std::collections::BTreeMap;
 
@@ -23,22 +23,23 @@ use super::error::WorkloadError;
 use super::history::{Object, Operation, keyed};
 use super::object_verdict::{Anomaly, ObjectVerdict};
 
-/// The limit of entries in the clocks of all operations.
+/// The maximum total number of entries in the vector clocks of all operations.
 const CLOCKS_MAX: usize = 1 << 28;
 
-/// An effective operation, or a write that may have taken effect.
+/// An operation that took effect, or a write that may have.
 struct Node<'a> {
     operation: Operation<'a>,
     register: usize,
     /// The value written or read.
     value: Value<'a>,
     is_write: bool,
-    /// The number of its session: successive operations of a process with no unanswered one between them.
+    /// The number of its session. A session is a run of a process's operations with no indeterminate operation in
+    /// between.
     session: usize,
     position: u32,
     /// The previous operation of the same process.
     before: Option<usize>,
-    /// For a read, the write of its value.
+    /// For a read, the write that it observed.
     source: Option<usize>,
 }
 
@@ -72,11 +73,13 @@ pub(super) fn judge(
     if object.operations.iter().all(is_bare_pair) && verdict.anomalies[0].key.is_none() {
         verdict.anomalies.clear();
         verdict.undecided = Some(
-            "the values may be [key value] or pairs in one register; record invocations, or use a field :key".to_owned(),
+            "it is unclear whether the values are [key value] or pairs in a single register; record invocations, \
+             or use a :key field".to_owned(),
         );
         return Ok(verdict);
     }
-    // If a client writes the initial value, a read of it has two possible sources. A violation must not depend on one.
+    // If a client writes the initial value, a read of it has two possible sources. A violation must not depend on
+    // which one is assumed.
     let is_initial = |value: Value<'_>| {
         let value = value.pair().map_or(value, |[_key, value]| value);
         value.token() == Token::Int(options.initial)
@@ -85,7 +88,7 @@ pub(super) fn judge(
     if object
         .operations
         .iter()
-        .any(|one| is_write(one) && one.may_be() && is_initial(one.input))
+        .any(|one| is_write(one) && one.may_have_happened() && is_initial(one.input))
     {
         let mut certain = Object::new(None, object.symbols);
         let operations = object.operations.iter();
@@ -94,7 +97,7 @@ pub(super) fn judge(
             .extend(operations.filter(|one| is_write(one) || !is_initial(one.output)));
         verdict = decide(&certain, options.initial)?;
         verdict.undecided = Some(format!(
-            "the initial value {} was written again; write other values",
+            "the initial value {} was written again; write only other values",
             options.initial
         ));
     }
@@ -108,8 +111,9 @@ fn decide(object: &Object<'_>, initial: i64) -> Result<ObjectVerdict, WorkloadEr
     let reads = registers.nodes.iter().filter(|node| node.source.is_some());
     verdict.count("reads-of-writes", reads.count());
     if registers.is_ambiguous {
-        verdict.undecided =
-            Some("a value was written twice to one register; write each once".to_owned());
+        verdict.undecided = Some(
+            "a value was written twice to the same register; write each value only once".to_owned(),
+        );
         return Ok(verdict);
     }
     if registers.nodes.len().saturating_mul(registers.sessions) > CLOCKS_MAX {
@@ -133,7 +137,7 @@ fn decide(object: &Object<'_>, initial: i64) -> Result<ObjectVerdict, WorkloadEr
                 key: None,
                 ops: ops.collect(),
                 explanation: format!(
-                    "each of these causes the next, and the last the first: {}",
+                    "these operations form a cycle in the causal order: {}",
                     names.join(", ")
                 ),
                 needs_end: false,
@@ -141,7 +145,7 @@ fn decide(object: &Object<'_>, initial: i64) -> Result<ObjectVerdict, WorkloadEr
         }
     }
     if verdict.has("reads-of-writes") == 0 {
-        verdict.silent = Some("no read saw what was written".to_owned());
+        verdict.silent = Some("no read returned a written value".to_owned());
     }
     Ok(verdict)
 }
@@ -156,14 +160,14 @@ impl<'a> Registers<'a> {
             is_ambiguous: false,
         };
         let mut numbers: BTreeMap<Option<String>, usize> = BTreeMap::new();
-        // The last answered operation of each process.
+        // The last acknowledged operation of each process.
         let mut last: FxHashMap<i64, usize> = FxHashMap::default();
         for (key, operation) in keyed(object.operations.clone(), object.symbols, reads)? {
             let is_write = operation.function == "write";
             if !is_write && !reads(operation.function) {
-                return Err(object.refuse(&operation, ":write, :read and :read-init"));
+                return Err(object.refuse(&operation, ":write, :read or :read-init"));
             }
-            let counts = operation.is_ok() || (is_write && operation.may_be());
+            let counts = operation.is_ok() || (is_write && operation.may_have_happened());
             if !counts {
                 continue;
             }
@@ -177,7 +181,7 @@ impl<'a> Registers<'a> {
                     let before = &registers.nodes[before];
                     (before.session, before.position + 1)
                 }
-                // An open write causes only the reads of its value.
+                // An indeterminate write precedes only the reads of its value.
                 _ => {
                     registers.sessions += 1;
                     (registers.sessions - 1, 0)
@@ -204,7 +208,7 @@ impl<'a> Registers<'a> {
         Ok(registers)
     }
 
-    /// Finds the write of each value read.
+    /// Finds the write that each read observed.
     fn find_sources(&mut self, object: &Object<'_>, initial: i64, verdict: &mut ObjectVerdict) {
         let mut writes: FxHashMap<(usize, Value<'a>), usize> = FxHashMap::default();
         for (number, node) in self
@@ -223,13 +227,13 @@ impl<'a> Registers<'a> {
                 continue;
             }
             verdict.tally("ThinAirRead", || object.spell(node.value));
-            if verdict.has_room("ThinAirRead") {
+            if verdict.can_report("ThinAirRead") {
                 verdict.anomalies.push(Anomaly {
                     name: "ThinAirRead",
                     key: self.keys[node.register].clone(),
                     ops: vec![Some(node.operation.invoked)],
                     explanation: format!(
-                        "{} saw {}, which was never written, or only by writes that failed",
+                        "{} returned {}, which was never written, or only by writes that failed",
                         object.name(&node.operation),
                         object.spell(node.value)
                     ),
@@ -239,8 +243,8 @@ impl<'a> Registers<'a> {
         }
     }
 
-    /// The vector clock of each operation: by session, the number of operations among its causes, itself
-    /// included. The error is a cycle of causes.
+    /// Returns the vector clock of each operation, which counts its causal predecessors per session, including
+    /// itself. Fails with a cycle if the causal order has one.
     fn clocks(&self) -> Result<Vec<Vec<u32>>, Vec<usize>> {
         let mut effects: Vec<Vec<usize>> = vec![Vec::new(); self.nodes.len()];
         let mut open: Vec<usize> = vec![0; self.nodes.len()];
@@ -272,7 +276,7 @@ impl<'a> Registers<'a> {
         let Some(mut at) = open.iter().position(|&open| open > 0) else {
             return Ok(clocks);
         };
-        // Each remaining operation has a remaining cause, so following these leads into a cycle.
+        // Each remaining operation has a remaining predecessor, so following predecessors leads into a cycle.
         let mut way: Vec<usize> = Vec::new();
         while !way.contains(&at) {
             way.push(at);
@@ -286,7 +290,7 @@ impl<'a> Registers<'a> {
         Err(circle)
     }
 
-    /// Finds reads of values that had been replaced before.
+    /// Finds reads of values that a causally earlier write had already replaced.
     fn find_replaced(&self, object: &Object<'_>, clocks: &[Vec<u32>], verdict: &mut ObjectVerdict) {
         // The writes to each register, by session.
         let mut writes: BTreeMap<(usize, usize), Vec<usize>> = BTreeMap::new();
@@ -328,7 +332,7 @@ impl<'a> Registers<'a> {
                 None => "WriteCOInitRead",
             };
             verdict.tally(name, || object.spell(node.value));
-            if !verdict.has_room(name) {
+            if !verdict.can_report(name) {
                 continue;
             }
             let write = &self.nodes[write];
@@ -343,7 +347,7 @@ impl<'a> Registers<'a> {
                 key: self.keys[node.register].clone(),
                 ops: ops.map(Some).collect(),
                 explanation: format!(
-                    "{} saw {}, though {} had replaced it, and is one of its causes",
+                    "{} returned {}, although {} had replaced it and causally precedes the read",
                     object.name(&node.operation),
                     object.spell(node.value),
                     object.name(&write.operation)

@@ -1,5 +1,5 @@
-//! `comments`: a read of several tables that returns a row must return all rows acknowledged before that
-//! row was inserted.
+//! The `comments` workload. If a read of several tables returns a row, it must also return all rows that were
+//! acknowledged before that row was inserted.
 
 use super::Options;
 use super::error::WorkloadError;
@@ -12,7 +12,7 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
     let sets = Sets::of(object, "write")?;
     let mut verdict = ObjectVerdict::default();
     verdict.count("reads", sets.reads.len());
-    // The acknowledgement of each row, in that order.
+    // The rows in the order in which they were acknowledged.
     let acknowledged = (0..).zip(&sets.elements);
     let acknowledged = acknowledged.filter_map(|(number, row)| {
         let write = row.acknowledged?;
@@ -30,7 +30,7 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
         };
         if let Some(row) = rows().find(|row| !row.can_be_seen_by(read.completed)) {
             verdict.tally("unexpected", || object.spell(row.value));
-            if !sets.has_unknown && verdict.has_room("unexpected") {
+            if !sets.has_unknown && verdict.can_report("unexpected") {
                 verdict
                     .anomalies
                     .push(unexpected(object, row, read.operation, "written"));
@@ -50,7 +50,7 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
             verdict.tally("causal-reverse", || {
                 object.spell(sets.elements[missing].value)
             });
-            if verdict.has_room("causal-reverse") {
+            if verdict.can_report("causal-reverse") {
                 let anomaly = reversed(object, &sets.elements[missing], latest, read);
                 verdict.anomalies.push(anomaly);
             }
@@ -58,13 +58,14 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
     }
     if sets.has_unknown && verdict.has("unexpected") > 0 {
         verdict.undecided = Some(
-            "rows were read that no known write put in, and there are writes of which the history does not say \
-             what they wrote"
+            "reads returned rows that no known write inserted, but the history has writes with unknown values"
                 .to_owned(),
         );
     }
     if !is_judged {
-        verdict.silent = Some("no read saw a row that another was written before".to_owned());
+        verdict.silent = Some(
+            "no read returned a row that was written after another row was acknowledged".to_owned(),
+        );
     }
     Ok(verdict)
 }
@@ -82,7 +83,7 @@ fn reversed(
         key: None,
         ops: ops.map(|one| one.map(|one| one.invoked)).to_vec(),
         explanation: format!(
-            "{} has {}, and lacks {}, which {} had put in before {} began",
+            "{} contains {} but not {}, although {} completed before {} started",
             object.name(read.operation),
             object.spell(seen.value),
             object.spell(missing.value),

@@ -1,15 +1,19 @@
-//! `eventual-counter` and `counter-bounds`: the possible values of a counter, from its additions.
+//! The `eventual-counter` and `counter-bounds` workloads, which compare reads of a counter with the values that its
+//! additions allow.
 //!
-//! A read must contain at least all that was acknowledged before it began, and at most all that was
-//! requested until it completed (the other way round for subtractions). `counter-bounds` applies to each
-//! read, as Jepsen's `checker/counter`; `eventual-counter` only to the last ones, as earlier reads may lack
-//! any addition. The value of a last read must also be the sum of some of the additions. Reads with `:final?` replace
-//! the last reads, and one wrong read among them is a violation.
+//! A read must include at least all additions that were acknowledged before it started, and at most all that were
+//! invoked before it completed. The reverse holds for subtractions. `counter-bounds` applies this rule to every read,
+//! like Jepsen's `checker/counter`. `eventual-counter` applies it only to the last reads, because earlier reads may
+//! miss any addition. The value of a last read must also be the sum of a subset of the additions.
+//!
+//! If some reads are marked `:final?`, they are used instead of the last reads, and a single wrong one is a
+//! violation.
 
 use std::ops::RangeInclusive;
 
 use crate::history::stream::Value;
 use crate::history::stream::conventions::integer;
+use crate::history::words::counted;
 
 use super::error::WorkloadError;
 use super::history::{Object, Operation};
@@ -31,7 +35,7 @@ struct Read<'o, 'a> {
     value: i128,
 }
 
-/// Sums of additions and of subtractions, by time.
+/// Running sums of the additions and of the subtractions, by time.
 struct Sums(Vec<(u64, [i128; 2])>);
 
 impl Sums {
@@ -45,7 +49,7 @@ impl Sums {
         Sums(changes.collect())
     }
 
-    /// The sums before a time.
+    /// Returns the sums before a time.
     fn until(&self, moment: u64) -> [i128; 2] {
         let count = self.0.partition_point(|&(at, _)| at < moment);
         count.checked_sub(1).map_or([0, 0], |last| self.0[last].1)
@@ -80,7 +84,7 @@ pub(super) fn judge(
         let bounds = if is_eventual { any(read) } else { exact(read) };
         if !bounds.contains(&read.value) {
             verdict.tally("out-of-bounds", || read.value.to_string());
-            if verdict.has_room("out-of-bounds") {
+            if verdict.can_report("out-of-bounds") {
                 verdict
                     .anomalies
                     .push(anomaly(object, &[(read, bounds)], false));
@@ -126,15 +130,15 @@ pub(super) fn judge(
         }
         verdict.undecided = if !wrong.is_empty() {
             Some(format!(
-                "{} reads can have been the last, and only {} of them are wrong; read the counter once more \
-                 when all of them are complete",
+                "any of {} overlapping reads could be the last, but only some of them ({}) are wrong; read the \
+                 counter again after all of them have completed",
                 last.len(),
                 wrong.len()
             ))
         } else if late > 0 && !last.is_empty() {
             Some(format!(
-                "{late} additions were acknowledged after the last read had begun; read the counter once more \
-                 at the end"
+                "the last read started before the acknowledgement of {}; read the counter again at the end",
+                counted(late, "addition")
             ))
         } else {
             None
@@ -152,7 +156,7 @@ fn parse<'o, 'a>(
     object: &'o Object<'a>,
     initial: i64,
 ) -> Result<(Vec<Addition>, Vec<Read<'o, 'a>>), WorkloadError> {
-    const UNDERSTOOD: &str = ":add, :inc, :dec and :read, of whole numbers";
+    const UNDERSTOOD: &str = ":add, :inc, :dec or :read, with integer values";
     let (mut additions, mut reads) = (Vec::new(), Vec::new());
     for operation in &object.operations {
         let refused = || object.refuse(operation, UNDERSTOOD);
@@ -180,7 +184,7 @@ fn parse<'o, 'a>(
             continue;
         }
         let amount = number(operation.input, 1)?;
-        if operation.may_be() {
+        if operation.may_have_happened() {
             additions.push(Addition {
                 invoked: operation.invoked,
                 acknowledged: operation.completed.filter(|_| operation.is_ok()),
@@ -200,12 +204,12 @@ fn anomaly(
         if bounds.contains(&read.value) {
             let name = object.name(read.operation);
             return format!(
-                "{name} saw {}, which no choice of the indeterminate additions gives",
+                "{name} returned {}, which no subset of the indeterminate additions produces",
                 read.value
             );
         }
         format!(
-            "{} saw {}, and the additions give {} to {}",
+            "{} returned {}, but the additions only allow {} to {}",
             object.name(read.operation),
             read.value,
             bounds.start(),

@@ -1,21 +1,21 @@
-//! Errors of histories that a workload's definition can't judge.
+//! Errors for histories that cannot be checked against a workload.
 
 use crate::history::stream::{Plain, ReadError};
 
-/// Why a history could not be checked.
+/// An error that prevents a history from being checked.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum WorkloadError {
-    /// The file can't be read.
+    /// The history cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The model has no such operation.
+    /// An operation does not fit the model.
     #[error("line {line}: {}", Plain(reason))]
     #[non_exhaustive]
     NotOfModel {
-        /// The line of the invocation (0 where the format has none).
+        /// The line of the invocation, or 0 if the format has no lines.
         line: u64,
-        /// The unknown operation.
+        /// Why the operation does not fit.
         reason: String,
     },
 }

@@ -1,17 +1,21 @@
-//! `eventual-set`: the last read of a set returns all elements acknowledged before it, and no others.
+//! The `eventual-set` workload. The last read of a set must return all elements that were acknowledged before it, and
+//! none that were not added.
 //!
-//! Earlier reads may be wrong in any way. If several reads may have been the last, because none completed
-//! before another began, all of them must agree: if all are wrong, that is a violation, else undecided. An
-//! acknowledged element that none of them has is undecided if it was added while they ran. Reads with `:final?`
-//! replace the last reads, and one wrong read among them is a violation.
+//! Earlier reads may return anything. If several overlapping reads could be the last, it is a violation only if all
+//! of them are wrong, and inconclusive if only some are. An acknowledged element that none of them contains is
+//! inconclusive if it was added while they ran.
+//!
+//! If some reads are marked `:final?`, they are used instead of the last reads, and a single wrong one is a
+//! violation.
 
 use super::Options;
 use super::error::WorkloadError;
 use super::history::Object;
 use super::object_verdict::{Anomaly, ObjectVerdict};
 use super::sets::{Element, Read, Sets};
+use crate::history::words::counted;
 
-/// The fault of a read: an element that is missing, or one that can't be there.
+/// What is wrong with a read. Either an element is missing, or it contains one that cannot be there.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fault {
     Lost(usize),
@@ -49,13 +53,13 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
         };
         if in_all(Fault::Lost(number)) {
             verdict.tally("lost", value);
-            if verdict.has_room("lost") {
+            if verdict.can_report("lost") {
                 let same = vec![Fault::Lost(number); last.len()];
                 verdict.anomalies.push(anomaly(object, &sets, &last, &same));
             }
         } else if in_all(Fault::Unexpected(number)) {
             verdict.tally("unexpected", value);
-            if verdict.has_room("unexpected") {
+            if verdict.can_report("unexpected") {
                 let same = vec![Fault::Unexpected(number); last.len()];
                 verdict.anomalies.push(anomaly(object, &sets, &last, &same));
             }
@@ -76,26 +80,26 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
         Some("the set was never read".to_owned())
     } else if wrong > 0 {
         Some(format!(
-            "{} reads can have been the last, and only {wrong} of them are wrong; read the set once more when \
-             all of them are complete",
+            "any of {} overlapping reads could be the last, but only some of them ({wrong}) are wrong; read the \
+             set again after all of them have completed",
             last.len()
         ))
     } else if sets.has_unknown && last.iter().any(|read| has_unexplained(&sets, read)) {
         Some(
-            "the last read has elements that no known add put in, and there are adds of which the history does \
-             not say what they added"
+            "the last read contains elements that no known add inserted, but the history has adds with unknown \
+             values"
                 .to_owned(),
         )
     } else if never_read > 0 {
         Some(format!(
-            "{never_read} acknowledged elements were added after the last read had begun; read the set once more \
-             at the end"
+            "the last read started before the acknowledgement of {}; read the set again at the end",
+            counted::<usize>(never_read, "element")
         ))
     } else {
         None
     };
     if seen + verdict.anomalies.len() == 0 {
-        verdict.silent = Some("the last read saw no element, and none was acknowledged".to_owned());
+        verdict.silent = Some("the last read was empty, and no add was acknowledged".to_owned());
     }
     Ok(verdict)
 }
@@ -120,7 +124,7 @@ fn has_unexplained(sets: &Sets<'_, '_>, read: &Read<'_, '_>) -> bool {
     elements.any(|element| !element.can_be_seen_by(read.completed))
 }
 
-/// The anomaly, with one fault for each of the last reads.
+/// Builds the anomaly from one fault for each of the last reads.
 fn anomaly(
     object: &Object<'_>,
     sets: &Sets<'_, '_>,
@@ -138,12 +142,15 @@ fn anomaly(
                 let value = object.spell(element.value);
                 (
                     add,
-                    format!("lacks {value}, put in by {}", by.unwrap_or_default()),
+                    format!(
+                        "is missing {value}, which was added by {}",
+                        by.unwrap_or_default()
+                    ),
                 )
             }
             Fault::Unexpected(number) => {
                 let value = object.spell(sets.elements[number].value);
-                (None, format!("has {value}, which was not added before"))
+                (None, format!("contains {value}, which had not been added"))
             }
         };
         ops.extend([add, Some(read.operation.invoked)]);
@@ -153,7 +160,10 @@ fn anomaly(
     }
     let more = match last.len().saturating_sub(told.len()) {
         0 => String::new(),
-        more => format!(", and {more} other last reads are wrong too"),
+        more => format!(
+            ", and {} that could be the last also had a wrong result",
+            counted(more, "other read")
+        ),
     };
     Anomaly {
         name: match faults.first() {

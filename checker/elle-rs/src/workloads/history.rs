@@ -17,7 +17,7 @@ pub(super) struct Recorded {
     pub symbols: Symbols,
     pub entries: u64,
     pub torn: Option<Torn>,
-    /// Whether a response has a number of a request in the other form: quoted, or without its quotes.
+    /// Whether a response contains a number from a request in the other form, that is, with quotes added or removed.
     pub has_other_form: bool,
 }
 
@@ -30,7 +30,7 @@ struct Record {
     times_ns: [Option<i64>; 2],
     function: Option<Symbol>,
     is_final: bool,
-    /// The positions on the tape of key, input, output, error, and of their end.
+    /// The start offsets on the tape of the key, input, output and error, followed by the end offset.
     at: [usize; 5],
 }
 
@@ -40,11 +40,11 @@ pub(super) struct Operation<'a> {
     pub line: u64,
     pub function: &'a str,
     pub invoked: u64,
-    /// `None` if the operation was not answered.
+    /// `None` if the operation is indeterminate.
     pub completed: Option<u64>,
     pub outcome: Outcome,
     pub times_ns: [Option<i64>; 2],
-    /// Whether it has `:final? true`: the client expects the store to have converged.
+    /// Whether the operation has `:final? true`, meaning that the client expects the store to have converged.
     pub is_final: bool,
     pub key: Value<'a>,
     pub input: Value<'a>,
@@ -57,17 +57,18 @@ impl<'a> Operation<'a> {
         self.outcome == Outcome::Ok
     }
 
-    /// Whether the operation took effect, or may have.
-    pub fn may_be(&self) -> bool {
+    /// Returns whether the operation took effect or may have.
+    pub fn may_have_happened(&self) -> bool {
         self.outcome != Outcome::Fail
     }
 
-    /// Whether the operation had completed when another one began.
+    /// Returns whether the operation completed before another one started.
     pub fn is_before(&self, other: &Operation<'_>) -> bool {
         self.completed.is_some_and(|end| end < other.invoked)
     }
 
-    /// The value that the operation puts in: from the request, or from the answer if the store chose it.
+    /// Returns the value that the operation inserts, taken from the request or, if the store chose it, from the
+    /// response.
     pub fn brings(&self) -> Option<Value<'a>> {
         let answered = if self.is_ok() {
             self.output
@@ -135,7 +136,7 @@ impl Recorded {
         Ok(recorded)
     }
 
-    /// Converts text such as `"19"` in answers of Redis and etcd to numbers, unless clients send both forms.
+    /// Converts strings such as `"19"`, as returned by Redis and etcd, to numbers, unless clients send both forms.
     fn unquote_numbers(&mut self) {
         let symbols = &self.symbols;
         let quoted = |token: Token| match token {
@@ -191,9 +192,9 @@ impl Recorded {
     }
 }
 
-/// The operations on one object, by invocation.
+/// The operations on one object, in invocation order.
 pub(super) struct Object<'a> {
-    /// The key, in EDN; `None` in a history without keys.
+    /// The key in EDN, or `None` if the history has no keys.
     pub key: Option<String>,
     pub operations: Vec<Operation<'a>>,
     pub symbols: &'a Symbols,
@@ -208,7 +209,7 @@ impl<'a> Object<'a> {
         }
     }
 
-    /// Whether some read is marked as final, and none of those was acknowledged.
+    /// Returns whether some reads are marked as final but none of them was acknowledged.
     pub fn lacks_final_read(&self) -> bool {
         let mut finals = self
             .operations
@@ -217,7 +218,7 @@ impl<'a> Object<'a> {
         finals.clone().next().is_some() && !finals.any(Operation::is_ok)
     }
 
-    /// A value in EDN; a long one is shortened.
+    /// Formats a value as EDN, truncating it if it is long.
     pub fn spell(&self, value: Value<'_>) -> String {
         const SHOWN: usize = 120;
         let words = value.display(self.symbols).to_string();
@@ -227,7 +228,7 @@ impl<'a> Object<'a> {
         }
     }
 
-    /// The name of an operation in findings: `the read by process 3 (line 12)`.
+    /// Describes an operation for findings, such as `the read by process 3 (line 12)`.
     pub fn name(&self, operation: &Operation<'_>) -> String {
         let client = match self.symbols.client(operation.process) {
             Some(name) => name.to_owned(),
@@ -240,16 +241,16 @@ impl<'a> Object<'a> {
         format!("the {} by process {client}{line}", operation.function)
     }
 
-    /// The error for an operation that the model does not have.
+    /// Returns the error for an operation that the model does not support.
     pub fn refuse(&self, operation: &Operation<'_>, understood: &str) -> WorkloadError {
         let answer = match operation.is_ok() {
-            true => format!(", answered with {}", self.spell(operation.output)),
+            true => format!(" with result {}", self.spell(operation.output)),
             false => String::new(),
         };
         WorkloadError::NotOfModel {
             line: operation.line,
             reason: format!(
-                "this :{} of {}{answer} is not understood; the model has {understood}",
+                "unsupported operation :{} {}{answer}; expected {understood}",
                 operation.function,
                 self.spell(operation.input)
             ),
@@ -261,25 +262,25 @@ impl<'a> Object<'a> {
 enum Keys {
     /// The history has one object.
     None,
-    /// The field `:key`.
+    /// Keys are in the `:key` field.
     Field,
     /// All values are `[key value]`, as `jepsen.independent` writes them.
     Wrapped,
 }
 
-/// The way in which the operations of a model name their objects.
+/// How the operations of a model identify their objects.
 #[derive(Clone, Copy)]
 pub(super) enum Naming {
     /// There is one object, or the model reads the keys itself.
     Whole,
-    /// Objects have keys if the history has them. The function tells which operations have no value of
-    /// their own: if these name a key, all values are `[key value]`.
+    /// Objects have keys if the history has them. The function identifies the operations that take no value argument.
+    /// If those operations name a key, all values are `[key value]`.
     IfNamed(fn(&str) -> bool),
     /// All values are `[key value]`.
     Always,
 }
 
-/// The operations with their keys in EDN. `asks` tells which functions have no value of their own.
+/// Pairs each operation with its key in EDN. `asks` identifies the functions that take no value argument.
 pub(super) fn keyed<'a>(
     operations: Vec<Operation<'a>>,
     symbols: &'a Symbols,
@@ -342,7 +343,7 @@ fn keys(operations: &[Operation<'_>], asks: fn(&str) -> bool) -> Keys {
     let is_wrapped = if questions.clone().any(|one| names_key(one.input)) {
         true
     } else {
-        // In histories of completions only, the answers show the keys.
+        // If a history has only completions, the responses reveal the keys.
         let is_answer = |rest: Value<'_>| rest.is_nil() || rest.parts().is_some();
         let wraps = |one: &Operation<'_>| {
             let alone = one.completed == Some(one.invoked);
@@ -369,20 +370,22 @@ fn split<'a>(
     };
     match keys {
         Keys::None => Ok((Value::NIL, operation)),
-        Keys::Field if operation.key.is_nil() => {
-            Err(refused("it has no :key, and other operations have one"))
-        }
+        Keys::Field if operation.key.is_nil() => Err(refused(
+            "this operation has no :key, but other operations do",
+        )),
         Keys::Field => Ok((operation.key, operation)),
         Keys::Wrapped => {
             let Some([key, input]) = operation.input.pair() else {
                 return Err(refused(
-                    "it names no key, and the values of others are [key value]",
+                    "this operation has no key, but other operations have the form [key value]",
                 ));
             };
             let output = match operation.output.pair() {
                 Some([same, answer]) if same == key => answer,
                 Some(_) if operation.is_ok() && asks(operation.function) => {
-                    return Err(refused("it is answered about another key than it asks for"));
+                    return Err(refused(
+                        "the response is for a different key than the request",
+                    ));
                 }
                 _ => operation.output,
             };
@@ -396,7 +399,7 @@ fn split<'a>(
     }
 }
 
-/// The parts of an answer that is a set or a list; none for `nil`.
+/// Returns the elements of a response that is a set or a list. `nil` has no elements.
 pub(super) fn elements(answer: Value<'_>) -> Option<impl Iterator<Item = Value<'_>>> {
     let is_map = matches!(answer.token(), Token::Open(Shape::Map, _));
     let is_some = !is_map && (answer.is_nil() || answer.parts().is_some());

@@ -1,5 +1,5 @@
-//! Checkers of Jepsen's workloads that are neither about one order of operations nor about the isolation
-//! of transactions: nothing is lost, nothing comes twice, and a read that is late enough sees everything.
+//! Checkers for the Jepsen workloads that test neither linearizability nor transaction isolation. They check
+//! properties such as that nothing is lost, nothing is duplicated, and a sufficiently late read observes everything.
 //!
 //! ```no_run
 //! use elle_rs::history::stream::Reader;
@@ -15,33 +15,33 @@
 //!
 //! # Certificates
 //!
-//! Their kind is [`KIND`]. `valid` has no parts: the verifier decides the whole history on its own, by the
-//! definition, and must come to the same. `violated` has one part with the key, the anomaly as its `pattern`,
-//! and the operations that show it:
+//! The certificates have the kind [`KIND`]. A `valid` certificate has no parts, because the verifier checks the
+//! entire history independently against the definition and must reach the same verdict. A `violated` certificate has
+//! one part, with the key, the anomaly as its `pattern`, and the operations that demonstrate it:
 //!
 //! | model | pattern | operations |
 //! |---|---|---|
-//! | `set-full` | `lost` | the add, or a read that saw the element; a later read without it |
-//! | | `duplicated` | a read with an element twice |
-//! | `set-full`, `comments` | `unexpected` | a read of what was never added before |
-//! | `eventual-set` | `lost`, `unexpected` | for each last read, or for one with `:final?`: an add that it lacks, or `null` if it has what was never added; the read |
-//! | `eventual-counter` | `out-of-bounds` | all last reads, one with `:final?`, or one that no choice of additions explains |
+//! | `set-full` | `lost` | the add, or a read that returned the element; a later read without it |
+//! | | `duplicated` | a read that returned an element twice |
+//! | `set-full`, `comments` | `unexpected` | a read of an element that had not been added |
+//! | `eventual-set` | `lost`, `unexpected` | for each last read, or for one with `:final?`: an add that it is missing (`null` if it contains an element that was never added); the read |
+//! | `eventual-counter` | `out-of-bounds` | all last reads, one with `:final?`, or one that no subset of the additions explains |
 //! | `counter-bounds` | `out-of-bounds` | a read |
-//! | `total-queue` | `lost` | enqueues, one more than open dequeues could have taken; what found the queue empty |
-//! | | `unexpected` | a dequeue or drain of what was never enqueued before |
-//! | `unique-ids` | `duplicated` | two that got the same |
-//! | `sequential` | `out-of-order` | a read that saw a later row without an earlier one |
-//! | | `unexpected` | a read of rows before any write of them began |
-//! | `comments` | `causal-reverse` | a write; one that began after it was complete; a read of the second alone |
+//! | `total-queue` | `lost` | one more enqueue than indeterminate dequeues can account for; the operation that found the queue empty |
+//! | | `unexpected` | a dequeue or drain of a value that had not been enqueued |
+//! | `unique-ids` | `duplicated` | two operations that received the same ID |
+//! | `sequential` | `out-of-order` | a read that returned a later row without an earlier one |
+//! | | `unexpected` | a read that returned rows before any write of them started |
+//! | `comments` | `causal-reverse` | a write; a write that started after it completed; a read of only the second |
 //! | `adya-g2` | `G2` | two inserts under one key |
-//! | `kafka` | `inconsistent-offsets` | two that say what is at one offset |
-//! | | `duplicate` | some that say where a message is, more places than it was sent times |
-//! | | `G1a` | the failed send, the poll |
-//! | | `unexpected`, `precommitted-read` | the poll, the transaction |
-//! | | `lost-write` | the send; the poll that went past it; the one before, if there is one |
-//! | | `int-poll-skip`, `poll-skip` | two polls, and one that says what is between |
+//! | `kafka` | `inconsistent-offsets` | two operations that report different messages at one offset |
+//! | | `duplicate` | operations that report a message at more offsets than its number of sends |
+//! | | `G1a` | the failed send; the poll |
+//! | | `unexpected`, `precommitted-read` | the poll, or the transaction |
+//! | | `lost-write` | the send; the poll that moved past it; the previous poll, if any |
+//! | | `int-poll-skip`, `poll-skip` | two polls; an operation that shows the message between them |
 //! | | `int-nonmonotonic-poll`, `nonmonotonic-poll`, `int-nonmonotonic-send`, `nonmonotonic-send` | two polls or sends |
-//! | `causal` | `ThinAirRead`, `WriteCOInitRead`, `WriteCORead`, `CyclicCO` | a read; a write and a read; two writes and a read; a circle |
+//! | `causal` | `ThinAirRead`, `WriteCOInitRead`, `WriteCORead`, `CyclicCO` | respectively, a read; a write and a read; two writes and a read; a cycle |
 
 mod adya_g2;
 mod causal;
@@ -68,32 +68,32 @@ pub use model::{Model, UnknownModel};
 pub use object_verdict::Tally;
 pub use report::Report;
 
-/// The kind of their certificates.
+/// The certificate kind for workload checks.
 pub const KIND: &str = "workload";
 
-/// Model and initial value of a check.
+/// The model and initial value of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Options {
     /// The kind of workload.
     pub model: Model,
-    /// The initial value of a counter, or of each register of `causal`.
+    /// The initial value of a counter, or of each register in `causal`.
     pub initial: i64,
 }
 
 impl Options {
-    /// The options with the default initial value.
+    /// Creates options with the initial value 0.
     pub fn new(model: Model) -> Options {
         Options { model, initial: 0 }
     }
 
-    /// The options with this initial value.
+    /// Sets the initial value.
     pub fn starting_at(self, initial: i64) -> Options {
         Options { initial, ..self }
     }
 }
 
-/// Checks a history.
+/// Checks a history against the workload in `options`.
 pub fn check(reader: Reader, options: &Options) -> Result<Report, WorkloadError> {
     order::judge(reader, |reader| report::check_as_given(reader, options))
 }

@@ -10,25 +10,25 @@ use crate::linear;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Model {
-    /// Elements are added to a set, and none that was seen or acknowledged is gone for good.
+    /// An element that was acknowledged or observed in a set is never permanently lost.
     SetFull,
-    /// What is put into a queue comes out of it, at least once.
+    /// Every value that is enqueued is dequeued at least once.
     TotalQueue,
-    /// No id is given twice.
+    /// No ID is generated twice.
     UniqueIds,
-    /// The last read of a set has all that was added.
+    /// The last read of a set contains every element that was added.
     EventualSet,
     /// The last read of a counter includes all additions.
     EventualCounter,
     /// Each read of a counter includes all earlier additions.
     CounterBounds,
-    /// Messages sent to logs are polled from them in order, each once.
+    /// Messages sent to logs are polled in order, exactly once.
     Kafka,
-    /// Rows that one process inserts appear in that order.
+    /// Rows that one process inserts become visible in insertion order.
     Sequential,
     /// A read that returns a row also returns all rows written before it.
     Comments,
-    /// Of two inserts that each look for the other's row, at most one succeeds.
+    /// Of two inserts that each first check for the other's row, at most one succeeds.
     AdyaG2,
     /// Registers are causally consistent.
     Causal,
@@ -50,7 +50,7 @@ impl Model {
         Model::Causal,
     ];
 
-    /// The name on the command line and in certificates.
+    /// Returns the name used on the command line and in certificates.
     pub const fn name(self) -> &'static str {
         match self {
             Model::SetFull => "set-full",
@@ -67,12 +67,12 @@ impl Model {
         }
     }
 
-    /// Whether `add` inserts an element into a set.
+    /// Returns whether `add` inserts an element into a set.
     pub(crate) fn is_set(self) -> bool {
         matches!(self, Model::SetFull | Model::EventualSet)
     }
 
-    /// Whether its objects have an initial number.
+    /// Returns whether the model's objects have a numeric initial value.
     pub fn has_initial(self) -> bool {
         matches!(
             self,
@@ -87,14 +87,14 @@ impl fmt::Display for Model {
     }
 }
 
-/// The name of no workload.
+/// The error returned when parsing an unknown [`Model`] name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no workload \"{name}\"; did you mean {nearest}?")]
+#[error("unknown workload \"{name}\"; did you mean {nearest}?")]
 #[non_exhaustive]
 pub struct UnknownModel {
     /// The unknown name.
     pub name: String,
-    /// The model with the nearest name, of any kind.
+    /// The most similar name among the models of all kinds.
     pub nearest: &'static str,
 }
 

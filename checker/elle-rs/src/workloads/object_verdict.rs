@@ -1,40 +1,41 @@
-//! The verdict of a model on one object.
+//! The verdict of a model for one object.
 
 use std::collections::BTreeMap;
 
 pub(super) const FINDINGS_MAX: usize = 16;
 
-/// The limit of examples of each kind.
+/// The maximum number of examples per category.
 const EXAMPLES_MAX: usize = 32;
 
-/// The number of elements, ids or reads of one kind, such as `lost` or `stale`.
+/// The number of elements, IDs or reads in one category, such as `lost` or `stale`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Tally {
-    /// The number of elements, ids or reads.
+    /// The number of elements, IDs or reads.
     pub count: u64,
-    /// The first ones, as the history spells them.
+    /// The first few examples, as written in the history.
     pub examples: Vec<String>,
 }
 
-/// A violation of the definition.
+/// A violation of the workload's definition.
 pub(super) struct Anomaly {
     pub name: &'static str,
-    /// The key, if the model has several in one object.
+    /// The key, if one object of the model has several.
     pub key: Option<String>,
-    /// The operations of the pattern, by their roles.
+    /// The operations of the pattern, in the order that certificates require.
     pub ops: Vec<Option<u64>>,
     pub explanation: String,
-    /// Whether a later operation could explain the anomaly, so that it does not count in a torn history.
+    /// Whether a later operation could explain the anomaly, in which case it is ignored in a truncated history.
     pub needs_end: bool,
 }
 
 #[derive(Default)]
 pub(super) struct ObjectVerdict {
     pub anomalies: Vec<Anomaly>,
-    /// The reason why the object is not valid, though no anomaly was found.
+    /// If set, the reason why the object cannot be called valid although no anomaly was found.
     pub undecided: Option<String>,
-    /// The reason why no answer about the object could be wrong. It counts only if all objects have one.
+    /// If set, the reason why no response for the object could have been wrong. It matters only if all objects have
+    /// one.
     pub silent: Option<String>,
     pub tallies: BTreeMap<&'static str, Tally>,
 }
@@ -56,7 +57,7 @@ impl ObjectVerdict {
         self.tallies.get(kind).map_or(0, |tally| tally.count)
     }
 
-    pub fn has_room(&self, name: &'static str) -> bool {
+    pub fn can_report(&self, name: &'static str) -> bool {
         let same = self.anomalies.iter().filter(|one| one.name == name);
         same.count() < FINDINGS_MAX
     }

@@ -6,6 +6,7 @@ use crate::Finding;
 use crate::certificate::{Certificate, CertifiedPart, FORMAT, Proof};
 use crate::history::stream::order::{OTHER_FORM, Verdict};
 use crate::history::stream::{Reader, Torn};
+use crate::history::words::counted;
 use crate::txn::Decision;
 
 use super::error::WorkloadError;
@@ -17,24 +18,24 @@ use super::{
     unique_ids,
 };
 
-/// The verdict on a history.
+/// The result of checking a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Report {
     /// The model that was checked.
     pub model: Model,
-    /// The verdict. It is never `valid` for a history that is torn, has no reads, or ends with a read that
-    /// came too early.
+    /// The verdict. It is never `valid` for a history that is truncated, has no reads, or whose last read came too
+    /// early.
     pub decision: Decision,
     /// The key of each finding in EDN.
     pub keys: Vec<Option<String>>,
-    /// The number of elements, ids or reads of each kind: `acknowledged`, `lost`, `stale`, …
+    /// The number of elements, IDs or reads in each category, such as `acknowledged`, `lost` or `stale`.
     pub tallies: BTreeMap<&'static str, Tally>,
-    /// Operations of clients.
+    /// The number of client operations.
     pub operations: u64,
-    /// The torn end of the file, if any.
+    /// Set if the file is truncated.
     pub torn: Option<Torn>,
-    /// The certificate of the verdict; `None` if nothing was decided.
+    /// The certificate for the verdict, or `None` if the check was inconclusive.
     pub certificate: Option<Certificate>,
     /// The proof of each finding.
     proofs: Vec<CertifiedPart>,
@@ -42,7 +43,7 @@ pub struct Report {
 
 type Judge = fn(&Object<'_>, &Options) -> Result<ObjectVerdict, WorkloadError>;
 
-/// The function that judges the objects of a model, and the way in which these are named.
+/// Returns the function that checks the objects of a model, and how its operations identify those objects.
 fn judge_of(model: Model) -> (Judge, Naming) {
     let reads = Naming::IfNamed(|function| function == "read");
     match model {
@@ -80,8 +81,9 @@ pub(super) fn check_as_given(reader: Reader, options: &Options) -> Result<Report
         let may_lag = options.model.is_set() || options.model == Model::EventualCounter;
         if may_lag && object.lacks_final_read() {
             verdict.anomalies.retain(|anomaly| !anomaly.needs_end);
-            verdict.undecided =
-                Some("no read with :final? was acknowledged, and earlier reads may lag".to_owned());
+            verdict.undecided = Some(
+                "no read with :final? was acknowledged, and earlier reads may be stale".to_owned(),
+            );
         }
         let with_key = |reason: String| match &object.key {
             Some(key) => format!("{reason} (key {key})"),
@@ -104,7 +106,8 @@ pub(super) fn check_as_given(reader: Reader, options: &Options) -> Result<Report
     if recorded.torn.is_some() {
         all.anomalies.retain(|anomaly| !anomaly.needs_end);
     }
-    // Counts and offsets are numbers in any form. Whether 61 and "61" are the same element is the user's decision.
+    // Counts and offsets are numbers whether or not they are quoted. For elements, the user must decide whether 61
+    // and "61" are the same.
     let has_counts = matches!(
         options.model,
         Model::EventualCounter | Model::CounterBounds | Model::Kafka
@@ -125,7 +128,9 @@ pub(super) fn check_as_given(reader: Reader, options: &Options) -> Result<Report
     let more = undecided.len().saturating_sub(1);
     let reason = match (recorded.torn, undecided.into_iter().next(), silent) {
         (Some(torn), ..) => Some(torn.to_string()),
-        (None, Some(reason), _) if more > 0 => Some(format!("{reason}, and {more} more keys")),
+        (None, Some(reason), _) if more > 0 => {
+            Some(format!("{reason}, and {}", counted(more, "more key")))
+        }
         (None, Some(reason), _) => Some(reason),
         (None, None, silent) => silent,
     };
@@ -154,7 +159,7 @@ pub(super) fn check_as_given(reader: Reader, options: &Options) -> Result<Report
 }
 
 impl Report {
-    /// Makes the report violated, with a limited number of findings of each anomaly.
+    /// Marks the report as violated, keeping a limited number of findings per anomaly.
     fn set_findings(&mut self, anomalies: Vec<Anomaly>) {
         let mut of_name: BTreeMap<&str, usize> = BTreeMap::new();
         let mut findings = Vec::new();
@@ -199,7 +204,7 @@ impl Report {
     }
 }
 
-/// Whether operations before the first entry of a partial history could explain an anomaly.
+/// Returns whether operations before the first entry of a partial history could explain an anomaly.
 fn needs_beginning(part: &CertifiedPart) -> bool {
     part.proof
         .as_ref()

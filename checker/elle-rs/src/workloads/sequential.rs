@@ -1,8 +1,8 @@
-//! `sequential`: rows that a process inserts one after the other appear in that order.
+//! The `sequential` workload. Rows that a process inserts in sequence must become visible in that order.
 //!
-//! A write of `k` inserts several rows, each in a transaction of its own. A read of `k` looks for them one
-//! by one, the last inserted first, and is answered with `[k [row …]]`, with `nil` for missing rows. Once
-//! it has found a row, it must find all later ones, as they were inserted before.
+//! A write of `k` inserts several rows, each in a separate transaction. A read of `k` looks them up one by one in
+//! reverse insertion order, and returns `[k [row …]]` with `nil` for missing rows. Once it has found a row, it must
+//! find all remaining rows, because they were inserted earlier.
 
 use rustc_hash::FxHashMap;
 
@@ -15,9 +15,9 @@ use super::object_verdict::{Anomaly, ObjectVerdict};
 
 pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, WorkloadError> {
     const UNDERSTOOD: &str =
-        ":write k, and :read k answered with [k [row …]], the last inserted row first";
+        ":write k, or :read k returning [k [row …]] in reverse insertion order";
     let mut verdict = ObjectVerdict::default();
-    // The start of the first write of each key. A failed write may have inserted some rows.
+    // The start of the first write of each key. Even a failed write may have inserted some rows.
     let mut written: FxHashMap<Value<'_>, u64> = FxHashMap::default();
     for operation in &object.operations {
         if operation.function == "write" {
@@ -48,14 +48,14 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
         let end = operation.completed.unwrap_or(u64::MAX);
         let (name, what) = if let Some(missing) = missing {
             let what = format!(
-                "has {}, and lacks row {} behind it, which was inserted before",
+                "contains {} but is missing row {}, which was inserted earlier",
                 object.spell(rows[first]),
                 first + missing + 1
             );
             ("out-of-order", what)
         } else if written.get(&key).is_none_or(|&start| start > end) {
             let what = format!(
-                "has {}, and no write had begun by then",
+                "contains {}, although no write had started yet",
                 object.spell(rows[first])
             );
             ("unexpected", what)
@@ -63,7 +63,7 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
             continue;
         };
         verdict.tally(name, || object.spell(key));
-        if verdict.has_room(name) {
+        if verdict.can_report(name) {
             verdict.anomalies.push(Anomaly {
                 name,
                 key: Some(key.display(object.symbols).to_string()),
@@ -74,12 +74,13 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
         }
     }
     if verdict.has("judged") == 0 {
-        verdict.silent = Some("no read saw a row that others had to precede".to_owned());
+        verdict.silent =
+            Some("no read returned a row that was inserted after another row".to_owned());
     }
     Ok(verdict)
 }
 
-/// The key of a read, and the rows in its answer.
+/// Returns the key of a read and the rows in its response.
 fn rows<'a>(operation: &Operation<'a>) -> Option<(Value<'a>, Vec<Value<'a>>)> {
     let [key, rows] = operation.output.pair()?;
     let is_list = matches!(rows.token(), Token::Open(Shape::Sequence, _));

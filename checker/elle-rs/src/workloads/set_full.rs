@@ -1,23 +1,24 @@
-//! `set-full`: an element that was added to a set, or seen in it, stays there.
+//! The `set-full` workload. An element that was added to a set, or observed in it, must stay there.
 //!
-//! Reads may lag. So an absence counts only in a read that began when the element was certainly there: its
-//! addition was acknowledged, or a read had returned it. The element is lost if such a read began after
-//! every read with the element had completed, and stale if a later read returns it again. If reads overlap,
-//! either may have been the last: that is undecided, and so is an element that no read could show. A read with
-//! `:final?` must not lag.
+//! Reads may be stale. An absence therefore counts only in a read that started when the element was definitely
+//! present, because its addition was acknowledged or a read had returned it. The element is *lost* if such a read
+//! started after every read containing the element had completed, and *stale* if a later read returns it again. If
+//! these reads overlap, either could be the last, and the result is inconclusive. It is also inconclusive if no read
+//! could have observed the element. A read with `:final?` must not be stale.
 
 use super::Options;
 use super::error::WorkloadError;
 use super::history::{Object, Operation};
 use super::object_verdict::{Anomaly, ObjectVerdict};
 use super::sets::{Element, Read, Sets};
+use crate::history::words::counted;
 
-/// The fate of an element, as the reads show it.
+/// What happened to an element, according to the reads.
 enum Fate<'o, 'a> {
-    /// No operation shows that the element was ever there.
+    /// No operation shows that the element was ever present.
     Unknown,
     Stable,
-    /// The operation that shows the element, and the last read without it; later reads return it.
+    /// The operation that shows the element, and the last read without it. Later reads return it.
     Stale(&'o Operation<'a>, &'o Operation<'a>),
     /// The operation that shows the element, and the read that shows its loss.
     Lost(&'o Operation<'a>, &'o Operation<'a>),
@@ -32,7 +33,7 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
     let adds = object.operations.iter().filter(|one| one.function == "add");
     verdict.count("attempts", adds.count());
     verdict.count("reads", sets.reads.len());
-    // Reads by completion, the last first.
+    // The reads in descending order of completion time.
     let mut by_end: Vec<u32> = (0..sets.reads.len() as u32).collect();
     by_end.sort_unstable_by_key(|&read| std::cmp::Reverse(sets.reads[read as usize].completed));
     let finals = Vec::from_iter(sets.final_reads());
@@ -45,7 +46,7 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
             && !element.can_be_seen_by(read.completed.unwrap_or(0))
         {
             verdict.tally("unexpected", spelled);
-            if !sets.has_unknown && verdict.has_room("unexpected") {
+            if !sets.has_unknown && verdict.can_report("unexpected") {
                 verdict
                     .anomalies
                     .push(unexpected(object, element, read, "added"));
@@ -66,7 +67,7 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
             }
             Fate::Lost(known, read) => {
                 verdict.tally("lost", spelled);
-                if verdict.has_room("lost") {
+                if verdict.can_report("lost") {
                     verdict.anomalies.push(lost(object, element, known, read));
                 }
             }
@@ -80,31 +81,29 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
         Some("the set was never read".to_owned())
     } else if verdict.has("never-read") > 0 {
         Some(format!(
-            "{} acknowledged elements are in no read, and none began after they were added; read the set once \
-             more at the end",
-            verdict.has("never-read")
+            "no read contains {}, and no read started after the acknowledgement; read the set again at the end",
+            counted(verdict.has("never-read"), "acknowledged element")
         ))
     } else if verdict.has("disputed") > 0 {
         Some(format!(
-            "the last reads overlap and disagree about {} elements; read the set once more when all of them \
-             are complete",
-            verdict.has("disputed")
+            "the last reads overlap and disagree about {}; read the set again after all of them have completed",
+            counted(verdict.has("disputed"), "element")
         ))
     } else if unexpected > 0 {
         Some(format!(
-            "{unexpected} elements were read that no known add put in, and there are adds of which the history \
-             does not say what they added"
+            "reads returned {} that no known add inserted, but the history has adds with unknown values",
+            counted(unexpected, "element")
         ))
     } else {
         None
     };
     if verdict.has("stable") + verdict.has("lost") == 0 {
-        verdict.silent = Some("no element was ever seen in the set".to_owned());
+        verdict.silent = Some("no element was ever observed in the set".to_owned());
     }
     Ok(verdict)
 }
 
-/// The read with the element that completed first.
+/// Returns the first read to complete among those that contain the element.
 fn first_seen<'o, 'a>(sets: &Sets<'o, 'a>, element: &Element<'_, '_>) -> Option<&'o Operation<'a>> {
     let reads = element.seen.iter().map(|&read| &sets.reads[read as usize]);
     let first = reads.min_by_key(|read| read.completed);
@@ -152,7 +151,7 @@ fn fate<'o, 'a>(
     Fate::Disputed
 }
 
-/// The period in which the element was missing from reads, if the history has times.
+/// Describes how long the element was missing from reads, with a duration if the history has times.
 fn staleness(object: &Object<'_>, known: &Operation<'_>, read: &Operation<'_>) -> String {
     let since = object.name(known);
     match known.times_ns[1].zip(read.times_ns[0]) {
@@ -172,20 +171,20 @@ fn lost(
 ) -> Anomaly {
     let value = object.spell(element.value);
     let how = match known.function {
-        "read" => "seen by",
-        _ => "put in by",
+        "read" => "observed by",
+        _ => "added by",
     };
     let when = if read.is_final {
         ", which is marked :final?"
     } else {
-        " and ever after"
+        " and from then on"
     };
     Anomaly {
         name: "lost",
         key: None,
         ops: vec![Some(known.invoked), Some(read.invoked)],
         explanation: format!(
-            "{value} was {how} {}, and is missing in {}{when}",
+            "{value} was {how} {}, but is missing from {}{when}",
             object.name(known),
             object.name(read)
         ),
@@ -209,7 +208,7 @@ pub(super) fn unexpected(
         key: None,
         ops: vec![Some(read.invoked)],
         explanation: format!(
-            "{} has {}, which {when}",
+            "{} contains {}, which {when}",
             object.name(read),
             object.spell(element.value)
         ),
@@ -226,12 +225,16 @@ fn repeated(object: &Object<'_>, sets: &Sets<'_, '_>, verdict: &mut ObjectVerdic
             }
             let value = || object.spell(sets.elements[element as usize].value);
             verdict.tally("duplicated", value);
-            if verdict.has_room("duplicated") {
+            if verdict.can_report("duplicated") {
                 verdict.anomalies.push(Anomaly {
                     name: "duplicated",
                     key: None,
                     ops: vec![Some(read.operation.invoked)],
-                    explanation: format!("{} has {} twice", object.name(read.operation), value()),
+                    explanation: format!(
+                        "{} contains {} twice",
+                        object.name(read.operation),
+                        value()
+                    ),
                     needs_end: false,
                 });
             }

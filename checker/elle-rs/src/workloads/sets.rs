@@ -1,4 +1,4 @@
-//! Sets with additions of elements and reads of the whole set.
+//! Collects the additions to a set and the reads of the entire set.
 
 use rustc_hash::FxHashMap;
 
@@ -12,7 +12,7 @@ type Number = u32;
 pub(super) struct Sets<'o, 'a> {
     pub elements: Vec<Element<'o, 'a>>,
     pub reads: Vec<Read<'o, 'a>>,
-    /// Whether an addition may have put in an unknown element.
+    /// Whether an addition may have inserted an unknown element.
     pub has_unknown: bool,
 }
 
@@ -31,7 +31,7 @@ pub(super) struct Read<'o, 'a> {
     pub completed: u64,
     /// The distinct elements, sorted.
     pub elements: Vec<Number>,
-    /// The elements that the read returned several times.
+    /// The elements that the read returned more than once.
     pub repeated: Vec<Number>,
 }
 
@@ -42,12 +42,12 @@ impl Read<'_, '_> {
 }
 
 impl Element<'_, '_> {
-    /// Whether a read that completed at this time can have returned the element.
+    /// Returns whether a read that completed at this time could have returned the element.
     pub fn can_be_seen_by(&self, completed: u64) -> bool {
         self.added.is_some_and(|add| add.invoked < completed)
     }
 
-    /// Whether the element was certainly there when an operation began.
+    /// Returns whether the element was definitely present when an operation started.
     pub fn is_acknowledged_before(&self, operation: &Operation<'_>) -> bool {
         self.acknowledged
             .is_some_and(|add| add.is_before(operation))
@@ -55,7 +55,7 @@ impl Element<'_, '_> {
 }
 
 impl<'o, 'a> Sets<'o, 'a> {
-    /// `add` is the name of the function that adds an element.
+    /// Collects the operations of an object. `add` is the name of the function that adds an element.
     pub fn of(object: &'o Object<'a>, add: &str) -> Result<Sets<'o, 'a>, WorkloadError> {
         let mut sets = Sets {
             elements: Vec::new(),
@@ -67,10 +67,10 @@ impl<'o, 'a> Sets<'o, 'a> {
             if operation.function == add {
                 sets.add(&mut numbers, operation);
             } else if operation.function != "read" {
-                return Err(object.refuse(operation, &format!(":{add} and :read")));
+                return Err(object.refuse(operation, &format!(":{add} or :read")));
             } else if let Some(completed) = operation.completed.filter(|_| operation.is_ok()) {
                 let Some(answer) = elements(operation.output) else {
-                    let understood = format!(":{add}, and :read answered with the elements");
+                    let understood = format!(":{add}, or a :read that returns the elements");
                     return Err(object.refuse(operation, &understood));
                 };
                 let seen = answer.map(|value| sets.number(&mut numbers, value));
@@ -109,12 +109,12 @@ impl<'o, 'a> Sets<'o, 'a> {
 
     fn add(&mut self, numbers: &mut FxHashMap<Value<'a>, Number>, operation: &'o Operation<'a>) {
         let Some(value) = operation.brings() else {
-            self.has_unknown |= operation.may_be();
+            self.has_unknown |= operation.may_have_happened();
             return;
         };
         let number = self.number(numbers, value);
         let element = &mut self.elements[number as usize];
-        if !operation.may_be() {
+        if !operation.may_have_happened() {
             return;
         }
         element.added = element.added.or(Some(operation));
@@ -129,7 +129,7 @@ impl<'o, 'a> Sets<'o, 'a> {
         self.reads.iter().filter(|read| read.operation.is_final)
     }
 
-    /// The reads that may have been the last one: no other began after they had completed.
+    /// Returns the reads that could be the last, because no other read started after they completed.
     pub fn last_reads(&self) -> impl Iterator<Item = &Read<'o, 'a>> {
         let last = self.reads.last().map_or(0, |read| read.operation.invoked);
         self.reads.iter().filter(move |read| read.completed >= last)

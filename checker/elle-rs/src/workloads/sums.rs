@@ -1,9 +1,10 @@
-//! Decides whether some of the indeterminate additions of a counter have a given sum.
+//! Determines whether a subset of the indeterminate additions to a counter has a given sum.
 
-/// The limit of disjoint ranges of sums. Small amounts merge into a few ranges.
+/// The maximum number of disjoint ranges of sums. Small amounts merge into a few ranges.
 const RANGES_MAX: usize = 1 << 16;
 
-/// Whether a subset of `amounts` adds up to `sum`. Returns true if there are too many distinct sums to decide it.
+/// Returns whether a subset of `amounts` adds up to `sum`. Also returns true if there are too many distinct sums to
+/// decide.
 pub(super) fn may_add_up(amounts: impl Iterator<Item = i64>, sum: i128) -> bool {
     let mut ranges = vec![(0, 0)];
     for amount in amounts.map(i128::from) {

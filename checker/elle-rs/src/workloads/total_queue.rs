@@ -1,13 +1,14 @@
-//! `total-queue`: each acknowledged value comes out at least once.
+//! The `total-queue` workload. Each acknowledged value must be dequeued at least once.
 //!
-//! A value that has not come out may still be in the queue. It is lost only if the queue was found empty by
-//! a dequeue or drain that began after the value was acknowledged, and if no unanswered operation can have
-//! taken it: a dequeue may have taken one value, a drain any number.
+//! A value that was not dequeued may still be in the queue. It is lost only if a dequeue or drain that started after
+//! its acknowledgement found the queue empty, and no indeterminate operation could have removed it. An indeterminate
+//! dequeue may have removed one value, and an indeterminate drain any number.
 
 use rustc_hash::FxHashMap;
 
 use crate::history::stream::Value;
 use crate::history::stream::conventions::means_empty;
+use crate::history::words::counted;
 
 use super::Options;
 use super::error::WorkloadError;
@@ -17,9 +18,9 @@ use super::object_verdict::{Anomaly, FINDINGS_MAX, ObjectVerdict};
 /// The operations on one value.
 #[derive(Default)]
 struct Message<'o, 'a> {
-    /// Enqueues that took effect, or may have.
+    /// The enqueues that took effect or may have.
     attempts: Vec<&'o Operation<'a>>,
-    /// Operations that took the value, once for each time.
+    /// The operations that dequeued the value, with one entry per occurrence.
     taken: Vec<&'o Operation<'a>>,
 }
 
@@ -27,11 +28,11 @@ struct Queue<'o, 'a> {
     messages: Vec<(Value<'a>, Message<'o, 'a>)>,
     /// The last operation that found the queue empty.
     empty: Option<&'o Operation<'a>>,
-    /// The number of unanswered dequeues, each of which may have taken one more value.
+    /// The number of indeterminate dequeues, each of which may have removed one more value.
     open_dequeues: usize,
-    /// The number of unanswered drains, which may have taken any number of values.
+    /// The number of indeterminate drains, which may have removed any number of values.
     open_drains: usize,
-    /// Whether an enqueue may have put in an unknown value.
+    /// Whether an enqueue may have inserted an unknown value.
     has_unknown: bool,
     answers: usize,
 }
@@ -53,7 +54,7 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
             verdict.tally("unexpected", spelled);
             if queue.has_unknown {
                 unexplained += 1;
-            } else if verdict.has_room("unexpected") {
+            } else if verdict.can_report("unexpected") {
                 verdict.anomalies.push(unexpected(object, *value, taker));
             }
             continue;
@@ -63,7 +64,7 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
         } else if taken > acknowledged.len() {
             verdict.tally("recovered", spelled);
         }
-        // The copies acknowledged first count as taken.
+        // Assume that the dequeued copies are those that were acknowledged first.
         for enqueue in acknowledged.into_iter().skip(taken) {
             match queue.empty {
                 Some(empty) if enqueue.is_before(empty) => missing.push(enqueue),
@@ -86,22 +87,23 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
         }
     }
     verdict.undecided = if queue.answers == 0 && verdict.has("acknowledged") > 0 {
-        Some("nothing was taken out of the queue".to_owned())
+        Some("nothing was dequeued".to_owned())
     } else if !missing.is_empty() {
         Some(format!(
-            "{} acknowledged values did not come out, and {} dequeues without an answer may have taken them",
-            missing.len(),
-            could_take + queue.open_drains
+            "no dequeue returned {}, which {} may have removed",
+            counted(missing.len(), "acknowledged value"),
+            counted(could_take + queue.open_drains, "indeterminate dequeue")
         ))
     } else if may_be_in > 0 {
         Some(format!(
-            "{may_be_in} acknowledged values did not come out, and may still be in the queue: nothing found it \
-             empty after them; drain it at the end"
+            "no dequeue returned {}, which may still be in the queue, because no later operation found it empty; \
+             drain the queue at the end",
+            counted::<usize>(may_be_in, "acknowledged value")
         ))
     } else if unexplained > 0 {
         Some(format!(
-            "{unexplained} values came out that no known enqueue put in, and there are enqueues of which the \
-             history does not say what they put in"
+            "dequeues returned {} that no known enqueue inserted, but the history has enqueues with unknown values",
+            counted::<usize>(unexplained, "value")
         ))
     } else {
         None
@@ -109,7 +111,7 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
     if verdict.has("acknowledged") == 0
         && queue.messages.iter().all(|(_, one)| one.taken.is_empty())
     {
-        verdict.silent = Some("nothing was put into the queue".to_owned());
+        verdict.silent = Some("nothing was enqueued".to_owned());
     }
     Ok(verdict)
 }
@@ -130,10 +132,10 @@ fn read<'o, 'a>(object: &'o Object<'a>) -> Result<Queue<'o, 'a>, WorkloadError> 
         .filter(|one| one.function == "enqueue");
     for operation in enqueues {
         match operation.brings() {
-            None => queue.has_unknown |= operation.may_be(),
+            None => queue.has_unknown |= operation.may_have_happened(),
             Some(value) => {
                 let message = queue.message(&mut numbers, value);
-                if operation.may_be() {
+                if operation.may_have_happened() {
                     message.attempts.push(operation);
                 }
             }
@@ -144,14 +146,14 @@ fn read<'o, 'a>(object: &'o Object<'a>) -> Result<Queue<'o, 'a>, WorkloadError> 
             "enqueue" => continue,
             "dequeue" => messages(&numbers, operation),
             "drain" => match elements(operation.output) {
-                Some(values) if operation.may_be() => values.collect(),
-                _ if !operation.may_be() => continue,
+                Some(values) if operation.may_have_happened() => values.collect(),
+                _ if !operation.may_have_happened() => continue,
                 _ => {
-                    let understood = "drains answered with the list of what they took";
+                    let understood = "a :drain that returns the list of dequeued values";
                     return Err(object.refuse(operation, understood));
                 }
             },
-            _ => return Err(object.refuse(operation, ":enqueue, :dequeue and :drain")),
+            _ => return Err(object.refuse(operation, ":enqueue, :dequeue or :drain")),
         };
         let is_drain = operation.function == "drain";
         queue.answers += usize::from(operation.is_ok());
@@ -159,7 +161,7 @@ fn read<'o, 'a>(object: &'o Object<'a>) -> Result<Queue<'o, 'a>, WorkloadError> 
             queue.open_drains += usize::from(is_drain);
             queue.open_dequeues += usize::from(!is_drain && taken.is_empty());
         } else if (operation.is_ok() && (is_drain || taken.is_empty()))
-            || (!operation.may_be()
+            || (!operation.may_have_happened()
                 && means_empty([operation.output, operation.error], object.symbols))
         {
             queue.empty = Some(operation);
@@ -185,13 +187,13 @@ impl<'o, 'a> Queue<'o, 'a> {
     }
 }
 
-/// The values that a dequeue took: some stores return several at once.
+/// Returns the values that a dequeue returned. Some stores return a batch.
 fn messages<'a>(
     numbers: &FxHashMap<Value<'a>, usize>,
     operation: &Operation<'a>,
 ) -> Vec<Value<'a>> {
     let answer = operation.output;
-    if answer.is_nil() || !operation.may_be() {
+    if answer.is_nil() || !operation.may_have_happened() {
         return Vec::new();
     }
     let mut parts = answer.parts().into_iter().flatten();
@@ -204,7 +206,7 @@ fn messages<'a>(
     }
 }
 
-/// Finds an operation that took the value and had completed before any enqueue of it began.
+/// Finds an operation that dequeued the value and completed before any enqueue of it started.
 fn too_early<'o, 'a>(message: &Message<'o, 'a>) -> Option<&'o Operation<'a>> {
     let end = |taker: &&Operation<'_>| taker.completed.unwrap_or(u64::MAX);
     let first = *message.taken.iter().min_by_key(|&taker| end(taker))?;
@@ -218,7 +220,7 @@ fn unexpected(object: &Object<'_>, value: Value<'_>, taker: &Operation<'_>) -> A
         key: None,
         ops: vec![Some(taker.invoked)],
         explanation: format!(
-            "{} took {}, which no enqueue can have put in before",
+            "{} returned {}, which had not been enqueued yet",
             object.name(taker),
             object.spell(value)
         ),
@@ -226,7 +228,7 @@ fn unexpected(object: &Object<'_>, value: Value<'_>, taker: &Operation<'_>) -> A
     }
 }
 
-/// One finding for each value, or a single one if open dequeues may have taken some of them.
+/// Returns one finding per lost value, or a single finding if indeterminate dequeues may have removed some of them.
 fn lost(
     object: &Object<'_>,
     missing: &[&Operation<'_>],
@@ -242,10 +244,10 @@ fn lost(
         let values: Vec<String> = enqueues.iter().take(8).map(value).collect();
         let ops = enqueues.iter().chain([&empty]).map(|one| Some(one.invoked));
         let what = match enqueues {
-            [one] => format!("{} was put in by {}", values.join(""), object.name(one)),
+            [one] => format!("{} was enqueued by {}", values.join(""), object.name(one)),
             _ => format!(
-                "of {} acknowledged values ({}), {could_take} dequeues without an answer can have taken all but \
-                 one, which",
+                "of {} acknowledged values ({}), indeterminate dequeues can account for at most {could_take}, so \
+                 at least one",
                 enqueues.len(),
                 values.join(", ")
             ),
@@ -255,8 +257,8 @@ fn lost(
             key: None,
             ops: ops.collect(),
             explanation: format!(
-                "{what}{} never came out, and {} found the queue empty later",
-                if enqueues.len() == 1 { " and" } else { "" },
+                "{what}{} was never dequeued, although {} later found the queue empty",
+                if enqueues.len() == 1 { " but" } else { "" },
                 object.name(empty)
             ),
             needs_end: true,

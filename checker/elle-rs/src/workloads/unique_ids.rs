@@ -1,4 +1,4 @@
-//! `unique-ids`: no two operations get the same id.
+//! The `unique-ids` workload. No two operations may receive the same ID.
 
 use rustc_hash::FxHashMap;
 
@@ -6,15 +6,16 @@ use super::Options;
 use super::error::WorkloadError;
 use super::history::{Object, Operation};
 use super::object_verdict::{Anomaly, ObjectVerdict};
+use crate::history::words::counted;
 
 pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, WorkloadError> {
     let mut verdict = ObjectVerdict::default();
     verdict.count("attempts", object.operations.len());
-    // By id: the first operation that got it, and their number.
+    // For each ID, the first operation that received it, and how many operations did.
     let mut given: FxHashMap<_, (&Operation<'_>, u32)> = FxHashMap::default();
     for operation in &object.operations {
         if operation.function != "generate" {
-            return Err(object.refuse(operation, ":generate, answered with the new id"));
+            return Err(object.refuse(operation, "a :generate that returns the new ID"));
         }
         if !operation.is_ok() {
             continue;
@@ -31,13 +32,13 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
         }
         let id = || object.spell(operation.output);
         verdict.tally("duplicated", id);
-        if verdict.has_room("duplicated") {
+        if verdict.can_report("duplicated") {
             verdict.anomalies.push(Anomaly {
                 name: "duplicated",
                 key: None,
                 ops: vec![Some(first.invoked), Some(operation.invoked)],
                 explanation: format!(
-                    "{} and {} both got {}",
+                    "{} and {} both received {}",
                     object.name(first),
                     object.name(operation),
                     id()
@@ -48,10 +49,13 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
     }
     let without = verdict.has("without-id");
     if without > 0 {
-        verdict.undecided = Some(format!("{without} acknowledged operations got no id"));
+        verdict.undecided = Some(format!(
+            "{} returned no ID",
+            counted(without, "acknowledged operation")
+        ));
     }
     if given.len() < 2 {
-        verdict.silent = Some("fewer than two ids were given".to_owned());
+        verdict.silent = Some("fewer than two IDs were generated".to_owned());
     }
     Ok(verdict)
 }

@@ -1,4 +1,4 @@
-//! Unpacks the input of a history, which may be plain, gzip or zstd.
+//! Decompresses the input of a history, which may be plain, gzip or zstd.
 
 use std::io::{self, BufReader, Chain, Cursor, Read};
 
@@ -6,7 +6,7 @@ type Whole<R> = Chain<Cursor<Vec<u8>>, R>;
 
 pub(super) struct Input<R> {
     from: From<R>,
-    /// Whether the packed file ended too early.
+    /// Whether the compressed stream is truncated.
     pub is_cut: bool,
 }
 
@@ -17,7 +17,7 @@ enum From<R> {
 }
 
 impl<R: Read> Input<R> {
-    /// Detects the packing by the first bytes of the input.
+    /// Detects the compression format from the first bytes of the input.
     pub fn new(mut input: R) -> io::Result<Self> {
         let mut start = Vec::new();
         input.by_ref().take(4).read_to_end(&mut start)?;
@@ -46,7 +46,7 @@ impl<R: Read> Read for Input<R> {
             From::Zstd(input) => input.read(buffer),
         };
         match read {
-            // A packed file that is cut short counts as a torn history: the unpacked part is read.
+            // Treat a truncated compressed file as a torn history, and keep the part that was decompressed.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 self.is_cut = true;
                 Ok(0)

@@ -1,38 +1,37 @@
-//! The history on disk: `history.kqh`, version 2.
+//! The on-disk history format, `history.kqh`, version 2.
 //!
-//! Append-only, written while the run goes on, and readable after a crash at any byte.
-//! All integers are little-endian.
+//! The file is append-only. It is written during the run and stays readable after a crash at any byte. All integers
+//! are little-endian.
 //!
 //! ```text
 //! file    = magic version chunk*
-//! magic   = "KQHIST\r\n"                   8 bytes; the line end shows a text-mode copy
+//! magic   = "KQHIST\r\n"                   8 bytes; the CRLF detects a text-mode copy
 //! version = u32                            2
 //! chunk   = mark length raw_length payload_crc header_crc payload
 //!   mark        = "KQCH"                   4 bytes
 //!   length      = u32                      bytes of payload, 1 … 64 MiB
-//!   raw_length  = u32                      bytes of payload once unpacked, 1 … 64 MiB
+//!   raw_length  = u32                      bytes of payload after decompression, 1 … 64 MiB
 //!   payload_crc = u32                      CRC-32C (Castagnoli) of payload
 //!   header_crc  = u32                      CRC-32C of the 16 bytes before it
 //!   payload     = one zstd frame           of raw_length bytes: event event* …
 //! event   = postcard (its stable wire format 1) of `history::Event`
 //! ```
 //!
-//! Postcard writes integers as LEB128 varints, an `Option` as 0 or 1 and the value, a
-//! sequence or string as its length and contents, an enum as the varint number of its
-//! variant in the order of declaration, and a struct as its fields in that order. So the
-//! declarations in [`crate::history`] are part of this format: adding a variant at the end
-//! of an enum, or anything else that changes these bytes, raises [`VERSION`]. A reader
-//! reads every version up to its own, and refuses a newer one by name. Version 2 added the
-//! events `Outcome` and `Outage`; what version 1 holds is the same in both.
+//! Postcard encodes integers as LEB128 varints, an `Option` as 0 or as 1 followed by the value, and a sequence or
+//! string as its length followed by its contents. It encodes an enum as the varint index of its variant, and a struct
+//! as its fields, both in declaration order. The declarations in [`crate::history`] are therefore part of this
+//! format. Any change to the encoding, even appending a variant to an enum, requires a new [`VERSION`]. A reader
+//! accepts every version up to its own, and rejects a newer one with an error that names the version. Version 2 added
+//! the events `Outcome` and `Outage`. Everything else is encoded as in version 1.
 //!
-//! **Torn tail.** A writer that dies leaves a cut chunk, or (power loss) garbled bytes at the
-//! end. A reader that meets a bad chunk looks for a whole chunk header behind it: if there is
-//! none, the tail was torn, and reading ends there and says so; if there is one, the damage is
-//! in the middle, bytes that were once whole are lost, and that is an error. The header has a
-//! checksum of its own so that this is decided in one pass over the rest of the file.
+//! **Torn tail.** A writer that crashes leaves a truncated chunk at the end of the file, or garbage after a power
+//! loss. When a reader encounters a bad chunk, it scans the rest of the file for an intact chunk header. If there is
+//! none, the tail is torn, and the reader stops there and reports it. If there is one, the file is corrupt in the
+//! middle and data has been lost, which is an error. The header has its own checksum so that a single pass is enough
+//! to decide this.
 //!
-//! A file packed by gzip or zstd is unpacked while it is read; the places of damage are then those
-//! of the unpacked file.
+//! A file compressed with gzip or zstd is decompressed on the fly. Offsets in errors then refer to the decompressed
+//! file.
 
 use std::path::PathBuf;
 
@@ -48,44 +47,45 @@ pub use writer::Writer;
 /// The first eight bytes of every history.
 pub const MAGIC: [u8; 8] = *b"KQHIST\r\n";
 
-/// The version written, and the newest one read.
+/// The format version that this release writes, and the newest that it can read.
 pub const VERSION: u32 = 2;
 
-/// Raw bytes after which a writer cuts a chunk.
+/// The number of uncompressed bytes after which a writer starts a new chunk.
 const CHUNK_RAW_BYTES: usize = 256 * 1024;
 
-/// The size limit of a chunk, packed or unpacked. It bounds the memory that a reader allocates.
+/// The size limit of a chunk, compressed or not. It bounds the memory that a reader allocates.
 const CHUNK_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// The size limit of an event: with the events waiting before it, and packed badly, it must fit into a chunk.
+/// The size limit of an event. An event must fit into a chunk together with the events buffered before it, even if
+/// they compress badly.
 const EVENT_BYTES_MAX: usize = CHUNK_BYTES_MAX / 2;
 
-/// zstd level: 1 packs a history to about a fifth and costs less than encoding it.
+/// The zstd level. Level 1 compresses a history to about a fifth of its size, in less time than encoding takes.
 const ZSTD_LEVEL: i32 = 1;
 
-/// Why a history could not be read.
+/// An error from reading a history.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The file can't be read.
+    /// The file cannot be read.
     #[error("failed to read the history {}: {source}", Plain(path.display()))]
     Io {
         /// The path of the file.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// The file does not begin as a history does.
+    /// The file does not start with a valid header.
     #[error("{}: not a keyquake history ({what})", Plain(path.display()))]
     NotAHistory {
         /// The path of the file.
         path: PathBuf,
-        /// The first bytes, which are no header.
+        /// A description of what the file contains instead.
         what: String,
     },
     /// The file was written by a later release.
     #[error(
-        "{}: this history has format version {found}, and this release reads up to {VERSION}; \
-         read it with the release that wrote it, or a later one",
+        "{}: the history has format version {found}, but this release supports versions up to {VERSION}; read it \
+         with the release that wrote it or a later one",
         Plain(path.display())
     )]
     Newer {
@@ -94,24 +94,24 @@ pub enum ReadError {
         /// The version in the file's header.
         found: u32,
     },
-    /// A chunk before the last is damaged, so events are missing from the history.
+    /// A chunk other than the last is corrupt, so events are missing from the history.
     #[error(
-        "{}: corrupt chunk at byte {offset} ({reason}); more of the history stands behind it, so this \
-         is damage and not a torn tail; restore the file from a copy",
+        "{}: corrupt chunk at byte {offset} ({reason}); more chunks follow, so the file is damaged rather than \
+         truncated; restore it from a backup",
         Plain(path.display())
     )]
     Corrupt {
         /// The path of the file.
         path: PathBuf,
-        /// The offset of the damaged chunk.
+        /// The offset of the corrupt chunk.
         offset: u64,
-        /// The error in the chunk.
+        /// What is wrong with the chunk.
         reason: String,
     },
-    /// A chunk has the right checksum but holds no valid events: its writer was wrong.
+    /// A chunk has a correct checksum but invalid contents, which indicates a bug in the writer.
     #[error(
-        "{}: the chunk at byte {offset} is whole but holds no valid events ({reason}); the program \
-         that wrote it does not follow the format",
+        "{}: the chunk at byte {offset} has a correct checksum but invalid contents ({reason}); the tool that \
+         wrote it does not follow the format",
         Plain(path.display())
     )]
     Malformed {
@@ -119,12 +119,12 @@ pub enum ReadError {
         path: PathBuf,
         /// The offset of the chunk.
         offset: u64,
-        /// The error in the chunk.
+        /// What is wrong with the chunk.
         reason: String,
     },
 }
 
-/// The fixed part before each payload.
+/// The fixed-size header that precedes each payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ChunkHeader {
     length: u32,
@@ -149,10 +149,10 @@ impl ChunkHeader {
 
     fn decode(bytes: &[u8; CHUNK_HEADER_BYTES]) -> Result<Self, &'static str> {
         if bytes[..4] != CHUNK_MARK {
-            return Err("no chunk begins here");
+            return Err("missing chunk marker");
         }
         if crc32c::crc32c(&bytes[..16]) != word(bytes, 16) {
-            return Err("wrong checksum of its header");
+            return Err("header checksum mismatch");
         }
         let header = ChunkHeader {
             length: word(bytes, 4),
@@ -163,7 +163,7 @@ impl ChunkHeader {
         if in_bounds(header.length) && in_bounds(header.raw_length) {
             Ok(header)
         } else {
-            Err("a length out of bounds")
+            Err("length out of bounds")
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Reads a history as a stream, one chunk in memory at a time, and tells a torn tail from damage.
+//! Streams a history one chunk at a time, and distinguishes a torn tail from corruption.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -8,16 +8,16 @@ use super::input::Input;
 use super::{CHUNK_HEADER_BYTES, CHUNK_MARK, ChunkHeader, MAGIC, ReadError, VERSION};
 use crate::history::Event;
 
-/// The incomplete end of a history, left by a writer that died.
+/// The incomplete end of a history, left by a writer that crashed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct TornTail {
-    /// Where the torn chunk begins: everything before it is whole.
+    /// The offset of the torn chunk. Everything before it is intact.
     pub offset: u64,
-    /// The number of bytes from there to the end of the file, which are dropped.
+    /// The number of bytes discarded, from `offset` to the end of the file.
     pub bytes: u64,
 }
 
-/// A history as an iterator over its events. After the first error it ends.
+/// An iterator over the events of a history. It stops after the first error.
 pub struct Reader<R = BufReader<File>> {
     input: Input<R>,
     path: PathBuf,
@@ -33,7 +33,7 @@ pub struct Reader<R = BufReader<File>> {
     ended: bool,
 }
 
-/// Reads a whole history into memory, with what was torn from its end.
+/// Reads a complete history into memory. Returns its events and its torn tail, if any.
 pub fn load(path: &Path) -> Result<(Vec<Event>, Option<TornTail>), ReadError> {
     let mut reader = Reader::open(path)?;
     let events = reader.by_ref().collect::<Result<Vec<_>, _>>()?;
@@ -52,7 +52,7 @@ impl Reader {
 }
 
 impl<R: Read> Reader<R> {
-    /// Reads a history from anything; `path` is only for messages.
+    /// Reads a history from any reader. `path` is used only in error messages.
     pub fn from_read(input: R, path: &Path) -> Result<Self, ReadError> {
         let io_error = |source| ReadError::Io {
             path: path.to_owned(),
@@ -77,7 +77,7 @@ impl<R: Read> Reader<R> {
         if found == 0 {
             return Err(ReadError::NotAHistory {
                 path: path.to_owned(),
-                what: "its version is 0, which never was".to_owned(),
+                what: "invalid format version 0".to_owned(),
             });
         }
         Ok(Reader {
@@ -94,12 +94,12 @@ impl<R: Read> Reader<R> {
         })
     }
 
-    /// The torn end of the history; known once the iterator has ended.
+    /// Returns the torn tail of the history, if any. It is known only after the iterator is exhausted.
     pub fn torn(&self) -> Option<&TornTail> {
         self.torn.as_ref()
     }
 
-    /// Loads the next chunk; `false` at the end of the history, torn or not.
+    /// Loads the next chunk. Returns `false` at the end of the history, whether or not it is torn.
     fn next_chunk(&mut self) -> Result<bool, ReadError> {
         self.offset = self.next_offset;
         let mut head = [0; CHUNK_HEADER_BYTES];
@@ -115,13 +115,13 @@ impl<R: Read> Reader<R> {
         }
         self.packed.clear();
         if got < head.len() {
-            return self.torn_or_corrupt(&head[..got], "its header is cut short");
+            return self.torn_or_corrupt(&head[..got], "truncated header");
         }
         let header = match ChunkHeader::decode(&head) {
             Ok(header) => header,
             Err(reason) => return self.torn_or_corrupt(&head, reason),
         };
-        // `take`, not `resize`: a wrong length must not allocate more memory than the file has bytes.
+        // Use `take` rather than `resize`, so that a corrupt length cannot allocate more memory than the file's size.
         let mut packed = std::mem::take(&mut self.packed);
         let read = (&mut self.input)
             .take(u64::from(header.length))
@@ -129,10 +129,10 @@ impl<R: Read> Reader<R> {
         self.packed = packed;
         read.map_err(|e| self.io(e))?;
         if self.packed.len() < header.length as usize {
-            return self.torn_or_corrupt(&head, "it is cut short");
+            return self.torn_or_corrupt(&head, "truncated payload");
         }
         if crc32c::crc32c(&self.packed) != header.payload_crc {
-            return self.torn_or_corrupt(&head, "wrong checksum");
+            return self.torn_or_corrupt(&head, "payload checksum mismatch");
         }
         self.unpack(header)?;
         self.next_offset += (CHUNK_HEADER_BYTES + self.packed.len()) as u64;
@@ -150,19 +150,19 @@ impl<R: Read> Reader<R> {
         match unpacked {
             Ok(bytes) if bytes == wanted && self.raw.len() == wanted => Ok(()),
             Ok(bytes) => Err(self.malformed(format!(
-                "it unpacks to {bytes} bytes where its header says {wanted}"
+                "it decompresses to {bytes} bytes, but its header specifies {wanted}"
             ))),
             Err(error) => Err(self.malformed(format!("zstd: {error}"))),
         }
     }
 
-    /// Decides whether a bad chunk is damage (a whole chunk header follows somewhere) or a torn tail.
-    /// `head` and `self.packed` hold the bytes read from the chunk.
+    /// Determines whether a bad chunk is corruption (an intact chunk header follows somewhere) or a torn tail. `head`
+    /// and `self.packed` hold the bytes already read from the chunk.
     fn torn_or_corrupt(&mut self, head: &[u8], reason: &str) -> Result<bool, ReadError> {
         let mut window = head.to_vec();
         window.append(&mut self.packed);
         let mut total = window.len() as u64;
-        // The bad chunk's own header may be whole, and does not count.
+        // Skip the bad chunk's own header, which may be intact.
         let mut from = 1;
         loop {
             if let Some(bytes) = window.get(from..)
@@ -174,7 +174,7 @@ impl<R: Read> Reader<R> {
                     reason: reason.to_owned(),
                 });
             }
-            // The end of a block may be the beginning of a header.
+            // Keep the end of the block, because a header may span two blocks.
             let keep = window
                 .len()
                 .saturating_sub(from)
@@ -220,7 +220,7 @@ impl<R: Read> Reader<R> {
                 self.taken = self.raw.len() - rest.len();
                 Ok(Some(event))
             }
-            Err(error) => Err(self.malformed(format!("byte {} unpacked: {error}", self.taken))),
+            Err(error) => Err(self.malformed(format!("decompressed byte {}: {error}", self.taken))),
         }
     }
 }
@@ -238,7 +238,7 @@ impl<R: Read> Iterator for Reader<R> {
     }
 }
 
-/// Reads until `buffer` is full or the input ends; returns the number of bytes read.
+/// Reads until `buffer` is full or the input is exhausted. Returns the number of bytes read.
 fn fill(input: &mut impl Read, buffer: &mut [u8]) -> io::Result<usize> {
     let mut got = 0;
     while got < buffer.len() {
@@ -252,7 +252,7 @@ fn fill(input: &mut impl Read, buffer: &mut [u8]) -> io::Result<usize> {
     Ok(got)
 }
 
-/// Whether these bytes contain a whole chunk header.
+/// Returns whether `bytes` contains an intact chunk header.
 fn header_within(bytes: &[u8]) -> bool {
     bytes.windows(CHUNK_HEADER_BYTES).any(|window| {
         window[0] == CHUNK_MARK[0]
@@ -261,13 +261,13 @@ fn header_within(bytes: &[u8]) -> bool {
     })
 }
 
-/// The first bytes of a file that is no history, for the error message.
+/// Describes the first bytes of a file that is not a history, for the error message.
 fn describe_start(bytes: &[u8]) -> String {
     if bytes.is_empty() {
         return "the file is empty".to_owned();
     }
     if MAGIC.starts_with(bytes) || bytes.starts_with(&MAGIC) {
-        return format!("it ends within its header, after {} bytes", bytes.len());
+        return format!("the header is truncated after {} bytes", bytes.len());
     }
-    format!("it begins with \"{}\"", bytes.escape_ascii())
+    format!("it starts with \"{}\"", bytes.escape_ascii())
 }

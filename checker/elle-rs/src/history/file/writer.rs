@@ -1,4 +1,4 @@
-//! Writes a history as it happens: events are packed into chunks, chunks are only appended.
+//! Writes a history incrementally, as compressed chunks that are only ever appended.
 
 use std::io;
 
@@ -9,9 +9,9 @@ use crate::history::Event;
 
 /// Appends events to a history.
 ///
-/// Events wait in memory until a chunk is full (about 256 KiB raw) or [`Writer::flush`] is
-/// called; dropping the writer without [`Writer::finish`] loses what waits. After an error the
-/// writer refuses everything: a half-written chunk must stay the last one in its file.
+/// Events are buffered in memory until a chunk is full (about 256 KiB uncompressed) or [`Writer::flush`] is called.
+/// Dropping the writer without calling [`Writer::finish`] loses the buffered events. After an error, all further
+/// calls fail, because a partially written chunk must remain the last in the file.
 pub struct Writer<W: io::Write> {
     out: W,
     raw: Vec<u8>,
@@ -21,7 +21,7 @@ pub struct Writer<W: io::Write> {
 }
 
 impl<W: io::Write> Writer<W> {
-    /// Begins a new history: writes its magic and version.
+    /// Starts a new history by writing the magic bytes and the version.
     pub fn new(mut out: W) -> io::Result<Self> {
         let mut header = [0; 12];
         header[..8].copy_from_slice(&MAGIC);
@@ -36,7 +36,7 @@ impl<W: io::Write> Writer<W> {
         })
     }
 
-    /// Adds one event; cuts a chunk when enough have gathered.
+    /// Buffers an event, and writes a chunk once the buffer is full.
     pub fn append(&mut self, event: &Event) -> io::Result<()> {
         self.refuse_if_broken()?;
         let before = self.raw.len();
@@ -55,7 +55,7 @@ impl<W: io::Write> Writer<W> {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
                 format!(
-                    "event {} has {bytes} bytes, more than a history can hold",
+                    "event {} is too large for a history ({bytes} bytes)",
                     event.index()
                 ),
             ));
@@ -66,14 +66,14 @@ impl<W: io::Write> Writer<W> {
         Ok(())
     }
 
-    /// Cuts a chunk now, even a small one, and flushes the underlying writer.
+    /// Writes the buffered events as a chunk, however small, and flushes the underlying writer.
     pub fn flush(&mut self) -> io::Result<()> {
         self.refuse_if_broken()?;
         self.cut()?;
         self.out.flush().inspect_err(|_| self.broken = true)
     }
 
-    /// Writes all waiting events and returns the underlying writer.
+    /// Writes all buffered events and returns the underlying writer.
     pub fn finish(mut self) -> io::Result<W> {
         self.flush()?;
         Ok(self.out)
@@ -82,13 +82,13 @@ impl<W: io::Write> Writer<W> {
     fn refuse_if_broken(&self) -> io::Result<()> {
         if self.broken {
             return Err(io::Error::other(
-                "the history is closed: writing it failed before",
+                "the history is closed because an earlier write failed",
             ));
         }
         Ok(())
     }
 
-    /// Writes a chunk with one call, so that a crash cuts at most one chunk.
+    /// Writes the buffered events as a chunk in a single call, so that a crash tears at most one chunk.
     fn cut(&mut self) -> io::Result<()> {
         if self.raw.is_empty() {
             return Ok(());
@@ -101,11 +101,11 @@ impl<W: io::Write> Writer<W> {
         result
     }
 
-    /// Packs the waiting events into a chunk at the front of `packed`; returns its length.
+    /// Compresses the buffered events into a chunk at the start of `packed`. Returns the length of the chunk.
     fn pack(&mut self) -> io::Result<usize> {
         const HEADER: usize = super::CHUNK_HEADER_BYTES;
         let bound = HEADER + zstd::zstd_safe::compress_bound(self.raw.len());
-        // The buffer never shrinks, so a chunk needs no allocation and no clearing.
+        // The buffer never shrinks, so most chunks need no allocation or zeroing.
         if self.packed.len() < bound {
             self.packed.resize(bound, 0);
         }

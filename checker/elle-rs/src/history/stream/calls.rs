@@ -12,32 +12,33 @@ use crate::sort::sort_by_number;
 /// An operation from its invocation to its completion.
 #[derive(Clone, Copy)]
 pub struct Call<'a> {
-    /// Its position among all calls, by invocation, from 0. Calls come in the order in which they
-    /// complete; those never answered come last.
+    /// The position among all calls in invocation order, starting at 0. Calls are yielded in completion order, and
+    /// those that never completed come last.
     pub number: u64,
     /// The number of the client.
     pub process: i64,
-    /// The place of the invocation ([`Entry::place`]): when it began, and its name in findings.
+    /// The position of the invocation ([`Entry::place`]). It serves as the start time, and identifies the call in
+    /// findings.
     pub invoked: u64,
-    /// The place of the completion, if its outcome is final; `None` if pending.
+    /// The position of the completion, or `None` if the call is indeterminate.
     pub completed: Option<u64>,
-    /// The end of the operation.
+    /// The outcome of the operation.
     pub outcome: Outcome,
     /// The line of the invocation.
     pub line: u64,
     /// The name of the operation (`:f`).
     pub function: Option<Symbol>,
-    /// The field `:key`.
+    /// The `:key` field.
     pub key: Value<'a>,
     /// The value of the invocation.
     pub input: Value<'a>,
-    /// The value of the completion; `nil` if there is none.
+    /// The value of the completion, or `nil` if there is none.
     pub output: Value<'a>,
-    /// Whether a compare-and-set found the expected value, if the history has it.
+    /// Whether a compare-and-set found the expected value, if the history records this.
     pub swapped: Option<bool>,
-    /// `:error` of the completion.
+    /// The `:error` field of the completion.
     pub error: Value<'a>,
-    /// The spellings of symbols.
+    /// The symbol table of the history.
     pub symbols: &'a Symbols,
 }
 
@@ -74,20 +75,20 @@ impl Open {
     }
 }
 
-/// The calls of a history, in the order in which they complete, without those of the nemesis. In a history
-/// that holds only completions, each call begins and ends on its own line.
+/// A stream of the calls of a history in completion order, excluding those of the nemesis. If a history contains only
+/// completions, each call starts and completes on a single line.
 pub struct Calls {
     reader: Reader,
     open: FxHashMap<i64, Open>,
     /// The invocation of the current call.
     now: Open,
-    /// Calls without an answer, the latest first; known at the end.
+    /// The calls that never completed, latest first. Set at the end of the history.
     left: Option<Vec<Open>>,
     invoked: u64,
     entries: u64,
     /// See [`Calls::times_ns`].
     times_ns: [Option<i64>; 2],
-    /// Line and process of the first completion without an invocation.
+    /// The line and process of the first completion without an invocation.
     alone: Option<(u64, i64)>,
 }
 
@@ -106,33 +107,33 @@ impl Calls {
         }
     }
 
-    /// The reader, for its torn end and its symbols.
+    /// Returns the underlying reader, which has the symbol table and reports truncation.
     pub fn reader(&self) -> &Reader {
         &self.reader
     }
 
-    /// The reader, once the calls have ended.
+    /// Returns the underlying reader, for use after the last call.
     pub fn into_reader(self) -> Reader {
         self.reader
     }
 
-    /// The number of entries of clients read so far.
+    /// Returns the number of client entries read so far.
     pub fn entries(&self) -> u64 {
         self.entries
     }
 
-    /// `:time` of the invocation and of the completion of the last call, in nanoseconds, as written.
+    /// Returns the `:time` fields of the last call's invocation and completion, in nanoseconds, as recorded.
     pub fn times_ns(&self) -> [Option<i64>; 2] {
         self.times_ns
     }
 
-    /// The next call; `None` at the end.
+    /// Returns the next call, or `None` at the end of the history.
     pub fn next_call(&mut self) -> Result<Option<Call<'_>>, ReadError> {
         let mut answered = false;
         while self.left.is_none() && !answered {
             if !self.reader.advance()? {
                 let mut left: Vec<Open> = self.open.drain().map(|(_, open)| open).collect();
-                // Sorts the latest first.
+                // Sort the latest call first.
                 sort_by_number(&mut left, |open| !open.number);
                 self.left = Some(left);
                 break;
@@ -165,7 +166,7 @@ impl Calls {
         }))
     }
 
-    /// Reads the current entry; `true` if it completes the call in `now`.
+    /// Processes the current entry. Returns `true` if it completes a call, which is then in `now`.
     fn take(&mut self) -> Result<bool, ReadError> {
         let entry = self.reader.entry()?;
         let Some(process) = entry.client() else {
@@ -176,7 +177,7 @@ impl Calls {
             if let Some((line, process)) = self.alone {
                 return Err(self.reader.error_at(line, not_invoked(process)));
             }
-            // Reuses the tape of the last call.
+            // Reuse the tape of the previous call.
             let mut open = Open {
                 tape: std::mem::take(&mut self.now.tape),
                 ..Open::default()
@@ -186,8 +187,8 @@ impl Calls {
             if let Some(before) = self.open.insert(process, open) {
                 let reason = self.reader.without_processes().unwrap_or_else(|| {
                     format!(
-                        "process {process} invokes an operation while the one it invoked on line {} is \
-                         still open; processes do one thing at a time, so the recorder is wrong",
+                        "process {process} invokes an operation while its operation on line {} is still open; a \
+                         process runs one operation at a time, so the history was recorded incorrectly",
                         before.line
                     )
                 });
@@ -209,8 +210,8 @@ impl Calls {
         };
         if function.is_some() && open.function.is_some() && function != open.function {
             let reason = format!(
-                "process {process} completes another operation than the one it invoked on line {}; \
-                 the recorder is wrong",
+                "the completion by process {process} does not match its invocation on line {}; the history was \
+                 recorded incorrectly",
                 open.line
             );
             return Err(self.reader.error_here(reason));
@@ -223,8 +224,8 @@ impl Calls {
 
 fn not_invoked(process: i64) -> String {
     format!(
-        "process {process} completes an operation that it did not invoke; the history is incomplete \
-         or its recorder is wrong"
+        "process {process} completes an operation that it never invoked; the history is incomplete or was recorded \
+         incorrectly"
     )
 }
 

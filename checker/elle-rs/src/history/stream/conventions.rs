@@ -1,5 +1,5 @@
-//! The conventions of clients that do not depend on a model: errors in place of values, `false` for a rejection, and
-//! numbers in quotes. Checkers and verifiers both read them through this module.
+//! Model-independent conventions of clients: errors recorded as values, `false` for a rejection, and quoted numbers.
+//! Both the checkers and the verifiers interpret them through this module.
 
 use rustc_hash::FxHashSet;
 
@@ -13,7 +13,7 @@ pub(super) struct Conventions {
     /// Whether `add` inserts an element into a set.
     is_set: bool,
     has_invocations: bool,
-    /// The words in the arguments so far. Any other word in the value of a failure describes the error.
+    /// The symbols seen in arguments so far. Any other symbol in the value of a failure describes the error.
     arguments: FxHashSet<Symbol>,
     has_boolean_arguments: bool,
 }
@@ -87,14 +87,15 @@ fn word(token: Token) -> Option<Symbol> {
     }
 }
 
-/// Returns how an operation ended if it was acknowledged with `false`, or `None` if that is an ordinary result.
+/// Returns the outcome of an operation that was acknowledged with `false`, or `None` if `false` is an ordinary result
+/// for it.
 pub(crate) fn meaning_of_false(function: &str, is_set: bool) -> Option<Kind> {
     match function {
         // The store rejected the operation, so it had no effect.
         "acquire" | "release" | "enqueue" | "dequeue" | "insert" => Some(Kind::Fail),
-        // A set responds whether the element was new.
+        // A set returns whether the element was new.
         "add" if is_set => None,
-        // The meaning is unknown: the store may have applied it.
+        // The meaning is ambiguous, so the store may have applied the operation.
         "write" | "put" | "append" | "delete" | "swap" | "add" | "inc" | "dec" | "generate" => {
             Some(Kind::Info)
         }
@@ -102,7 +103,8 @@ pub(crate) fn meaning_of_false(function: &str, is_set: bool) -> Option<Kind> {
     }
 }
 
-/// Returns the integer in a position that must hold one, such as an offset. JavaScript clients quote large integers.
+/// Returns the integer in a field that must hold one, such as an offset. Accepts strings, because JavaScript clients
+/// quote large integers.
 pub(crate) fn integer(value: Value<'_>, symbols: &Symbols) -> Option<i64> {
     match value.token() {
         Token::Int(number) => Some(number),
@@ -111,7 +113,7 @@ pub(crate) fn integer(value: Value<'_>, symbols: &Symbols) -> Option<i64> {
     }
 }
 
-/// Whether the value or the error of a failed dequeue means that the queue was empty.
+/// Returns whether the value or the error of a failed dequeue means that the queue was empty.
 ///
 /// Jepsen's clients record `:empty` or `:exhausted`. An error with any other subject, such as "connection pool
 /// exhausted", proves nothing about the queue.

@@ -1,4 +1,4 @@
-//! Reads forms of EDN onto the tape.
+//! Parses EDN forms onto the token tape.
 
 use std::io::Read;
 
@@ -6,9 +6,9 @@ use super::escape;
 use super::numbers::number;
 use super::token::{Shape, Symbols, Token};
 use super::unordered;
-use super::window::{Trouble, Window};
+use super::window::{SyntaxError, Window};
 
-/// The depth limit of nested forms; a history needs six.
+/// The maximum nesting depth of forms. A typical history needs six levels.
 pub(super) const DEPTH_MAX: usize = 64;
 
 const BLANK: u8 = 1;
@@ -38,7 +38,7 @@ const CLASS: [u8; 256] = {
 
 pub(super) struct Edn<R> {
     pub window: Window<R>,
-    /// Whether an event has begun, so that the end of the text cuts it off.
+    /// Whether the parser is inside an event, in which case the end of the input means truncation.
     pub in_event: bool,
 }
 
@@ -50,8 +50,12 @@ impl<R: Read> Edn<R> {
         }
     }
 
-    /// Reads a text that consists of one form.
-    pub fn alone(&mut self, symbols: &mut Symbols, tape: &mut Vec<Token>) -> Result<(), Trouble> {
+    /// Parses an input that consists of exactly one form.
+    pub fn alone(
+        &mut self,
+        symbols: &mut Symbols,
+        tape: &mut Vec<Token>,
+    ) -> Result<(), SyntaxError> {
         self.form(symbols, tape, 0)?;
         self.skip(symbols)?;
         match self.window.peek() {
@@ -60,15 +64,15 @@ impl<R: Read> Edn<R> {
         }
     }
 
-    /// Skips blanks, commas, comments, tags and discarded forms.
+    /// Skips whitespace, commas, comments, tags and discarded forms.
     #[inline(always)]
-    pub fn skip(&mut self, symbols: &mut Symbols) -> Result<(), Trouble> {
+    pub fn skip(&mut self, symbols: &mut Symbols) -> Result<(), SyntaxError> {
         self.skip_within(symbols, 0)
     }
 
     #[inline(always)]
-    fn skip_within(&mut self, symbols: &mut Symbols, depth: usize) -> Result<(), Trouble> {
-        // The usual separators of forms.
+    fn skip_within(&mut self, symbols: &mut Symbols, depth: usize) -> Result<(), SyntaxError> {
+        // Fast path for the usual separators.
         for blank in [b',', b' '] {
             if self.window.peek() == Some(blank) {
                 self.window.pass(1);
@@ -80,7 +84,7 @@ impl<R: Read> Edn<R> {
         }
     }
 
-    fn skip_more(&mut self, symbols: &mut Symbols, depth: usize) -> Result<(), Trouble> {
+    fn skip_more(&mut self, symbols: &mut Symbols, depth: usize) -> Result<(), SyntaxError> {
         loop {
             match self.window.peek() {
                 Some(b' ') => self.window.pass(1),
@@ -92,12 +96,12 @@ impl<R: Read> Edn<R> {
                     }
                     // The brace opens a set, which is a form.
                     Some(b'{') => return Ok(()),
-                    // The tag of a form gives its type, and is skipped.
+                    // A tag only specifies the type of the following form, so skip it.
                     _ => {
                         self.window.pass(1);
                         let length = self.word()?;
                         self.window.pass(length);
-                        self.window.peek().ok_or(Trouble::Ends)?;
+                        self.window.peek().ok_or(SyntaxError::Ends)?;
                     }
                 },
                 Some(byte) if CLASS[byte as usize] & BLANK != 0 => {
@@ -114,13 +118,13 @@ impl<R: Read> Edn<R> {
         symbols: &mut Symbols,
         tape: &mut Vec<Token>,
         depth: usize,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), SyntaxError> {
         if depth > DEPTH_MAX {
             return Err(too_deep());
         }
         self.skip_within(symbols, depth)?;
         match self.window.peek() {
-            None => Err(Trouble::Ends),
+            None => Err(SyntaxError::Ends),
             Some(b'[') => self.compound(symbols, tape, depth, (1, b']', Shape::Sequence)),
             Some(b'(') => self.compound(symbols, tape, depth, (1, b')', Shape::Sequence)),
             Some(b'#') => self.compound(symbols, tape, depth, (2, b'}', Shape::Set)),
@@ -131,7 +135,7 @@ impl<R: Read> Edn<R> {
                 Ok(())
             }
             Some(closing @ (b']' | b')' | b'}')) => {
-                Err(format!("'{}' closes nothing", char::from(closing)).into())
+                Err(format!("unmatched '{}'", char::from(closing)).into())
             }
             Some(b':') => {
                 self.window.pass(1);
@@ -144,7 +148,7 @@ impl<R: Read> Edn<R> {
             Some(b'\\') => {
                 // In a character literal, the first byte after the backslash always belongs to it.
                 let ends = |byte: u8| CLASS[byte as usize] & ENDS_WORD != 0;
-                self.window.peek_at(1).ok_or(Trouble::Ends)?;
+                self.window.peek_at(1).ok_or(SyntaxError::Ends)?;
                 self.window.pass(1);
                 let length = self.window.run(|byte| !ends(byte))?.max(1);
                 let letter = format!("\\{}", utf8(self.window.ahead(length))?);
@@ -166,7 +170,7 @@ impl<R: Read> Edn<R> {
         tape: &mut Vec<Token>,
         depth: usize,
         (open, close, shape): (usize, u8, Shape),
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), SyntaxError> {
         self.window.pass(open);
         let start = tape.len();
         tape.push(Token::Open(shape, 0));
@@ -186,7 +190,7 @@ impl<R: Read> Edn<R> {
         close_compound(tape, start, shape)
     }
 
-    fn atom(&mut self, symbols: &mut Symbols) -> Result<Token, Trouble> {
+    fn atom(&mut self, symbols: &mut Symbols) -> Result<Token, SyntaxError> {
         let ends = |byte: u8| CLASS[byte as usize] & ENDS_WORD != 0;
         if let Some(number) = self.window.pass_number(ends) {
             return Ok(Token::Int(number));
@@ -210,28 +214,28 @@ impl<R: Read> Edn<R> {
         Ok(token)
     }
 
-    /// The length of the next word.
+    /// Returns the length of the next unquoted token.
     #[inline]
-    pub fn word(&mut self) -> Result<usize, Trouble> {
+    pub fn word(&mut self) -> Result<usize, SyntaxError> {
         let length = self
             .window
             .run(|byte| CLASS[byte as usize] & ENDS_WORD == 0)?;
         if self.in_event && self.window.ends_after(length) {
-            return Err(Trouble::Ends);
+            return Err(SyntaxError::Ends);
         }
         Ok(length)
     }
 
-    fn quoted(&mut self, symbols: &mut Symbols) -> Result<Token, Trouble> {
+    fn quoted(&mut self, symbols: &mut Symbols) -> Result<Token, SyntaxError> {
         quoted(&mut self.window, symbols).map(Token::Text)
     }
 }
 
-/// Reads a string, from its opening quote.
+/// Parses a string, starting at its opening quote.
 pub(super) fn quoted<R: Read>(
     window: &mut Window<R>,
     symbols: &mut Symbols,
-) -> Result<super::Symbol, Trouble> {
+) -> Result<super::Symbol, SyntaxError> {
     window.pass(1);
     let (length, escapes) = window.quoted()?;
     let text = utf8(window.ahead(length))?;
@@ -245,15 +249,15 @@ pub(super) fn quoted<R: Read>(
     Ok(symbol)
 }
 
-/// Stores the number of tokens within a compound in its opening token.
+/// Finishes a collection by storing the number of tokens that it contains in its opening token.
 #[inline(always)]
 pub(super) fn close_compound(
     tape: &mut [Token],
     start: usize,
     shape: Shape,
-) -> Result<(), Trouble> {
+) -> Result<(), SyntaxError> {
     let within = u32::try_from(tape.len() - start - 1)
-        .map_err(|_| Trouble::from("a value of more than 2^32 parts"))?;
+        .map_err(|_| SyntaxError::from("a value has more than 2^32 elements"))?;
     tape[start] = Token::Open(shape, within);
     if shape != Shape::Sequence {
         unordered::sort(&mut tape[start + 1..], shape);
@@ -261,13 +265,13 @@ pub(super) fn close_compound(
     Ok(())
 }
 
-pub(super) fn utf8(bytes: &[u8]) -> Result<&str, Trouble> {
+pub(super) fn utf8(bytes: &[u8]) -> Result<&str, SyntaxError> {
     std::str::from_utf8(bytes).map_err(|error| {
         let around = &bytes[error.valid_up_to()..bytes.len().min(error.valid_up_to() + 8)];
-        format!("not UTF-8 text: {}", around.escape_ascii()).into()
+        format!("invalid UTF-8: {}", around.escape_ascii()).into()
     })
 }
 
-pub(super) fn too_deep() -> Trouble {
-    format!("forms nested more than {DEPTH_MAX} deep").into()
+pub(super) fn too_deep() -> SyntaxError {
+    format!("values are nested more than {DEPTH_MAX} levels deep").into()
 }

@@ -1,4 +1,4 @@
-//! Jepsen's EDN, event by event: maps one after the other, or in one vector, list or set.
+//! Streams events from Jepsen's EDN format. The maps appear either at the top level or inside a vector, list or set.
 
 use std::io::Read;
 
@@ -6,14 +6,15 @@ use super::edn::{DEPTH_MAX, Edn, too_deep};
 use super::entry::Fields;
 use super::names::{Field, kind_named, not_a_kind};
 use super::token::{Symbols, Token};
-use super::window::{Trouble, Window};
+use super::window::{SyntaxError, Window};
 
 pub(super) struct EdnEvents<R> {
     pub edn: Edn<R>,
-    /// The closing brackets of the open sequences at top level, which contain events.
+    /// The closing brackets of the open top-level collections that contain events.
     within: Vec<u8>,
     has_events: bool,
-    /// The first word at top level. A history may have notes between operations, but words alone are no history.
+    /// The first bare symbol at the top level. A history may have such notes between operations, but an input that
+    /// contains nothing else is not a history.
     note: Option<String>,
 }
 
@@ -27,13 +28,17 @@ impl<R: Read> EdnEvents<R> {
         }
     }
 
-    /// Reads the next event into `fields`; `false` at the end of the text.
-    pub fn event(&mut self, symbols: &mut Symbols, fields: &mut Fields) -> Result<bool, Trouble> {
+    /// Reads the next event into `fields`. Returns `false` at the end of the input.
+    pub fn event(
+        &mut self,
+        symbols: &mut Symbols,
+        fields: &mut Fields,
+    ) -> Result<bool, SyntaxError> {
         loop {
             self.edn.skip(symbols)?;
             let Some(byte) = self.edn.window.peek() else {
                 return match (&self.note, self.within.is_empty()) {
-                    (_, false) => Err(Trouble::Ends),
+                    (_, false) => Err(SyntaxError::Ends),
                     (Some(note), true) if !self.has_events => Err(no_operation(note)),
                     _ => Ok(false),
                 };
@@ -56,7 +61,7 @@ impl<R: Read> EdnEvents<R> {
                     self.within.pop();
                 }
                 b']' | b')' | b'}' => {
-                    return Err(format!("'{}' closes nothing", char::from(byte)).into());
+                    return Err(format!("unmatched '{}'", char::from(byte)).into());
                 }
                 _ => {
                     fields.clear(self.edn.window.line());
@@ -71,7 +76,7 @@ impl<R: Read> EdnEvents<R> {
         }
     }
 
-    fn enter(&mut self, bytes: usize, close: u8) -> Result<(), Trouble> {
+    fn enter(&mut self, bytes: usize, close: u8) -> Result<(), SyntaxError> {
         self.edn.window.pass(bytes);
         self.within.push(close);
         if self.within.len() > DEPTH_MAX {
@@ -80,11 +85,11 @@ impl<R: Read> EdnEvents<R> {
         Ok(())
     }
 
-    fn fields(&mut self, symbols: &mut Symbols, fields: &mut Fields) -> Result<(), Trouble> {
+    fn fields(&mut self, symbols: &mut Symbols, fields: &mut Fields) -> Result<(), SyntaxError> {
         loop {
             self.edn.skip(symbols)?;
             let field = match self.edn.window.peek() {
-                None => return Err(Trouble::Ends),
+                None => return Err(SyntaxError::Ends),
                 Some(b'}') => {
                     self.edn.window.pass(1);
                     return Ok(());
@@ -127,6 +132,6 @@ impl<R: Read> EdnEvents<R> {
     }
 }
 
-fn no_operation(found: &str) -> Trouble {
-    format!("expected the map of an operation, found {found}").into()
+fn no_operation(found: &str) -> SyntaxError {
+    format!("expected an operation map, found {found}").into()
 }

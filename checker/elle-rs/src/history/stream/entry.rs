@@ -1,45 +1,45 @@
-//! One line of a history, whatever format it came from.
+//! A format-independent representation of one history entry.
 
 use super::names::{Field, Role, is_status, kind_named, not_a_kind};
 use super::numbers::{Timestamp, moment};
 use super::steps;
 use super::token::{Symbol, Symbols, Token, Value};
-use super::window::Trouble;
+use super::window::SyntaxError;
 pub use crate::history::Kind;
 
 /// An invocation or a completion, borrowed from its reader.
 #[derive(Clone, Copy)]
 pub struct Entry<'a> {
-    /// The place among all entries of the history, from 0. Findings and certificates name an operation by
-    /// the place of its invocation.
+    /// The position among all entries of the history, starting at 0. Findings and certificates identify an operation
+    /// by the position of its invocation.
     pub place: u64,
-    /// The line on which the entry begins, from 1; 0 where the format has no lines.
+    /// The line on which the entry starts, counting from 1, or 0 if the format has no lines.
     pub line: u64,
-    /// `:index`, as written.
+    /// The `:index` field, as recorded.
     pub index: Option<i64>,
-    /// `:time` in nanoseconds, as written.
+    /// The `:time` field in nanoseconds, as recorded.
     pub time_ns: Option<i64>,
-    /// `:process`, as written; [`Entry::client`] excludes the nemesis.
+    /// The `:process` field, as recorded. Use [`Entry::client`] to exclude the nemesis.
     pub process: Token,
     /// The kind of event.
     pub kind: Kind,
-    /// `:f`: the name of the operation.
+    /// The `:f` field, which is the name of the operation.
     pub function: Option<Symbol>,
-    /// `:key`, for formats with this field (Porcupine).
+    /// The `:key` field, in formats that have one (Porcupine).
     pub key: Value<'a>,
-    /// `:value`: the argument on an invocation, the result on a completion.
+    /// The `:value` field, which is the argument of an invocation or the result of a completion.
     pub value: Value<'a>,
-    /// `:swapped`: whether a compare-and-set found the expected value (keyquake's own field).
+    /// The keyquake-specific `:swapped` field, which records whether a compare-and-set found the expected value.
     pub swapped: Option<bool>,
-    /// `:error`, as written.
+    /// The `:error` field, as recorded.
     pub error: Value<'a>,
-    /// The spellings of symbols.
+    /// The symbol table of the history.
     pub symbols: &'a Symbols,
 }
 
 impl Entry<'_> {
-    /// The number of the client: every process is a client, except the nemesis and `null`. Clients with
-    /// names have numbers too; [`Symbols::client`] has the name.
+    /// Returns the client number. Every process is a client, except the nemesis and `null`. Named clients are also
+    /// assigned numbers, and [`Symbols::client`] returns their names.
     #[inline]
     pub fn client(&self) -> Option<i64> {
         client(self.process, self.symbols)
@@ -63,7 +63,7 @@ pub(super) struct Fields {
     pub line: u64,
     pub index: Option<i64>,
     pub time_ns: Option<i64>,
-    /// A time that is no whole number.
+    /// The time, if it is not an integer.
     pub other_time: Option<Timestamp>,
     pub process: Option<Token>,
     pub kind: Option<Kind>,
@@ -75,24 +75,24 @@ pub(super) struct Fields {
     pub key: (usize, usize),
     pub value: (usize, usize),
     pub error: (usize, usize),
-    /// By role, the name of a field that other tools use for this role.
+    /// For each role, the name of a field in this entry that other tools use for that role.
     like: [Option<Symbol>; Role::ALL.len()],
-    /// Fields with content that belong to no operation, of all entries so far.
+    /// The non-empty fields seen in any entry so far that are not part of the operation format.
     pub unlisted: Vec<Unlisted>,
     /// The fields of `unlisted` in this entry, as a bit set.
     has_unlisted: u8,
 }
 
-/// A field that belongs to no operation.
+/// A field that is not part of the operation format.
 pub(super) struct Unlisted {
     pub name: Symbol,
     /// Whether an invocation had the field.
-    pub is_asked: bool,
-    /// Whether an answer had the field.
-    pub is_answered: bool,
+    pub in_invocation: bool,
+    /// Whether an `ok` completion had the field.
+    pub in_response: bool,
 }
 
-/// The limit of remembered unlisted fields; error messages name them where a value is missing.
+/// The maximum number of unlisted fields to remember. Errors about missing values list them.
 const UNLISTED_MAX: usize = 8;
 
 impl Fields {
@@ -124,7 +124,7 @@ impl Fields {
         }
     }
 
-    /// Copies the fields of another entry, with its part of a common tape.
+    /// Copies the fields of another entry, along with its part of a shared tape.
     pub fn copy(&mut self, other: &Fields, tape: &[Token]) {
         let mut own = std::mem::take(&mut self.tape);
         own.clear();
@@ -137,7 +137,7 @@ impl Fields {
         };
     }
 
-    /// The time of the entry, comparable within the same history.
+    /// Returns the time of the entry, which is comparable only within the same history.
     #[inline]
     pub fn moment(&self) -> Option<Timestamp> {
         match self.time_ns {
@@ -146,12 +146,12 @@ impl Fields {
         }
     }
 
-    /// The whole tape as one value.
+    /// Returns the entire tape as one value.
     pub fn whole(&self) -> Value<'_> {
         Value(&self.tape)
     }
 
-    /// A value on the tape; `nil` for an empty range.
+    /// Returns the value in a range of the tape, or `nil` for an empty range.
     pub fn part(&self, (start, end): (usize, usize)) -> Value<'_> {
         match self.tape.get(start..end) {
             Some(tokens) if !tokens.is_empty() => Value(tokens),
@@ -159,22 +159,22 @@ impl Fields {
         }
     }
 
-    /// Stores the value that begins at `start` on the tape in its field.
+    /// Assigns the value that starts at `start` on the tape to `field`.
     #[inline]
     pub fn set(
         &mut self,
         field: Field,
         start: usize,
         symbols: &mut Symbols,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), SyntaxError> {
         let mut span = (start, self.tape.len());
         let token = self.tape.get(start).copied().unwrap_or(Token::Nil);
-        let must_be = |what: &str| -> Trouble {
+        let must_be = |what: &str| -> SyntaxError {
             let found = self.part(span).display(symbols);
             format!("{what}, not {found}").into()
         };
         match field {
-            // An index that is no number does not order the entries, so it counts as missing.
+            // A non-numeric index cannot order the entries, so treat it as missing.
             Field::Index => self.index = whole(token, symbols),
             Field::Time => {
                 self.time_ns = whole(token, symbols);
@@ -214,7 +214,7 @@ impl Fields {
                 _ => return Err(must_be(":swapped must be true or false")),
             },
             Field::Key | Field::Value if self.has(field) => {
-                return Err("a field stands there twice, :key or :value".into());
+                return Err("duplicate :key or :value field".into());
             }
             Field::Key => self.key = span,
             Field::Value => {
@@ -232,7 +232,7 @@ impl Fields {
             Field::Final => self.is_final = token == Token::Bool(true),
             Field::Like(role, name) if token != Token::Nil => {
                 let word = token.name().map(|word| symbols.spelling(word));
-                if role != Role::Answer || !word.is_some_and(is_status) {
+                if role != Role::Response || !word.is_some_and(is_status) {
                     self.like[role as usize].get_or_insert(name);
                 }
             }
@@ -254,14 +254,14 @@ impl Fields {
         if known.is_none() {
             self.unlisted.push(Unlisted {
                 name,
-                is_asked: false,
-                is_answered: false,
+                in_invocation: false,
+                in_response: false,
             });
         }
         self.has_unlisted |= 1 << at;
     }
 
-    /// Records which fields an invocation or an answer had, once the whole entry is read.
+    /// Records which unlisted fields an invocation or completion had. Call this after the entry is fully parsed.
     #[inline]
     pub fn note_unlisted(&mut self) {
         if self.has_unlisted == 0 {
@@ -269,8 +269,8 @@ impl Fields {
         }
         for (at, field) in self.unlisted.iter_mut().enumerate() {
             let is_here = self.has_unlisted >> at & 1 == 1;
-            field.is_asked |= is_here && self.kind == Some(Kind::Invoke);
-            field.is_answered |= is_here && self.kind == Some(Kind::Ok);
+            field.in_invocation |= is_here && self.kind == Some(Kind::Invoke);
+            field.in_response |= is_here && self.kind == Some(Kind::Ok);
         }
     }
 
@@ -282,10 +282,10 @@ impl Fields {
         end > start
     }
 
-    pub fn entry<'a>(&'a self, place: u64, symbols: &'a Symbols) -> Result<Entry<'a>, Trouble> {
-        let kind = self.kind.ok_or(
-            "the map has no :type; an operation needs one of :invoke, :ok, :fail and :info",
-        )?;
+    pub fn entry<'a>(&'a self, place: u64, symbols: &'a Symbols) -> Result<Entry<'a>, SyntaxError> {
+        let kind = self
+            .kind
+            .ok_or("the operation has no :type; expected :invoke, :ok, :fail or :info")?;
         if self.like != [None; Role::ALL.len()] {
             self.refuse_misnamed(symbols)?;
         }
@@ -306,8 +306,9 @@ impl Fields {
         })
     }
 
-    /// Refuses an entry with a value under a misspelt field name: else it would count as empty.
-    fn refuse_misnamed(&self, symbols: &Symbols) -> Result<(), Trouble> {
+    /// Rejects an entry that has a value under the wrong field name, because the value would otherwise be treated as
+    /// empty.
+    fn refuse_misnamed(&self, symbols: &Symbols) -> Result<(), SyntaxError> {
         if client(self.process.unwrap_or(Token::Int(0)), symbols).is_none() {
             return Ok(());
         }
@@ -317,22 +318,23 @@ impl Fields {
                 Role::Function => self.function.is_some(),
                 Role::Key => self.has(Field::Key),
                 Role::Value => self.has(Field::Value),
-                Role::Answer => {
+                Role::Response => {
                     let is_answer = self.kind == Some(Kind::Ok);
                     self.has(Field::Value) && !(is_answer && self.part(self.value).is_nil())
                 }
             };
             if let Some(name) = self.like[role as usize].filter(|_| !is_there) {
-                if role == Role::Answer && self.has(Field::Value) {
+                if role == Role::Response && self.has(Field::Value) {
                     return Err(format!(
-                        "the operation is answered with a :value of nil, and has a field \"{0}\" beside it; \
-                         if that is the answer, name it :value, else leave it out",
+                        "the completion has a :value of nil and also a field \"{0}\"; if that field is the result, \
+                         rename it to :value, otherwise remove it",
                         symbols.spelling(name),
                     )
                     .into());
                 }
                 return Err(format!(
-                    "the operation has no {}, but a field \"{}\"; if that is what it means, name it {}",
+                    "the operation has no {} but has a field \"{}\"; if that field has the same meaning, rename it \
+                     to {}",
                     role.name(),
                     symbols.spelling(name),
                     role.name()
@@ -344,7 +346,7 @@ impl Fields {
     }
 }
 
-/// The whole number in a token, with or without quotes.
+/// Returns the integer in a token, whether or not it is quoted.
 #[inline]
 fn whole(token: Token, symbols: &Symbols) -> Option<i64> {
     match token {

@@ -1,4 +1,4 @@
-//! Errors in histories, and torn ends.
+//! Errors from reading histories, and truncation.
 
 use std::path::PathBuf;
 use std::{fmt, io};
@@ -6,33 +6,33 @@ use std::{fmt, io};
 use super::escape::Plain;
 use crate::history::file;
 
-/// Why a history could not be read.
+/// An error from reading a history.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The file can't be read or unpacked.
+    /// The file cannot be read or decompressed.
     #[error("failed to read {}: {}", Plain(path.display()), Plain(source))]
     Io {
         /// The path of the file.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The text is no history.
+    /// The input is not a valid history.
     #[error("{}:{line}: {}", Plain(path.display()), Plain(reason))]
     Form {
         /// The path of the file.
         path: PathBuf,
-        /// The line, from 1; for an operation that spans lines, one of them.
+        /// The line, counting from 1. For an operation that spans several lines, this is one of them.
         line: u64,
-        /// The error on the line.
+        /// What is wrong with the line.
         reason: String,
     },
-    /// An error in a file of keyquake's own format.
+    /// An error in a file in keyquake's own format.
     #[error(transparent)]
     Own(#[from] file::ReadError),
 }
 
-/// The torn end of a history, left by a writer that died. All entries before it are whole.
+/// The truncated end of a history, left by a writer that crashed. All entries before it are intact.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Torn {
     pub(super) reason: String,

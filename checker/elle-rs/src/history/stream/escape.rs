@@ -1,4 +1,4 @@
-//! Escapes in quoted strings (EDN's and JSON's are the same but for `\/`), and for terminals.
+//! Escaping for quoted strings and for terminal output. EDN and JSON use the same escapes, except for `\/`.
 
 use std::fmt::{self, Write};
 
@@ -18,31 +18,30 @@ pub(super) fn undo(quoted: &str) -> Result<String, String> {
             Some('f') => '\u{c}',
             Some(same @ ('"' | '\\' | '/')) => same,
             Some('u') => unicode(&mut left)?,
-            Some(other) => return Err(format!("\\{other} is no escape of a string")),
-            None => return Err("a string ends within an escape".to_owned()),
+            Some(other) => return Err(format!("invalid escape sequence \\{other}")),
+            None => return Err("incomplete escape sequence at the end of a string".to_owned()),
         };
         text.push(plain);
     }
     Ok(text)
 }
 
-/// Decodes the digits after `\u`: four, or two such escapes for a letter beyond 16 bits.
+/// Decodes the four hex digits after `\u`, or a surrogate pair for a character beyond 16 bits.
 fn unicode(left: &mut std::str::Chars<'_>) -> Result<char, String> {
     let high = four(left)?;
     if !(0xd800..0xdc00).contains(&high) {
-        return char::from_u32(high).ok_or_else(|| format!("\\u{high:04x} stands for no letter"));
+        return char::from_u32(high)
+            .ok_or_else(|| format!("\\u{high:04x} is not a valid character"));
     }
     let low = match (left.next(), left.next()) {
         (Some('\\'), Some('u')) => four(left)?,
         _ => 0,
     };
     if !(0xdc00..0xe000).contains(&low) {
-        return Err(format!(
-            "\\u{high:04x} is half a letter, and its other half is missing"
-        ));
+        return Err(format!("\\u{high:04x} is an unpaired surrogate"));
     }
     let letter = 0x1_0000 + ((high - 0xd800) << 10) + (low - 0xdc00);
-    char::from_u32(letter).ok_or_else(|| format!("U+{letter:x} is no letter"))
+    char::from_u32(letter).ok_or_else(|| format!("U+{letter:x} is not a valid character"))
 }
 
 fn four(left: &mut std::str::Chars<'_>) -> Result<u32, String> {
@@ -54,7 +53,7 @@ fn four(left: &mut std::str::Chars<'_>) -> Result<u32, String> {
     Ok(number)
 }
 
-/// Writes a text in quotes, for EDN as for JSON.
+/// Writes a quoted string that is valid in both EDN and JSON.
 pub(super) fn write(f: &mut impl Write, text: &str) -> fmt::Result {
     f.write_char('"')?;
     for letter in text.chars() {
@@ -71,7 +70,7 @@ pub(super) fn write(f: &mut impl Write, text: &str) -> fmt::Result {
     f.write_char('"')
 }
 
-/// Shows foreign text on one line with its control characters escaped, so that none reaches a terminal.
+/// Displays untrusted text on one line, with control characters escaped so that they cannot reach a terminal.
 pub struct Plain<T>(pub T);
 
 impl<T: fmt::Display> fmt::Display for Plain<T> {

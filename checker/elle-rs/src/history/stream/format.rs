@@ -1,4 +1,4 @@
-//! The formats of histories: names, and detection from the first bytes.
+//! History formats, their names, and their detection from the first bytes of a file.
 
 use std::str::FromStr;
 
@@ -11,15 +11,15 @@ pub enum Format {
     Edn,
     /// Jepsen's maps in JSON.
     Json,
-    /// Porcupine's test logs of Jepsen runs, with tabs between words.
+    /// The Jepsen logs in Porcupine's tests, with tab-separated fields.
     Porcupine,
     /// keyquake's own format (`history.kqh`).
     Keyquake,
 }
 
-/// The name of no format.
+/// The error returned when parsing an unknown [`Format`] name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{name:?} is no format of histories; there are edn, json, porcupine and keyquake")]
+#[error("unknown history format {name:?}; expected edn, json, porcupine or keyquake")]
 pub struct UnknownFormat {
     /// The unknown name.
     pub name: String,
@@ -41,12 +41,12 @@ impl FromStr for Format {
     }
 }
 
-/// The first byte outside of blanks and comments.
+/// Returns the first byte that is not whitespace or part of a comment.
 pub(super) fn first_byte(start: &[u8]) -> Option<u8> {
     meaningful(start).next()
 }
 
-/// The bytes of a text without blanks, commas and EDN's comments.
+/// Returns the bytes of the input without whitespace, commas and EDN comments.
 fn meaningful(start: &[u8]) -> impl Iterator<Item = u8> + '_ {
     start
         .split(|&byte| byte == b'\n')
@@ -56,8 +56,8 @@ fn meaningful(start: &[u8]) -> impl Iterator<Item = u8> + '_ {
         .filter(|byte| !byte.is_ascii_whitespace() && *byte != b',')
 }
 
-/// Text that begins with a map or vector that begins with a string is JSON; text that begins with neither
-/// may be a log.
+/// Detects the format. An input that starts with a map or vector whose first element is a string is JSON. An input
+/// that starts with neither may be a log.
 pub(super) fn format_of(start: &[u8]) -> Format {
     let mut bytes = meaningful(start);
     match bytes.next() {

@@ -1,11 +1,11 @@
-//! Reads values of JSON onto the tape.
+//! Parses JSON values onto the token tape.
 
 use std::io::Read;
 
 use super::edn::{DEPTH_MAX, close_compound, quoted, too_deep, utf8};
 use super::numbers::number;
 use super::token::{Shape, Symbols, Token};
-use super::window::{Trouble, Window};
+use super::window::{SyntaxError, Window};
 
 pub(super) struct Json<R> {
     pub window: Window<R>,
@@ -24,8 +24,12 @@ impl<R: Read> Json<R> {
         Json { window }
     }
 
-    /// Reads a text that consists of one value.
-    pub fn alone(&mut self, symbols: &mut Symbols, tape: &mut Vec<Token>) -> Result<(), Trouble> {
+    /// Parses an input that consists of exactly one value.
+    pub fn alone(
+        &mut self,
+        symbols: &mut Symbols,
+        tape: &mut Vec<Token>,
+    ) -> Result<(), SyntaxError> {
         self.value(symbols, tape, 0)?;
         match self.next() {
             None => Ok(()),
@@ -33,7 +37,7 @@ impl<R: Read> Json<R> {
         }
     }
 
-    /// The next byte after blanks.
+    /// Skips whitespace and peeks at the next byte.
     pub fn next(&mut self) -> Option<u8> {
         match self.window.peek() {
             Some(byte) if is_blank(byte) => self.window.pass_while(is_blank),
@@ -43,15 +47,15 @@ impl<R: Read> Json<R> {
     }
 
     /// Skips the colon after a name.
-    pub fn colon(&mut self) -> Result<(), Trouble> {
+    pub fn colon(&mut self) -> Result<(), SyntaxError> {
         match self.next() {
-            None => Err(Trouble::Ends),
+            None => Err(SyntaxError::Ends),
             Some(b':') => {
                 self.window.pass(1);
                 Ok(())
             }
             Some(other) => Err(format!(
-                "expected ':' behind a name, found '{}'",
+                "expected ':' after a field name, found '{}'",
                 other.escape_ascii()
             )
             .into()),
@@ -63,12 +67,12 @@ impl<R: Read> Json<R> {
         symbols: &mut Symbols,
         tape: &mut Vec<Token>,
         depth: usize,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), SyntaxError> {
         if depth > DEPTH_MAX {
             return Err(too_deep());
         }
         match self.next() {
-            None => Err(Trouble::Ends),
+            None => Err(SyntaxError::Ends),
             Some(b'"') => {
                 let text = quoted(&mut self.window, symbols)?;
                 tape.push(Token::Text(text));
@@ -91,13 +95,13 @@ impl<R: Read> Json<R> {
         depth: usize,
         close: u8,
         shape: Shape,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), SyntaxError> {
         self.window.pass(1);
         let start = tape.len();
         tape.push(Token::Open(shape, 0));
         loop {
             match self.next() {
-                None => return Err(Trouble::Ends),
+                None => return Err(SyntaxError::Ends),
                 Some(b',') => {
                     self.window.pass(1);
                     continue;
@@ -115,11 +119,12 @@ impl<R: Read> Json<R> {
         close_compound(tape, start, shape)
     }
 
-    fn atom(&mut self, symbols: &mut Symbols) -> Result<Token, Trouble> {
+    fn atom(&mut self, symbols: &mut Symbols) -> Result<Token, SyntaxError> {
         let length = self.window.run(|byte| !ends_word(byte))?;
-        // Either an object has begun, or the whole text is this word and will be refused.
+        // Either this is inside an object, which is then truncated, or the token is the entire input, which is
+        // rejected anyway.
         if self.window.ends_after(length) {
-            return Err(Trouble::Ends);
+            return Err(SyntaxError::Ends);
         }
         let word = self.window.ahead(length);
         let token = match word {
@@ -138,7 +143,9 @@ impl<R: Read> Json<R> {
                     let found = self.window.peek().map_or(0, |byte| byte);
                     return Err(format!("unexpected '{}'", found.escape_ascii()).into());
                 }
-                None => return Err(format!("{} is no JSON value", word.escape_ascii()).into()),
+                None => {
+                    return Err(format!("{} is not a valid JSON value", word.escape_ascii()).into());
+                }
             },
         };
         self.window.pass(length);

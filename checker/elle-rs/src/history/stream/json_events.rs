@@ -1,5 +1,5 @@
-//! Histories in JSON: the same maps as in EDN, one after the other (a line each, or not) or in one
-//! array. Strings stand where EDN has keywords.
+//! Streams events from JSON. The objects have the same fields as the EDN maps, with strings instead of keywords. They
+//! appear either at the top level (not necessarily one per line) or inside a single array.
 
 use std::io::Read;
 
@@ -7,11 +7,11 @@ use super::entry::Fields;
 use super::json::Json;
 use super::names::{Field, kind_named, not_a_kind};
 use super::token::Symbols;
-use super::window::{Trouble, Window};
+use super::window::{SyntaxError, Window};
 
 pub(super) struct JsonEvents<R> {
     pub json: Json<R>,
-    /// Whether the array around all events is open.
+    /// Whether the parser is inside the top-level array.
     within: bool,
 }
 
@@ -23,11 +23,15 @@ impl<R: Read> JsonEvents<R> {
         }
     }
 
-    /// Reads the next event into `fields`; `false` at the end of the text.
-    pub fn event(&mut self, symbols: &mut Symbols, fields: &mut Fields) -> Result<bool, Trouble> {
+    /// Reads the next event into `fields`. Returns `false` at the end of the input.
+    pub fn event(
+        &mut self,
+        symbols: &mut Symbols,
+        fields: &mut Fields,
+    ) -> Result<bool, SyntaxError> {
         loop {
             match self.json.next() {
-                None if self.within => return Err(Trouble::Ends),
+                None if self.within => return Err(SyntaxError::Ends),
                 None => return Ok(false),
                 Some(b'[') if !self.within => self.within = true,
                 Some(b']') if self.within => self.within = false,
@@ -39,25 +43,25 @@ impl<R: Read> JsonEvents<R> {
                     return Ok(true);
                 }
                 Some(b'#' | b'/' | b'`' | b';') => {
-                    return Err("JSON has no comments or Markdown fences; remove this line".into());
+                    return Err(
+                        "JSON does not allow comments or Markdown fences; remove this line".into(),
+                    );
                 }
                 Some(_) => {
                     fields.clear(self.json.window.line());
                     self.json.value(symbols, &mut fields.tape, 0)?;
                     let found = fields.whole().display(symbols).to_string();
-                    return Err(
-                        format!("expected the object of an operation, found {found}").into(),
-                    );
+                    return Err(format!("expected an operation object, found {found}").into());
                 }
             }
             self.json.window.pass(1);
         }
     }
 
-    fn fields(&mut self, symbols: &mut Symbols, fields: &mut Fields) -> Result<(), Trouble> {
+    fn fields(&mut self, symbols: &mut Symbols, fields: &mut Fields) -> Result<(), SyntaxError> {
         loop {
             match self.json.next() {
-                None => return Err(Trouble::Ends),
+                None => return Err(SyntaxError::Ends),
                 Some(b'}') => {
                     self.json.window.pass(1);
                     return Ok(());
@@ -67,7 +71,7 @@ impl<R: Read> JsonEvents<R> {
                     continue;
                 }
                 Some(b'"') => {}
-                Some(_) => return Err("the names in an object must be strings".into()),
+                Some(_) => return Err("the keys of an object must be strings".into()),
             }
             self.json.window.pass(1);
             let (length, _) = self.json.window.quoted()?;

@@ -1,4 +1,4 @@
-//! The operations on single keys of a run, from its events in memory.
+//! Extracts the single-key operations from the in-memory events of a run.
 
 use super::calls::Call;
 use super::entry::Fields;
@@ -7,8 +7,8 @@ use super::token::{Symbols, Value};
 use crate::history::pairs::{Malformed, Outcome, Pair, pair};
 use crate::history::{Event, Key};
 
-/// Operations by invocation, in the form in which [`Calls`](super::Calls) gives those of a file. Places
-/// are positions among the events.
+/// Yields operations in invocation order, in the same form as [`Calls`](super::Calls) does for a file. Positions are
+/// indexes into the event slice.
 pub(crate) struct KeyedCalls<'e> {
     events: &'e [Event],
     pairs: std::vec::IntoIter<Pair>,
@@ -18,7 +18,7 @@ pub(crate) struct KeyedCalls<'e> {
 }
 
 impl<'e> KeyedCalls<'e> {
-    /// Refuses events that don't form operations.
+    /// Pairs the events. Fails if they don't form valid operations.
     pub fn new(events: &'e [Event]) -> Result<Self, Malformed> {
         Ok(KeyedCalls {
             events,
@@ -29,11 +29,11 @@ impl<'e> KeyedCalls<'e> {
         })
     }
 
-    /// The next call and its key; `None` at the end.
+    /// Returns the next call and its key, or `None` at the end.
     pub fn next_call(&mut self) -> Option<(Key, Call<'_>)> {
         let (pair, op, key) = self.pairs.find_map(|pair| {
             let answer = pair.complete.filter(|_| pair.outcome == Outcome::Ok);
-            // A response repeats its request.
+            // Prefer the response, because it also repeats the request.
             match &self.events[answer.unwrap_or(pair.invoke) as usize] {
                 Event::Op(op) => Some((pair, op, op.action.key()?)),
                 _ => None,

@@ -1,14 +1,14 @@
-//! Jepsen's `history.txt`, and logs of Jepsen runs (Porcupine's tests have such):
+//! Parses Jepsen's `history.txt` and the logs of Jepsen runs, such as those in Porcupine's tests:
 //!
 //! ```text
 //! 4    :invoke    :txn    [[:append 1 6]]
 //! INFO  jepsen.util - 4    :info    :cas    :timed-out
 //! 2026-01-02 03:04:05,678{GMT}    INFO    [jepsen worker 0] jepsen.print: 4    :ok    :read    7 ```
 //!
-//! Tabs or blanks stand between the words; lines that are no operation are passed over. In
-//! Porcupine's logs (`jepsen.util - `) a compare-and-set that failed has found another value than it
-//! expected, as Porcupine reads them (here: `ok`, and `swapped` false); elsewhere `:fail` says only
-//! that nothing happened.
+//! Fields are separated by tabs or spaces, and lines without an operation are skipped. In Porcupine's logs
+//! (`jepsen.util - `), a failed compare-and-set means that the value differed from the expected one. As in Porcupine,
+//! it is therefore read as `ok` with `swapped` set to false. In all other inputs, `:fail` means only that the
+//! operation had no effect.
 
 use std::io::Read;
 
@@ -19,9 +19,9 @@ use super::entry::{Fields, Kind};
 use super::names::kind_named;
 use super::numbers::{number, whole};
 use super::token::{Symbol, Symbols, Token, known};
-use super::window::{Trouble, Window};
+use super::window::{SyntaxError, Window};
 
-/// The loggers that write the operations of a run; the second since Jepsen 0.3.12.
+/// The loggers that log operations. The second is used since Jepsen 0.3.12.
 const LOGGERS: [&[u8]; 2] = [b"jepsen.util", b"jepsen.print"];
 
 /// The common prefix of the loggers' names.
@@ -32,7 +32,7 @@ pub(super) struct Lines<R> {
     heads: Heads,
 }
 
-/// The words before the value.
+/// The fields of a line that precede the value.
 struct Head<'a> {
     process: &'a [u8],
     kind: Kind,
@@ -50,8 +50,12 @@ impl<R: Read> Lines<R> {
         }
     }
 
-    /// Reads the next event into `fields`; `false` at the end of the text.
-    pub fn event(&mut self, symbols: &mut Symbols, fields: &mut Fields) -> Result<bool, Trouble> {
+    /// Reads the next event into `fields`. Returns `false` at the end of the input.
+    pub fn event(
+        &mut self,
+        symbols: &mut Symbols,
+        fields: &mut Fields,
+    ) -> Result<bool, SyntaxError> {
         loop {
             let window = &mut self.edn.window;
             if window.peek().is_none() {
@@ -63,7 +67,7 @@ impl<R: Read> Lines<R> {
             let line = window.ahead(length);
             let Some(head) = self.heads.of(line) else {
                 if !is_ended && may_be_torn(line) {
-                    return Err(Trouble::Ends);
+                    return Err(SyntaxError::Ends);
                 }
                 window.pass_line(length, is_ended);
                 continue;
@@ -75,9 +79,9 @@ impl<R: Read> Lines<R> {
                 return Err(match is_ended {
                     true => {
                         let value = String::from_utf8_lossy(value);
-                        format!("the value {value} is not closed on its line").into()
+                        format!("the value {value} is not terminated on its line").into()
                     }
-                    false => Trouble::Ends,
+                    false => SyntaxError::Ends,
                 });
             }
             fields.process = Some(process(head.process, symbols)?);
@@ -88,12 +92,12 @@ impl<R: Read> Lines<R> {
                 self.edn.form(symbols, &mut fields.tape, 1)?;
             }
             let window = &mut self.edn.window;
-            // After the value follows an error, in Jepsen's own words.
+            // The rest of the line is Jepsen's free-form error text.
             let left = window.line_length()?;
             if !is_ended && left == 0 && !is_whole(&fields.tape) {
-                return Err(Trouble::NoLineEnd);
+                return Err(SyntaxError::NoLineEnd);
             }
-            // A value that continues on further lines may have moved the window past the end of this one.
+            // A value that spans several lines may have moved the window past the end of this line.
             let has_line_end = window.peek_at(left).is_some();
             window.pass_line(left, is_ended && has_line_end);
             let span = (0, fields.tape.len());
@@ -119,7 +123,7 @@ impl<R: Read> Lines<R> {
     }
 }
 
-/// Whether a text looks like one of these formats. A log may begin without operations.
+/// Returns whether the input looks like one of these formats. A log need not start with an operation.
 pub(super) fn is_one(start: &[u8]) -> bool {
     let mut lines = start.split(|&byte| byte == b'\n');
     let first = lines.clone().find(|line| !line.trim_ascii().is_empty());
@@ -128,27 +132,27 @@ pub(super) fn is_one(start: &[u8]) -> bool {
     is_log || lines.any(|line| heads.of(line).is_some())
 }
 
-/// Whether a line begins with a date or a level, as in logs.
+/// Returns whether a line starts with a date or a log level.
 fn is_logged(line: &[u8]) -> bool {
     const LEVELS: [&[u8]; 5] = [b"TRACE", b"DEBUG", b"INFO", b"WARN", b"ERROR"];
     let (first, _) = word(line, 0);
     first.first().is_some_and(u8::is_ascii_digit) || LEVELS.contains(&first)
 }
 
-/// The logger with the name that begins at `at`.
+/// Returns the logger whose name starts at offset `at`.
 fn logger_at(line: &[u8], at: usize) -> Option<&'static [u8]> {
     let name = line.get(at..)?;
     LOGGERS.into_iter().find(|logger| name.starts_with(logger))
 }
 
-/// The start of the first word from `at` on.
+/// Returns the offset of the first word at or after `at`.
 fn word_start(line: &[u8], at: usize) -> usize {
     let is_letter = |byte: &u8| !byte.is_ascii_whitespace();
     let blanks = line[at..].iter().position(is_letter);
     blanks.map_or(line.len(), |blanks| at + blanks)
 }
 
-/// The first word from `at` on, and its end.
+/// Returns the first word at or after `at`, and its end offset.
 fn word(line: &[u8], at: usize) -> (&[u8], usize) {
     let start = word_start(line, at);
     let length = line[start..].iter().position(u8::is_ascii_whitespace);
@@ -159,7 +163,7 @@ fn word(line: &[u8], at: usize) -> (&[u8], usize) {
 /// Finds the operation on a line.
 struct Heads {
     logger: memmem::Finder<'static>,
-    /// The offset of the logger's name on the last line: most lines of a log have the same.
+    /// The offset of the logger's name in the previous line. It is the same in most lines of a log.
     logger_at: Option<usize>,
 }
 
@@ -188,7 +192,7 @@ impl Heads {
         let behind = &line[at + logger.len()..];
         let is_porcupine = behind.starts_with(b" - ");
         let skipped = behind.iter().position(|byte| !b" \t:-".contains(byte))?;
-        // The nemesis is a keyword.
+        // Keep the leading colon of `:nemesis`.
         let is_keyword = skipped > 1 && behind[skipped - 1] == b':';
         let at = line.len() - behind.len() + skipped - usize::from(is_keyword);
         head_at(line, at, is_porcupine)
@@ -203,7 +207,7 @@ fn head_at(line: &[u8], at: usize, is_porcupine: bool) -> Option<Head<'_>> {
     }
     let (kind, at) = word(line, kind_at);
     let kind = kind_named(&kind[1..])?;
-    // Excludes maps such as `{:type :ok`.
+    // Exclude maps such as `{:type :ok`.
     if process
         .iter()
         .any(|byte| matches!(byte, b'{' | b'[' | b'(' | b'"'))
@@ -221,7 +225,7 @@ fn head_at(line: &[u8], at: usize, is_porcupine: bool) -> Option<Head<'_>> {
     })
 }
 
-fn function(word: &[u8], symbols: &mut Symbols) -> Result<Symbol, Trouble> {
+fn function(word: &[u8], symbols: &mut Symbols) -> Result<Symbol, SyntaxError> {
     // Most lines have one of these, and comparing is faster than validating and hashing.
     Ok(match word {
         b"read" => known::READ,
@@ -231,11 +235,11 @@ fn function(word: &[u8], symbols: &mut Symbols) -> Result<Symbol, Trouble> {
     })
 }
 
-fn process(word: &[u8], symbols: &mut Symbols) -> Result<Token, Trouble> {
+fn process(word: &[u8], symbols: &mut Symbols) -> Result<Token, SyntaxError> {
     if let Some(number) = whole(word) {
         return Ok(Token::Int(number));
     }
-    // Text copied from a web page may have blanks outside of ASCII.
+    // Text copied from a web page may contain non-ASCII whitespace.
     let word = utf8(word)?.trim().as_bytes();
     Ok(match (number(word), word) {
         (Some(number), _) => Token::Int(number),
@@ -245,7 +249,7 @@ fn process(word: &[u8], symbols: &mut Symbols) -> Result<Token, Trouble> {
     })
 }
 
-/// Whether all brackets and strings of a value are closed.
+/// Returns whether all brackets and strings in a value are closed.
 fn closes(value: &[u8]) -> bool {
     let (mut open, mut quoted) = (0, false);
     let mut bytes = value.iter();
@@ -262,7 +266,7 @@ fn closes(value: &[u8]) -> bool {
         if open == 0 && !quoted && matches!(byte, b'"' | b']' | b')' | b'}') {
             return true;
         }
-        // A value without brackets is one word; the error follows it.
+        // A value without brackets is a single word, and anything after it is the error.
         if open == 0 && !quoted && byte.is_ascii_whitespace() {
             return true;
         }
@@ -270,7 +274,7 @@ fn closes(value: &[u8]) -> bool {
     open == 0 && !quoted
 }
 
-/// Whether a value at the very end of a text is certainly complete.
+/// Returns whether a value at the very end of the input is certainly complete.
 fn is_whole(value: &[Token]) -> bool {
     matches!(
         value,
@@ -281,7 +285,7 @@ fn is_whole(value: &[Token]) -> bool {
     )
 }
 
-/// Whether a last line without an operation and without a line end may be the beginning of an operation.
+/// Returns whether an unterminated last line that has no operation could be a truncated operation.
 fn may_be_torn(line: &[u8]) -> bool {
     let words = line.split(u8::is_ascii_whitespace);
     let words: Vec<&[u8]> = words.filter(|word| !word.is_empty()).collect();

@@ -1,4 +1,4 @@
-//! A history in memory, for reading its entries in another order than that of its lines.
+//! A history loaded into memory, so that its entries can be replayed in a different order.
 
 use std::collections::HashSet;
 use std::ops::Range;
@@ -23,13 +23,13 @@ pub(crate) struct Loaded {
 }
 
 struct LoadedEntry {
-    /// The fields without their tape, which is a part of the common one.
+    /// The fields without their tokens, which are stored on the shared tape.
     fields: Fields,
     tape: Range<usize>,
     client: Option<i64>,
 }
 
-/// An entry by its position, and whether it is read as the invocation of the operation that it completes.
+/// The position of an entry, and whether to replay it as a synthetic invocation of the operation that it completes.
 type Turn = (usize, bool);
 
 impl Loaded {
@@ -43,7 +43,7 @@ impl Loaded {
         });
     }
 
-    /// Whether the index orders the entries of clients: each has a unique one.
+    /// Returns whether every client entry has a unique index.
     pub fn has_index(&self) -> bool {
         let mut seen = HashSet::new();
         let mut entries = self.entries.iter().filter(|entry| entry.client.is_some());
@@ -53,7 +53,7 @@ impl Loaded {
         })
     }
 
-    /// Positions sorted by a key. An entry without a key stays behind the one on the line before.
+    /// Returns the positions sorted by a key. An entry without a key stays after its predecessor in the file.
     fn by<K: Ord + Copy>(&self, key: impl Fn(&Fields) -> Option<K>) -> Vec<usize> {
         let mut last = None;
         let keys = self.entries.iter().map(|entry| {
@@ -66,8 +66,8 @@ impl Loaded {
         order
     }
 
-    /// For a part of a longer history: the completions of operations invoked before its first entry. `None`
-    /// if the history is malformed in another way, or not at all.
+    /// Returns the completions of operations that were invoked before the first entry, as happens in an excerpt of a
+    /// longer history. Returns `None` if the history is well-formed, or malformed in some other way.
     pub fn begun_before(&self, order: &[usize]) -> Option<Vec<usize>> {
         let mut is_open: FxHashMap<i64, bool> = FxHashMap::default();
         let mut begun_before = Vec::new();
@@ -104,7 +104,7 @@ impl Loaded {
     }
 }
 
-/// Gives the entries of a history in another order.
+/// Yields the entries of a loaded history in a given order.
 pub(super) struct Replay {
     pub loaded: Arc<Loaded>,
     turns: Vec<Turn>,
@@ -124,8 +124,8 @@ impl Replay {
         }
     }
 
-    /// The entries with an invocation made for each completion, as early as possible: directly after the
-    /// last completion by the same client.
+    /// Replays the entries with a synthetic invocation for each completion. Each invocation is placed as early as
+    /// possible, directly after the same client's previous completion.
     pub fn with_invocations(loaded: &Arc<Loaded>, order: &[usize]) -> Replay {
         let mut free: FxHashMap<i64, usize> = FxHashMap::default();
         let mut turns: Vec<(usize, Turn)> = Vec::with_capacity(2 * order.len());
@@ -140,14 +140,14 @@ impl Replay {
         Replay::over(loaded, turns.into_iter().map(|(_, turn)| turn))
     }
 
-    /// The entries in this order, after invocations made for some of them.
+    /// Replays synthetic invocations for the entries in `invoked`, and then all entries in `order`.
     pub fn behind_invocations(loaded: &Arc<Loaded>, invoked: &[usize], order: &[usize]) -> Replay {
         let invocations = invoked.iter().map(|&at| (at, true));
         let entries = order.iter().map(|&at| (at, false));
         Replay::over(loaded, invocations.chain(entries))
     }
 
-    /// The entries in this order, some of them directly after invocations made for them.
+    /// Replays the entries in `order`, with a synthetic invocation directly before each entry in `invoked`.
     pub fn beside_invocations(loaded: &Arc<Loaded>, invoked: &[usize], order: &[usize]) -> Replay {
         let turns = order.iter().flat_map(|&at| {
             let invocation = invoked.contains(&at).then_some((at, true));

@@ -1,9 +1,9 @@
-//! Histories of any tool, read as a stream.
+//! Streaming readers for histories recorded by any tool.
 //!
-//! [`Reader`] opens a file (packed by gzip or zstd or not), finds out its [`Format`] and gives
-//! one [`Entry`] after the other; [`Calls`] puts invocations and completions together. Nothing of
-//! the text is held: an entry's values are flat [`Token`]s on a tape that the next entry
-//! overwrites, words and strings are numbers ([`Symbols`]).
+//! [`Reader`] opens a file (optionally compressed with gzip or zstd), detects its [`Format`] and yields one [`Entry`]
+//! at a time. [`Calls`] pairs invocations with completions. The text of the file is not kept in memory. An entry's
+//! values are flat [`Token`]s on a tape that the next entry overwrites, and keywords and strings are interned in
+//! [`Symbols`].
 //!
 //! ```no_run
 //! # use elle_rs::history::stream::{Reader, known};

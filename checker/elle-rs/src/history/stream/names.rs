@@ -1,9 +1,9 @@
-//! The names of an entry's fields: Jepsen's, and those of other tools.
+//! The field names of an entry, as used by Jepsen and other tools.
 
 use super::token::{Symbol, Symbols};
 use crate::history::Kind;
 
-/// A field of an event; unknown fields are skipped.
+/// A field of an event. Unknown fields are skipped.
 #[derive(Clone, Copy)]
 pub(super) enum Field {
     Index,
@@ -17,23 +17,23 @@ pub(super) enum Field {
     Error,
     /// `:final?`, with which Maelstrom marks the last read of each node.
     Final,
-    /// A field that some tools write in place of one above.
+    /// A field name that some tools use instead of one of the above.
     Like(Role, Symbol),
     /// An unknown name.
     Unlisted(Symbol),
-    /// A name that is no UTF-8, or empty.
+    /// A name that is empty or not valid UTF-8.
     Other,
 }
 
-/// A field that an operation can't do without.
+/// The role of an essential field of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Process,
     Function,
     Key,
     Value,
-    /// The value of a completion: some tools write it beside a `:value` that only repeats the request.
-    Answer,
+    /// The value of a completion. Some tools record it in a separate field, while `:value` only repeats the request.
+    Response,
 }
 
 impl Role {
@@ -42,7 +42,7 @@ impl Role {
         Role::Function,
         Role::Key,
         Role::Value,
-        Role::Answer,
+        Role::Response,
     ];
 
     pub fn name(self) -> &'static str {
@@ -50,7 +50,7 @@ impl Role {
             Role::Process => ":process",
             Role::Function => ":f",
             Role::Key => ":key",
-            Role::Value | Role::Answer => ":value",
+            Role::Value | Role::Response => ":value",
         }
     }
 }
@@ -84,7 +84,7 @@ impl Field {
         }
     }
 
-    /// `Value`, `:value` and `VALUE` are all the field `value`.
+    /// Resolves other spellings. For example, `Value`, `:value` and `VALUE` all mean `value`.
     #[cold]
     fn otherwise(written: &[u8], symbols: &mut Symbols) -> Field {
         let name = written.strip_prefix(b":").unwrap_or(written);
@@ -107,7 +107,7 @@ impl Field {
             | b"ops" | b"steps" | b"txn" | b"v" | b"val" | b"values" => Role::Value,
             b"answer" | b"data" | b"got" | b"out" | b"output" | b"payload" | b"reply" | b"res"
             | b"response" | b"result" | b"results" | b"ret" | b"return" | b"returned"
-            | b"returns" => Role::Answer,
+            | b"returns" => Role::Response,
             same => {
                 return match Field::exactly(same) {
                     Field::Other => Field::unlisted(written, symbols),
@@ -115,7 +115,7 @@ impl Field {
                 };
             }
         };
-        // All bytes are ASCII letters, as checked above.
+        // The name is ASCII, because it matched one of the literals above.
         let written = std::str::from_utf8(written).unwrap_or_default();
         Field::Like(role, symbols.intern(written))
     }
@@ -126,7 +126,7 @@ impl Field {
     }
 }
 
-/// Whether a field describes the circumstances of an operation, such as its duration, and not its value.
+/// Returns whether a field holds metadata of an operation, such as its duration, rather than its value.
 pub(super) fn is_circumstance(name: &str) -> bool {
     const WORDS: [&str; 32] = [
         "addr", "attempt", "clock", "code", "comment", "debug", "duration", "elapsed", "end",
@@ -139,19 +139,19 @@ pub(super) fn is_circumstance(name: &str) -> bool {
     words.any(|word| WORDS.contains(&word.trim_end_matches('s')) || WORDS.contains(&word))
 }
 
-/// Whether a word is only a status, such as `ok`, and no result.
+/// Returns whether a word is only a status, such as `ok`, rather than a result.
 pub(crate) fn is_status(word: &str) -> bool {
     ["", "ok", "done", "success"].contains(&word.to_ascii_lowercase().as_str())
 }
 
-/// The kind of event for a `:type`.
+/// Parses the value of a `:type` field.
 pub(super) fn kind_named(name: &[u8]) -> Option<Kind> {
     match name {
         b"invoke" => Some(Kind::Invoke),
         b"ok" => Some(Kind::Ok),
         b"fail" => Some(Kind::Fail),
         b"info" => Some(Kind::Info),
-        // Accepts ` OK ` and `:ok`.
+        // Also accept spellings such as ` OK ` and `:ok`.
         _ => {
             let word = name.trim_ascii();
             let word = word.strip_prefix(b":").unwrap_or(word).to_ascii_lowercase();

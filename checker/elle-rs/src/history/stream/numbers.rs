@@ -1,9 +1,9 @@
-//! Numbers and times as histories spell them.
+//! Parses the numbers and timestamps in histories.
 
-/// A time, only for comparison: the whole number, and billionths.
+/// A timestamp as an integer part and billionths. It is meaningful only for comparison.
 pub(super) type Timestamp = (i64, u32);
 
-/// The whole number that a word spells, if it fits into 64 bits; Clojure writes big ones with an `N`.
+/// Parses an integer that fits in 64 bits. Accepts the `N` suffix that Clojure adds to big integers.
 #[inline]
 pub(super) fn whole(word: &[u8]) -> Option<i64> {
     let (negative, digits) = match word {
@@ -21,7 +21,7 @@ pub(super) fn whole(word: &[u8]) -> Option<i64> {
         if digit > 9 {
             return None;
         }
-        // Counts downwards, as there is one more number below zero than above.
+        // Accumulate a negative number, so that `i64::MIN` does not overflow.
         number = number.checked_mul(10)?.checked_sub(digit)?;
     }
     if negative {
@@ -31,7 +31,7 @@ pub(super) fn whole(word: &[u8]) -> Option<i64> {
     }
 }
 
-/// The whole number that a word spells, also as a decimal: `1.0`, `5e2`, `50.00M`.
+/// Parses an integer, also accepting decimal notation such as `1.0`, `5e2` and `50.00M`.
 #[inline]
 pub(super) fn number(word: &[u8]) -> Option<i64> {
     match whole(word) {
@@ -40,7 +40,8 @@ pub(super) fn number(word: &[u8]) -> Option<i64> {
     }
 }
 
-/// Parses a decimal. A function of its own keeps the path of plain numbers short, which most values are.
+/// Parses an integer in decimal notation. This is a separate function to keep the common path for plain integers
+/// short.
 #[cold]
 fn decimal(word: &[u8]) -> Option<i64> {
     let (sign, digits) = match word {
@@ -72,7 +73,7 @@ fn decimal(word: &[u8]) -> Option<i64> {
         digits.pop();
         zeros += 1;
     }
-    // Numbers of 64 bits have at most 18 zeros.
+    // A 64-bit integer has at most 18 trailing zeros.
     if !(0..=18).contains(&zeros) {
         return None;
     }
@@ -80,7 +81,8 @@ fn decimal(word: &[u8]) -> Option<i64> {
     whole(&digits)
 }
 
-/// The time in a text: a number (of seconds, say), or `2025-03-01T12:00:05.25Z`.
+/// Parses a timestamp, which is either a number (of seconds, for example) or a date such as
+/// `2025-03-01T12:00:05.25Z`.
 pub(super) fn moment(text: &str) -> Option<Timestamp> {
     let bytes = text.trim().as_bytes();
     if let Some(whole) = number(bytes) {

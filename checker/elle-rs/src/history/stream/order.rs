@@ -1,13 +1,14 @@
-//! The order in which a history is judged: by `:index`, if each entry of a client has a unique one, else by
-//! lines. Findings, certificates and pictures name operations by their places in this order.
+//! Determines the order in which the entries of a history are checked. This is `:index` order if every client entry
+//! has a unique index, and line order otherwise. Findings, certificates and diagrams identify operations by their
+//! positions in this order.
 //!
-//! The reader notes if an index or time goes back, so an ordered history is judged once, as a stream. Other
-//! histories are read again, into memory. Without a usable index the lines decide, as times go back in good
-//! histories too; but if the order by time (or by an incomplete index) gives another verdict, the history
-//! is undecided.
+//! The reader records whether an index or a time ever decreases, so a sorted history is checked in a single streaming
+//! pass. Any other history is read again, into memory. Without a usable index, line order takes precedence over time,
+//! because time can go backward even in a correct history. However, if sorting by time (or by an incomplete index)
+//! changes the verdict, the result is inconclusive.
 //!
-//! A part of a longer history may begin with completions of earlier invocations. The initial values are
-//! unknown then, so no anomaly may rest on them.
+//! An excerpt of a longer history may start with completions of earlier invocations. The initial values are then
+//! unknown, so no reported anomaly may depend on them.
 
 use std::sync::Arc;
 
@@ -21,28 +22,28 @@ use super::watch::Watch;
 pub(crate) trait Verdict: Sized {
     fn is_violated(&self) -> bool;
 
-    /// This verdict if `other` is the same, else undecided for this reason.
+    /// Returns this verdict if `other` agrees with it, and otherwise an inconclusive verdict with the given reason.
     fn undecided_unless(self, other: &Self, reason: &str) -> Self;
 
-    /// Whether an anomaly is a value that no known operation wrote.
+    /// Returns whether one of the anomalies is a read of a value that no known operation wrote.
     fn has_unwritten_read(&self) -> bool {
         false
     }
 
-    /// This verdict without the anomalies that assume empty initial values: those become undecided for this reason.
+    /// Makes the anomalies that assume empty initial values inconclusive, with the given reason.
     fn without_beginning(self, _reason: &str) -> Self {
         self
     }
 }
 
-/// A history with lines that may be in the wrong order.
+/// A history whose lines may be out of order.
 struct Suspect {
     watch: Watch,
     loaded: Arc<Loaded>,
-    /// The order of the verdict.
+    /// The order on which the verdict is based.
     order: Vec<usize>,
     has_index: bool,
-    /// Completions of operations invoked before the history begins.
+    /// The completions of operations that were invoked before the history starts.
     begun_before: Vec<usize>,
 }
 
@@ -68,13 +69,13 @@ pub(crate) fn judge<T: Verdict, E: From<ReadError>>(
     {
         let line = loaded.line(begun_before[0]);
         let reason = format!(
-            "the history begins in the middle: line {line} completes what was invoked before it"
+            "the history is missing its beginning: line {line} completes an operation that was invoked earlier"
         );
         if !verdict.is_violated() {
-            // The operations may have begun at any earlier moment.
+            // These operations may have started at any earlier time, so also try the latest possible start.
             let replay = Replay::beside_invocations(loaded, begun_before, order);
             if let Ok(other) = judge(Reader::replay(replay)) {
-                let reason = format!("{reason}, and the verdict depends on when that was");
+                let reason = format!("{reason}, and the verdict depends on when it was invoked");
                 verdict = verdict.undecided_unless(&other, &reason);
             }
         }
@@ -84,7 +85,7 @@ pub(crate) fn judge<T: Verdict, E: From<ReadError>>(
         && !origin.is_own
     {
         verdict = verdict.without_beginning(&format!(
-            "the history begins in the middle, with the index {index}"
+            "the history is missing its beginning: it starts at index {index}"
         ));
     }
     if verdict.has_unwritten_read()
@@ -121,15 +122,14 @@ pub(crate) fn judge<T: Verdict, E: From<ReadError>>(
     Ok(verdict)
 }
 
-pub(crate) const OTHER_FORM: &str = "what was read was there in another form, such as 7 and \"7\", :red and \"red\", or nil and \
-     :not-found; if these are one value, say --compare-as-text, or record both in one form; if it is what was there \
-     before everything, say --initial";
+pub(crate) const OTHER_FORM: &str = "a read returned a value that was written in a different form, such as 7 and \
+     \"7\", :red and \"red\", or nil and :not-found; if these are the same value, pass --compare-as-text or record \
+     both in the same form; if it is the initial value, pass --initial";
 
-const NO_INVOCATIONS: &str = "the history has no invocations, and whether something is wrong depends \
-     on when the operations began; record invocations too, or ask of transactions for a level \
-     without real time, such as serializable";
+const NO_INVOCATIONS: &str = "the history has no invocations, and the verdict depends on when the operations \
+     started; record invocations too or, for transactions, check a level that ignores real time, such as serializable";
 
-/// Reads a history in its order, for checks that don't depend on time.
+/// Reads a history in index order if it has one, for checks that don't depend on time.
 pub(crate) fn by_index<T, E: From<ReadError>>(
     reader: Reader,
     read: impl Fn(Reader) -> Result<T, E>,
@@ -137,7 +137,7 @@ pub(crate) fn by_index<T, E: From<ReadError>>(
     judge_by_index(reader, &read).0
 }
 
-/// Judges the lines in their order, or by index if that differs.
+/// Checks a history in line order, or in index order if that differs.
 fn judge_by_index<T, E: From<ReadError>>(
     reader: Reader,
     judge: &impl Fn(Reader) -> Result<T, E>,
@@ -170,12 +170,12 @@ fn judge_by_index<T, E: From<ReadError>>(
             suspect.begun_before = begun_before;
             (judge(Reader::replay(replay)), Some(suspect))
         }
-        // The first error is reported.
+        // Report the first error.
         Err(error) => (verdict.and(Err(error.into())), None),
     }
 }
 
-/// The notes on the order of all entries. If the first reader stopped early, this reads the rest.
+/// Returns the ordering summary of all entries. Rereads the history if the first reader stopped early.
 fn watch_to_end(origin: &Origin) -> Result<Watch, ReadError> {
     if let Some(watch) = origin.watch.get() {
         return Ok(*watch);
@@ -197,7 +197,7 @@ impl Suspect {
         })
     }
 
-    /// Other possible orders, each with the reason to report if its verdict differs.
+    /// Returns the other plausible orders, each with the reason to report if its verdict differs.
     fn other_orders(&self) -> Vec<(Vec<usize>, String)> {
         let mut orders = Vec::new();
         if self.has_index {
@@ -205,17 +205,15 @@ impl Suspect {
         }
         if let Some(line) = self.watch.index_back {
             let reason = format!(
-                "the index goes back on line {line}, some operations lack one or share it, and in \
-                 its order the verdict is another; number all entries in the order in which they \
-                 happened, and check again"
+                "the index decreases on line {line}, some indexes are missing or duplicated, and sorting by index \
+                 changes the verdict; number all entries in the order in which they happened, and check again"
             );
             orders.push((self.loaded.by_index(), reason));
         }
         if let Some(line) = self.watch.time_back {
             let reason = format!(
-                "the time goes back on line {line}, and in the order of the times the verdict is \
-                 another than in that of the lines; sort the lines as the operations happened, or \
-                 number them so by :index, and check again"
+                "the time goes backward on line {line}, and sorting by time changes the verdict; sort the lines in \
+                 the order in which they happened, or record that order in :index, and check again"
             );
             orders.push((self.loaded.by_time(), reason));
         }

@@ -1,4 +1,4 @@
-//! Opens the input of a history a second time.
+//! Support for reopening the input of a history.
 
 use std::io::{self, Read};
 use std::path::PathBuf;
@@ -10,12 +10,12 @@ use super::watch::Watch;
 pub(crate) struct Origin {
     pub(super) path: PathBuf,
     pub(super) format: Option<Format>,
-    /// The bytes read from an input that is no file; a file (`None`) is opened again.
+    /// The buffered bytes of an input that is not a regular file. `None` for a file, which is simply reopened.
     pub(super) buffered: Option<BufferedInput>,
-    /// The notes of the first reader, if it reached the end.
+    /// The ordering summary of the first reader, if it reached the end.
     pub(super) watch: OnceLock<Watch>,
     pub(super) compares_as_text: bool,
-    /// Whether the file has keyquake's own format.
+    /// Whether the file is in keyquake's own format.
     pub(super) is_own: bool,
 }
 
@@ -32,7 +32,7 @@ impl Origin {
     }
 }
 
-/// An input that can be opened only once (a pipe, say), with all bytes read from it.
+/// An input that can be opened only once, such as a pipe, with all bytes read from it so far.
 #[derive(Clone)]
 pub(super) struct BufferedInput {
     input: Arc<Mutex<Input>>,
@@ -43,7 +43,7 @@ pub(super) struct BufferedInput {
 struct Input {
     rest: Box<dyn Read + Send>,
     bytes: Vec<u8>,
-    /// The error that ended the input; every reader gets it.
+    /// The error that terminated the input. It is returned to every reader.
     failure: Option<(io::ErrorKind, String)>,
 }
 

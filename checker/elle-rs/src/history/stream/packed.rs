@@ -1,19 +1,19 @@
-//! Unpacks histories, refuses archives, and decodes UTF-16.
+//! Decompresses histories, rejects archives, and decodes UTF-16.
 
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 
 pub(super) type Input = Box<dyn Read + Send>;
 
-/// The size of the first block: many histories are short.
+/// The size of the first read. It is small because many histories are short.
 const FIRST_BYTES: usize = 8 * 1024;
 const BUFFER_BYTES: usize = 256 * 1024;
 
-/// Unpacks gzip and zstd, detected by the first bytes.
+/// Decompresses gzip and zstd, which are detected from the first bytes.
 pub(super) fn unpacked(mut input: impl Read + Send + 'static) -> io::Result<Input> {
     let mut first = vec![0; FIRST_BYTES];
     let got = input.read(&mut first)?;
     first.truncate(got);
-    // The whole buffer is filled with zeros before it is read into.
+    // The entire buffer is zeroed before its first use, so keep it small for a short input.
     let capacity = match got {
         FIRST_BYTES => BUFFER_BYTES,
         _ => FIRST_BYTES,
@@ -29,18 +29,18 @@ pub(super) fn unpacked(mut input: impl Read + Send + 'static) -> io::Result<Inpu
     })
 }
 
-/// Refuses archives, which may contain a history but are none, by the name of their format.
+/// Rejects archives and unsupported compression formats, with an error that names the format.
 pub(super) fn refuse_archive(start: &[u8]) -> io::Result<()> {
     const KNOWN: [(usize, &[u8], &str, &str); 9] = [
         (0, b"PK\x03\x04", "a zip archive", "unzip"),
-        (0, b"\xfd7zXZ\0", "packed by xz", "xz -dk"),
-        (0, b"BZh", "packed by bzip2", "bzip2 -dk"),
+        (0, b"\xfd7zXZ\0", "an xz-compressed file", "xz -dk"),
+        (0, b"BZh", "a bzip2-compressed file", "bzip2 -dk"),
         (0, b"7z\xbc\xaf\x27\x1c", "a 7-Zip archive", "7z x"),
         (0, b"Rar!\x1a\x07", "a RAR archive", "unrar x"),
-        (0, b"\x04\x22\x4d\x18", "packed by lz4", "lz4 -dk"),
-        (0, b"\x1f\x9d", "packed by compress", "uncompress -k"),
+        (0, b"\x04\x22\x4d\x18", "an lz4-compressed file", "lz4 -dk"),
+        (0, b"\x1f\x9d", "a compress (.Z) file", "uncompress -k"),
         (257, b"ustar", "a tar archive", "tar xf"),
-        (0, b"JEPSEN", "Jepsen's binary file of a test", ""),
+        (0, b"JEPSEN", "a binary Jepsen test file", ""),
     ];
     let is = |&&(at, mark, ..): &&(usize, &[u8], &str, &str)| {
         start.get(at..).is_some_and(|bytes| bytes.starts_with(mark))
@@ -49,22 +49,24 @@ pub(super) fn refuse_archive(start: &[u8]) -> io::Result<()> {
         return Ok(());
     };
     let hint = match *command {
-        "" => "check the history.edn beside it".to_owned(),
-        command => format!("unpack it first ({command} FILE), and check the history in it"),
+        "" => "check the history.edn in the same directory instead".to_owned(),
+        command => {
+            format!("extract it first ({command} FILE), then check the history that it contains")
+        }
     };
     let reason = format!("it is {name}, not a history; {hint}");
     Err(io::Error::new(io::ErrorKind::Unsupported, reason))
 }
 
-/// The text of a file in UTF-8 without byte-order mark. `start` holds its first bytes.
+/// Converts the input to UTF-8 without a byte-order mark. `start` holds its first bytes.
 pub(super) fn as_utf8(start: &mut Vec<u8>, rest: impl Read + Send + 'static) -> io::Result<Input> {
-    // Without a mark, zero bytes show UTF-16: histories begin with ASCII.
+    // Histories start with ASCII, so zero bytes identify UTF-16 even without a byte-order mark.
     let (mark, big_endian) = match &start[..] {
         [0xff, 0xfe, 0, 0, ..]
         | [0, 0, 0xfe, 0xff, ..]
         | [1..=0x7f, 0, 0, 0, ..]
         | [0, 0, 0, 1..=0x7f, ..] => {
-            let reason = "it is text in UTF-32; save it as UTF-8 (iconv -f UTF-32 -t UTF-8)";
+            let reason = "it is encoded in UTF-32; convert it to UTF-8 (iconv -f UTF-32 -t UTF-8)";
             return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
         }
         [0xef, 0xbb, 0xbf, ..] => (3, None),
@@ -89,21 +91,21 @@ pub(super) fn as_utf8(start: &mut Vec<u8>, rest: impl Read + Send + 'static) -> 
     Ok(Box::new(text))
 }
 
-/// A whole text without its byte-order mark, in UTF-8.
+/// Converts a complete text to UTF-8 without a byte-order mark.
 pub(crate) fn utf8(text: &[u8]) -> io::Result<Vec<u8>> {
     let mut text = text.to_vec();
     as_utf8(&mut text, io::empty())?.read_to_end(&mut text)?;
     Ok(text)
 }
 
-/// The number of bytes for detecting a format: enough for a long comment at the top.
+/// The number of bytes inspected to detect the format. It leaves space for a long leading comment.
 pub(super) const LOOK_BYTES: u64 = 64 * 1024;
 
 /// Decodes UTF-16 to UTF-8.
 struct Utf16<R> {
     input: R,
     big_endian: bool,
-    /// The bytes of an incomplete letter.
+    /// The bytes of an incomplete character.
     bytes: Vec<u8>,
     text: Cursor<Vec<u8>>,
 }
@@ -123,7 +125,7 @@ impl<R: Read> Utf16<R> {
             }
         });
         let mut units: Vec<u16> = pairs.collect();
-        // A letter may be split at the end of a block.
+        // A surrogate pair may span two blocks.
         if got > 0
             && units
                 .last()
@@ -133,11 +135,11 @@ impl<R: Read> Utf16<R> {
         }
         self.bytes.drain(..2 * units.len());
         if got == 0 && !self.bytes.is_empty() {
-            let reason = "the text in UTF-16 ends within a letter";
+            let reason = "the UTF-16 text stops in the middle of a character";
             return Err(io::Error::new(io::ErrorKind::UnexpectedEof, reason));
         }
         let text = String::from_utf16(&units)
-            .map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "it is no text in UTF-16"))?;
+            .map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "invalid UTF-16"))?;
         self.text = Cursor::new(text.into_bytes());
         Ok(())
     }

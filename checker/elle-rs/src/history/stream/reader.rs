@@ -20,7 +20,7 @@ use super::run_events;
 use super::spelling::Spelling;
 use super::token::Symbols;
 use super::watch::Watch;
-use super::window::{Trouble, Window};
+use super::window::{SyntaxError, Window};
 use crate::history::file;
 
 enum Source {
@@ -31,7 +31,7 @@ enum Source {
     Replay(Replay),
 }
 
-/// Reads a history entry by entry. After an error it ends.
+/// Reads a history one entry at a time. It stops after the first error.
 pub struct Reader {
     source: Source,
     path: PathBuf,
@@ -44,15 +44,15 @@ pub struct Reader {
     watch: Watch,
     /// `None` for a replay.
     origin: Option<Arc<Origin>>,
-    /// How numbers, texts and keywords are unified, if at all.
+    /// How numbers, strings and keywords are normalized, if at all.
     spelling: Option<Spelling>,
     conventions: Option<Conventions>,
-    /// The places of the entries with `:final? true`, in order.
+    /// The positions of the entries with `:final? true`, in ascending order.
     finals: Vec<u64>,
 }
 
 impl Reader {
-    /// Opens a file. Its packing is detected, and so is its format if none is given.
+    /// Opens a file. The compression is detected automatically, and so is the format if none is given.
     pub fn open(path: &Path, format: Option<Format>) -> Result<Reader, ReadError> {
         let io = |source| ReadError::Io {
             path: path.to_owned(),
@@ -66,7 +66,7 @@ impl Reader {
         Reader::from_read(input, path, format)
     }
 
-    /// Reads a history from anything; `path` is only for messages.
+    /// Reads a history from any reader. `path` is used only in error messages.
     pub fn from_read(
         input: impl Read + Send + 'static,
         path: &Path,
@@ -94,8 +94,9 @@ impl Reader {
         })
     }
 
-    /// Treats values as equal if they differ only in being a number, a text or a keyword: `19` and `"19"`,
-    /// `:red` and `"red"`. Some clients write one form and read the other. Call it before reading the first entry.
+    /// Treats values as equal if they differ only in whether they are a number, a string or a keyword, such as `19`
+    /// and `"19"`, or `:red` and `"red"`. Some clients write one form and read back another. Call this before reading
+    /// the first entry.
     pub fn compare_as_text(mut self) -> Reader {
         self.spelling = Some(Spelling::Numbers);
         if let Some(origin) = &self.origin {
@@ -104,7 +105,7 @@ impl Reader {
         self
     }
 
-    /// Treats numbers as text too, for objects to which text is appended.
+    /// Normalizes numbers to strings instead, for objects to which text is appended.
     pub(crate) fn of_texts(mut self) -> Reader {
         self.spelling = self.spelling.map(|_| Spelling::Texts);
         self
@@ -116,7 +117,7 @@ impl Reader {
         self
     }
 
-    /// Whether the entry at a place that was read has `:final? true`.
+    /// Returns whether an entry that has already been read has `:final? true`.
     pub(crate) fn is_final(&self, place: u64) -> bool {
         self.finals.binary_search(&place).is_ok()
     }
@@ -140,7 +141,7 @@ impl Reader {
         let looked = input.by_ref().take(LOOK_BYTES).read_to_end(&mut start);
         match looked {
             Ok(_) => {}
-            // The packed file is cut short: the unpacked part counts.
+            // The compressed file is truncated. Keep the part that was decompressed.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 input = Box::new(Failing(Some(error)));
             }
@@ -194,7 +195,7 @@ impl Reader {
         }
     }
 
-    /// Reads the entries of a history in memory. Their places are those in the given order.
+    /// Replays a history from memory. Entries are numbered in replay order.
     pub(super) fn replay(replay: Replay) -> Reader {
         let symbols = replay.loaded.symbols.clone();
         let path = replay.loaded.path.clone();
@@ -223,7 +224,7 @@ impl Reader {
         Ok(loaded)
     }
 
-    /// The next entry; `None` at the end.
+    /// Returns the next entry, or `None` at the end of the history.
     pub fn next_entry(&mut self) -> Result<Option<Entry<'_>>, ReadError> {
         match self.advance()? {
             true => Ok(Some(self.entry()?)),
@@ -231,22 +232,22 @@ impl Reader {
         }
     }
 
-    /// The torn end of the history; known once the entries have ended.
+    /// Returns how the history is truncated, if it is. This is known only after the last entry has been read.
     pub fn torn(&self) -> Option<&Torn> {
         self.torn.as_ref()
     }
 
-    /// The spellings of all symbols read so far.
+    /// Returns the table of all symbols read so far.
     pub fn symbols(&self) -> &Symbols {
         &self.symbols
     }
 
-    /// The spellings of all symbols, once the entries have ended.
+    /// Returns the symbol table, for use after the last entry.
     pub fn into_symbols(self) -> Symbols {
         self.symbols
     }
 
-    /// Reads the next entry; `false` at the end.
+    /// Reads the next entry. Returns `false` at the end of the history.
     pub(super) fn advance(&mut self) -> Result<bool, ReadError> {
         if self.ended {
             return Ok(false);
@@ -277,23 +278,23 @@ impl Reader {
                 Ok(true)
             }
             Ok(false) => self.end(None),
-            Err(trouble) => self.end(Some(trouble)),
+            Err(syntax_error) => self.end(Some(syntax_error)),
         }
     }
 
     pub(super) fn entry(&self) -> Result<Entry<'_>, ReadError> {
         self.fields
             .entry(self.place, &self.symbols)
-            .map_err(|trouble| self.form_error(self.fields.line, trouble))
+            .map_err(|syntax_error| self.form_error(self.fields.line, syntax_error))
     }
 
-    /// The unlisted fields with content, in quotes; `None` if there are none.
+    /// Returns the quoted names of the non-empty unlisted fields, or `None` if there are none.
     pub(crate) fn unlisted(&self) -> Option<String> {
         self.fields_that(|_| true)
     }
 
     pub(crate) fn unlisted_answers(&self) -> Option<String> {
-        self.fields_that(|field| field.is_answered && !field.is_asked)
+        self.fields_that(|field| field.in_response && !field.in_invocation)
     }
 
     fn fields_that(&self, is_meant: impl Fn(&Unlisted) -> bool) -> Option<String> {
@@ -304,18 +305,18 @@ impl Reader {
         (!names.is_empty()).then(|| names.join(", "))
     }
 
-    /// The error for overlapping operations in a history without processes; `None` if the current entry has
-    /// a process.
+    /// Returns the error for overlapping operations in a history without processes, or `None` if the current entry
+    /// has a process.
     pub(crate) fn without_processes(&self) -> Option<String> {
         if self.fields.process.is_some() {
             return None;
         }
         let fields = self.unlisted().map_or(String::new(), |names| {
-            format!("; if one of the fields {names} tells the client, name it :process")
+            format!("; if one of the fields {names} identifies the client, rename it to :process")
         });
         Some(format!(
-            "the operation has no :process, so it counts as the same client's as all others without one, and \
-             that does one thing at a time{fields}"
+            "the operation has no :process; all such operations are attributed to a single client, which can run \
+             only one at a time{fields}"
         ))
     }
 
@@ -324,13 +325,15 @@ impl Reader {
     }
 
     pub(super) fn error_at(&self, line: u64, reason: String) -> ReadError {
-        self.form_error(line, Trouble::Bad(reason))
+        self.form_error(line, SyntaxError::Bad(reason))
     }
 
-    fn form_error(&self, line: u64, trouble: Trouble) -> ReadError {
-        let reason = match trouble {
-            Trouble::Bad(reason) => reason,
-            Trouble::Ends | Trouble::NoLineEnd => "the text ends within a form".to_owned(),
+    fn form_error(&self, line: u64, syntax_error: SyntaxError) -> ReadError {
+        let reason = match syntax_error {
+            SyntaxError::Bad(reason) => reason,
+            SyntaxError::Ends | SyntaxError::NoLineEnd => {
+                "unexpected end of input inside a value".to_owned()
+            }
         };
         ReadError::Form {
             path: self.path.clone(),
@@ -358,9 +361,10 @@ impl Reader {
         };
         self.torn = reader.torn().map(|torn| Torn {
             reason: match torn.bytes {
-                0 => format!("the packed history is cut short, after {} bytes", torn.offset),
+                0 => format!("the compressed history is truncated after {} bytes", torn.offset),
                 bytes => format!(
-                    "the history is torn: its last {bytes} bytes, from byte {} on, are no whole chunk",
+                    "the history is truncated: its last {bytes} bytes, starting at byte {}, are not a complete \
+                     chunk",
                     torn.offset
                 ),
             },
@@ -368,21 +372,21 @@ impl Reader {
         Ok(false)
     }
 
-    /// Leaves the notes on the order to the next reader of the same history.
+    /// Saves the ordering summary for later readers of the same history.
     fn keep_watch(&self) {
         if let Some(origin) = &self.origin {
-            // If a second reader has set the notes before, they are the same.
+            // If another reader has already saved a summary, it is identical.
             let _ = origin.watch.set(self.watch);
         }
     }
 
-    fn end(&mut self, trouble: Option<Trouble>) -> Result<bool, ReadError> {
+    fn end(&mut self, syntax_error: Option<SyntaxError>) -> Result<bool, ReadError> {
         self.ended = true;
         let window = match &mut self.source {
             Source::Edn(events) => &mut events.edn.window,
             Source::Json(events) => &mut events.json.window,
             Source::Lines(lines) => &mut lines.edn.window,
-            // The reader of this format detects torn ends itself.
+            // The reader for this format detects truncation itself.
             Source::Own(_) => return Ok(false),
             Source::Replay(replay) => {
                 self.torn = replay.loaded.torn.clone();
@@ -390,13 +394,13 @@ impl Reader {
             }
         };
         let (failure, line) = (window.take_failure(), window.line());
-        if let Some(Trouble::Bad(_)) = trouble {
-            return Err(self.form_error(line, trouble.unwrap_or(Trouble::Ends)));
+        if let Some(SyntaxError::Bad(_)) = syntax_error {
+            return Err(self.form_error(line, syntax_error.unwrap_or(SyntaxError::Ends)));
         }
         self.keep_watch();
         let reason = match failure {
             Some(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                format!("the file is cut short, after line {line}: {error}")
+                format!("the file is truncated after line {line}: {error}")
             }
             Some(source) => {
                 return Err(ReadError::Io {
@@ -404,12 +408,12 @@ impl Reader {
                     source,
                 });
             }
-            None if matches!(trouble, Some(Trouble::NoLineEnd)) => format!(
-                "the last line, {line}, has no line end, so its value may be cut short; if it is whole, \
-                 end it with a newline and check again"
+            None if matches!(syntax_error, Some(SyntaxError::NoLineEnd)) => format!(
+                "the last line ({line}) has no trailing newline, so its value may be truncated; if it is complete, \
+                 add a newline and check again"
             ),
-            None if trouble.is_some() => {
-                format!("the history is torn: it ends within a form, on line {line}")
+            None if syntax_error.is_some() => {
+                format!("the history is truncated in the middle of a value on line {line}")
             }
             None => return Ok(false),
         };
@@ -418,7 +422,7 @@ impl Reader {
     }
 }
 
-/// Fails once, and is empty then.
+/// A reader that fails once and is then empty.
 struct Failing(Option<io::Error>);
 
 impl Read for Failing {

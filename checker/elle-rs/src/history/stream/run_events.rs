@@ -4,7 +4,7 @@ use super::entry::Fields;
 use super::token::{Shape, Symbols, Token, known};
 use crate::history::{Action, Event, Kind, Op, Step, Value};
 
-/// Fills `fields` from an event; `false` if the event belongs to no operation.
+/// Fills `fields` from an event. Returns `false` if the event is not part of an operation.
 pub(super) fn event(event: &Event, symbols: &mut Symbols, fields: &mut Fields) -> bool {
     let Event::Op(op) = event else { return false };
     fields.clear(0);
@@ -21,7 +21,7 @@ pub(super) fn event(event: &Event, symbols: &mut Symbols, fields: &mut Fields) -
     true
 }
 
-/// The values of all workloads are below 2⁶³; greater ones become words.
+/// Converts a value to a token. All workloads use values below 2⁶³, and larger ones become [`Token::Word`]s.
 fn number(value: Value, symbols: &mut Symbols) -> Token {
     match i64::try_from(value) {
         Ok(number) => Token::Int(number),
@@ -107,7 +107,7 @@ fn step(step: &Step, symbols: &mut Symbols, fields: &mut Fields) {
     close(fields, start);
 }
 
-/// An event has at most 32 MiB, so 32 bits can count its tokens.
+/// Stores the token count of the sequence at `start`. It fits in 32 bits, because an event has at most 32 MiB.
 fn close(fields: &mut Fields, start: usize) {
     let within = (fields.tape.len() - start - 1) as u32;
     fields.tape[start] = Token::Open(Shape::Sequence, within);

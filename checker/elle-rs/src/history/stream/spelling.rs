@@ -1,11 +1,11 @@
-//! Values that some tools write in one form and read in another: `19` and `"19"`, `:red` and `"red"`, `nil` and
-//! `:not-found`.
+//! Normalizes values that some tools write in one form and read back in another, such as `19` and `"19"`, `:red` and
+//! `"red"`, or `nil` and `:not-found`.
 
 use super::entry::Fields;
 use super::token::{Symbols, Token};
 use super::unordered;
 
-/// Words that clients write for a missing value.
+/// The words that clients record for a missing value.
 const NOTHING: [&str; 14] = [
     "(nil)",
     "<nil>",
@@ -28,17 +28,17 @@ fn is_nothing(word: &str) -> bool {
     NOTHING.contains(&word.as_str())
 }
 
-/// The common form of such values.
+/// The form to which values are normalized.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Spelling {
-    /// Text that spells a whole number is that number; all other words are text.
+    /// Strings and keywords that spell an integer become that integer. All other keywords become strings.
     Numbers,
-    /// Everything is text, as text is appended to it.
+    /// Everything becomes a string, for objects to which text is appended.
     Texts,
 }
 
 impl Spelling {
-    /// Converts the values of an entry to the common form.
+    /// Normalizes the value of an entry.
     pub fn change(self, fields: &mut Fields, symbols: &mut Symbols) {
         let (start, end) = fields.value;
         let Some(value) = fields.tape.get_mut(start..end) else {

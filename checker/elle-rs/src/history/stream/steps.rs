@@ -1,11 +1,12 @@
-//! Parses the steps of a transaction from text: `"value": "[[\"r\", 1, null]]"`.
+//! Parses transaction steps that were recorded as a string, such as `"value": "[[\"r\", 1, null]]"`.
 
 use super::edn::Edn;
 use super::json::Json;
 use super::token::{Symbols, Token, Value, known};
-use super::window::{Trouble, Window};
+use super::window::{SyntaxError, Window};
 
-/// Whether a text begins like steps. Other texts stay texts, as registers may hold any.
+/// Returns whether a string starts like a list of steps. Other strings are left alone, because a register may hold
+/// any string.
 #[inline]
 pub(super) fn is_text_of_steps(text: &str) -> bool {
     let start = text.bytes().position(|byte| byte > b' ');
@@ -27,7 +28,7 @@ pub(super) fn read(
     text: &str,
     symbols: &mut Symbols,
     tape: &mut Vec<Token>,
-) -> Result<(), Trouble> {
+) -> Result<(), SyntaxError> {
     let start = tape.len();
     let window = || Window::over(text.as_bytes());
     if Json::new(window()).alone(symbols, tape).is_ok() && are_steps(&tape[start..]) {
@@ -39,8 +40,8 @@ pub(super) fn read(
     }
     tape.truncate(start);
     Err(
-        ":value is text that begins like the steps of a transaction and can't be read as such; \
-         write the steps themselves, without quotes around them"
+        ":value is a string that looks like the steps of a transaction but cannot be parsed; record the steps as a \
+         list, without quotes around it"
             .into(),
     )
 }

@@ -1,4 +1,4 @@
-//! Values of histories as flat lists of tokens, with numbers for words and strings.
+//! Represents the values in a history as flat lists of tokens, with interned keywords and strings.
 
 use std::fmt;
 use std::hash::BuildHasher;
@@ -8,14 +8,14 @@ use rustc_hash::FxBuildHasher;
 
 use super::escape::Plain;
 
-/// A word or string, by number. The numbers of two spellings are equal iff the spellings are,
-/// within one [`Symbols`].
+/// An interned keyword, word or string. Within one [`Symbols`] table, two symbols are equal if and only if their text
+/// is equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Symbol(u32);
 
 macro_rules! known {
     ($($name:ident = $spelling:literal,)*) => {
-        /// Words that have the same number in every history.
+        /// Predefined symbols, which are the same in every history.
         pub mod known {
             use super::Symbol;
             #[allow(clippy::upper_case_acronyms, non_camel_case_types)]
@@ -40,13 +40,13 @@ known! {
     SIZE = "size", ADD_AND_GET = "add-and-get",
 }
 
-/// The spellings of all symbols.
+/// A symbol table that maps between symbols and their text.
 #[derive(Clone)]
 pub struct Symbols {
     text: String,
-    /// The end of each spelling in `text`; it begins at the end of the one before.
+    /// The end offset of each symbol in `text`. Each symbol starts where the previous one ends.
     ends: Vec<usize>,
-    /// Open addressing; `0` is free, else the symbol's number plus one.
+    /// An open-addressing hash table. A slot holds the symbol's number plus one, or `0` if it is free.
     table: Vec<u32>,
 }
 
@@ -69,8 +69,8 @@ impl Default for Symbols {
 }
 
 impl Symbols {
-    /// The number of a spelling, which is added if it is new. After 2³² − 2 spellings, more than any disk
-    /// holds, all new ones share the last number.
+    /// Returns the symbol for a string, adding it if it is new. After 2³² − 2 distinct strings, which is unreachable
+    /// in practice, all new strings share the last symbol.
     pub fn intern(&mut self, spelling: &str) -> Symbol {
         let slot = self.slot(spelling);
         if let Some(number) = self.table[slot].checked_sub(1) {
@@ -86,12 +86,12 @@ impl Symbols {
         Symbol(number)
     }
 
-    /// The number of a spelling, if it is known.
+    /// Returns the symbol for a string, if it has been interned.
     pub fn find(&self, spelling: &str) -> Option<Symbol> {
         self.table[self.slot(spelling)].checked_sub(1).map(Symbol)
     }
 
-    /// The spelling of a symbol.
+    /// Returns the text of a symbol.
     pub fn spelling(&self, symbol: Symbol) -> &str {
         let at = symbol.0 as usize;
         let start = at.checked_sub(1).and_then(|before| self.ends.get(before));
@@ -101,8 +101,8 @@ impl Symbols {
             .unwrap_or("")
     }
 
-    /// The number of a client with a name: a quoted number is that number, other names are numbered from
-    /// the far end. The nemesis is no client.
+    /// Returns the number of a named client, or `None` for the nemesis. A quoted number maps to that number, and
+    /// other names are numbered upward from `i64::MIN`.
     pub(super) fn number_of_client(&self, name: Symbol) -> Option<i64> {
         let spelling = self.spelling(name);
         let plain = spelling.strip_prefix(':').unwrap_or(spelling);
@@ -113,14 +113,14 @@ impl Symbols {
         number.or(Some(i64::MIN + i64::from(name.0)))
     }
 
-    /// The name of the client with this number, if it has one.
+    /// Returns the name of the client with this number, if it has one.
     pub fn client(&self, number: i64) -> Option<&str> {
         let name = u32::try_from(number.checked_sub(i64::MIN)?).ok()?;
         let known = (name as usize) < self.ends.len();
         known.then(|| self.spelling(Symbol(name)))
     }
 
-    /// The slot of a spelling in the table, or the free slot for it.
+    /// Returns the slot that holds a string, or the free slot where it belongs.
     fn slot(&self, spelling: &str) -> usize {
         let mask = self.table.len() - 1;
         let mut slot = FxBuildHasher.hash_one(spelling.as_bytes()) as usize & mask;
@@ -149,7 +149,7 @@ impl Symbols {
 pub enum Shape {
     /// A vector, list or array.
     Sequence,
-    /// EDN's `#{…}`.
+    /// An EDN set, `#{…}`.
     Set,
     /// A map, as alternating keys and values.
     Map,
@@ -158,24 +158,25 @@ pub enum Shape {
 /// One token of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Token {
-    /// `nil`, `null`.
+    /// `nil` or `null`.
     Nil,
     /// `true` or `false`.
     Bool(bool),
-    /// A whole number.
+    /// An integer.
     Int(i64),
-    /// EDN's `:word`.
+    /// An EDN keyword, such as `:word`.
     Keyword(Symbol),
     /// A string with its escapes decoded.
     Text(Symbol),
-    /// Any other word, as written: a fraction, a symbol, a number beyond 64 bits.
+    /// Any other bare token, verbatim, such as a fraction, an EDN symbol or an integer beyond 64 bits.
     Word(Symbol),
-    /// A compound, with the number of tokens that follow for its parts (nested parts included).
+    /// The start of a compound value, with the number of tokens that its elements occupy, including nested ones.
     Open(Shape, u32),
 }
 
 impl Token {
-    /// The name in the token: JSON has strings where EDN has keywords.
+    /// Returns the symbol of a keyword or string. Both count as names, because JSON uses strings where EDN uses
+    /// keywords.
     pub fn name(self) -> Option<Symbol> {
         match self {
             Token::Keyword(name) | Token::Text(name) => Some(name),
@@ -184,35 +185,35 @@ impl Token {
     }
 }
 
-/// A value: one token, or a compound with its parts behind it.
+/// A value, which is either a single token or an opening token followed by the tokens of its elements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Value<'a>(pub(super) &'a [Token]);
 
 impl<'a> Value<'a> {
-    /// `nil`, which also stands for a missing field.
+    /// The value `nil`, which also represents a missing field.
     pub const NIL: Value<'static> = Value(&[Token::Nil]);
 
-    /// A value over the caller's tokens: one token, or a compound with its parts.
+    /// Wraps a slice that holds the tokens of one value.
     pub fn over(tokens: &'a [Token]) -> Value<'a> {
         Value(tokens)
     }
 
-    /// The first token, which is the whole value unless it is a compound.
+    /// Returns the first token, which is the entire value unless the value is compound.
     pub fn token(self) -> Token {
         self.0.first().copied().unwrap_or(Token::Nil)
     }
 
-    /// All tokens.
+    /// Returns all tokens of the value.
     pub fn tokens(self) -> &'a [Token] {
         self.0
     }
 
-    /// Whether the value is `nil`.
+    /// Returns whether the value is `nil`.
     pub fn is_nil(self) -> bool {
         self.token() == Token::Nil
     }
 
-    /// The value as a whole number, if it is one.
+    /// Returns the value as an integer, if it is one.
     pub fn int(self) -> Option<i64> {
         match self.token() {
             Token::Int(number) => Some(number),
@@ -220,12 +221,12 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// The value as a name, if it is a keyword or a string.
+    /// Returns the symbol of a keyword or string.
     pub fn name(self) -> Option<Symbol> {
         self.token().name()
     }
 
-    /// The parts of a sequence or set; for a map, alternating keys and values.
+    /// Returns the elements of a sequence or set, or the alternating keys and values of a map.
     pub fn parts(self) -> Option<Parts<'a>> {
         match self.token() {
             Token::Open(..) => Some(Parts(&self.0[1..])),
@@ -233,7 +234,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// The two parts of a pair: `[key value]`, `[expected new]`.
+    /// Returns the elements of a two-element sequence, such as `[key value]` or `[expected new]`.
     pub fn pair(self) -> Option<[Value<'a>; 2]> {
         let mut parts = match self.token() {
             Token::Open(Shape::Sequence, _) => self.parts()?,
@@ -243,7 +244,7 @@ impl<'a> Value<'a> {
         parts.next().is_none().then_some(pair)
     }
 
-    /// The value in EDN, for messages.
+    /// Formats the value as EDN, for use in messages.
     pub fn display(self, symbols: &'a Symbols) -> Display<'a> {
         Display {
             value: self,
@@ -252,17 +253,17 @@ impl<'a> Value<'a> {
     }
 }
 
-/// The parts of a compound, in order.
+/// An iterator over the elements of a compound value.
 #[derive(Clone, Copy, Debug)]
 pub struct Parts<'a>(&'a [Token]);
 
 impl<'a> Parts<'a> {
-    /// The values on a tape, one after the other.
+    /// Iterates over consecutive values on a tape.
     pub(super) fn over(tokens: &'a [Token]) -> Parts<'a> {
         Parts(tokens)
     }
 
-    /// The remaining tokens.
+    /// Returns the remaining tokens.
     pub fn rest(self) -> &'a [Token] {
         self.0
     }
@@ -282,7 +283,7 @@ impl<'a> Iterator for Parts<'a> {
     }
 }
 
-/// A value in EDN; see [`Value::display`].
+/// Formats a value as EDN. Created by [`Value::display`].
 pub struct Display<'a> {
     value: Value<'a>,
     symbols: &'a Symbols,

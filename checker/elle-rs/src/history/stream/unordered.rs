@@ -1,5 +1,5 @@
-//! Sorts the parts of maps and sets on the tape, so that equal ones have equal tokens: `{:a 1, :b 2}` and
-//! `{:b 2, :a 1}`.
+//! Sorts the elements of maps and sets on the tape, so that equal values such as `{:a 1, :b 2}` and `{:b 2, :a 1}`
+//! have identical tokens.
 
 use super::token::{Parts, Shape, Token, Value};
 
@@ -24,7 +24,7 @@ impl<'a> Iterator for Entries<'a> {
     }
 }
 
-/// Sorts the parts of a map or set. Nested maps and sets must be sorted before.
+/// Sorts the elements of a map or set. Nested maps and sets must already be sorted.
 pub(super) fn sort(within: &mut [Token], shape: Shape) {
     let entries = || Entries {
         left: within,
@@ -39,7 +39,7 @@ pub(super) fn sort(within: &mut [Token], shape: Shape) {
     within.copy_from_slice(&sorted);
 }
 
-/// Sorts a value and all nested maps and sets, after words in it have changed.
+/// Sorts all maps and sets in a value recursively, for use after its tokens have changed.
 pub(super) fn sort_all(value: &mut [Token]) {
     let Some(&Token::Open(shape, _)) = value.first() else {
         return;

@@ -5,11 +5,11 @@ use super::json::Json;
 use super::token::{Symbols, Token};
 use super::window::Window;
 
-/// The value of a text in JSON or EDN. A word without quotes is text, and so is any other text.
+/// Parses a value in JSON or EDN. An unquoted word, or any input that cannot be parsed, becomes a string.
 pub(crate) fn value_in(text: &str, symbols: &mut Symbols) -> Vec<Token> {
     let window = || Window::over(text.as_bytes());
     let mut tape = Vec::new();
-    // Only in EDN does the end of the text end a word.
+    // The JSON parser treats a bare token at the end of the input as truncated, but the EDN parser accepts it.
     let is_read = Json::new(window()).alone(symbols, &mut tape).is_ok() || {
         tape.clear();
         Edn::new(window()).alone(symbols, &mut tape).is_ok()

@@ -51,21 +51,22 @@ impl Valueless {
         }
     }
 
-    /// Returns a line and an error if no operation has a value, and unknown fields may contain them.
+    /// Returns a line number and an error message if no operation has a value and unknown fields may contain the
+    /// values.
     pub fn refused(&self, reader: &Reader) -> Option<(u64, String)> {
         if let (Some(line), Some(fields), false) =
             (self.write_line, reader.unlisted(), self.has_argument)
         {
             let reason = format!(
-                "no operation has a :value that it puts there, but there are the fields {fields}; name the one \
-                 with the values :value"
+                "no write has a :value, but the history has the fields {fields}; rename the field that holds the \
+                 values to :value"
             );
             return Some((line, reason));
         }
         let (line, fields) = (self.read_line?, reader.unlisted_answers()?);
         let reason = format!(
-            "no answer tells what was there, but there are the fields {fields}; if one has the answers, name it \
-             :value, else leave it out"
+            "no read has a result, but the responses have the fields {fields}; if one of them holds the results, \
+             rename it to :value, otherwise remove it"
         );
         (!self.has_result).then_some((line, reason))
     }

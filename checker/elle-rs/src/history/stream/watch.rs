@@ -1,11 +1,11 @@
-//! Notes on the order of entries, taken while reading.
+//! Tracks whether the entries of a history are in order while it is read.
 
 use super::entry::{Fields, client};
 use super::numbers::Timestamp;
 use super::token::{Symbols, Token};
 use crate::history::Kind;
 
-/// Whether index and time have only grown so far.
+/// A summary of whether the index and the time have only increased so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Watch {
     first_index: Option<i64>,
@@ -19,7 +19,7 @@ pub(super) struct Watch {
     pub time_back: Option<u64>,
     /// Whether some entry has no index.
     pub unindexed: bool,
-    /// Whether a client invoked an operation, and whether one completed an operation.
+    /// Whether any client has invoked an operation, and whether any has completed one.
     invoked: bool,
     completed: bool,
 }
@@ -49,7 +49,8 @@ impl Watch {
         }
     }
 
-    /// Called only until the first invocation, which is the first entry of nearly every history.
+    /// Records whether a client entry is an invocation. This is called only until the first invocation, which is the
+    /// first entry of nearly every history.
     fn note_kind(&mut self, fields: &Fields, symbols: &Symbols) {
         if client(fields.process.unwrap_or(Token::Int(0)), symbols).is_some() {
             self.invoked = fields.kind == Some(Kind::Invoke);
@@ -57,8 +58,8 @@ impl Watch {
         }
     }
 
-    /// The index of the first entry, if it shows that earlier entries are missing: all others are numbered
-    /// without a gap.
+    /// Returns the index of the first entry if it shows that earlier entries are missing. This requires that all
+    /// entries are numbered consecutively.
     pub fn cut_at(&self) -> Option<i64> {
         let first = self.first_index.filter(|&first| first > 1)?;
         let is_whole = !self.unindexed && self.index_back.is_none();

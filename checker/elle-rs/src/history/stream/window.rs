@@ -1,36 +1,36 @@
-//! A window on a text of any length, refilled as a tokenizer moves on. Counts the lines.
+//! A sliding window over an input of any length. It is refilled as the tokenizer advances, and counts lines.
 
 use std::io::{self, Read};
 
 use memchr::{memchr, memchr_iter, memchr2};
 
-/// The size of the first blocks: many histories are short.
+/// The initial buffer size. It is small because many histories are short.
 const FIRST_BYTES: usize = 8 * 1024;
 const BLOCK_BYTES: usize = 64 * 1024;
 
-/// The size limit of a word or string.
+/// The size limit of a token or string.
 const WORD_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// The reason why a form could not be read.
+/// The reason why a value could not be parsed.
 #[derive(Debug)]
-pub(super) enum Trouble {
-    /// The text ends within the form.
+pub(super) enum SyntaxError {
+    /// The input stops in the middle of the value.
     Ends,
-    /// The text ends directly after the form, which may be cut off.
+    /// The input stops directly after the value, which may therefore be truncated.
     NoLineEnd,
-    /// The form is invalid.
+    /// The value is invalid.
     Bad(String),
 }
 
-impl From<String> for Trouble {
+impl From<String> for SyntaxError {
     fn from(reason: String) -> Self {
-        Trouble::Bad(reason)
+        SyntaxError::Bad(reason)
     }
 }
 
-impl From<&str> for Trouble {
+impl From<&str> for SyntaxError {
     fn from(reason: &str) -> Self {
-        Trouble::Bad(reason.to_owned())
+        SyntaxError::Bad(reason.to_owned())
     }
 }
 
@@ -41,7 +41,7 @@ pub(super) struct Window<R> {
     at: usize,
     end: usize,
     ended: bool,
-    /// An error of the input. Until `take_failure` is called, it looks like the end of the input.
+    /// An I/O error. It looks like the end of the input until `take_failure` is called.
     failure: Option<io::Error>,
     line: u64,
 }
@@ -77,12 +77,12 @@ impl<R: Read> Window<R> {
         }
     }
 
-    /// The current line, from 1.
+    /// Returns the current line number, counting from 1.
     pub fn line(&self) -> u64 {
         self.line
     }
 
-    /// The error that ended the input, if any.
+    /// Returns the I/O error that terminated the input, if any.
     pub fn take_failure(&mut self) -> Option<io::Error> {
         self.failure.take()
     }
@@ -105,7 +105,7 @@ impl<R: Read> Window<R> {
         Some(self.bytes[self.at + ahead])
     }
 
-    /// Skips bytes that were peeked at and contain no line end.
+    /// Skips bytes that have been peeked at and contain no newline.
     #[inline]
     pub fn pass(&mut self, bytes: usize) {
         self.at += bytes;
@@ -128,11 +128,11 @@ impl<R: Read> Window<R> {
         }
     }
 
-    /// Reads a whole number followed by a byte that `ends` accepts. Signs, fractions and very long numbers
-    /// are left to the general parser, as most values of a history are small numbers.
+    /// Fast path for small integers, which most values in a history are. Parses an integer that is followed by a byte
+    /// that `ends` accepts. Signs, fractions and very long numbers are left to the general parser.
     #[inline]
     pub fn pass_number(&mut self, ends: impl Fn(u8) -> bool) -> Option<i64> {
-        // The digits that fit into 64 bits for certain.
+        // This many digits always fit in 64 bits.
         const DIGITS_MAX: usize = 17;
         let mut number = 0;
         let unread = &self.bytes[self.at..self.end];
@@ -148,9 +148,9 @@ impl<R: Read> Window<R> {
         None
     }
 
-    /// The length of the run of bytes that satisfy `holds`.
+    /// Returns the length of the run of bytes that satisfy `holds`.
     #[inline]
-    pub fn run(&mut self, holds: impl Fn(u8) -> bool) -> Result<usize, Trouble> {
+    pub fn run(&mut self, holds: impl Fn(u8) -> bool) -> Result<usize, SyntaxError> {
         let mut length = 0;
         loop {
             let unread = &self.bytes[self.at + length..self.end];
@@ -159,7 +159,7 @@ impl<R: Read> Window<R> {
             }
             length += unread.len();
             if length > WORD_BYTES_MAX {
-                return Err("a word or string of more than 64 MiB".into());
+                return Err("a token or string is longer than 64 MiB".into());
             }
             if !self.more() {
                 return Ok(length);
@@ -167,9 +167,9 @@ impl<R: Read> Window<R> {
         }
     }
 
-    /// The number of bytes left on this line, without its end.
+    /// Returns the number of bytes left on this line, excluding the newline.
     #[inline]
-    pub fn line_length(&mut self) -> Result<usize, Trouble> {
+    pub fn line_length(&mut self) -> Result<usize, SyntaxError> {
         if self.peek() == Some(b'\n') {
             return Ok(0);
         }
@@ -179,35 +179,35 @@ impl<R: Read> Window<R> {
         }
     }
 
-    /// The next bytes, which must have been peeked at.
+    /// Returns the next bytes, which must have been peeked at.
     #[inline(always)]
     pub fn ahead(&self, length: usize) -> &[u8] {
         &self.bytes[self.at..self.at + length]
     }
 
-    /// Whether the text ends after this many bytes.
+    /// Returns whether the input has no more than `length` bytes left.
     #[inline]
     pub fn ends_after(&mut self, length: usize) -> bool {
         self.at + length >= self.end && self.peek_at(length).is_none()
     }
 
-    /// Skips the rest of a line, whose `length` is known, and its line end if it has one.
+    /// Skips the remaining `length` bytes of a line, and its newline if it has one.
     #[inline]
     pub fn pass_line(&mut self, length: usize, is_ended: bool) {
         self.line += u64::from(is_ended);
         self.at += length + usize::from(is_ended);
     }
 
-    /// Skips bytes that may contain line ends.
+    /// Skips bytes that may contain newlines.
     pub fn pass_lines(&mut self, bytes: usize) {
         self.line += memchr_iter(b'\n', self.ahead(bytes)).count() as u64;
         self.at += bytes;
     }
 
-    /// The length of a quoted string up to its end quote, and whether it has escapes. The first quote must
-    /// have been skipped.
+    /// Returns the length of a string up to its closing quote, and whether it contains escapes. The opening quote
+    /// must already have been skipped.
     #[inline]
-    pub fn quoted(&mut self) -> Result<(usize, bool), Trouble> {
+    pub fn quoted(&mut self) -> Result<(usize, bool), SyntaxError> {
         // Most strings are short, and a search that is fast on long ones has a higher fixed cost.
         const SHORT: usize = 16;
         let start = self.bytes[self.at..self.end].iter().take(SHORT);
@@ -220,7 +220,7 @@ impl<R: Read> Window<R> {
         self.quoted_from(plain)
     }
 
-    fn quoted_from(&mut self, mut length: usize) -> Result<(usize, bool), Trouble> {
+    fn quoted_from(&mut self, mut length: usize) -> Result<(usize, bool), SyntaxError> {
         let mut escapes = false;
         loop {
             while self.at + length < self.end {
@@ -237,15 +237,15 @@ impl<R: Read> Window<R> {
                 length += 2;
             }
             if length > WORD_BYTES_MAX {
-                return Err("a string of more than 64 MiB".into());
+                return Err("a string is longer than 64 MiB".into());
             }
             if !self.more() {
-                return Err(Trouble::Ends);
+                return Err(SyntaxError::Ends);
             }
         }
     }
 
-    /// Reads more bytes and keeps the unread ones; `false` at the end.
+    /// Refills the buffer, keeping the unread bytes. Returns `false` at the end of the input.
     #[cold]
     fn more(&mut self) -> bool {
         if self.ended {

@@ -1,4 +1,4 @@
-//! Writes entries for other tools: EDN for Elle and Knossos, JSON for all others.
+//! Exports entries for other tools, as EDN for Elle and Knossos or as JSON.
 
 use std::fmt::Write as _;
 use std::io::{self, Write};
@@ -52,7 +52,7 @@ pub fn write_edn(out: &mut impl Write, entry: &Entry<'_>) -> io::Result<()> {
     out.write_all(line.as_bytes())
 }
 
-/// Writes one entry as a line of JSON. Keywords and the keys of maps become strings, sets become arrays.
+/// Writes one entry as a line of JSON. Keywords and map keys become strings, and sets become arrays.
 pub fn write_json(out: &mut impl Write, entry: &Entry<'_>) -> io::Result<()> {
     let symbols = entry.symbols;
     let mut line = String::new();
@@ -125,7 +125,7 @@ fn json(line: &mut String, value: Value<'_>, symbols: &Symbols) {
     }
 }
 
-/// Whether a word is a valid number in JSON: `-1.5e3`, `99999999999999999999`.
+/// Returns whether a token is a valid JSON number, such as `-1.5e3` or `99999999999999999999`.
 fn is_json_number(word: &str) -> bool {
     let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let unsigned = word.strip_prefix('-').unwrap_or(word);

@@ -1,13 +1,15 @@
-//! Treats texts with appends as a register. If no piece (a text put or appended) is a prefix of another, a
-//! text that was read shows its pieces and their order. So an append with a piece that was read is an update from
-//! the text before it to that text with its piece; any other append is a write of a value never read: no
-//! read shows a later append either, until the next put.
+//! Reduces a string with appends to a register.
 //!
-//! A piece that several operations put or append can't be assigned to one of them. But a piece of a single
-//! operation makes the text before it unique, so that text existed during one stretch of time, as if put by
-//! an update that was invoked at the beginning and never answered. The ambiguous operations are left out.
-//! Every order of all operations contains an order of the rest, so if the rest has none, there is none; an
-//! order of the rest alone proves nothing.
+//! A *piece* is a string that an operation put or appended. If no piece is a prefix of another, a string that was
+//! read reveals its pieces and their order. An append whose piece was read is then an update from the preceding
+//! string to that string plus the piece. Any other append is a write of a value that is never read, because no read
+//! can show a later append either until the next put.
+//!
+//! A piece that several operations put or append cannot be attributed to one of them. However, a piece with a single
+//! writer makes the string that precedes it unique. That string existed during a single interval, as if it had been
+//! written by an indeterminate update invoked at the start of the history. The ambiguous operations are omitted.
+//! Every linearization of all operations contains one of the remaining operations, so if the remainder is not
+//! linearizable, neither is the history. A linearization of the remainder alone proves nothing.
 
 use rustc_hash::FxHashMap;
 
@@ -18,7 +20,7 @@ use crate::linear::ops::OpKind;
 use crate::linear::part::Part;
 use crate::linear::values::{NIL, ValueId};
 
-/// A text that operations put or appended.
+/// A string that one or more operations put or appended.
 struct Piece<'a> {
     text: &'a [u8],
     /// The first operation with this piece.
@@ -29,33 +31,34 @@ struct Piece<'a> {
     many: bool,
 }
 
-/// A text up to some place.
+/// A prefix of a string that was read.
 #[derive(Clone, Copy)]
 enum Prefix {
     Nothing,
-    /// A text that existed during one stretch of time.
+    /// A string that existed during a single interval.
     Value(u64),
-    /// A text that may have existed several times.
+    /// A string that may have existed several times.
     Unclear,
 }
 
-/// The value of a text that ends with the piece of this operation. No value of the history has this number.
+/// Returns the register value for a string that ends with this operation's piece. It cannot collide with a value from
+/// the history.
 pub(super) fn value(id: u32) -> u64 {
     (1 << 32) + u64::from(id)
 }
 
-/// The operations of a part, as those of a register.
+/// The operations of a part, translated to register operations.
 pub(super) struct Effects {
-    /// The effect of each operation; `None` for ambiguous ones, which are left out.
+    /// The effect of each operation, or `None` for an ambiguous operation, which is omitted.
     pub each: Vec<Option<Effect>>,
-    /// Additional effects, for some of those left out.
+    /// Synthetic effects that replace some of the omitted operations.
     pub others: Vec<Effect>,
-    /// Whether the effects contain everything that the texts show. A piece read after several different
-    /// texts is assigned to one of them, which is right but incomplete: an order then proves nothing.
+    /// Whether the effects capture everything that the reads show. A piece that was read after several different
+    /// prefixes is assigned to one of them. That is sound but incomplete, so a linearization then proves nothing.
     pub is_all: bool,
 }
 
-/// The effects of a part, or `None` if a piece is a prefix of another.
+/// Returns the effects of a part, or `None` if one piece is a prefix of another.
 pub(super) fn effects(part: &Part, operations: &Operations<'_>) -> Option<Effects> {
     let text = |value_id: ValueId| match operations.values.value(value_id).token() {
         Token::Text(text) => Some(operations.symbols.spelling(text).as_bytes()),
@@ -88,7 +91,7 @@ pub(super) fn effects(part: &Part, operations: &Operations<'_>) -> Option<Effect
         }
         same
     });
-    // Sorting puts a piece directly before those that it is a prefix of.
+    // After sorting, a piece directly precedes the pieces that it is a prefix of.
     let follows = |pair: &[Piece]| pair[1].text.starts_with(pair[0].text);
     if pieces.first().is_some_and(|piece| piece.text.is_empty()) || pieces.windows(2).any(follows) {
         return None;
@@ -128,16 +131,17 @@ pub(super) fn effects(part: &Part, operations: &Operations<'_>) -> Option<Effect
 }
 
 struct Joined {
-    /// By text read: its parse. A text that ends in no piece has its own number, which no operation puts.
+    /// The parse of each string that was read. A string that cannot be split into pieces keeps its own value ID,
+    /// which no operation writes.
     whole: FxHashMap<ValueId, Prefix>,
-    /// By operation: the text before its piece, if a read shows it.
+    /// For each operation, the prefix that precedes its piece, if a read shows it.
     before: Vec<Option<Prefix>>,
     others: Vec<Effect>,
-    /// Whether each piece was read after one text only.
+    /// Whether each piece was read after only one prefix.
     agree: bool,
 }
 
-/// Parses the texts read. They are sorted, so that a common prefix is parsed once.
+/// Splits the strings that were read into pieces. They are sorted, so a common prefix is parsed only once.
 fn join(pieces: &[Piece], reads: &[(&[u8], ValueId)], operations: u32) -> Joined {
     let mut together = Joined {
         whole: FxHashMap::default(),
@@ -180,7 +184,8 @@ fn join(pieces: &[Piece], reads: &[(&[u8], ValueId)], operations: u32) -> Joined
 }
 
 impl Joined {
-    /// The text after appending a piece to `old`. (Common prefixes are parsed once, so each text is seen once.)
+    /// Returns the prefix that results from appending a piece to `old`. Common prefixes are parsed only once, so this
+    /// is called once per distinct prefix.
     fn follow(&mut self, piece: &Piece, old: Prefix, operations: u32) -> Prefix {
         if !piece.many {
             match &mut self.before[piece.id as usize] {

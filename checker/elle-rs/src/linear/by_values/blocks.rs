@@ -1,9 +1,8 @@
-//! Clusters and blocks: what the values alone force to stand together, and in which order.
+//! Groups operations into clusters and blocks, which the values alone force to be adjacent.
 //!
-//! A *cluster* is the one operation that put a value and all reads of it. An update that saw
-//! `a` and put `b` glues the cluster of `b` right behind the cluster of `a`; the chains so made
-//! are *blocks*, and the order inside a block is forced. (Gibbons and Korach 1997, extended by
-//! chains of updates.)
+//! A *cluster* consists of the single write of a value and all reads of that value. An update that observed `a` and
+//! wrote `b` links the cluster of `b` directly after the cluster of `a`. The resulting chains are *blocks*, and the
+//! order within a block is fixed. This follows Gibbons and Korach (1997), extended with chains of updates.
 
 use rustc_hash::FxHashMap;
 
@@ -11,54 +10,54 @@ use super::register::{BEGINNING, Effect, Operation};
 use crate::history::Value;
 use crate::linear::model::Time;
 
-/// The position of an operation on the register, or the number of a cluster.
+/// The index of an operation on the register, or of a cluster.
 pub(super) type Id = u32;
 pub(super) const NONE: Id = u32::MAX;
 
 /// The cluster of the initial `nil`, which has no writer.
 pub(super) const NIL: Id = 0;
 
-/// Why no order exists, or why the values don't decide.
+/// The reason why no linearization exists, or why the values are not enough to decide.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Cause {
-    /// `observer` read a value that no operation can have put.
+    /// `observer` read a value that no operation could have written.
     Unwritten { observer: Id, value: Value },
     /// Two updates both replaced the same value.
     ReplacedTwice { first: Id, second: Id },
-    /// Each of these updates replaced the value that the next one put, in a circle.
+    /// These updates form a cycle in which each replaced a value that another wrote.
     Circle { updates: Vec<Id> },
-    /// The values force `first` before `then`, but `then` completed before `first` began.
+    /// The values force `first` before `then`, but `then` completed before `first` started.
     Backwards { first: Id, then: Id },
-    /// Two blocks, each of which has to precede the other: `a_first` completed before `b_last`
-    /// began, and `b_first` completed before `a_last` began.
+    /// Two blocks must each precede the other, because `a_first` completed before `b_last` started, and `b_first`
+    /// completed before `a_last` started.
     Crossed {
         a_first: Id,
         b_last: Id,
         b_first: Id,
         a_last: Id,
     },
-    /// A value that was read was put twice, and either write may be the one read.
+    /// A value that was read was written twice, and the read may have observed either write.
     Ambiguous { value: Value },
 }
 
-/// The operation that put a value (the only one, unless `many`).
+/// The operation that wrote a value. It is the only one unless `many` is set.
 #[derive(Clone, Copy)]
 struct Writer {
     operation: Id,
-    /// `NONE` while the writer is pending and no read shows that it took effect.
+    /// `NONE` while the writer is indeterminate and no read shows that it took effect.
     cluster: Id,
     many: bool,
 }
 
-/// One value: its writer, its readers, and the value that an update replaced it with.
+/// The writer and readers of one value, and the value that an update replaced it with.
 pub(super) struct Cluster {
     /// `NONE` for the initial `nil`.
     pub writer: Id,
-    /// The cluster glued behind this one.
+    /// The cluster that is linked directly after this one.
     pub next: Id,
     glued: bool,
     pub reads: u32,
-    /// The read that finished first, and the one that started last.
+    /// The read that finished first, and the read that started last.
     read_first: Id,
     read_last: Id,
 }
@@ -66,10 +65,10 @@ pub(super) struct Cluster {
 /// A chain of clusters.
 pub(super) struct Block {
     pub head: Id,
-    /// The operation that finished first (`NONE`: the initial `nil`), and its finish.
+    /// The operation that finished first (`NONE` for the initial `nil`), and its finish time.
     pub first: Id,
     pub finish: Time,
-    /// The operation that started last, and its start.
+    /// The operation that started last, and its start time.
     pub last: Id,
     pub start: Time,
 }
@@ -77,19 +76,20 @@ pub(super) struct Block {
 /// All clusters of a register, and the cluster of each operation.
 pub(super) struct Clusters {
     pub clusters: Vec<Cluster>,
-    /// `NONE` for operations that are left out: pending ones that no read shows, and refused compare-and-sets.
+    /// `NONE` for omitted operations, which are failed compare-and-sets and indeterminate writes that no read
+    /// observed.
     pub of_operation: Vec<Id>,
 }
 
-/// Sorts operations into clusters and glues those that updates tie together.
+/// Groups operations into clusters, and links the clusters that updates connect.
 pub(super) fn clusters(operations: &[Operation]) -> Result<Clusters, Cause> {
     let mut clusters = vec![Cluster::new(NONE)];
     let mut of_operation = vec![NONE; operations.len()];
     let mut writers = writers(operations, &mut clusters, &mut of_operation);
     let mut ambiguous = None;
 
-    // Every value read needs its writer. If that is a pending compare-and-set, it read its expected value,
-    // which needs a writer too: a worklist finds the least such set.
+    // Every value that was read needs its writer. If the writer is an indeterminate compare-and-set, it observed its
+    // expected value, which needs a writer too. The worklist computes the smallest such set of writers.
     let mut waiting: Vec<(Id, Value)> = Vec::new();
     for (id, operation) in operations.iter().enumerate() {
         let seen = match operation.effect {
@@ -224,7 +224,7 @@ impl Cluster {
     }
 }
 
-/// The blocks. Within each, the forced order is checked against time.
+/// Builds the blocks, and checks the forced order within each block against real time.
 pub(super) fn blocks(operations: &[Operation], clusters: &[Cluster]) -> Result<Vec<Block>, Cause> {
     let mut blocks = Vec::new();
     let mut walked = 0;
@@ -239,7 +239,7 @@ pub(super) fn blocks(operations: &[Operation], clusters: &[Cluster]) -> Result<V
     Ok(blocks)
 }
 
-/// Walks a chain of clusters: no later operation may have finished before an earlier one began.
+/// Walks a chain of clusters, and checks that no later operation finished before an earlier one started.
 fn block(
     operations: &[Operation],
     clusters: &[Cluster],
@@ -268,7 +268,7 @@ fn block(
 }
 
 impl Block {
-    /// Adds the next group: the operation that finishes first, and the one that starts last.
+    /// Appends a group of operations, given the member that finishes first and the member that starts last.
     fn follow(&mut self, operations: &[Operation], first: Id, last: Id) -> Result<(), Cause> {
         if first == NONE {
             return Ok(());
@@ -290,13 +290,15 @@ impl Block {
         Ok(())
     }
 
-    /// The key to sort blocks by: that order is right whenever there is one (see [`super::zones`]).
+    /// Returns the sort key of the block. If any valid order of the blocks exists, sorting by this key produces one
+    /// (see [`super::zones`]).
     pub fn rank(&self) -> Time {
         self.finish.min(self.start)
     }
 }
 
-/// Finds a circle of clusters: a chain without a head, reached from any cluster outside of the blocks.
+/// Finds a cycle of clusters. Any cluster that belongs to no block is part of a chain without a head, which is a
+/// cycle.
 fn circle(clusters: &[Cluster], blocks: &[Block]) -> Cause {
     let mut seen = vec![false; clusters.len()];
     for block in blocks {

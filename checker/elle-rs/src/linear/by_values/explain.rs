@@ -1,5 +1,5 @@
-//! Explains why a register has no order: the anomaly's name, a sentence with values, operations and times,
-//! and the operations that prove it.
+//! Explains why a register is not linearizable. The result names the anomaly, describes the values, operations and
+//! times involved, and lists the operations that prove it.
 
 use super::blocks::{Cause, Id, NONE};
 use crate::Finding;
@@ -41,7 +41,7 @@ pub(super) fn finding(describe: &Describe<'_>, cause: &Cause) -> Finding {
         Cause::ReplacedTwice { first, second } => (
             "lost-update",
             format!(
-                "{} and {} both replaced {}: one of the two updates is lost",
+                "{} and {} both replaced {}, so one of the two updates was lost",
                 explain.operation(*first),
                 explain.operation(*second),
                 explain
@@ -67,7 +67,7 @@ pub(super) fn finding(describe: &Describe<'_>, cause: &Cause) -> Finding {
             Vec::new(),
         ),
     };
-    // Programs that read findings on files know these names; findings on runs have more specific ones.
+    // Tools that consume findings for history files depend on these names. Findings for runs use more specific ones.
     let anomaly = match cause {
         _ if describe.is_of_run() => anomaly,
         Cause::Circle { .. } => "circular-update",
@@ -77,7 +77,8 @@ pub(super) fn finding(describe: &Describe<'_>, cause: &Cause) -> Finding {
     describe.finding(anomaly, &ids, explanation)
 }
 
-/// The finding that an operation can't return its answer, as the register could hold only these values then.
+/// Builds the finding for an operation whose result is impossible, because the register could hold only the values in
+/// `held` at that point.
 pub(in crate::linear) fn unexplained(
     describe: &Describe<'_>,
     culprit: u32,
@@ -88,16 +89,16 @@ pub(in crate::linear) fn unexplained(
         .iter()
         .take(SHOWN)
         .map(|&value| match value {
-            UNSEEN => "a value that no operation saw".to_owned(),
+            UNSEEN => "a value that no operation observed".to_owned(),
             value => describe.value(value),
         })
         .collect();
     if held.len() > SHOWN {
-        could_hold.push(format!("{} others", held.len() - SHOWN));
+        could_hold.push(format!("{} more", held.len() - SHOWN));
     }
     let explanation = format!(
-        "{}{} cannot be explained: in every order of the operations before and around it, the \
-         register could then hold only {}{}",
+        "{}{} is not linearizable: in every order of the earlier and concurrent operations, the register could \
+         only have held {}{}",
         describe.operation(culprit),
         describe.during(culprit),
         could_hold.join(" or "),
@@ -123,12 +124,12 @@ pub(in crate::linear) fn unexplained(
     describe.finding(anomaly, &ids, explanation)
 }
 
-/// A value in words; for appended texts, the values of their pieces.
+/// Formats a value. The values that represent appended strings are formatted as numbers.
 pub(super) fn value(describe: &Describe<'_>, value: u64) -> String {
     ValueId::try_from(value).map_or_else(|_| value.to_string(), |value| describe.value(value))
 }
 
-/// An anomaly, its explanation, and the operations in it.
+/// The name of an anomaly, its explanation, and the operations involved.
 type Explained = (&'static str, String, Vec<Id>);
 
 struct Explain<'a> {
@@ -138,7 +139,7 @@ struct Explain<'a> {
 impl Explain<'_> {
     fn operation(&self, id: Id) -> String {
         match id {
-            NONE => "the beginning".to_owned(),
+            NONE => "the initial state".to_owned(),
             id => self.describe.operation(id),
         }
     }
@@ -155,13 +156,13 @@ impl Explain<'_> {
         id != NONE && self.describe.op(id).verb == OpKind::Read
     }
 
-    /// The value that an operation read, or put.
+    /// Formats the value that an operation wrote, or otherwise the value that it read.
     fn value(&self, id: Id) -> String {
         let op = self.describe.op(id);
         self.describe.value(op.puts().unwrap_or(op.a))
     }
 
-    /// The value that an operation found; `None` for an append, as its answer does not show it.
+    /// Formats the value that an operation observed. Returns `None` for an append, whose response does not reveal it.
     fn observed(&self, id: Id) -> Option<String> {
         let op = self.describe.op(id);
         match op.verb {
@@ -184,11 +185,11 @@ impl Explain<'_> {
             let seen = value(describe, seen);
             let first = describe.if_initial(observer, &seen);
             let explanation =
-                format!("{what} saw {seen}, which no operation ever wrote{there}{first}");
+                format!("{what} observed {seen}, which no operation wrote{there}{first}");
             return describe.finding("thin-air", &[observer], explanation);
         };
         let explanation = format!(
-            "{what} saw the value of {}, which was answered as failed",
+            "{what} observed the value of {}, which was reported as failed",
             describe.failed_write(failed - 1, value_id)
         );
         let mut finding = describe.finding("dirty-read", &[observer], explanation);
@@ -201,7 +202,7 @@ impl Explain<'_> {
         const SHOWN: usize = 4;
         if let [update] = updates {
             let explanation = format!(
-                "{} found its own value already there: it took effect twice",
+                "{} observed its own value, so it took effect twice",
                 self.operation(*update)
             );
             return ("duplicate-swap", explanation, vec![*update]);
@@ -215,7 +216,7 @@ impl Explain<'_> {
             named.push(format!("{} more", updates.len() - SHOWN));
         }
         let explanation = format!(
-            "each of these replaced the value of the one named before it, and the first that of the last: {}",
+            "these updates form a cycle in which each replaced the value of the previous one: {}",
             named.join("; ")
         );
         let shown = updates.iter().copied().take(SHOWN).collect();
@@ -229,23 +230,24 @@ impl Explain<'_> {
         let value = self.value(first);
         if !self.is_read(first) {
             let explanation = format!(
-                "{what_then} had completed{completed}, before {what_first} began{began}, though it \
-                 saw {value} or what came after it",
+                "{what_then} completed{completed}, before {what_first} started{began}, but it observed {value} or \
+                 a later value",
             );
             return ("future-read", explanation, ids);
         }
         let explanation = format!(
-            "{what_first} began{began}, after {what_then} had completed{completed}, and so after \
-             {value} had been replaced",
+            "{what_first} started{began}, after {what_then} had completed{completed}, so {value} had already been \
+             replaced",
         );
         ("stale-read", explanation, ids)
     }
 
-    /// `ids`: the first of a to finish, the last of b to start, the first of b to finish, the last of a to start.
+    /// Explains two blocks `a` and `b` that must each precede the other. `ids` holds the first operation of `a` to
+    /// finish, the last of `b` to start, the first of `b` to finish, and the last of `a` to start.
     fn crossed(&self, ids: [Id; 4]) -> Explained {
         let [a_first, b_last, b_first, a_last] = ids;
         let start = |id: Id| self.describe.part.place(id);
-        // A late read is the easiest to understand. If both are reads, the later one is explained.
+        // A stale read is the easiest case to understand, so prefer a read. If both are reads, explain the later one.
         let later = start(b_last) > start(a_last);
         if (self.is_read(b_last), later) > (self.is_read(a_last), !later) && a_first != NONE {
             return self.crossed_from_a([b_first, a_last, a_first, b_last]);
@@ -256,34 +258,37 @@ impl Explain<'_> {
     fn crossed_from_a(&self, ids: [Id; 4]) -> Explained {
         let [a_first, b_last, b_first, a_last] = ids;
         let mut explanation = format!(
-            "{} began{}, after {} had completed{}",
+            "{} started{}, after {} had completed{}",
             self.operation(a_last),
             self.began(a_last),
             self.operation(b_first),
             self.completed(b_first),
         );
         if a_first == NONE {
-            explanation += ": what the key held at first had been replaced by then";
+            explanation += ", so the initial value had already been replaced";
         } else {
             let subject = if b_first == b_last {
-                "that one".to_owned()
+                "the latter".to_owned()
             } else {
                 self.operation(b_last)
             };
             explanation += &format!(
-                "; but {subject} had begun{}, after {} had completed{}, so ",
+                "; but {subject} started{}, after {} had completed{}, so ",
                 self.began(b_last),
                 self.operation(a_first),
                 self.completed(a_first),
             );
             let old = self.value(a_first);
             explanation += &match self.observed(a_last) {
-                Some(observed) if observed == old => format!("{old} had been replaced by then"),
+                Some(observed) if observed == old => format!("{old} had already been replaced"),
                 Some(observed) => format!(
-                    "{} stood between {old} and {observed}, where there was no room",
+                    "{} must have been written between {old} and {observed}, which are consecutive values",
                     self.value(b_last)
                 ),
-                None => format!("{} stood where there was no room", self.value(b_last)),
+                None => format!(
+                    "{} must have been written between two consecutive values",
+                    self.value(b_last)
+                ),
             };
         }
         let anomaly = if self.is_read(a_last) {

@@ -1,8 +1,8 @@
-//! Registers with unique writes: decided exactly, at any concurrency, in O(n log n).
+//! Checks registers with unique writes exactly, in O(n log n) time at any concurrency.
 //!
-//! The values force some operations to be adjacent (`blocks`), and time decides whether the rest fits
-//! (`zones`). Refused compare-and-sets are inserted into the order found (`refused`, `repair`). If they
-//! don't fit there, or a value read was written twice, the search decides.
+//! The values force some operations to be adjacent (`blocks`), and real time determines whether the resulting blocks
+//! can be ordered (`zones`). Failed compare-and-sets are then inserted into that order (`refused`, `repair`). If they
+//! don't fit, or if a value that was read was written twice, the general search takes over.
 
 mod appends;
 mod blocks;
@@ -24,16 +24,16 @@ use blocks::{Cause, Id, NONE};
 pub(super) use explain::unexplained;
 use register::{Effect, Operation};
 
-/// The verdict that the values give.
+/// The result of checking a part by its values.
 pub(super) enum Decision {
     Order(Vec<u32>),
-    /// There is no order: the finding, and its proof.
+    /// The part is not linearizable, with the finding and its proof.
     Broken(Finding, Proof),
-    /// The values don't decide, for this reason.
+    /// The values are not enough to decide, for the given reason.
     Nothing(String),
 }
 
-/// Decides a part that consists of reads, writes, updates and appends.
+/// Checks a part that consists of reads, writes, updates and appends.
 pub(super) fn decide(
     part: &Part,
     initial: ValueId,
@@ -51,27 +51,27 @@ pub(super) fn decide(
     };
     let Some((register, is_all)) = register else {
         return Decision::Nothing(
-            "there are deletes, appends of what could be taken for others, or values like what was \
-             there before everything"
-                .to_owned(),
+            "the history has deletes, ambiguous appends, or writes of the initial value".to_owned(),
         );
     };
     match order(&register) {
         Ok(_) if !is_all => Decision::Nothing(
-            "a text was put or appended more than once, or seen behind different ones".to_owned(),
+            "a string was put or appended more than once, or was read after different prefixes"
+                .to_owned(),
         ),
         Ok(order) => match refused::place(&register, order) {
             Some(order) => Decision::Order(order),
             None => Decision::Nothing(
-                "a refused compare-and-set fits into no order found directly".to_owned(),
+                "a failed compare-and-set does not fit into the order derived from the values"
+                    .to_owned(),
             ),
         },
         Err(Cause::Ambiguous { value }) => Decision::Nothing(format!(
-            "value {} was written more than once and seen",
+            "value {} was read and has more than one writer",
             explain::value(describe, value)
         )),
         Err(cause) if !names_only(&cause, part.entries.len()) => {
-            Decision::Nothing("a text was put or appended more than once".to_owned())
+            Decision::Nothing("a string was put or appended more than once".to_owned())
         }
         Err(cause) => Decision::Broken(
             explain::finding(describe, &cause),
@@ -80,7 +80,7 @@ pub(super) fn decide(
     }
 }
 
-/// An order of all operations except refused compare-and-sets.
+/// Returns a linearization of all operations except failed compare-and-sets.
 fn order(register: &[Operation]) -> Result<Vec<Id>, Cause> {
     let clusters = blocks::clusters(register)?;
     let blocks = blocks::blocks(register, &clusters.clusters)?;
@@ -88,7 +88,8 @@ fn order(register: &[Operation]) -> Result<Vec<Id>, Cause> {
     Ok(zones::witness(register, &clusters, &blocks))
 }
 
-/// A part with appends as a register, and whether that contains everything that the texts show.
+/// Translates a part with appends to register operations. Also returns whether they capture everything that the reads
+/// show.
 fn appended(part: &Part, describe: &Describe<'_>) -> Option<(Vec<Operation>, bool)> {
     let effects = appends::effects(part, describe.operations)?;
     let asked = (0..).zip(part.entries.iter().zip(effects.each));
@@ -98,7 +99,7 @@ fn appended(part: &Part, describe: &Describe<'_>) -> Option<(Vec<Operation>, boo
             finish: entry.finish,
             effect,
         },
-        // Left out: a pending write of a value that was never read.
+        // Represent an omitted operation as an indeterminate write of a value that is never read.
         None => Operation {
             start: entry.start,
             finish: NEVER,
@@ -116,15 +117,15 @@ fn appended(part: &Part, describe: &Describe<'_>) -> Option<(Vec<Operation>, boo
     Some((asked.chain(others).collect(), effects.is_all))
 }
 
-/// Whether a cause names only operations of the history, and none that `appended` added.
+/// Returns whether a cause involves only operations from the history, and none that `appended` added.
 fn names_only(cause: &Cause, operations: usize) -> bool {
     let is_known = |&id: &Id| id == NONE || (id as usize) < operations;
     explain::pattern(cause).1.iter().all(is_known)
 }
 
-/// The part as a register with the initial value `nil`.
+/// Translates a part to operations on a register whose initial value is `nil`.
 fn as_register(part: &Part, initial: ValueId, values: &Values) -> Option<Vec<Operation>> {
-    // Porcupine reads a missing text as an empty one.
+    // Porcupine reads a missing key as an empty string.
     let is_empty =
         |value: ValueId| value == initial || (initial == NIL && values.is_empty_text(value));
     let seen = |value: ValueId| (!is_empty(value)).then_some(u64::from(value));

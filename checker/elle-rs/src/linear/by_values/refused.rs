@@ -1,10 +1,10 @@
-//! Inserts refused compare-and-sets into a witness.
+//! Inserts failed compare-and-sets into a witness.
 //!
-//! A refused compare-and-set changes nothing and only saw that the value was *not* the expected one. It
-//! fits into every gap of the witness that time allows and that has another value. Each gets the earliest
-//! such gap, in the order of their starts, which leaves the most room for later ones. If one has no gap,
-//! the order around it is searched anew, in windows of growing size. If that fails too, a completely
-//! different order may still have room for it, so this algorithm has no verdict.
+//! A failed compare-and-set changes nothing, and shows only that the value was *not* the expected one. It fits into
+//! any gap of the witness that real time allows and in which the register has a different value. The operations are
+//! processed in start order and each takes the earliest such gap, which leaves the most options for later ones. If an
+//! operation has no gap, the surrounding order is searched again in windows of increasing size. If that also fails,
+//! this algorithm gives no verdict, because a completely different order might still work.
 
 use super::blocks::Id;
 use super::register::{BEGINNING, Effect, Operation};
@@ -14,7 +14,7 @@ use crate::linear::model::Time;
 use crate::sort::sort_by_number;
 use rustc_hash::FxHashSet;
 
-/// The witness with all refused compare-and-sets, or `None` if one does not fit.
+/// Returns the witness with all failed compare-and-sets inserted, or `None` if one does not fit.
 pub(super) fn place(operations: &[Operation], witness: Vec<Id>) -> Option<Vec<Id>> {
     let refused: Vec<(Id, Value)> = (0..)
         .zip(operations)
@@ -27,7 +27,7 @@ pub(super) fn place(operations: &[Operation], witness: Vec<Id>) -> Option<Vec<Id
         return Some(witness);
     }
     let gaps = Gaps::new(operations, &witness);
-    // (finish, gap) of the inserted ones, by start; gaps need not grow with finish.
+    // The gap of each inserted operation, in start order. Gaps need not increase with finish time.
     let mut placed: Vec<(Time, usize)> = Vec::with_capacity(refused.len());
     let mut after = Frontier::default();
     let mut misplaced: FxHashSet<Id> = FxHashSet::default();
@@ -38,7 +38,7 @@ pub(super) fn place(operations: &[Operation], witness: Vec<Id>) -> Option<Vec<Id
             .max(after.gap_before(operation.start));
         let mut gap = gaps.without(expected, earliest);
         if gap > gaps.latest(operation.finish) {
-            // Time allows a gap, but the values don't: `repair` searches for another order.
+            // Real time allows a gap but the values don't, so `repair` must search for another order.
             gap = earliest;
             misplaced.insert(id);
         }
@@ -50,7 +50,7 @@ pub(super) fn place(operations: &[Operation], witness: Vec<Id>) -> Option<Vec<Id
         .zip(&refused)
         .map(|(&(_, gap), &(id, _))| (gap, id))
         .collect();
-    // A stable sort keeps the order of starts within a gap.
+    // A stable sort preserves start order within a gap.
     sort_by_number(&mut placed, |&(gap, _)| gap as u64);
     let mut whole = Vec::with_capacity(witness.len() + placed.len());
     let mut placed = placed.into_iter().peekable();
@@ -63,13 +63,13 @@ pub(super) fn place(operations: &[Operation], witness: Vec<Id>) -> Option<Vec<Id
     repair(operations, whole, &misplaced)
 }
 
-/// The gaps of a witness: gap g lies before its operation g.
+/// The gaps of a witness. Gap g directly precedes operation g.
 struct Gaps {
-    /// (finish, 1 + the greatest position of the operations that finished by then), by finish.
+    /// Pairs of a finish time and 1 + the highest position of any operation finished by then, sorted by time.
     finished: Vec<(Time, usize)>,
-    /// (start, the least position of the operations that start from then on), by start.
+    /// Pairs of a start time and the lowest position of any operation that starts then or later, sorted by time.
     started: Vec<(Time, usize)>,
-    /// The value in each gap, and the next gap with another value.
+    /// The value in each gap, and the next gap with a different value.
     values: Vec<Option<Value>>,
     changes: Vec<usize>,
 }
@@ -115,13 +115,13 @@ impl Gaps {
         }
     }
 
-    /// The first gap after all operations that finished before `start`.
+    /// Returns the first gap after all operations that finished before `start`.
     fn earliest(&self, start: Time) -> usize {
         let before = self.finished.partition_point(|&(finish, _)| finish < start);
         before.checked_sub(1).map_or(0, |at| self.finished[at].1)
     }
 
-    /// The last gap before all operations that started after `finish`.
+    /// Returns the last gap before all operations that started after `finish`.
     fn latest(&self, finish: Time) -> usize {
         let after = self.started.partition_point(|&(start, _)| start <= finish);
         self.started
@@ -129,7 +129,7 @@ impl Gaps {
             .map_or(self.values.len() - 1, |&(_, place)| place)
     }
 
-    /// The first gap from `gap` on with another value; past the end if there is none.
+    /// Returns the first gap at or after `gap` that has a different value, or an index past the end if there is none.
     fn without(&self, value: Value, gap: usize) -> usize {
         if self.values[gap] == Some(value) {
             self.changes[gap]
@@ -139,7 +139,7 @@ impl Gaps {
     }
 }
 
-/// The greatest gap used by operations that finished before a moment; the moments in queries only grow.
+/// Tracks the highest gap used by the operations that finished before a given time. Query times must not decrease.
 #[derive(Default)]
 struct Frontier {
     open: std::collections::BinaryHeap<std::cmp::Reverse<(Time, usize)>>,

@@ -1,4 +1,4 @@
-//! Operations on a register, as the algorithms for unique values see them.
+//! The representation of register operations used by the algorithms for unique values.
 
 use crate::history::Value;
 use crate::linear::model::{NEVER, Time};
@@ -6,16 +6,16 @@ use crate::linear::model::{NEVER, Time};
 /// The time of the initial write, before every event.
 pub(super) const BEGINNING: Time = 0;
 
-/// The effect of an operation, as its answer shows it.
+/// The effect of an operation, according to its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
     /// Read `value`.
     Read { value: Option<Value> },
-    /// Put `value` over any other: a write, or a pending swap (its old value is unknown).
+    /// Wrote `value` unconditionally. This is a write, or an indeterminate swap, whose old value is unknown.
     Write { value: Value },
-    /// Replaced `old` by `value`: a swap, or a compare-and-set that succeeded (or may have).
+    /// Replaced `old` with `value`. This is a swap, or a compare-and-set that succeeded or may have succeeded.
     Update { old: Option<Value>, value: Value },
-    /// Found another value than `expected`, and changed nothing.
+    /// Found a value other than `expected`, and changed nothing.
     Refused { expected: Value },
 }
 
@@ -31,7 +31,7 @@ impl Operation {
         self.finish == NEVER
     }
 
-    /// The value that the operation puts, if any.
+    /// Returns the value that the operation writes, if any.
     pub fn puts(&self) -> Option<Value> {
         match self.effect {
             Effect::Write { value } | Effect::Update { value, .. } => Some(value),

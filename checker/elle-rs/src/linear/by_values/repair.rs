@@ -1,7 +1,7 @@
-//! Reorders the operations around refused compare-and-sets that don't fit into an order.
+//! Reorders the operations around failed compare-and-sets that don't fit into an order.
 //!
-//! Any window of the order may be permuted, as long as it respects time within the window and leaves the
-//! value that the operations after it read.
+//! Any window of the order may be permuted, as long as it respects real time within the window and leaves the value
+//! that the following operations read.
 
 use std::ops::Range;
 
@@ -12,22 +12,22 @@ use super::register::{Effect, Operation};
 use super::window::Search;
 use crate::history::Value;
 
-/// Sizes of windows (operations on each side of the misplaced one), and steps for their search. Small
-/// windows come first: most solutions are near.
+/// The window sizes (operations on each side of the misplaced one), each with its search budget in steps. Small
+/// windows come first, because most solutions are local.
 const WINDOWS: [(usize, u64); 4] = [(4, 1_000), (16, 10_000), (32, 50_000), (60, 500_000)];
 
-/// The limit of windows searched.
+/// The maximum number of misplaced operations to repair.
 const REPAIRS_MAX: usize = 1_000;
 
 struct Repair<'a> {
     operations: &'a [Operation],
     order: Vec<Id>,
     values: Vec<Option<Value>>,
-    /// Pending writes that the order does not contain, by start.
+    /// The indeterminate writes that are not in the order, sorted by start time.
     unused: Vec<Id>,
 }
 
-/// An order that fits all of `misplaced`, if the windows around them have one.
+/// Returns an order that accommodates all operations in `misplaced`, if reordering the windows around them finds one.
 pub(super) fn repair(
     operations: &[Operation],
     order: Vec<Id>,
@@ -55,7 +55,7 @@ pub(super) fn repair(
     let mut at = 0;
     while at < repair.order.len() {
         if misplaced.contains(&repair.order[at]) {
-            // The new order of a window fits all refused compare-and-sets in it, so the loop continues after it.
+            // The reordered window accommodates all of its failed compare-and-sets, so continue after it.
             at = repair.around(at)?;
         } else {
             at += 1;
@@ -65,7 +65,7 @@ pub(super) fn repair(
 }
 
 impl Repair<'_> {
-    /// Reorders a window around a position; returns its new end.
+    /// Reorders a window around a position. Returns the new end of the window.
     fn around(&mut self, at: usize) -> Option<usize> {
         WINDOWS.iter().find_map(|&(reach, steps)| {
             let window = at.saturating_sub(reach)..(at + reach).min(self.order.len());
@@ -91,8 +91,8 @@ impl Repair<'_> {
             .iter()
             .filter(|&&id| matches!(self.operation(id).effect, Effect::Refused { .. }))
             .count();
-        // A pending write may enter the window if it began before some operation there did: no operation
-        // after the window can have finished by then.
+        // An indeterminate write may join the window if it started before some operation in the window did, because
+        // no operation after the window can have finished by then.
         let latest = asked.iter().map(|&id| self.operation(id).start).max()?;
         let began = |&&id: &&Id| self.operation(id).start < latest;
         let spare = self.unused.iter().take_while(began).take(refusals);
@@ -104,7 +104,7 @@ impl Repair<'_> {
         &self.operations[id as usize]
     }
 
-    /// The value before each operation.
+    /// Returns the value before each operation.
     fn replay(&self, before: Option<Value>, order: &[Id]) -> Vec<Option<Value>> {
         let mut value = before;
         order

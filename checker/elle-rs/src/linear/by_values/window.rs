@@ -1,7 +1,7 @@
-//! A depth-first search for another order of a few operations.
+//! A depth-first search for a different order of a few operations.
 //!
-//! It tries the operations in their present order, so it is fast where few must move. Its budget is small,
-//! so a failure does not prove that there is no order.
+//! It tries the operations in their current order, so it is fast if only a few must move. Its budget is small, so a
+//! failure does not prove that no order exists.
 
 use rustc_hash::FxHashSet;
 
@@ -9,15 +9,15 @@ use super::blocks::Id;
 use super::register::{Effect, Operation};
 use crate::history::Value;
 
-/// The operations done (as a bit set), and the current value.
+/// The bit set of operations already placed, and the current value.
 type State = (u128, Option<Value>);
 
 pub(super) struct Search<'a> {
     operations: &'a [Operation],
     asked: Vec<Id>,
-    /// For each operation, the ones that finished before it began.
+    /// For each operation, the bit set of operations that finished before it started.
     earlier: Vec<u128>,
-    /// The operations that the order must contain: all except pending ones.
+    /// The operations that the order must contain, which are all except the indeterminate ones.
     required: u128,
     after: Option<Option<Value>>,
     steps: u64,
@@ -26,8 +26,8 @@ pub(super) struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    /// Takes at most 128 operations, in the order in which to try them. `after` is the final value, if a
-    /// later read needs one.
+    /// Creates a search over at most 128 operations, given in the order in which to try them. `after` is the required
+    /// final value, if a later read depends on it.
     pub fn new(
         operations: &'a [Operation],
         asked: Vec<Id>,
@@ -56,12 +56,12 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// An order that begins with this value, if one is found.
+    /// Searches for an order that starts from the value `before`.
     pub fn from(mut self, before: Option<Value>) -> Option<Vec<Id>> {
         self.go((0, before)).then_some(self.order)
     }
 
-    /// The depth of the recursion is the number of operations, at most 128.
+    /// Extends the order recursively. The depth is bounded by the number of operations, which is at most 128.
     fn go(&mut self, (mut done, value): State) -> bool {
         let length = self.order.len();
         self.look(&mut done, value);
@@ -97,7 +97,7 @@ impl<'a> Search<'a> {
         done & (1 << place) == 0 && self.earlier[place] & !done == 0
     }
 
-    /// Does all reads that are possible now; each may permit further operations.
+    /// Places all reads that are currently possible. It loops because each read may unblock others.
     fn look(&mut self, done: &mut u128, value: Option<Value>) {
         let mut before = None;
         while before != Some(*done) {
@@ -116,7 +116,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// The value that an operation puts, if it may come next and no remaining operation needs the current value.
+    /// Returns the value that an operation writes, if it can come next and no remaining operation needs the current
+    /// value.
     fn may_put(&self, place: usize, done: u128, value: Option<Value>) -> Option<Value> {
         if !self.is_free(place, done) {
             return None;

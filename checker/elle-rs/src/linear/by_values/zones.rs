@@ -1,21 +1,27 @@
-//! Decides whether the blocks of a register fit into one order, and finds it.
+//! Determines whether the blocks of a register can be totally ordered, and finds the order.
 //!
-//! Block a must precede block b iff some operation of a finishes before some operation of b starts:
-//! `a.finish < b.start`. A shortest circle of "must precede" has length two (in a longer one each block
-//! would finish before the one two positions on starts, and `finish` would fall all the way round), so only
-//! pairs count. With *forward* blocks those with `finish < start`, the zone between the two: a pair
-//! conflicts iff two forward zones overlap, or a backward zone lies inside a forward one.
+//! Block `a` must precede block `b` if and only if some operation of `a` finishes before some operation of `b`
+//! starts, that is, if `a.finish < b.start`. A shortest cycle of "must precede" has length two. In a longer shortest
+//! cycle, each block would finish before the block two positions later starts, so `finish` would decrease all the way
+//! around. It is therefore enough to check pairs.
 //!
-//! If no pair conflicts, sorting by `min(finish, start)` respects "must precede". Let `a.finish < b.start`.
-//! Both forward: they are disjoint, so `a.finish < b.finish`. a forward, b backward: the keys are those
-//! two. a backward, b forward: no conflict means `a.start < b.finish`. Both backward: `a.start < a.finish < b.start`.
+//! The *zone* of a block is the interval between its `finish` and its `start`. It is *forward* if `finish < start`,
+//! and *backward* otherwise. A pair conflicts if and only if two forward zones overlap, or a backward zone lies
+//! inside a forward zone.
+//!
+//! If no pair conflicts, sorting by `min(finish, start)` respects "must precede". Suppose that `a.finish < b.start`:
+//!
+//! - If both are forward, the zones are disjoint, so `a.finish < b.finish`.
+//! - If only `a` is forward, the sort keys are `a.finish` and `b.start`.
+//! - If only `b` is forward, the absence of a conflict implies `a.start < b.finish`.
+//! - If both are backward, `a.start < a.finish < b.start`.
 
 use super::blocks::{Block, Cause, Clusters, Id, NONE};
 use super::register::Operation;
 use crate::linear::model::Time;
 use crate::sort::sort_by_number;
 
-/// Sorts the blocks, or names two that conflict.
+/// Sorts the blocks, or returns two that conflict.
 pub(super) fn order(
     operations: &[Operation],
     clusters: &Clusters,
@@ -23,7 +29,7 @@ pub(super) fn order(
 ) -> Result<Vec<Block>, Cause> {
     let crossed = |a: &Block, b: &Block| crossed(operations, clusters, a, b);
     sort_by_number(&mut blocks, |block| block.rank().into());
-    // By rank, forward blocks are sorted by finish, so overlaps show between neighbours.
+    // Sorting by rank sorts the forward blocks by finish time, so any overlap is between neighbors.
     let mut forward: Option<&Block> = None;
     for block in blocks.iter().filter(|block| block.finish < block.start) {
         if let Some(before) = forward
@@ -46,8 +52,8 @@ pub(super) fn order(
     Ok(blocks)
 }
 
-/// The four operations that show a conflict. In the block that began too late, the first operation of the
-/// forced order is named, as the later ones only follow it.
+/// Selects the four operations that demonstrate a conflict. For a block that started too late, it picks the first
+/// late operation in the forced order, because the later ones merely follow it.
 fn crossed(operations: &[Operation], clusters: &Clusters, a: &Block, b: &Block) -> Cause {
     let first_after = |block: &Block, moment: Time| {
         let mut at = block.head;

@@ -1,10 +1,12 @@
-//! Decides counters. If all additions have the same amount, they are interchangeable: each read tells how
-//! many came before it, and an addition answered with the new number tells its own position. With different
-//! amounts the question is which of them sum up, which is NP-hard; then only answers outside of all
-//! possible sums are detected.
+//! Checks counters.
+//!
+//! If all additions have the same amount, they are interchangeable. Each read then reveals how many additions
+//! preceded it, and an addition that returns the new value reveals its own position. With different amounts the
+//! problem is subset sum, which is NP-hard, so only results outside the range of all possible sums are detected.
 
 use super::growing::{self, Blocked, Role};
 use super::{Decision, broken};
+use crate::history::words::counted;
 use crate::linear::describe::Describe;
 use crate::linear::model::Time;
 use crate::linear::ops::OpKind;
@@ -14,7 +16,7 @@ use crate::sort::sort_by_number;
 
 pub(super) fn decide(part: &Part, values: &Values, describe: &Describe<'_>) -> Decision {
     let number = |entry: &Entry| values.int(entry.op.a).map_or(0, i128::from);
-    // The number that an answer shows.
+    // The counter value that a response reveals.
     let seen = |entry: &Entry| match entry.op.verb {
         OpKind::Read => Some(number(entry)),
         _ if entry.op.b != NIL => values.int(entry.op.b).map(i128::from),
@@ -27,7 +29,7 @@ pub(super) fn decide(part: &Part, values: &Values, describe: &Describe<'_>) -> D
     let mut amounts = part.entries.iter().filter(is_add).map(number);
     let amount = amounts.next().unwrap_or(1);
     if amount == 0 || amounts.any(|other| other != amount) {
-        return Decision::Nothing("not every addition adds the same".to_owned());
+        return Decision::Nothing("the additions have different amounts, or add zero".to_owned());
     }
     let odd = |entry: &Entry| seen(entry).is_some_and(|seen| seen % amount != 0);
     if let Some((id, _)) = (0..).zip(&part.entries).find(|(_, entry)| odd(entry)) {
@@ -37,12 +39,12 @@ pub(super) fn decide(part: &Part, values: &Values, describe: &Describe<'_>) -> D
         );
         return broken("no-multiple", "nonlinearizable", [id], explanation);
     }
-    // The number is within the bounds, so the quotient is at most the number of additions.
+    // The value is within bounds, so the quotient is at most the number of additions.
     let count = |entry: &Entry| seen(entry).map(|seen| (seen / amount) as u32);
     Counter::new(part, count, describe).map_or_else(|broken| broken, |counter| counter.decide())
 }
 
-/// Finds an answer that is less or greater than any choice of additions gives.
+/// Finds a result that is lower or higher than any choice of additions can produce.
 fn out_of_bounds(
     part: &Part,
     number: impl Fn(&Entry) -> i128,
@@ -77,7 +79,7 @@ fn out_of_bounds(
         let mut least = until(&more_done, entry.start) + until(&less_begun, entry.finish);
         let mut most = until(&less_done, entry.start) + until(&more_begun, entry.finish);
         if entry.op.verb == OpKind::Add {
-            // The new number certainly includes the operation's own addition.
+            // The new value must include the operation's own addition.
             least += more(number(entry));
             most += less(number(entry));
         }
@@ -85,8 +87,7 @@ fn out_of_bounds(
             return None;
         }
         let explanation = format!(
-            "{}, but with all that had completed before it began and whatever began before it \
-             completed, the counter was between {least} and {most}",
+            "{}, but the earlier and concurrent additions only allow values between {least} and {most}",
             describe.operation(id)
         );
         Some(broken(
@@ -98,19 +99,21 @@ fn out_of_bounds(
     })
 }
 
-/// A counter with additions that all have the same amount.
+/// A counter whose additions all have the same amount.
 struct Counter<'a> {
     part: &'a Part,
     describe: &'a Describe<'a>,
     roles: Vec<Role>,
-    /// The kind of each addition by position: its own if the position is known, else 0.
+    /// The kind of the addition at each position. An addition with a known position has a unique kind, and all others
+    /// have kind 0.
     kinds: Vec<u32>,
-    /// The additions of known position, by kind less one, and their positions.
+    /// The additions with a known position, and those positions, indexed by kind minus one.
     numbered: Vec<(u32, u32)>,
 }
 
 impl<'a> Counter<'a> {
-    /// `count`: the number of additions that an answer shows. The error: two additions have the same position.
+    /// Assigns a role to each operation. `count` returns the number of additions that a response reveals. Fails if
+    /// two additions have the same position.
     fn new(
         part: &'a Part,
         count: impl Fn(&Entry) -> Option<u32>,
@@ -134,7 +137,7 @@ impl<'a> Counter<'a> {
         Ok(counter)
     }
 
-    /// The kind of the addition at this position.
+    /// Records that an addition has a known position, and returns its kind.
     fn numbered(&mut self, id: u32, number: u32) -> Result<u32, Decision> {
         let at = number as usize;
         if self.kinds.len() < at {
@@ -144,7 +147,7 @@ impl<'a> Counter<'a> {
         if let Some(other) = kind.checked_sub(1) {
             let (other, _) = self.numbered[other as usize];
             let explanation = format!(
-                "{} and {} were answered with the same number: one addition is lost",
+                "{} and {} returned the same value, so one addition was lost",
                 self.describe.operation(other),
                 self.describe.operation(id)
             );
@@ -156,7 +159,7 @@ impl<'a> Counter<'a> {
         Ok(*kind)
     }
 
-    /// The number of additions before an operation and after it, as its answer shows them.
+    /// Returns the number of additions before and after an operation, according to its response.
     fn said(&self, id: u32) -> Option<[u32; 2]> {
         match self.roles[id as usize] {
             Role::Counts(count) => Some([count, count]),
@@ -176,21 +179,22 @@ impl<'a> Counter<'a> {
         let next = self.kinds.get(reached as usize).copied().unwrap_or(0);
         match (self.said(id), next.checked_sub(1)) {
             (Some([before, _]), _) if before < reached => self.too_late(id),
-            // The next addition had not begun.
+            // The next addition had not started yet.
             (_, Some(next)) => self.too_late(self.numbered[next as usize].0),
             (_, None) => {
                 let explanation = format!(
-                    "{}, but no more than {reached} additions can have come before it: others that had \
-                     begun were answered with greater numbers",
-                    self.describe.operation(id)
+                    "{}, but at most {} can have preceded it, because the others that had started returned higher \
+                     values",
+                    self.describe.operation(id),
+                    counted(reached, "addition")
                 );
                 broken("out-of-bounds", "nonlinearizable", [id], explanation)
             }
         }
     }
 
-    /// An operation comes too late for its answer if it began after an operation with a greater answer had
-    /// returned, counting the additions certainly made between the two; or after too many additions.
+    /// Explains an operation whose result is stale. Either it started after an operation with a higher result had
+    /// completed (counting the additions that definitely happened in between), or too many additions preceded it.
     fn too_late(&self, id: u32) -> Decision {
         let entries = &self.part.entries;
         let then = &entries[id as usize];
@@ -210,7 +214,7 @@ impl<'a> Counter<'a> {
         let mut numbers: Vec<u32> = self.numbered.iter().map(|&(_, number)| number).collect();
         numbers.sort_unstable();
         let up_to = |number: u32| numbers.partition_point(|&other| other <= number);
-        // The additions certainly made after a moment at which the counter had `with` of them.
+        // Counts the additions that definitely happened after a time at which the counter had seen `with` additions.
         let between = |moment: Time, with: u32| {
             let unnumbered = adds.len() - adds.partition_point(|&start| start < moment);
             unnumbered + up_to(before).saturating_sub(up_to(with))
@@ -219,10 +223,10 @@ impl<'a> Counter<'a> {
             let between = between(entries[first as usize].finish, with);
             if with as usize + between > before as usize {
                 let explanation = format!(
-                    "{} had completed before {} began, and {between} additions were made between them: \
-                     the latter saw too little of them",
+                    "{} completed before {} started, with {} in between, so the result of the latter is stale",
                     self.describe.operation(first),
-                    self.describe.operation(id)
+                    self.describe.operation(id),
+                    counted(between, "addition")
                 );
                 let ids = [first, id];
                 return broken("out-of-bounds", "stale-read", ids, explanation);
@@ -231,12 +235,15 @@ impl<'a> Counter<'a> {
         let made = between(0, 0);
         if made > before as usize {
             let explanation = format!(
-                "{}, but {made} additions came before it",
-                self.describe.operation(id)
+                "{}, but {} preceded it",
+                self.describe.operation(id),
+                counted(made, "addition")
             );
             return broken("out-of-bounds", "stale-read", [id], explanation);
         }
         // Unreachable if the reasoning above is right.
-        Decision::Nothing("an operation fits nowhere, and none shows why".to_owned())
+        Decision::Nothing(
+            "the exact algorithm could neither place an operation nor explain why".to_owned(),
+        )
     }
 }

@@ -1,4 +1,4 @@
-//! Times at which an item is certainly present: a union of open intervals, and its gaps.
+//! The times at which some item is definitely present, as a union of open intervals.
 
 use std::collections::BTreeMap;
 
@@ -6,17 +6,17 @@ use super::items::Item;
 use crate::linear::model::Time;
 use crate::sort::sort_by_number;
 
-/// A union of open intervals. Two that only touch leave the moment between them free.
+/// A union of open intervals. If two intervals only touch, the point between them is not covered.
 #[derive(Default)]
 pub(super) struct Cover {
-    /// Ends by starts; the intervals are disjoint.
+    /// Maps the start of each interval to its end. The intervals are disjoint.
     intervals: BTreeMap<Time, Time>,
 }
 
 impl Cover {
-    /// Adds the open interval between two moments.
+    /// Adds the open interval between two times.
     pub fn add(&mut self, start: Time, end: Time) {
-        // No event can lie between neighbouring moments.
+        // No event can occur between consecutive times.
         if end.saturating_sub(start) < 2 {
             return;
         }
@@ -32,7 +32,7 @@ impl Cover {
         self.intervals.insert(from, to);
     }
 
-    /// The first free moment from `moment` on.
+    /// Returns the first uncovered time at or after `moment`.
     pub fn free_from(&self, moment: Time) -> Time {
         match self.intervals.range(..moment).next_back() {
             Some((_, &end)) if moment < end => end,
@@ -41,7 +41,7 @@ impl Cover {
     }
 }
 
-/// A few items of which at least one is certainly present at every moment of the interval.
+/// Returns a small set of items such that at least one is definitely present at every point of the interval.
 pub(super) fn covering<'a>(
     items: impl Iterator<Item = &'a Item>,
     from: Time,

@@ -1,11 +1,12 @@
-//! First in, first out, each value put in once: Henzinger, Sezgin and Vafeiadis' four patterns
-//! (CONCUR 2013), in O(n log n), with a witness.
+//! Checks FIFO queues with unique values in O(n log n) and produces a witness, using the four patterns of Henzinger,
+//! Sezgin and Vafeiadis (CONCUR 2013).
 //!
-//! A value must come before another if it was put in before the other began to be, or taken before
-//! the other began to be, or taken before the other began to be put in. These are interval orders,
-//! and a shortest circle of them has two values; so pairs are enough. For *found empty* there must be
-//! a moment at which no value is surely there. At such a moment every value is either gone or to
-//! come; those that can be gone by then are put in front.
+//! Value `a` must precede value `b` if the enqueue of `a` completed before the enqueue of `b` started, or if the
+//! dequeue of `a` completed before the enqueue or the dequeue of `b` started. These are interval orders, and a
+//! shortest cycle in them has two values, so it is enough to check pairs.
+//!
+//! A dequeue that found the queue empty needs a time at which no value is definitely present. At that time, every
+//! value has either left the queue or not yet entered it. The values that can have left by then are ordered first.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -35,11 +36,14 @@ pub(super) fn decide(part: &Part, describe: &Describe<'_>) -> Decision {
     match in_order(&items.items) {
         Some(order) => Decision::Order(witness(part, &items, &order, &moments)),
         // Unreachable if the reasoning at the top is right.
-        None => Decision::Nothing("no value can come next".to_owned()),
+        None => {
+            Decision::Nothing("the exact algorithm found no value that can come next".to_owned())
+        }
     }
 }
 
-/// Finds a value that was put in before another's enqueue began, and not taken when that one was.
+/// Finds a value that was enqueued before another value's enqueue started, but was still in the queue when the other
+/// value was dequeued.
 fn overtaken(
     part: &Part,
     items: &Items,
@@ -65,15 +69,15 @@ fn overtaken(
         let stayed: Vec<u32> = if answered {
             vec![last.put]
         } else {
-            // One more than the values that unanswered dequeues may have taken by then.
+            // List one more value than indeterminate dequeues could have removed by then.
             let start = |&&id: &&u32| part.entries[id as usize].start < item.take_finish;
             let unseen = items.unseen.iter().take_while(start).count();
             let left = left.iter().take(unseen + 1);
             left.map(|&at| items.items[at].put).collect()
         };
         let explanation = format!(
-            "{} took what was put in by {}, after {} had completed; but that stood in front, and was \
-             not taken before",
+            "{} returned the value of {}, which started after {} had completed; the earlier value was ahead in the \
+             queue and had not been dequeued yet",
             describe.operation(item.take),
             describe.operation(item.put),
             describe_all(describe, &stayed),
@@ -84,7 +88,7 @@ fn overtaken(
     None
 }
 
-/// For each dequeue that found the queue empty, a moment at which no value is certainly present.
+/// Finds, for each dequeue that found the queue empty, a time at which no value is definitely present.
 fn moments(
     part: &Part,
     items: &Items,
@@ -108,8 +112,8 @@ fn moments(
     Ok(moments)
 }
 
-/// An order of the values that respects all constraints. Of the possible next values, it takes the one that
-/// can be gone first.
+/// Returns an order of the values that respects all constraints. Among the possible next values, it picks the one
+/// that can leave the queue first.
 fn in_order(items: &[Item]) -> Option<Vec<u32>> {
     let sorted = |key: fn(&Item) -> Time| {
         let mut sorted: Vec<u32> = (0..items.len() as u32).collect();
@@ -152,13 +156,13 @@ fn in_order(items: &[Item]) -> Option<Vec<u32>> {
     Some(order)
 }
 
-/// The operations at the earliest moments that the order of values allows. Values after an empty dequeue
-/// are put in after it.
+/// Linearizes each operation at the earliest time that the order of the values allows. Values that follow an empty
+/// dequeue are enqueued after it.
 fn witness(part: &Part, items: &Items, order: &[u32], moments: &[(Time, u32)]) -> Vec<u32> {
     const PUT: u8 = 0;
     const TAKE: u8 = 1;
     const EMPTY: u8 = 2;
-    // (moment, number of empty dequeues before, kind, position), operation.
+    // ((time, number of preceding empty dequeues, kind, position), operation).
     type Placed = ((Time, u32, u8, u32), u32);
     let mut placed: Vec<Placed> = Vec::with_capacity(part.entries.len());
     let (mut put, mut take) = (0, 0);
@@ -174,7 +178,7 @@ fn witness(part: &Part, items: &Items, order: &[u32], moments: &[(Time, u32)]) -
         }
     }
     for (place, &(moment, id)) in (0..).zip(moments) {
-        // All values that can be gone by this moment precede the first dequeue at it.
+        // All values that can have left by this time precede the first empty dequeue at this time.
         let behind = moments.partition_point(|&(other, _)| other < moment);
         placed.push(((moment, behind as u32, EMPTY, place), id));
     }

@@ -1,9 +1,9 @@
-//! Decides objects that only grow, such as counters and sets. An answer tells the number of additions
-//! before the operation, and other answers may tell the kind of the addition at some position.
+//! Checks grow-only objects, such as counters and sets. A response reveals the number of additions that preceded the
+//! operation, and other responses may reveal the kind of the addition at a given position.
 //!
-//! Additions take effect as late as possible; of one kind, the first to return goes first. Exchanging two
-//! additions of a kind that are in another order keeps every order possible, so this finds an order if
-//! there is one, in O(n log n).
+//! The algorithm applies additions as late as possible, and within one kind it applies the addition that completes
+//! first. Any valid order stays valid when two additions of the same kind are swapped into that order, so the
+//! algorithm finds a linearization if one exists. It runs in O(n log n).
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -13,29 +13,29 @@ use rustc_hash::FxHashMap;
 use crate::linear::model::Time;
 use crate::linear::part::Part;
 
-/// The effect of an operation on an object that only grows.
+/// The effect of an operation on a grow-only object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     /// An addition of this kind.
     Adds(u32),
-    /// The answer shows the number of additions.
+    /// The response reveals the number of additions.
     Counts(u32),
-    /// The answer shows that this addition had been made.
+    /// The response shows that this addition had taken effect.
     Finds(u32),
-    /// The answer shows that an addition had not been made; that addition can't take effect before this
+    /// The response shows that an addition had not taken effect, so that addition cannot take effect before this
     /// operation was invoked.
     Misses,
 }
 
-/// An operation that can't return its answer.
+/// An operation whose result is impossible.
 pub(super) struct Blocked {
     pub id: u32,
-    /// The additions that had taken effect. If the answer shows fewer, the operation comes too late; else
-    /// no addition of the next kind is open.
+    /// The number of additions that had taken effect. If the response shows fewer, it is stale. Otherwise, no
+    /// addition of the next kind is in progress.
     pub reached: u32,
 }
 
-/// Finds an order. `kinds`: the kinds of the first additions; all later ones have kind 0.
+/// Finds a linearization. `kinds` lists the kinds of the first additions, and all later additions have kind 0.
 pub(super) fn order(part: &Part, roles: &[Role], kinds: &[u32]) -> Result<Vec<u32>, Blocked> {
     let count = kinds.iter().max().map_or(1, |&last| last as usize + 1);
     let mut walk = Walk {
@@ -59,11 +59,11 @@ struct Walk<'a> {
     now: u32,
     order: Vec<u32>,
     taken: Vec<bool>,
-    /// Open additions by kind, the first to return first.
+    /// The additions in progress for each kind, ordered by completion time.
     open: Vec<BinaryHeap<Reverse<(Time, u32)>>>,
-    /// Open operations, by the number of additions in their answer.
+    /// The operations in progress, by the number of additions that their response reveals.
     counting: FxHashMap<u32, Vec<u32>>,
-    /// Open operations, by the addition that their answer shows.
+    /// The operations in progress, by the addition that they observed.
     finding: FxHashMap<u32, Vec<u32>>,
 }
 
@@ -103,7 +103,7 @@ impl Walk<'_> {
                 self.finding.entry(add).or_default().push(id);
             }
             (Role::Finds(_) | Role::Misses, false) => self.take(id),
-            // The addition has returned by then.
+            // The addition has already completed by this time.
             (Role::Finds(_) | Role::Misses, true) => {}
         }
         Ok(())
@@ -114,7 +114,8 @@ impl Walk<'_> {
         self.order.push(id);
     }
 
-    /// Makes one more addition, which `returning` needs, and all operations that waited for it.
+    /// Applies one more addition on behalf of the operation `returning`, followed by all operations that were waiting
+    /// for it.
     fn add(&mut self, returning: u32) -> Result<(), Blocked> {
         let kind = self.kinds.get(self.now as usize).copied().unwrap_or(0);
         let Some(Reverse((_, add))) = self.open[kind as usize].pop() else {

@@ -10,7 +10,7 @@ use crate::linear::part::Part;
 use crate::linear::values::ValueId;
 use crate::sort::sort_by_number;
 
-/// The completion of unanswered dequeues: after all others, but before [`NEVER`].
+/// The completion time of indeterminate dequeues, which is after all other times but before [`NEVER`].
 const LATE: Time = NEVER - 1;
 
 #[derive(Clone, Copy)]
@@ -19,15 +19,15 @@ pub(super) struct Item {
     pub put: u32,
     pub put_start: Time,
     pub put_finish: Time,
-    /// [`NONE`] if the value was never taken.
+    /// [`NONE`] if the value was never dequeued.
     pub take: u32,
-    /// [`NEVER`] if the value was never taken.
+    /// [`NEVER`] if the value was never dequeued.
     pub take_start: Time,
     pub take_finish: Time,
 }
 
 impl Item {
-    /// The first moment at which the value can have come and gone.
+    /// Returns the earliest time by which the value can have been both enqueued and dequeued.
     pub fn gone(&self) -> Time {
         self.put_start.max(self.take_start)
     }
@@ -35,14 +35,14 @@ impl Item {
 
 pub(super) struct Items {
     pub items: Vec<Item>,
-    /// Dequeues that found the queue empty.
+    /// The dequeues that found the queue empty.
     pub empties: Vec<u32>,
-    /// Unanswered dequeues, by invocation.
+    /// The indeterminate dequeues, in invocation order.
     pub unseen: Vec<u32>,
 }
 
-/// Pairs enqueues and dequeues by value, or finds a value that is an anomaly by itself. A pending enqueue
-/// with a value that was never taken is left out: any order with it is also one without it.
+/// Pairs enqueues with dequeues by value, or finds a value that is an anomaly on its own. An indeterminate enqueue
+/// whose value was never dequeued is omitted, because any valid order stays valid without it.
 pub(super) fn items(part: &Part, describe: &Describe<'_>) -> Result<Items, Decision> {
     let mut all = Items {
         items: Vec::new(),
@@ -56,7 +56,7 @@ pub(super) fn items(part: &Part, describe: &Describe<'_>) -> Result<Items, Decis
                 if places.insert(entry.op.a, all.items.len()).is_some() {
                     let value = describe.value(entry.op.a);
                     return Err(Decision::Nothing(format!(
-                        "value {value} was put in more than once"
+                        "value {value} was enqueued more than once"
                     )));
                 }
                 all.items.push(Item {
@@ -79,13 +79,16 @@ pub(super) fn items(part: &Part, describe: &Describe<'_>) -> Result<Items, Decis
             continue;
         }
         let Some(&place) = places.get(&entry.op.a) else {
-            let explanation = format!("{} took what was never put in", describe.operation(id));
+            let explanation = format!(
+                "{} returned a value that was never enqueued",
+                describe.operation(id)
+            );
             return Err(broken("thin-air", "thin-air", [id], explanation));
         };
         let item = &mut all.items[place];
         if item.take != NONE {
             let explanation = format!(
-                "{} and {} both took what was put in once",
+                "{} and {} both returned a value that was enqueued only once",
                 describe.operation(item.take),
                 describe.operation(id)
             );
@@ -99,7 +102,7 @@ pub(super) fn items(part: &Part, describe: &Describe<'_>) -> Result<Items, Decis
         }
         if entry.finish < item.put_start {
             let explanation = format!(
-                "{} had completed before {} began",
+                "{} completed before {} started",
                 describe.operation(id),
                 describe.operation(item.put)
             );
@@ -118,7 +121,7 @@ pub(super) fn items(part: &Part, describe: &Describe<'_>) -> Result<Items, Decis
 }
 
 impl Items {
-    /// Values that were certainly put in and are not known to be taken, by their enqueues.
+    /// Returns the values that were definitely enqueued but are not known to be dequeued, in enqueue order.
     pub fn left(&self) -> Vec<usize> {
         let mut left: Vec<usize> = (0..self.items.len())
             .filter(|&at| self.items[at].take == NONE)
@@ -127,9 +130,9 @@ impl Items {
         left
     }
 
-    /// Assigns the values left to unanswered dequeues, the earliest to the earliest. Of two values, the one
-    /// put in first is certainly present for longer, and (in a queue) its constraints on others are not
-    /// weaker. So exchanging two values that are assigned otherwise keeps every order possible.
+    /// Assigns the remaining values to indeterminate dequeues, matching both in chronological order. Of two values,
+    /// the one enqueued first is definitely present for longer, and in a queue it constrains other values at least as
+    /// much. Any valid order therefore stays valid when two assignments are swapped into this order.
     pub fn give_unseen(&mut self, part: &Part) {
         for (at, &unseen) in self.left().into_iter().zip(&self.unseen) {
             let item = &mut self.items[at];
@@ -140,16 +143,16 @@ impl Items {
     }
 }
 
-/// The pattern of a dequeue that found the queue empty while a value was always present.
+/// Builds the violation for a dequeue whose result is impossible because some value was present throughout it.
 pub(super) fn never_free(describe: &Describe<'_>, id: u32, chain: &[&Item]) -> Decision {
     let puts: Vec<u32> = chain.iter().map(|item| item.put).collect();
     let explanation = format!(
-        "{} is impossible: at every moment of it, one of these {} surely in the queue: {}",
+        "{} is impossible, because throughout the operation the queue contained the value of {}: {}",
         describe.operation(id),
         if puts.len() == 1 {
-            "was"
+            "this enqueue"
         } else {
-            "was, by turns,"
+            "at least one of these enqueues"
         },
         super::describe_all(describe, &puts)
     );

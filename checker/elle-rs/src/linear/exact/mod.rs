@@ -1,8 +1,8 @@
-//! Polynomial algorithms for objects with unique values or equal additions: the result is an order, or the
-//! few operations that allow none. Where an algorithm is incomplete it gives a reason instead, and the
-//! search decides.
+//! Polynomial algorithms for objects with unique values or equal additions. Each returns either a linearization or a
+//! few operations that rule one out. If an algorithm cannot decide, it returns a reason, and the general search takes
+//! over.
 //!
-//! [`crate::certificate`] describes the patterns; the verifier has its own code for each.
+//! [`crate::certificate`] describes the patterns. The verifier checks each of them with independent code.
 
 mod counter;
 mod cover;
@@ -20,22 +20,22 @@ use super::names::ModelName;
 use super::part::Part;
 use super::values::Values;
 
-/// The id of no operation.
+/// A sentinel that identifies no operation.
 const NONE: u32 = u32::MAX;
 
 pub(super) enum Decision {
     Order(Vec<u32>),
     Broken(Broken),
-    /// The algorithm does not decide, for this reason.
+    /// The algorithm cannot decide, for the given reason.
     Nothing(String),
 }
 
 pub(super) struct Broken {
     /// The name of the pattern in certificates.
     pub pattern: &'static str,
-    /// The usual name of the anomaly.
+    /// The conventional name of the anomaly.
     pub anomaly: &'static str,
-    /// The operations of the pattern; `None` is the beginning of the history.
+    /// The operations that form the pattern. `None` denotes the initial state.
     pub ids: Vec<Option<u32>>,
     pub explanation: String,
 }
@@ -54,7 +54,7 @@ fn broken(
     })
 }
 
-/// Decides a part, if its model has an exact algorithm.
+/// Checks a part, if its model has an exact algorithm.
 pub(super) fn decide(
     model: ModelName,
     part: &Part,
@@ -76,7 +76,7 @@ pub(super) fn decide(
     })
 }
 
-/// The first few operations in words.
+/// Describes the first few of the given operations.
 fn describe_all(describe: &Describe<'_>, ids: &[u32]) -> String {
     const SHOWN: usize = 4;
     let mut words: Vec<String> = ids

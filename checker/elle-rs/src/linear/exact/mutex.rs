@@ -1,17 +1,18 @@
-//! Decides locks. All acquires are alike, and so are all releases, so it is always best to do as few as
-//! necessary, in the order of their returns; O(n log n).
+//! Checks locks in O(n log n). Acquires are interchangeable, and so are releases, so it is always optimal to apply as
+//! few as necessary, in completion order.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::{Broken, Decision, describe_all};
+use crate::history::words::counted;
 use crate::linear::describe::Describe;
 use crate::linear::model::Time;
 use crate::linear::ops::OpKind;
 use crate::linear::part::{Entry, Part};
 use crate::sort::sort_by_number;
 
-/// Decides a lock that is free initially.
+/// Checks a lock that is initially free.
 pub(super) fn decide(part: &Part, describe: &Describe<'_>) -> Decision {
     let mut open: [BinaryHeap<Reverse<(Time, u32)>>; 2] = Default::default();
     let mut taken = vec![false; part.entries.len()];
@@ -47,8 +48,8 @@ pub(super) fn decide(part: &Part, describe: &Describe<'_>) -> Decision {
     Decision::Order(order)
 }
 
-/// Two acquires have a release between them, and two releases an acquire. Finds a time window that ends
-/// with the culprit's return and has too few operations of the other kind.
+/// Finds a time window that ends when the culprit completes and has too few operations of the opposite kind. Any two
+/// acquires need a release between them, and any two releases need an acquire.
 fn crowded(part: &Part, culprit: u32, describe: &Describe<'_>) -> Decision {
     let entry = |id: u32| -> &Entry { &part.entries[id as usize] };
     let end = entry(culprit).finish;
@@ -62,7 +63,7 @@ fn crowded(part: &Part, culprit: u32, describe: &Describe<'_>) -> Decision {
             others.push(entry.finish);
         }
     }
-    // Sorts the latest first.
+    // Sort the latest first.
     sort_by_number(&mut within, |&id| (!entry(id).start).into());
     sort_by_number(&mut others, |&finish| (!finish).into());
     let mut touching = 0;
@@ -81,12 +82,12 @@ fn crowded(part: &Part, culprit: u32, describe: &Describe<'_>) -> Decision {
             );
         }
     }
-    // In a window from the beginning on, every release needs an acquire before it.
+    // In a window that starts with the history, every release needs a preceding acquire.
     if verb == OpKind::Release && others.len() < within.len() {
         let ids = std::iter::once(None).chain(within.iter().copied().map(Some));
         return shown(ids.collect(), &within, others.len(), describe);
     }
-    Decision::Nothing("the lock can't be taken or given back there".to_owned())
+    Decision::Nothing("the exact algorithm could not place an acquire or release".to_owned())
 }
 
 fn shown(
@@ -96,7 +97,7 @@ fn shown(
     describe: &Describe<'_>,
 ) -> Decision {
     let since = if ids[0].is_none() {
-        " from the beginning on"
+        " since the start of the history"
     } else {
         ""
     };
@@ -104,8 +105,9 @@ fn shown(
         pattern: "crowded",
         anomaly: "nonlinearizable",
         explanation: format!(
-            "{} of these{since}, and in that time only {others} that undo them: {}",
-            within.len(),
+            "acquires and releases must alternate, but there is an interval{since} with {} of one kind and only \
+             {others} of the other: {}",
+            counted(within.len(), "operation"),
             describe_all(describe, within)
         ),
         ids,

@@ -1,12 +1,11 @@
-//! Decides queues that return the greatest value first, and queues without an order, with unique values;
-//! O(n log n).
+//! Checks max-priority queues and unordered queues with unique values in O(n log n).
 //!
-//! A dequeue needs a moment at which no greater value is certainly present and its own value may be (after
-//! both its enqueue and its dequeue began). That is sufficient: take the earliest such moment for each. Of
-//! two values, either the greater one can be gone by the moment of the smaller, and its own moment is not
-//! later; or it can't, and then its enqueue can wait until that moment, since the value is not certainly
-//! present at it. So every enqueue waits as long as possible, up to the moment at which its value can be
-//! gone. A dequeue that found the queue empty counts as one of a value smaller than all others.
+//! A dequeue needs a time at which no greater value is definitely present and its own value can be present, which is
+//! after both its enqueue and its dequeue started. This condition is also sufficient. Pick the earliest such time for
+//! each dequeue, and consider two values. If the greater value can have left by the smaller value's time, its own
+//! time is no later. If it cannot, its enqueue can be delayed until that time, because the value is not definitely
+//! present then. Every enqueue is therefore delayed as long as possible, up to the time at which its value can leave.
+//! A dequeue that found the queue empty is treated as a dequeue of a value smaller than all others.
 
 use super::cover::{Cover, covering};
 use super::items::{Item, Items, items, never_free};
@@ -16,7 +15,7 @@ use crate::linear::model::{NEVER, Time};
 use crate::linear::part::Part;
 use crate::linear::values::Values;
 
-/// Decides a queue that returns the greatest value first.
+/// Checks a queue that returns the greatest value first.
 pub(super) fn decide(part: &Part, values: &Values, describe: &Describe<'_>) -> Decision {
     let mut items = match items(part, describe) {
         Ok(items) => items,
@@ -30,8 +29,8 @@ pub(super) fn decide(part: &Part, values: &Values, describe: &Describe<'_>) -> D
     let (Decision::Broken(_), [first, ..], [_, ..]) = (&plain, &items.unseen[..], &left[..]) else {
         return plain;
     };
-    // Each unanswered dequeue may have taken any value left, so these may be gone from the start of the
-    // first such dequeue on.
+    // Each indeterminate dequeue may have removed any remaining value, so all of these values may be gone once the
+    // first such dequeue has started.
     let first = part.entries[*first as usize].start;
     let mut at_best = Queue::new(part, true);
     at_best.left_until = first;
@@ -41,13 +40,13 @@ pub(super) fn decide(part: &Part, values: &Values, describe: &Describe<'_>) -> D
     items.give_unseen(part);
     match Queue::new(part, true).decide(&items, describe) {
         Decision::Broken(_) => Decision::Nothing(
-            "dequeues that were never answered may have taken one value or the other".to_owned(),
+            "it is unclear which values the indeterminate dequeues removed".to_owned(),
         ),
         decision => decision,
     }
 }
 
-/// Decides a queue that returns any value.
+/// Checks a queue that returns its values in any order.
 pub(super) fn decide_unordered(part: &Part, describe: &Describe<'_>) -> Decision {
     match items(part, describe) {
         Ok(mut items) => {
@@ -66,8 +65,8 @@ struct Queue<'a> {
     left_until: Time,
 }
 
-/// The order of operations at one moment: enqueues of values that can be gone by then, dequeues (the
-/// greatest value first), empty dequeues, enqueues of other values.
+/// The order of operations that share a time. Enqueues of values that can leave by then come first, followed by
+/// dequeues (greatest value first), empty dequeues, and enqueues of other values.
 const PUT: u8 = 0;
 const TAKE: u8 = 1;
 const EMPTY: u8 = 2;
@@ -89,10 +88,10 @@ impl<'a> Queue<'a> {
         }
     }
 
-    /// Decides a queue from its items, which are sorted with the greatest first.
+    /// Checks a queue whose items are sorted in descending order of value.
     fn decide(&self, items: &Items, describe: &Describe<'_>) -> Decision {
         let mut cover = Cover::default();
-        // (moment, kind, position), operation.
+        // ((time, kind, position), operation).
         let mut placed: Vec<((Time, u8, u32), u32)> = Vec::with_capacity(self.part.entries.len());
         for (place, item) in (0..).zip(&items.items) {
             let gone = item.gone();

@@ -1,8 +1,9 @@
-//! Decides sets that only grow, with unique elements. Every read must contain all elements of the read
-//! before it, so reads of the whole set divide the order into blocks. Within a block, elements are
-//! interchangeable, except for lookups of single ones: an element that was found had been added by then,
-//! one that was not found came later. Sizes tell the number of elements before them. O(n log n), plus the
-//! size of all reads.
+//! Checks grow-only sets with unique elements, in O(n log n) plus the total size of all reads.
+//!
+//! Each read must contain all elements of the previous read, so reads of the entire set divide the order into blocks.
+//! Within a block, elements are interchangeable, except where a lookup constrains them. An element that a lookup
+//! found had been added by then, and one that it did not find was added later. A size reveals how many elements were
+//! added before it.
 
 use rustc_hash::FxHashMap;
 
@@ -16,10 +17,10 @@ use crate::linear::ops::OpKind;
 use crate::linear::part::{Entry, Part};
 use crate::linear::values::ValueId;
 
-/// Operations that belong together: additions first seen by the same read, or reads with the same answer.
+/// Either the additions first observed by the same read, or the reads with the same result.
 type Group = Vec<u32>;
 
-/// The additions by element.
+/// The addition of each element.
 type Adds = FxHashMap<ValueId, u32>;
 
 pub(super) fn decide(part: &Part, set: &SetModel, describe: &Describe<'_>) -> Decision {
@@ -81,7 +82,8 @@ pub(super) fn decide(part: &Part, set: &SetModel, describe: &Describe<'_>) -> De
     }
 }
 
-/// The additions, limited to the times that lookups of their elements allow; `None` if there are no lookups.
+/// Returns the part with each addition's interval narrowed to what the lookups of its element allow, or `None` if
+/// there are no lookups.
 fn narrowed(
     part: &Part,
     adds: &Adds,
@@ -99,7 +101,10 @@ fn narrowed(
             if !is_there {
                 continue;
             }
-            let explanation = format!("{}, which was never added", describe.operation(id));
+            let explanation = format!(
+                "{}, but that element was never added",
+                describe.operation(id)
+            );
             return Err(broken("thin-air", "thin-air", [id], explanation));
         };
         let entry = &mut narrowed.entries[add as usize];
@@ -114,7 +119,7 @@ fn narrowed(
     Ok(Some(narrowed))
 }
 
-/// The role of each operation, with all additions of one kind.
+/// Returns the role of each operation, with the same kind for all additions.
 fn roles(part: &Part, set: &SetModel, adds: &Adds) -> Vec<Role> {
     let role = |entry: &Entry| match entry.op.verb {
         OpKind::Add => Role::Adds(0),
@@ -130,8 +135,9 @@ fn roles(part: &Part, set: &SetModel, adds: &Adds) -> Vec<Role> {
     part.entries.iter().map(role).collect()
 }
 
-/// The order that reads of the whole set show: by turns, the elements added since the last read, and the
-/// reads that saw them. The last group holds the certain additions that no read saw.
+/// Returns the order that the reads of the entire set imply. The groups alternate between the elements added since
+/// the previous read and the reads that observed them. The last group holds the acknowledged additions that no read
+/// observed.
 fn groups(
     part: &Part,
     set: &SetModel,
@@ -163,7 +169,7 @@ fn groups(
             let Some(add) = adds.remove(&element) else {
                 let element = describe.value(element);
                 let explanation = format!(
-                    "{} saw {element}, which was never added",
+                    "{} returned {element}, which was never added",
                     describe.operation(read)
                 );
                 return Err(broken("thin-air", "thin-air", [read], explanation));
@@ -174,7 +180,7 @@ fn groups(
         groups.push(vec![read]);
         before = Some(read);
     }
-    // An addition that no read saw comes after all of them, if it happened at all.
+    // An addition that no read observed comes after all reads, if it happened at all.
     let unseen = adds.into_values();
     groups.push(
         unseen
@@ -187,7 +193,7 @@ fn groups(
     Ok(groups)
 }
 
-/// Why one read can't follow another.
+/// The reason why one read cannot follow another.
 enum Mismatch {
     Twice,
     NotWithin,
@@ -198,21 +204,21 @@ impl Mismatch {
         match (self, before) {
             (Mismatch::NotWithin, Some(before)) => {
                 let explanation = format!(
-                    "{} and {} each saw something that the other did not",
+                    "{} and {} each returned an element that the other did not",
                     describe.operation(before),
                     describe.operation(read)
                 );
                 broken("apart", "incompatible-order", [before, read], explanation)
             }
             _ => {
-                let explanation = format!("{} saw an element twice", describe.operation(read));
+                let explanation = format!("{} returned an element twice", describe.operation(read));
                 broken("twice", "duplicate-elements", [read], explanation)
             }
         }
     }
 }
 
-/// The elements of `now` that are missing in `before`; both are sorted.
+/// Returns the elements of `now` that are not in `before`. Both must be sorted.
 fn new_elements(before: &[ValueId], now: &[ValueId]) -> Result<Vec<ValueId>, Mismatch> {
     if now.windows(2).any(|pair| pair[0] == pair[1]) {
         return Err(Mismatch::Twice);
@@ -230,7 +236,7 @@ fn new_elements(before: &[ValueId], now: &[ValueId]) -> Result<Vec<ValueId>, Mis
     }
 }
 
-/// Finds a contradiction between the order of the groups and time.
+/// Finds a contradiction between the order of the groups and real time.
 fn backwards(
     part: &Part,
     timed: &Part,
@@ -246,7 +252,7 @@ fn backwards(
         {
             let between = groups.get(before + 1).and_then(|group| group.first());
             let is_add = |id: u32| entry(id).op.verb == OpKind::Add;
-            // A read that saw only one of two additions shows their order.
+            // A read that observed only one of two additions establishes their order.
             let between = between.filter(|_| is_add(first) && is_add(then));
             let chain = [Some(first), between.copied(), Some(then)];
             let chain: Vec<u32> = chain.into_iter().flatten().collect();
@@ -262,8 +268,8 @@ fn backwards(
     None
 }
 
-/// The finding that operations must follow each other, though the last had completed before the first
-/// began. If an addition's time comes from a lookup, the finding names that too.
+/// Builds the violation for operations that must occur in the order of `chain`, although the last completed before
+/// the first started. If a lookup narrowed an addition's interval, the finding includes that lookup.
 fn out_of_order(part: &Part, timed: &Part, chain: &[u32], describe: &Describe<'_>) -> Decision {
     let time = |part: &Part, id: u32| {
         let entry = &part.entries[id as usize];
@@ -285,7 +291,7 @@ fn out_of_order(part: &Part, timed: &Part, chain: &[u32], describe: &Describe<'_
     let chain: Vec<u32> = whole.chain(looked_after).collect();
     let (first, then) = (chain[0], chain[chain.len() - 1]);
     let explanation = format!(
-        "{} had completed before {} began, but what was seen says that it came later: {}",
+        "{} completed before {} started, but the results require the opposite order: {}",
         describe.operation(then),
         describe.operation(first),
         describe_all(describe, &chain)

@@ -1,8 +1,7 @@
-//! Explains why the sizes of a set that only grows fit no order, where reads of the whole set and lookups
-//! of single elements do.
+//! Explains why the sizes reported by a grow-only set are not linearizable although its reads and lookups are.
 //!
-//! Two answers show a difference in size. If more elements than that were certainly missing at the first
-//! and present at the second, as times or reads of the whole set show, there is a contradiction.
+//! Two responses imply a difference in size. It is a contradiction if, according to real time or to reads of the
+//! entire set, more elements than that were definitely absent at the first response and present at the second.
 
 use super::growing::{Blocked, Role};
 use super::{Decision, broken};
@@ -11,12 +10,12 @@ use crate::linear::model::Time;
 use crate::linear::part::{Entry, Part};
 
 pub(super) struct Sizes<'a> {
-    /// The operations of the set, with additions limited to the times that lookups allow.
+    /// The operations on the set, with additions narrowed to the intervals that lookups allow.
     pub part: &'a Part,
     pub roles: &'a [Role],
-    /// For the first elements, the position of the first read that saw them, from 1 on.
+    /// For each of the first elements, the number of the first read that observed it, counting from 1.
     pub kinds: &'a [u32],
-    /// By turns, elements first seen by a read, and the reads with that answer.
+    /// Alternating groups of the elements first observed by a read, and the reads with that result.
     pub groups: &'a [Vec<u32>],
     pub describe: &'a Describe<'a>,
 }
@@ -35,12 +34,16 @@ impl Sizes<'_> {
             _ => None,
         };
         // Unreachable if the reasoning in `growing` is right.
-        found.unwrap_or_else(|| Decision::Nothing("a size fits nowhere, and none shows why".into()))
+        found.unwrap_or_else(|| {
+            Decision::Nothing(
+                "the exact algorithm could neither place a size nor explain why".into(),
+            )
+        })
     }
 
     fn too_large(&self, id: u32, size: u32, reached: u32) -> Decision {
         let explanation = format!(
-            "{} counted {size} elements, but only {reached} can have been there",
+            "{} reported a size of {size}, but the size can have been at most {reached}",
             self.describe.operation(id)
         );
         broken("out-of-bounds", "nonlinearizable", [id], explanation)
@@ -58,7 +61,8 @@ impl Sizes<'_> {
             return None;
         }
         let explanation = format!(
-            "{} counted {size} elements, and {later} more were added later that {} saw: it saw too few",
+            "{} reported a size of {size}, and {} observed {later} more that were added later, so it returned too \
+             few elements",
             self.describe.operation(id),
             self.describe.operation(read)
         );
@@ -68,7 +72,7 @@ impl Sizes<'_> {
 
     fn too_small(&self, id: u32, size: u32) -> Option<Decision> {
         let start = self.entry(id).start;
-        // Additions made by then: their starts, and the first read that saw them.
+        // The additions that had completed by then, by start time and by the first read that observed them.
         let mut begun: Vec<Time> = Vec::new();
         let mut by_read: Vec<usize> = vec![0; self.groups.len() / 2 + 1];
         let mut looks: Vec<(Time, u32, u32)> = Vec::new();
@@ -88,7 +92,7 @@ impl Sizes<'_> {
                 format!(" since {}", self.describe.operation(first))
             });
             let explanation = format!(
-                "{} counted {size} elements, but {more} were added before it began{since}",
+                "{} reported a size of {size}, but before it started, the set had grown by {more}{since}",
                 self.describe.operation(id)
             );
             let ids = first.into_iter().chain([id]);
@@ -106,7 +110,7 @@ impl Sizes<'_> {
                 return Some(stale(Some(first), more));
             }
         }
-        // Additions that no read up to this one saw were made later.
+        // Additions that neither this read nor an earlier one observed happened after it.
         let mut more = begun.len();
         for (kind, pair) in (1..).zip(self.groups.chunks_exact(2)) {
             more -= by_read[kind];

@@ -1,4 +1,4 @@
-//! Sets and queues without an order.
+//! Models of sets and unordered queues.
 
 use rustc_hash::FxHashMap;
 
@@ -6,17 +6,17 @@ use crate::linear::model::Model;
 use crate::linear::ops::{Op, OpKind};
 use crate::linear::values::{NIL, ValueId, Values};
 
-/// A set that is empty initially.
+/// A set that is initially empty.
 #[derive(Default)]
 pub struct SetModel {
     /// The sorted elements of each read.
     reads: FxHashMap<ValueId, Vec<ValueId>>,
-    /// The sizes of reads that were answered with a number.
+    /// The results of the reads that returned a size.
     sizes: FxHashMap<ValueId, u32>,
 }
 
 impl SetModel {
-    /// A set with the answers of these ops.
+    /// Creates the model for a history with these operations.
     pub fn new(ops: impl Iterator<Item = Op>, values: &mut Values) -> Self {
         let mut reads = FxHashMap::default();
         let mut sizes = FxHashMap::default();
@@ -25,7 +25,7 @@ impl SetModel {
                 continue;
             }
             match values.int(op.a) {
-                // No history has so many elements.
+                // No history has more than `u32::MAX` elements, so saturating is safe.
                 Some(size) => {
                     sizes.insert(op.a, u32::try_from(size).unwrap_or(u32::MAX));
                 }
@@ -38,18 +38,18 @@ impl SetModel {
         SetModel { reads, sizes }
     }
 
-    /// The size that a read was answered with, if it did not return elements.
+    /// Returns the size that a read returned, or `None` if it returned elements.
     pub(in crate::linear) fn size(&self, read: ValueId) -> Option<u32> {
         self.sizes.get(&read).copied()
     }
 
-    /// The sorted elements of a read, with duplicates.
+    /// Returns the sorted elements of a read, including duplicates.
     pub(in crate::linear) fn elements(&self, read: ValueId) -> &[ValueId] {
         self.reads.get(&read).map_or(&[], |elements| elements)
     }
 }
 
-/// The sorted elements of a read, with duplicates.
+/// Returns the sorted elements of a read, including duplicates.
 pub(in crate::linear) fn elements(read: ValueId, values: &mut Values) -> Vec<ValueId> {
     let parts = values.parts_of(read);
     let mut elements: Vec<ValueId> = parts
@@ -82,7 +82,7 @@ impl Model for SetModel {
                 }
             }
             (OpKind::Present, Ok(_)) | (OpKind::Absent, Err(_)) => next(now.clone()),
-            // The answer `true` means that the element was missing.
+            // The result `true` means that the element was not yet present.
             (OpKind::Add, Ok(_)) if op.b == NIL => next(now.clone()),
             (OpKind::Add, Err(at)) => {
                 let mut state = now.clone();
@@ -103,7 +103,7 @@ impl Model for SetModel {
     }
 }
 
-/// A queue that returns its values in any order, and is empty initially.
+/// A queue that is initially empty and returns its values in any order.
 pub struct UnorderedQueueModel;
 
 impl Model for UnorderedQueueModel {

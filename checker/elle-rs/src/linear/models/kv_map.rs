@@ -1,8 +1,8 @@
-//! One key of a map of texts with appends.
+//! The model of one key in a map of strings with appends.
 //!
-//! A state is a text. Only prefixes of texts in answers matter: any other text can't be read again until a
-//! new one is put. So a state is a position in the sorted list of these texts (the first one with this
-//! prefix), and the length of the prefix.
+//! A state is a string, but only prefixes of the strings in responses matter. No other string can be observed again
+//! until it is overwritten. A state is therefore represented as an index into the sorted list of observed strings
+//! (the first string with this prefix) and the length of the prefix.
 
 use rustc_hash::FxHashMap;
 
@@ -16,17 +16,17 @@ use crate::linear::values::{NIL, ValueId, Values};
 pub enum Text {
     /// The key is missing.
     Missing,
-    /// The prefix of a text in an answer: the position of that text, and the length in bytes.
+    /// A prefix of an observed string, given as the index of that string and the prefix length in bytes.
     Seen(u32, u32),
-    /// A text that is no prefix of any answer.
+    /// A string that is not a prefix of any observed string.
     Unseen,
 }
 
-/// The text under one key, with get, put, append, delete, and compare-and-set.
+/// The string stored under one key, with get, put, append, delete and compare-and-set.
 pub struct KvMapModel {
-    /// The sorted texts in answers.
+    /// The observed strings, sorted.
     looked_for: Vec<Box<[u8]>>,
-    /// The text of each value.
+    /// The bytes of each value.
     texts: FxHashMap<ValueId, Box<[u8]>>,
     /// The state for each value.
     whole: FxHashMap<ValueId, Text>,
@@ -34,7 +34,8 @@ pub struct KvMapModel {
     initial: Text,
 }
 
-/// The bytes of a string; for other values their spelling after a byte that no string begins with.
+/// Returns the bytes of a string. Other values are encoded as their EDN text, prefixed with a byte that no string
+/// starts with.
 fn text_of(value_id: ValueId, values: &Values, symbols: &Symbols) -> Box<[u8]> {
     match values.value(value_id).token() {
         Token::Text(text) => symbols.spelling(text).as_bytes().into(),
@@ -46,7 +47,7 @@ fn text_of(value_id: ValueId, values: &Values, symbols: &Symbols) -> Box<[u8]> {
 }
 
 impl KvMapModel {
-    /// A key with the answers of these ops.
+    /// Creates the model for a history with these operations.
     pub fn new(ops: impl Iterator<Item = Op> + Clone, values: &Values, symbols: &Symbols) -> Self {
         let mut texts: FxHashMap<ValueId, Box<[u8]>> = FxHashMap::default();
         let mut looked_for: Vec<Box<[u8]>> = Vec::new();
@@ -78,7 +79,7 @@ impl KvMapModel {
         model
     }
 
-    /// The same key with this initial value.
+    /// Sets the initial value of the key.
     pub fn holding(mut self, initial: ValueId, values: &Values, symbols: &Symbols) -> Self {
         if initial != NIL {
             self.initial = self.place(&[], &text_of(initial, values, symbols));
@@ -86,7 +87,7 @@ impl KvMapModel {
         self
     }
 
-    /// The state for a text, given in two halves.
+    /// Returns the state for the concatenation of `head` and `tail`.
     fn place(&self, head: &[u8], tail: &[u8]) -> Text {
         let whole = head.len() + tail.len();
         let compared = |text: &[u8]| {
@@ -125,7 +126,8 @@ impl KvMapModel {
         self.whole.get(&value_id).copied().unwrap_or(Text::Unseen)
     }
 
-    /// A missing key reads as `nil`, and (in Porcupine's histories) as an empty text.
+    /// Returns whether a state equals a value. A missing key reads as `nil`, or as an empty string in Porcupine's
+    /// histories.
     fn is(&self, now: Text, value_id: ValueId) -> bool {
         match now {
             Text::Missing => value_id == NIL || self.text(value_id).is_empty(),

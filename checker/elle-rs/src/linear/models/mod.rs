@@ -1,4 +1,4 @@
-//! The models of objects that have a name.
+//! The built-in models.
 
 mod bags;
 mod kv_map;

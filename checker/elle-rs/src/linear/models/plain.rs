@@ -32,7 +32,7 @@ impl Model for RegisterModel {
         matches!(op.verb, OpKind::Read | OpKind::Refused)
     }
 
-    /// Treats all values that no operation reads or expects as one.
+    /// Merges all values that no operation reads or expects into a single value.
     fn simplify(&self, ops: &mut [Op]) {
         let looks = |op: &&Op| matches!(op.verb, OpKind::Read | OpKind::Refused | OpKind::Update);
         // The list is short, so sorting it is faster than hashing every value.
@@ -51,7 +51,7 @@ impl Model for RegisterModel {
     }
 }
 
-/// Several registers, read and written together.
+/// Several registers that are read and written in atomic transactions.
 pub struct MultiRegisterModel<'a> {
     /// The initial value of every register.
     pub initial: ValueId,
@@ -61,7 +61,7 @@ pub struct MultiRegisterModel<'a> {
 
 impl Model for MultiRegisterModel<'_> {
     type Op = Op;
-    /// The registers that were written, by key.
+    /// The registers that were written, sorted by key.
     type State = Vec<(ValueId, ValueId)>;
 
     fn initial(&self) -> Self::State {
@@ -81,7 +81,7 @@ impl Model for MultiRegisterModel<'_> {
                 (Micro::Write(_, value), Err(at)) => state.insert(at, (key, value)),
             }
         }
-        // A register with its initial value counts as never written.
+        // A register that holds its initial value is equivalent to one that was never written.
         state.retain(|&(_, value)| value != self.initial);
         next(state);
     }
@@ -92,7 +92,7 @@ impl Model for MultiRegisterModel<'_> {
     }
 }
 
-/// A lock that is free initially.
+/// A lock that is initially free.
 pub struct MutexModel;
 
 impl Model for MutexModel {
@@ -116,9 +116,9 @@ impl Model for MutexModel {
     }
 }
 
-/// A counter that is 0 initially.
+/// A counter that starts at 0.
 pub struct CounterModel<'a> {
-    /// The numbers in requests and answers.
+    /// The numbers in requests and responses.
     pub values: &'a Values,
 }
 

@@ -4,12 +4,12 @@ use crate::linear::model::Model;
 use crate::linear::ops::{Op, OpKind};
 use crate::linear::values::{ValueId, Values};
 
-/// A first-in, first-out queue that is empty initially.
+/// A FIFO queue that is initially empty.
 pub struct FifoQueueModel;
 
 impl Model for FifoQueueModel {
     type Op = Op;
-    /// The values, the oldest first.
+    /// The values, oldest first.
     type State = Vec<ValueId>;
 
     fn initial(&self) -> Self::State {
@@ -35,9 +35,9 @@ impl Model for FifoQueueModel {
     }
 }
 
-/// A queue that returns the greatest number first, and is empty initially.
+/// A queue that is initially empty and returns the greatest number first.
 pub struct PriorityQueueModel<'a> {
-    /// The numbers in requests and answers.
+    /// The numbers in requests and responses.
     pub values: &'a Values,
 }
 

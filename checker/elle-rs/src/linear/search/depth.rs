@@ -1,4 +1,4 @@
-//! Depth-first search: follows one order at a time, and remembers situations that led nowhere.
+//! Depth-first search, which follows one order at a time and remembers the configurations that were dead ends.
 
 use rustc_hash::FxHashSet;
 
@@ -8,7 +8,7 @@ use crate::linear::model::Operation;
 
 pub(super) enum Outcome {
     Order(Vec<u32>),
-    /// All orders were tried. That is no proof, as the memory holds hashes.
+    /// All orders were tried. This is not a proof, because the visited set stores only hashes.
     Nothing,
     Exhausted,
 }
@@ -21,12 +21,13 @@ enum Change {
     Invoked(u32),
     InvokedPending(u32),
     Returned,
-    /// The operation took effect; then the state before.
+    /// An operation took effect. The second field is the previous state.
     Took(u32, u32),
     TookPending(u32, u32),
 }
 
-/// A choice at a return: an operation, or (from `PENDING` on) a class of pending ones.
+/// A choice of what takes effect next. This is an operation or, for values from `PENDING` up, a class of pending
+/// operations.
 #[derive(Clone, Copy)]
 struct Choice(u32);
 const PENDING: u32 = 1 << 31;
@@ -40,11 +41,11 @@ enum Progress {
 }
 
 struct Frame {
-    /// The lengths of the trail and of the choices before.
+    /// The lengths of the trail and of the choice list when the frame was opened.
     mark: usize,
     choices: usize,
     next: usize,
-    /// The next of the states that the choice may lead to.
+    /// The index of the next successor state to try for the current choice.
     nth: usize,
 }
 
@@ -55,15 +56,15 @@ struct Search<'s, 'a> {
     at: usize,
     state: u32,
     hash: u64,
-    /// The open operations that have not taken effect, as a ring through `END`.
+    /// The open operations that have not taken effect, as a circular doubly linked list.
     next: Vec<u32>,
     previous: Vec<u32>,
     taken: Vec<bool>,
-    /// By class: its pending operations by invocation, the number invoked, and the number used.
+    /// For each class, its pending operations in invocation order, how many were invoked, and how many were used.
     pending: Vec<Vec<u32>>,
     invoked: Vec<u32>,
     used: Vec<u32>,
-    /// The classes with invoked pending operations.
+    /// The classes for which a pending operation has been invoked.
     active: Vec<u32>,
     trail: Vec<Change>,
     order: Vec<u32>,
@@ -72,7 +73,7 @@ struct Search<'s, 'a> {
     met: FxHashSet<u64>,
 }
 
-/// A hash of a number (splitmix64).
+/// Hashes a number with splitmix64.
 fn mixed(number: u64) -> u64 {
     let mut z = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -171,7 +172,8 @@ impl Search<'_, '_> {
         }
     }
 
-    /// Skips events up to the next return of an operation that has not taken effect; `true` at the end.
+    /// Advances to the next completion of an operation that has not taken effect. Returns `true` at the end of the
+    /// history.
     fn forward(&mut self) -> bool {
         while let Some(&event) = self.events.get(self.at) {
             match event {
@@ -199,7 +201,7 @@ impl Search<'_, '_> {
         true
     }
 
-    /// Opens a frame with all operations that may take effect next, the earliest to return first.
+    /// Opens a frame with all operations that may take effect next, ordered by completion time.
     fn choose(&mut self) {
         let start = self.choices.len();
         let ring = self.operations.len() as u32;
@@ -213,7 +215,7 @@ impl Search<'_, '_> {
         let operations = self.operations;
         let operation = |choice: &Choice| &operations[choice.0 as usize];
         self.choices[start..].sort_unstable_by_key(|choice| operation(choice).finish);
-        // Keeps only the first of several equal operations.
+        // Keep only the first of several equal operations.
         let mut kept = start;
         for at in start..self.choices.len() {
             let choice = self.choices[at];
@@ -238,7 +240,7 @@ impl Search<'_, '_> {
         });
     }
 
-    /// Lets a choice take effect, then all possible reads.
+    /// Applies a choice, followed by all reads that become possible.
     fn take(&mut self, choice: Choice, nth: usize) -> Progress {
         let before = self.state;
         if choice.0 >= PENDING {
@@ -247,7 +249,7 @@ impl Search<'_, '_> {
             if state == NONE {
                 return Progress::Impossible;
             }
-            // A pending operation without effect on the state can be left out.
+            // A pending operation that does not change the state can be omitted.
             if state == before {
                 return Progress::Repeated;
             }
@@ -286,7 +288,7 @@ impl Search<'_, '_> {
         self.state = state;
     }
 
-    /// Lets a read take effect, if it is possible in this state.
+    /// Applies an operation if it is a read that is possible in the current state.
     fn look(&mut self, id: u32) {
         let class = self.operations[id as usize].class;
         if self.space.only_looks[class as usize] && self.space.step(self.state, class, 0) != NONE {

@@ -1,15 +1,14 @@
-//! The search for an order, for any [`Model`]: complete, and exponential at worst in the number
-//! of operations open at once, so under a budget of steps.
+//! The search for a linearization, for any [`Model`]. It is complete, but in the worst case exponential in the number
+//! of concurrent operations, so it runs with a step budget.
 //!
-//! Both searches walk the history event by event and let operations take effect *just in time*:
-//! only when an operation returns that has not yet taken effect. (So what tells two situations
-//! apart is which of the *open* operations took effect, and the state; not the whole past.)
-//! Operations that only look take effect the moment they can, which takes no choice away. Of
-//! operations that are alike, the one that returns first goes first.
+//! Both searches walk the history event by event and apply operations *just in time*, that is, only when an operation
+//! completes without having taken effect. A configuration therefore consists only of the state and the set of *open*
+//! operations that have taken effect, rather than the entire past. Read-only operations take effect as soon as they
+//! can, which rules out no other choice. Among equal operations, the one that completes first goes first.
 //!
-//! - [`depth_first`](depth) follows one order at a time and is quick where there is one. Its
-//!   memory of where it has been holds hashes only, so that it proves nothing by failing.
-//! - [`sweep`] follows all orders at once, one layer in memory, and proves that there is none.
+//! - [`depth_first`](depth) follows one order at a time, and is fast if a linearization exists. Its visited set
+//!   stores only hashes, so its failure proves nothing.
+//! - [`sweep`] follows all orders simultaneously with one layer in memory, and can prove that none exists.
 
 mod depth;
 mod space;
@@ -27,20 +26,20 @@ use space::{Space, States};
 /// The result of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// An order that explains all answers, as positions of operations.
+    /// A linearization that explains all results, as indexes of operations.
     Order(Vec<u32>),
-    /// There is no order: whatever took effect before, `culprit` can't return its answer.
+    /// No linearization exists. Whatever takes effect before `culprit`, it cannot produce its result.
     Impossible {
-        /// The operation, by position.
+        /// The index of the operation.
         culprit: u32,
     },
-    /// The budget was used up.
+    /// The budget was exhausted.
     Exhausted {
-        /// The start of the oldest operation open where the sweep gave up.
+        /// The start time of the oldest operation that was open when the search gave up.
         from: Time,
-        /// The time of the return at which it gave up.
+        /// The time of the completion at which the search gave up.
         to: Time,
-        /// The number of operations open there, pending ones included.
+        /// The number of operations open at that time, including pending ones.
         open: usize,
     },
 }
@@ -59,7 +58,7 @@ fn events(operations: &[Operation]) -> Vec<Event> {
             events.push((operation.finish, Event::Return(id)));
         }
     }
-    // If an operation begins and ends at one moment, its invocation comes first.
+    // If an operation starts and finishes at the same time, its invocation comes first.
     let moment = |&(time, event): &(Time, Event)| {
         u64::from(time) * 2 + u64::from(matches!(event, Event::Return(_)))
     };
@@ -67,17 +66,18 @@ fn events(operations: &[Operation]) -> Vec<Event> {
     events.into_iter().map(|(_, event)| event).collect()
 }
 
-/// The steps of the first descent, which is enough to find an easy order.
+/// Returns the budget of the first depth-first attempt, which is enough to find an easy linearization.
 fn first_descent(operations: usize) -> u64 {
     100 + 8 * operations as u64
 }
 
-/// Searches for an order within `budget` steps. The result is the same on every machine.
+/// Searches for a linearization in at most `budget` steps. The result is the same on every host.
 pub fn search<M: Model>(model: &M, question: &Question<M::Op>, budget: u64) -> Found {
     search_with_states(model, question, budget).0
 }
 
-/// Like [`search`], with the possible states of the object before an operation that can't return.
+/// Like [`search`], but also returns the possible states of the object before the operation with the impossible
+/// result.
 pub(crate) fn search_with_states<M: Model>(
     model: &M,
     question: &Question<M::Op>,
@@ -94,7 +94,7 @@ pub(crate) fn search_with_states<M: Model>(
     (found, states.with(possible))
 }
 
-/// An object to search, without its type of states: code that uses it is compiled once for all models.
+/// A model with its state type erased, so that the code that uses it is compiled only once for all models.
 pub(super) trait Searchable {
     /// See [`search`].
     fn search(&self, question: &Question<Op>, budget: u64) -> Found;
@@ -121,7 +121,7 @@ fn search_space(space: &mut Space<'_>, operations: &[Operation], budget: u64) ->
         depth::Outcome::Nothing | depth::Outcome::Exhausted => {}
     }
     let left = budget - (first - steps);
-    // One half is for proving that there is no order, the other for finding a hidden one.
+    // Spend half of the budget on proving that no linearization exists, and the other half on finding one.
     let mut steps = left / 2 + left % 2;
     let (swept, states) = sweep::sweep(space, operations, &events, &mut steps);
     let Found::Exhausted { .. } = swept else {

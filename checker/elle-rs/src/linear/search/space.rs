@@ -1,4 +1,4 @@
-//! Numbers the states of an object, and caches the steps between them.
+//! Interns the states of an object, and caches the transitions between them.
 
 use rustc_hash::FxHashMap;
 
@@ -7,15 +7,15 @@ use crate::linear::model::Model;
 /// The operation is impossible in this state.
 pub(super) const NONE: u32 = u32::MAX;
 const UNKNOWN: u32 = u32::MAX - 1;
-/// From this number on, a step is a position in `Space::branches`.
+/// Values from this one up encode an index into `Space::branches`.
 const BRANCHES: u32 = 1 << 31;
 
-/// The size limit of the table of steps; further ones go to a hash table.
+/// The size limit of the transition table. Further transitions are stored in a hash map.
 const TABLE_MAX: usize = 1 << 22;
 
-/// An object with numbered states, in the order of their discovery.
+/// An object whose states are numbered in the order of their discovery.
 pub(super) trait Numbered {
-    /// The states that the operation may lead to.
+    /// Returns the states that the operation may lead to.
     fn step(&mut self, state: u32, class: u32) -> Vec<u32>;
 }
 
@@ -64,16 +64,16 @@ impl<M: Model> Numbered for States<'_, M> {
     }
 }
 
-/// The cached states and steps of an object. The type is not generic, so the searches are compiled once for
-/// all models.
+/// The cached states and transitions of an object. The type is not generic, so that the searches are compiled only
+/// once for all models.
 pub(super) struct Space<'a> {
     object: &'a mut dyn Numbered,
-    /// By class of operations: whether it never changes the state.
+    /// For each class of operations, whether it is read-only.
     pub only_looks: Vec<bool>,
-    /// For each state a row with one step per class.
+    /// The transition table, with one row per state and one column per class.
     table: Vec<u32>,
     more: FxHashMap<(u32, u32), u32>,
-    /// The targets of steps that may lead to several states.
+    /// The targets of nondeterministic transitions.
     branches: Vec<Vec<u32>>,
 }
 
@@ -89,12 +89,12 @@ impl<'a> Space<'a> {
             more: FxHashMap::default(),
             branches: Vec::new(),
         };
-        space.make_room(Space::INITIAL);
+        space.grow_table(Space::INITIAL);
         space
     }
 
-    /// Adds rows up to this state, unless the table is full.
-    fn make_room(&mut self, state: u32) {
+    /// Adds rows up to and including this state, unless the table is full.
+    fn grow_table(&mut self, state: u32) {
         let classes = self.only_looks.len();
         let rows = (state as usize + 1).min(TABLE_MAX / classes.max(1));
         if self.table.len() < rows * classes {
@@ -102,7 +102,7 @@ impl<'a> Space<'a> {
         }
     }
 
-    /// The nth state that the operation may lead to.
+    /// Returns the nth state that the operation may lead to.
     #[inline]
     pub fn step(&mut self, state: u32, class: u32, nth: usize) -> u32 {
         let at = state as usize * self.only_looks.len() + class as usize;
@@ -124,12 +124,12 @@ impl<'a> Space<'a> {
         branches.get(nth).copied().unwrap_or(NONE)
     }
 
-    /// Computes a step that is not cached.
+    /// Computes and caches a transition.
     #[cold]
     fn first(&mut self, state: u32, class: u32, at: usize) -> u32 {
         let states = self.object.step(state, class);
         if let Some(&last) = states.iter().max() {
-            self.make_room(last);
+            self.grow_table(last);
         }
         let step = match states[..] {
             [] => NONE,

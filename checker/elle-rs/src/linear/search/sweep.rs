@@ -1,4 +1,4 @@
-//! Breadth-first search over the events of a history, with all possible situations at each.
+//! Breadth-first search over the events of a history, tracking all possible configurations at each event.
 
 use std::collections::hash_map::Entry;
 
@@ -8,30 +8,30 @@ use super::space::{NONE, Space};
 use super::{Event, Found};
 use crate::linear::model::Operation;
 
-/// The limit of answered operations open at once: each has one bit.
+/// The maximum number of concurrent acknowledged operations. Each needs one bit.
 const SLOTS: usize = u128::BITS as usize;
 
-/// The limit of configurations that a new one is compared with. Comparing all would be quadratic, and is
-/// not necessary.
+/// The maximum number of configurations that a new one is compared with. Comparing with all would be quadratic, and
+/// is not needed for correctness.
 const COMPARED: usize = 64;
 
-/// A situation of the search.
+/// A configuration of the search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 struct State {
     /// The open operations that have taken effect, as a bit set of slots.
     taken: u128,
     /// The number of the state in the space.
     state: u32,
-    /// The pending operations used, by number in [`PendingUses`].
+    /// The pending operations used so far, as the number of a list in [`PendingUses`].
     used: u32,
 }
 
-/// A situation and its position in the trail.
+/// A configuration and its position in the trail.
 type Reached = (State, u32);
 
-/// Numbers the lists of pending operations used in each class.
+/// Interns the lists that count how many pending operations of each class have been used.
 struct PendingUses {
-    /// (class, count), sorted by class; no count is 0.
+    /// Lists of (class, count), sorted by class. No count is 0.
     lists: Vec<Box<[(u32, u32)]>>,
     numbers: FxHashMap<Box<[(u32, u32)]>, u32>,
     plus: FxHashMap<(u32, u32), u32>,
@@ -66,7 +66,7 @@ impl PendingUses {
             .map_or(0, |at| list[at].1)
     }
 
-    /// The list with one more operation of this class.
+    /// Returns the list with one more operation of this class.
     fn plus(&mut self, used: u32, class: u32) -> u32 {
         if let Some(&more) = self.plus.get(&(used, class)) {
             return more;
@@ -81,7 +81,7 @@ impl PendingUses {
         more
     }
 
-    /// Whether `less` uses at most as many operations of every class as `more`.
+    /// Returns whether `less` uses at most as many operations of every class as `more`.
     fn covers(&self, less: u32, more: u32) -> bool {
         less == more
             || self.lists[less as usize]
@@ -97,20 +97,20 @@ impl PendingUses {
     }
 }
 
-/// The situations visited, with the pending operations used in each.
+/// The visited configurations, with the pending operations used in each.
 #[derive(Default)]
 struct Visited {
     used: FxHashMap<(u128, u32), UsedSets>,
 }
 
-/// The lists of pending operations used in one situation, by number. Most situations have one list.
+/// The numbers of the lists of pending operations with which a configuration was reached. There is usually only one.
 struct UsedSets {
     first: u32,
     others: Vec<u32>,
 }
 
 impl Visited {
-    /// Clears the table. That takes time in proportion to its capacity, so a large one is replaced.
+    /// Clears the table. Clearing takes time proportional to the capacity, so a large table is replaced instead.
     fn forget(&mut self) {
         const WIDE: usize = 4096;
         match self.used.capacity() {
@@ -126,7 +126,7 @@ impl Visited {
         states
     }
 
-    /// Whether the situation is new, or uses fewer pending operations than before; then it is added.
+    /// Adds a configuration if it is new or uses fewer pending operations than before. Returns whether it was added.
     fn is_new(&mut self, state: State, used: &PendingUses) -> bool {
         let met = match self.used.entry((state.taken, state.state)) {
             Entry::Vacant(vacant) => {
@@ -157,18 +157,18 @@ struct Sweep<'s, 'a> {
     operations: &'s [Operation],
     /// The open operation in each slot.
     slots: [Option<u32>; SLOTS],
-    /// The used slots, the earliest to return first.
+    /// The occupied slots, ordered by completion time.
     open: Vec<usize>,
     layer: Vec<Reached>,
     used: PendingUses,
-    /// By class: its pending operations by invocation, and the number invoked.
+    /// For each class, its pending operations in invocation order, and how many were invoked.
     pending: Vec<Vec<u32>>,
     invoked: Vec<u32>,
     active: Vec<u32>,
-    /// The situations visited up to the current return.
+    /// The configurations visited on the way to the current completion.
     seen: Visited,
     there: Visited,
-    /// The orders of all configurations, as a tree: (previous node, operation). A pending operation is
+    /// The orders of all configurations, as a tree of (parent node, operation). A pending operation is encoded as
     /// `PENDING` plus its class.
     trail: Vec<(u32, u32)>,
 }
@@ -176,7 +176,7 @@ struct Sweep<'s, 'a> {
 const PENDING: u32 = 1 << 31;
 const NO_WAY: u32 = u32::MAX;
 
-/// The number of operations tried in one step of the budget: most are impossible, which is detected quickly.
+/// The number of operations scanned per budget step. Most are impossible, which is cheap to detect.
 const LOOKED_AT: usize = 64;
 
 enum Stop {
@@ -184,7 +184,8 @@ enum Stop {
     Nothing,
 }
 
-/// Searches within `steps`. If an operation can't return, the second result has the possible states before it.
+/// Searches within a budget of `steps`. If an operation has an impossible result, also returns the possible states
+/// before it.
 pub(super) fn sweep(
     space: &mut Space<'_>,
     operations: &[Operation],
@@ -232,7 +233,7 @@ pub(super) fn sweep(
             }
         }
     }
-    // All answered operations have returned, so any configuration is an order.
+    // All acknowledged operations have completed, so every remaining configuration yields a linearization.
     let way = sweep.layer.first();
     let order = way.map_or(Vec::new(), |&(_, way)| sweep.way(way));
     (Found::Order(order), Vec::new())
@@ -279,7 +280,7 @@ impl Sweep<'_, '_> {
     }
 
     fn complete(&mut self, id: u32, steps: &mut u64) -> Result<(), Stop> {
-        // The slot exists: the events are sorted, so the invocation came first.
+        // The slot exists, because the events are sorted and the invocation came first.
         let Some(slot) = self.slots.iter().position(|&open| open == Some(id)) else {
             return Ok(());
         };
@@ -300,8 +301,8 @@ impl Sweep<'_, '_> {
         Ok(())
     }
 
-    /// Extends the configurations until the operation behind `bit` has taken effect. Those with fewer
-    /// pending operations come first, so that worse ones are recognised at once.
+    /// Extends the configurations until the operation in slot `bit` has taken effect. Configurations that use fewer
+    /// pending operations are expanded first, so that dominated ones are detected immediately.
     fn close(
         &mut self,
         from: Vec<Reached>,
@@ -309,12 +310,12 @@ impl Sweep<'_, '_> {
         steps: &mut u64,
     ) -> Result<Vec<Reached>, Stop> {
         let mut kept = Vec::new();
-        // Reuses the tables: there is one layer for each return, and most are small.
+        // Reuse the tables, because there is one layer per completion and most layers are small.
         let mut seen = std::mem::take(&mut self.seen);
         let mut there = std::mem::take(&mut self.there);
         seen.forget();
         there.forget();
-        // Configurations by the number of pending operations used.
+        // The configurations, grouped by how many pending operations they use.
         let mut levels: Vec<Vec<Reached>> = Vec::new();
         for reached in from {
             seen.is_new(reached.0, &self.used);
@@ -381,7 +382,7 @@ impl Sweep<'_, '_> {
                     if reached == NONE {
                         break;
                     }
-                    // An operation without effect on the state can be left out.
+                    // An operation that does not change the state can be omitted.
                     if reached == state.state {
                         continue;
                     }
@@ -408,8 +409,8 @@ impl Sweep<'_, '_> {
         Ok(kept)
     }
 
-    /// Extends the trail by an operation and by the reads that took effect after it: the difference of
-    /// `before` and `after`.
+    /// Extends the trail with an operation and the reads that took effect after it, which are the bits set in `after`
+    /// but not in `before`.
     fn way_of(&mut self, way: u32, what: u32, before: u128, after: u128) -> Result<u32, Stop> {
         let mut way = self.go(way, what)?;
         let mut looked = after & !before;
@@ -423,7 +424,7 @@ impl Sweep<'_, '_> {
         Ok(way)
     }
 
-    /// Whether an equal open operation returns earlier: then that one goes first.
+    /// Returns whether an equal open operation completes earlier, in which case that operation must go first.
     fn has_earlier_equal(&self, taken: u128, place: usize, class: u32) -> bool {
         self.open[..place].iter().any(|&other| {
             taken & (1 << other) == 0
@@ -463,7 +464,7 @@ impl Sweep<'_, '_> {
         self.settle();
     }
 
-    /// Forgets the pending operations that all configurations have used.
+    /// Drops the pending operations that all configurations have used.
     fn settle(&mut self) {
         const LONG: usize = 8;
         let lists = &self.used.lists;
@@ -501,7 +502,7 @@ impl Sweep<'_, '_> {
         }
     }
 
-    /// Lets all open reads take effect that are possible in this state.
+    /// Applies all open reads that are possible in this state.
     fn look(&mut self, mut state: State) -> State {
         for place in 0..self.open.len() {
             let open = self.open[place];
@@ -523,7 +524,8 @@ impl Sweep<'_, '_> {
         Ok(at)
     }
 
-    /// The order of a configuration. Each pending operation is the earliest unused one of its class.
+    /// Returns the order of a configuration. Each pending operation is resolved to the earliest unused one of its
+    /// class.
     fn way(&self, mut at: u32) -> Vec<u32> {
         let mut way = Vec::new();
         while let Some(&(before, what)) = self.trail.get(at as usize) {

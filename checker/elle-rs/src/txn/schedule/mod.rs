@@ -1,12 +1,13 @@
-//! Searches for an order of transactions that explains every read, where the graph alone does not: with
-//! blind writes, or writes that were never read.
+//! A heuristic search for an order of transactions that explains every read. It is needed if the graph alone does not
+//! determine one, because of blind writes or writes that were never read.
 //!
-//! It takes the states as the graph permits: a write only after all reads of the version that it
-//! overwrites, and of several the one that completed first. If no state can be taken, the latest write that
-//! blocks the others was taken too early: it is undone with all that followed, and put after the one that
-//! waits. If that does not help, a part of the order is redone in other ways, and with growing length (`retry`).
+//! The search schedules states as the graph allows. It schedules a write only after all reads of the version that it
+//! overwrites, and prefers the write that completed first. If no state can be scheduled, the latest write that blocks
+//! the others was scheduled too early. That write is undone along with everything after it, and is placed after the
+//! waiting state. If this does not help, increasingly long stretches of the order are redone in different ways
+//! (`retry`).
 //!
-//! The result is an explanation. If there is none, that proves nothing, and [`complete`] decides.
+//! An order that is found explains the history. A failure proves nothing, and [`complete`] then decides.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
@@ -19,24 +20,25 @@ mod retry;
 use super::rows::Rows;
 use super::store::{NONE, Store};
 use crate::graph::{Edge, Kinds, View};
-use retry::Trouble;
+use retry::RetryState;
 
 /// The version of a key that a transaction reads or writes.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) struct Use {
     pub key: u32,
-    /// The number of the version, below the number of all versions, or [`INITIAL`].
+    /// The number of the version, which is less than the total number of versions, or [`INITIAL`].
     pub version: u32,
     pub is_write: bool,
 }
 
 pub(crate) const INITIAL: u32 = u32::MAX;
 
-/// The limits of undone states, so that the search ends: a minimum, and a number per state.
+/// The limit on undone states, which guarantees termination. It consists of a fixed minimum and an amount per state.
 const UNDONE_MIN: usize = 20_000;
 const UNDONE_PER_STATE: usize = 12;
 
-/// Searches for an order of a view's states. `uses` are by transaction, of this number of `versions`.
+/// Searches for an order of a view's states. `uses` has one row per transaction, and `versions` is the total number
+/// of versions.
 pub(crate) fn schedule(
     store: &Store,
     uses: Rows<Use>,
@@ -59,7 +61,7 @@ pub(crate) fn schedule(
         parked: BTreeMap::new(),
         put_after: FxHashMap::default(),
         guesses: Vec::new(),
-        trouble: Trouble::default(),
+        retries: RetryState::default(),
         order: Vec::with_capacity(states as usize),
         uses,
     };
@@ -88,29 +90,29 @@ struct Scheduler<'a> {
     store: &'a Store,
     view: View<'a>,
     uses: Rows<Use>,
-    /// The number of states that must still come before each.
+    /// For each state, the number of predecessors that are not scheduled yet.
     before: Vec<u32>,
     /// The position of each state in the order.
     place: Vec<u32>,
-    /// The states that can be taken, by priority.
+    /// The states that can be scheduled, by priority.
     ready: BinaryHeap<Reverse<(bool, u32, u32)>>,
     helpers: Vec<u32>,
     /// The current version of each key, and the state that wrote it.
     current: Vec<(u32, u32)>,
-    /// The versions overwritten, in the order of the states taken.
+    /// The overwritten versions, in scheduling order.
     overwritten: Vec<(u32, u32)>,
-    /// The number of remaining readers of each version and of each initial one.
+    /// The number of remaining readers of each version, and of each key's initial version.
     unread: Vec<u32>,
     unread_initial: Vec<u32>,
-    /// By key: the start of the running transaction that will write it.
+    /// For each key, the start state of the running transaction that will write it.
     locked_by: Vec<u32>,
-    /// States that wait for a change of a key.
+    /// The states that are waiting for each key to change.
     parked: BTreeMap<u32, Vec<u32>>,
-    /// Edges in addition to the view's.
+    /// The edges added on top of those in the view.
     put_after: FxHashMap<u32, Vec<u32>>,
-    /// The additional edges that are not certain, as (from, to) in the order of their insertion.
+    /// The added edges that are only guesses, as (from, to) in insertion order.
     guesses: Vec<(u32, u32)>,
-    trouble: Trouble,
+    retries: RetryState,
     order: Vec<u32>,
 }
 
@@ -136,7 +138,7 @@ impl Scheduler<'_> {
                 }
                 None => self.retry(),
             };
-            // One step for the loop itself, as not every retry undoes states.
+            // Charge one step for the iteration itself, because not every retry undoes states.
             let steps = 1 + length.saturating_sub(self.order.len());
             undone = undone.checked_sub(steps).filter(|_| again)?;
         }
@@ -198,25 +200,26 @@ impl Scheduler<'_> {
         !self.view.apart || !state.is_multiple_of(2)
     }
 
-    /// Queues a state if all its predecessors are taken. Transactions that can start and commit at once
+    /// Queues a state if all its predecessors are scheduled. Transactions that can commit immediately after starting
     /// have priority.
     fn offer(&mut self, state: u32) {
         if self.before[state as usize] > 0 || self.place[state as usize] != NONE {
             return;
         }
         let node = self.view.node(state);
-        // A transaction that only reads never blocks another, and taking it may unblock some.
+        // A read-only transaction never blocks another, and scheduling it may unblock some.
         let only_reads = || self.uses.row(node).iter().all(|used| !used.is_write);
         if !self.view.is_transaction(state) || only_reads() {
             self.helpers.push(state);
             return;
         }
-        let ended = self.trouble.moved(self.store.ended[node as usize], state);
+        let ended = self.retries.moved(self.store.ended[node as usize], state);
         let lasts = self.view.apart && self.starts(state) && self.before[state as usize + 1] > 1;
         self.ready.push(Reverse((lasts, ended, state)));
     }
 
-    /// Runs, starts or commits a transaction; `false` if it has to wait, `None` if its reads are impossible now.
+    /// Runs, starts or commits a transaction. Returns `Some(false)` if it must wait, and `None` if its reads have
+    /// become impossible.
     fn take(&mut self, state: u32) -> Option<bool> {
         let node = self.view.node(state);
         let (starts, commits) = (self.starts(state), self.commits(state));
@@ -266,7 +269,7 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Whether a transaction other than `node` still has to read the current version of a key.
+    /// Returns whether a transaction other than `node` still has to read the current version of a key.
     fn is_awaited(&mut self, key: u32, node: u32, reads_now: bool) -> bool {
         let mut own = self.uses.row(node).iter();
         let reads = reads_now && own.any(|reading| reading.key == key && !reading.is_write);
@@ -281,16 +284,17 @@ impl Scheduler<'_> {
         }
     }
 
-    /// When no state can be taken: a waiting state, and the one that was taken too early for it. The best
-    /// pair is a certain one, where the waiting state precedes a reader of the blocking version; else the latest.
+    /// When no state can be scheduled, finds a waiting state and the state that was scheduled too early for it. It
+    /// prefers a pair that is certain, because the waiting state precedes a reader of the blocking version. Otherwise
+    /// it picks the latest pair.
     fn too_early(&self) -> Option<(bool, u32, u32)> {
-        /// The limit of waiting states to examine.
-        const LOOKED_AT: usize = 8;
+        /// The maximum number of waiting states to examine.
+        const EXAMINED_MAX: usize = 8;
         let mut best: Option<(bool, u32, u32, u32)> = None;
         let mut looked_at = 0;
         for (&key, parked) in &self.parked {
             for &waiting in parked {
-                if looked_at == LOOKED_AT {
+                if looked_at == EXAMINED_MAX {
                     break;
                 }
                 looked_at += 1;
@@ -311,8 +315,8 @@ impl Scheduler<'_> {
                 };
                 let is_open = |state: u32| self.place[state as usize] == NONE;
                 let is_sure = self.leads_to(last, None, is_open, is_reader);
-                // The transaction that holds the key may be right to do so: then the writer of the version
-                // read was taken too early.
+                // The transaction that holds the key may be correctly placed. In that case, the writer of the version
+                // that it read was scheduled too early.
                 if is_sure && by != NONE {
                     early = by - u32::from(self.view.apart);
                 }
@@ -320,7 +324,7 @@ impl Scheduler<'_> {
                     continue;
                 }
                 let from = self.place[early as usize];
-                // (Open states have the highest position.)
+                // Unscheduled states have the highest position.
                 let behind = |state: u32| self.place[state as usize] >= from;
                 let until = Some(self.over_at(last));
                 if !is_sure && self.leads_to(early, until, behind, |state| state == last) {
@@ -333,7 +337,7 @@ impl Scheduler<'_> {
         best.map(|(is_sure, _, waits, early)| (is_sure, waits, early))
     }
 
-    /// The state that blocks a waiting one, and the state that it would have to follow.
+    /// Returns the state that blocks a waiting state, and the state that it would have to follow.
     fn in_the_way(&self, key: u32, waiting: u32) -> (u32, u32) {
         let by = self.current[key as usize].1;
         if self.view.apart && self.starts(waiting) {
@@ -346,7 +350,7 @@ impl Scheduler<'_> {
         }
     }
 
-    /// The end of a state's transaction, or its begin if the end is unknown.
+    /// Returns the completion time of a state's transaction, or its start time if it has none.
     fn over_at(&self, state: u32) -> u32 {
         let node = self.view.node(state) as usize;
         match self.store.ended[node] {
@@ -355,8 +359,8 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Whether one state precedes another: by data alone, or also by guesses and by time up to a tick. The
-    /// search is limited to a few steps.
+    /// Returns whether one state precedes another, either by data dependencies alone or, if `until` is set, also by
+    /// guesses and by real time up to that tick. The search visits a bounded number of states.
     fn leads_to(
         &self,
         from: u32,
@@ -394,13 +398,13 @@ impl Scheduler<'_> {
         false
     }
 
-    /// Whether a tick reached through time is at most `until`.
+    /// Returns whether a node reached through a real-time edge is no later than the tick `until`.
     fn is_within(&self, to: u32, until: Option<u32>) -> bool {
         let tick = self.view.graph.tick(self.view.node(to));
         until.is_some_and(|until| tick.is_none_or(|tick| tick <= until))
     }
 
-    /// Undoes the order down to this length.
+    /// Undoes states until the order has the given length.
     fn take_back(&mut self, length: usize) {
         let taken_back = self.order.split_off(length);
         for &state in taken_back.iter().rev() {

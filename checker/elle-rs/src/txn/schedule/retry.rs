@@ -1,33 +1,33 @@
-//! The fallback of the search if no state can be taken and none was clearly taken too early: a part of the
-//! order is undone, with the guesses about it, and redone in another way.
+//! The fallback for when no state can be scheduled and none was clearly scheduled too early. It undoes a stretch of
+//! the order, along with the guesses about it, and redoes it differently.
 //!
-//! The mistake is usually near, as a waiting transaction overlaps with the one that blocks it. So the part
-//! is short at first and grows, and the priorities of the next states are shuffled a little. The shuffle
-//! depends only on the number of the retry, so every run has the same result.
+//! The mistake is usually recent, because a waiting transaction overlaps with the one that blocks it. The stretch
+//! therefore starts short and grows, and the priorities of the next states are perturbed slightly. The perturbation
+//! is deterministic, so every run has the same result.
 
 use super::Scheduler;
 use crate::graph::sort;
 use crate::txn::store::NONE;
 
-/// Retries with a part of one length, and the first length.
+/// The number of retries per stretch length, and the initial length.
 const TRIES_PER_LENGTH: u32 = 8;
 const LENGTH_MIN: usize = 16;
-/// The limit of retries at one position.
+/// The maximum number of retries at one position.
 const TRIES_MAX: u32 = 200;
 
 /// The state of the retries.
 #[derive(Default)]
-pub(super) struct Trouble {
-    /// The longest order at which no state could be taken.
+pub(super) struct RetryState {
+    /// The length of the longest order at which the search got stuck.
     farthest: usize,
-    /// The number of retries that did not get farther.
+    /// The number of retries since the search last got farther.
     tries: u32,
-    /// The seed of the shuffle; 0 for none.
+    /// The seed of the perturbation, or 0 for none.
     salt: u64,
 }
 
-impl Trouble {
-    /// The shuffled priority of a state; `ended` is the last tick of its transaction.
+impl RetryState {
+    /// Returns the perturbed priority of a state. `ended` is the last tick of its transaction.
     pub fn moved(&self, ended: u32, state: u32) -> u32 {
         if self.salt == 0 {
             return ended;
@@ -37,7 +37,7 @@ impl Trouble {
     }
 }
 
-/// SplitMix64's finish (Steele et al. 2014).
+/// The SplitMix64 finalizer (Steele et al. 2014).
 fn mixed(number: u64) -> u64 {
     let mut z = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -46,30 +46,30 @@ fn mixed(number: u64) -> u64 {
 }
 
 impl Scheduler<'_> {
-    /// Undoes a part of the order; `false` if the search should give up.
+    /// Undoes a stretch of the order. Returns `false` if the search should give up.
     pub(super) fn retry(&mut self) -> bool {
-        // The first time, checks whether there can be an order at all.
-        if self.trouble.farthest == 0 && sort(self.view).is_none() {
+        // On the first retry, check whether any order can exist at all.
+        if self.retries.farthest == 0 && sort(self.view).is_none() {
             return false;
         }
-        if self.order.len() > self.trouble.farthest {
-            self.trouble.farthest = self.order.len();
-            self.trouble.tries = 0;
+        if self.order.len() > self.retries.farthest {
+            self.retries.farthest = self.order.len();
+            self.retries.tries = 0;
         }
-        self.trouble.tries += 1;
-        let tries = self.trouble.tries;
+        self.retries.tries += 1;
+        let tries = self.retries.tries;
         if tries > TRIES_MAX {
             return false;
         }
-        self.trouble.salt = mixed(u64::from(tries) << 32 | self.order.len() as u64) | 1;
+        self.retries.salt = mixed(u64::from(tries) << 32 | self.order.len() as u64) | 1;
         let stretch = LENGTH_MIN << (tries / TRIES_PER_LENGTH).min(24);
-        self.take_back(self.trouble_at().saturating_sub(stretch));
+        self.take_back(self.stuck_at().saturating_sub(stretch));
         self.forget_guesses();
         true
     }
 
-    /// The position after the state that blocks the first waiting one.
-    fn trouble_at(&self) -> usize {
+    /// Returns the position after the state that blocks the first waiting state.
+    fn stuck_at(&self) -> usize {
         let waiting = self.parked.iter().flat_map(|(&key, parked)| {
             let open = |&&state: &&u32| self.place[state as usize] == NONE;
             parked
@@ -89,7 +89,7 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Removes the guesses about states that are no longer taken.
+    /// Removes the guesses about states that are no longer scheduled.
     fn forget_guesses(&mut self) {
         let guesses = std::mem::take(&mut self.guesses);
         for (waits, early) in guesses {

@@ -1,19 +1,19 @@
-//! `kafka`: logs to which messages are sent, and from which consumers poll them in order.
+//! The `kafka` workload, in which producers send messages to logs and consumers poll them in order.
 //!
-//! | anomaly | what is seen |
+//! | anomaly | observation |
 //! |---|---|
-//! | `inconsistent-offsets` | two messages have one offset |
-//! | `duplicate` | one message has more offsets than it was sent times |
-//! | `G1a` | a message was polled, and its send had failed |
-//! | `unexpected` | a message was polled that was not sent by then |
-//! | `precommitted-read` | a transaction polled what it sent itself |
-//! | `lost-write` | a consumer went past an acknowledged message, and no consumer ever got it |
-//! | `int-poll-skip`, `poll-skip` | a consumer went past a message that others got; within one answer, or from one to the next |
-//! | `int-nonmonotonic-poll`, `nonmonotonic-poll` | it went back, or got the same again |
+//! | `inconsistent-offsets` | two messages have the same offset |
+//! | `duplicate` | a message appears at more offsets than the number of times it was sent |
+//! | `G1a` | a message was polled although its send failed |
+//! | `unexpected` | a message was polled before it was sent |
+//! | `precommitted-read` | a transaction polled its own message |
+//! | `lost-write` | a consumer moved past an acknowledged message that no consumer ever received |
+//! | `int-poll-skip`, `poll-skip` | a consumer skipped a message that others received, within one response or between two |
+//! | `int-nonmonotonic-poll`, `nonmonotonic-poll` | a consumer moved backward, or received a message again |
 //! | `int-nonmonotonic-send`, `nonmonotonic-send` | a process sent two messages, and the later one has the lower offset |
 //!
-//! How a consumer goes on from one answer to the next says nothing where the store assigns the logs
-//! (`:subscribe`): others may have had the log in between.
+//! If the store assigns the logs (`:subscribe`), a consumer's progress between two responses proves nothing, because
+//! other consumers may have owned the log in between.
 
 mod reading;
 mod records;
@@ -26,6 +26,7 @@ use super::Options;
 use super::error::WorkloadError;
 use super::history::{Object, Operation};
 use super::object_verdict::{Anomaly, ObjectVerdict};
+use crate::history::words::counted;
 use reading::{Move, Step, moves};
 use records::{Message, Records, Send};
 
@@ -35,9 +36,9 @@ struct Logs<'r, 'o, 'a> {
     records: &'r Records<'a>,
     /// The sends of each message, including failed ones.
     sends: FxHashMap<Message<'a>, Vec<&'r Send<'a>>>,
-    /// The messages that any consumer got.
+    /// The messages that any consumer received.
     polled: FxHashSet<Message<'a>>,
-    /// By log and offset: the message that is certainly there, with an operation that shows it.
+    /// For each log and offset, the message that is definitely there, and an operation that shows it.
     offsets: Vec<BTreeMap<i64, (Message<'a>, usize)>>,
     verdict: ObjectVerdict,
 }
@@ -64,17 +65,17 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
     let mut verdict = logs.verdict;
     if unread > 0 {
         let advice = if records.lacks_records {
-            "some polls have no records; Maelstrom omits them from history.edn, so check its history.txt"
+            "some polls have no records; Maelstrom omits them from history.edn, so check its history.txt instead"
         } else {
-            "poll each log from its beginning to its end at last"
+            "finish the test by polling each log from beginning to end"
         };
         verdict.undecided = Some(format!(
-            "{unread} acknowledged messages were never polled, and nothing shows that a consumer went past them; \
-             {advice}"
+            "no consumer polled or provably moved past {}; {advice}",
+            counted(unread, "acknowledged message")
         ));
     } else if !records.polled.is_empty() && records.polled.iter().all(|one| one.offset.is_none()) {
         verdict.undecided =
-            Some("no poll has offsets, so the order of the messages can't be checked".to_owned());
+            Some("no poll has offsets, so the order of the messages cannot be checked".to_owned());
     }
     if records.polled.is_empty() && unread == 0 {
         verdict.silent = Some("no message was polled".to_owned());
@@ -96,7 +97,7 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
     ) {
         let value = self.object.spell(value);
         self.verdict.tally(name, || value.clone());
-        if !self.verdict.has_room(name) {
+        if !self.verdict.can_report(name) {
             return;
         }
         let names = by.iter().map(|&by| self.object.name(self.operation(by)));
@@ -123,29 +124,38 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
             let end = poller.completed.unwrap_or(u64::MAX);
             let by_then = |send: &&&Send<'_>| self.operation(send.by).invoked < end;
             let own = sends.iter().find(|send| send.by == polled.by);
-            let may_be = |send: &&&Send<'_>| self.operation(send.by).may_be();
+            let may_have_happened = |send: &&&Send<'_>| self.operation(send.by).may_have_happened();
             if let Some(own) = own {
                 let explain = |value: &str, names: &[String]| {
                     format!(
-                        "{} polled {value}, which it sent itself and had not committed",
+                        "{} polled {value}, which it had sent itself and not yet committed",
                         names[0]
                     )
                 };
                 let by = own.by;
                 self.add("precommitted-read", polled.message, &[by], explain);
-            } else if sends.iter().filter(by_then).any(|send| may_be(&send)) {
+            } else if sends
+                .iter()
+                .filter(by_then)
+                .any(|send| may_have_happened(&send))
+            {
                 continue;
             } else if let Some(failed) = sends.iter().find(by_then) {
                 let by = [failed.by, polled.by];
                 self.add("G1a", polled.message, &by, |value, names| {
-                    format!("{} failed, and {} got its {value}", names[0], names[1])
+                    format!(
+                        "{} failed, but {} received its message {value}",
+                        names[0], names[1]
+                    )
                 });
             } else {
                 self.add(
                     "unexpected",
                     polled.message,
                     &[polled.by],
-                    |value, names| format!("{} got {value}, which was not sent by then", names[0]),
+                    |value, names| {
+                        format!("{} received {value}, which had not been sent yet", names[0])
+                    },
                 );
             }
             told.insert(polled.message);
@@ -160,7 +170,7 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
         let polled = self.records.polled.iter();
         let polled = polled.filter_map(|polled| Some((polled.message, polled.offset?, polled.by)));
         let mut all: Vec<(Message<'a>, i64, usize)> = sent.chain(polled).collect();
-        // Acknowledged operations come first, so that findings name them.
+        // Sort acknowledged operations first, so that findings name them.
         all.sort_by_key(|&(_, _, by)| (!self.operation(by).is_ok(), by));
         let mut places: FxHashMap<Message<'a>, BTreeMap<i64, usize>> = FxHashMap::default();
         let mut told = BTreeSet::new();
@@ -180,7 +190,7 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
                     &[first, by],
                     |value, names| {
                         format!(
-                            "offset {offset} has {other} for {}, and {value} for {}",
+                            "offset {offset} holds {other} according to {}, but {value} according to {}",
                             names[0], names[1]
                         )
                     },
@@ -195,15 +205,15 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
         for (message, places) in places {
             let sends = self.sends.get(&message).into_iter().flatten();
             let sends = sends
-                .filter(|send| self.operation(send.by).may_be())
+                .filter(|send| self.operation(send.by).may_have_happened())
                 .count();
-            // A message that was never sent is an anomaly of its own.
+            // A message that was never sent is a separate anomaly.
             if sends > 0 && places.len() > sends {
                 let by: Vec<usize> = places.values().take(sends + 1).copied().collect();
                 let offsets: Vec<String> = places.keys().map(i64::to_string).collect();
                 self.add("duplicate", message, &by, |value, names| {
                     format!(
-                        "{value} has the offsets {}, more than its number of sends ({sends}); see {}",
+                        "{value} appears at offsets {}, which exceeds its number of sends ({sends}); see {}",
                         offsets.join(", "),
                         names[0]
                     )
@@ -212,7 +222,7 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
         }
     }
 
-    /// Checks that the successive sends of a process have growing offsets.
+    /// Checks that the successive sends of a process have increasing offsets.
     fn send_order(&mut self) {
         let mut last: BTreeMap<(i64, usize), &'r Send<'a>> = BTreeMap::new();
         for send in &self.records.sends {
@@ -231,15 +241,15 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
             let offset_before = before.offset.unwrap_or_default();
             self.add(name, send.message, &[before.by, send.by], |value, names| {
                 format!(
-                    "{} put {value} at offset {offset}, after {} had got offset {offset_before}",
+                    "{} wrote {value} at offset {offset}, after {} had been assigned offset {offset_before}",
                     names[1], names[0]
                 )
             });
         }
     }
 
-    /// Checks the steps of all consumers. Returns the number of acknowledged messages that no consumer got
-    /// but that need not be lost.
+    /// Checks the progress of all consumers. Returns the number of acknowledged messages that no consumer received
+    /// but that are not provably lost.
     fn go_through(&mut self) -> usize {
         let moves = moves(self.object, self.records);
         let answered = |by: &usize| self.operation(*by).is_ok();
@@ -312,7 +322,8 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
         by.extend(one.from.map(|from| from.by));
         self.add("lost-write", send.message, &by, |value, names| {
             format!(
-                "{} put {value} at offset {offset}, {} got what is behind it, and no consumer ever got it",
+                "{} wrote {value} at offset {offset}, and {} received a later message, but no consumer ever \
+                 received {value}",
                 names[0], names[1]
             )
         });
@@ -332,14 +343,14 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
             &[from.by, one.to.by],
             |value, names| {
                 format!(
-                    "{} got {value} at offset {after}, after offset {before}",
+                    "{} received {value} at offset {after}, after already receiving offset {before}",
                     names[1]
                 )
             },
         );
     }
 
-    /// Reports messages that are certainly in the log and that a consumer skipped.
+    /// Reports messages that are definitely in the log but that a consumer skipped.
     fn skipped(&mut self, one: &Move<'_, 'a>, between: std::ops::Range<i64>) {
         let name = match one.step {
             Step::Batch => "int-poll-skip",
@@ -354,7 +365,7 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
         };
         self.add(name, message, &[from.by, one.to.by, by], |value, names| {
             format!(
-                "{} went past offset {offset}, where {} saw {value}",
+                "{} skipped offset {offset}, where {} observed {value}",
                 names[1], names[2]
             )
         });

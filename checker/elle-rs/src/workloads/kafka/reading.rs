@@ -1,24 +1,25 @@
-//! The steps of consumers through the logs.
+//! Tracks how consumers move through the logs.
 
 use std::collections::BTreeMap;
 
 use super::super::history::{Object, Operation};
 use super::records::{Polled, Records};
 
-/// The relation of two successive messages.
+/// The relationship between two messages that a consumer received consecutively.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// One answer has both messages.
+    /// Both messages are in the same response.
     Batch,
-    /// Two answers have them, and the consumer keeps its logs.
+    /// The messages are in different responses, and the consumer's assignment is fixed.
     Next,
-    /// They are in two answers, and the store assigns the logs: another consumer may have had this one in between.
+    /// The messages are in different responses, and the store assigns the logs, so another consumer may have owned
+    /// this log in between.
     Shared,
-    /// The message is the first that the consumer got from the log; the time is that of the assignment.
+    /// The message is the first that the consumer received from the log. The field is the time of the assignment.
     First(u64),
 }
 
-/// The step of a consumer from one message of a log to the next.
+/// A consumer's move from one message of a log to the next.
 pub(super) struct Move<'r, 'a> {
     pub step: Step,
     /// `None` for the first message.
@@ -29,13 +30,13 @@ pub(super) struct Move<'r, 'a> {
 /// The state of a consumer.
 struct Consumer<'r, 'a> {
     at: BTreeMap<usize, &'r Polled<'a>>,
-    /// The time of its last assignment; `None` after an operation without an answer.
+    /// The time of its last assignment, or `None` after an indeterminate operation.
     since: Option<u64>,
     is_subscribed: bool,
 }
 
-/// All steps, in the order of the invocations. A new assignment, and a poll that failed or was not
-/// answered, begin anew, as the consumer may continue anywhere.
+/// Returns all moves in invocation order. A new assignment, or a failed or indeterminate poll, resets the consumer's
+/// position, because it may then continue anywhere.
 pub(super) fn moves<'r, 'a>(object: &Object<'_>, records: &'r Records<'a>) -> Vec<Move<'r, 'a>> {
     let mut consumers: BTreeMap<i64, Consumer<'r, 'a>> = BTreeMap::new();
     let mut moves = Vec::new();
@@ -69,7 +70,7 @@ pub(super) fn moves<'r, 'a>(object: &Object<'_>, records: &'r Records<'a>) -> Ve
 impl<'r, 'a> Consumer<'r, 'a> {
     fn go(&mut self, operation: &Operation<'_>, to: &'r Polled<'a>) -> Option<Move<'r, 'a>> {
         let from = self.at.insert(to.message.0, to);
-        // Without an offset, neither this step nor the next can be judged.
+        // Without an offset, neither this move nor the next can be checked.
         to.offset?;
         let step = match from {
             Some(from) if from.batch == to.batch => Step::Batch,

@@ -13,19 +13,19 @@ pub(super) type Message<'a> = (usize, Value<'a>);
 pub(super) struct Send<'a> {
     pub by: usize,
     pub message: Message<'a>,
-    /// The offset in the answer, if it has one.
+    /// The offset in the response, if it has one.
     pub offset: Option<i64>,
 }
 
 pub(super) struct Polled<'a> {
     pub by: usize,
-    /// The number of its answer: an operation may poll several times.
+    /// The number of the response that contained the message. One operation may poll several times.
     pub batch: usize,
     pub message: Message<'a>,
     pub offset: Option<i64>,
 }
 
-/// All messages of a history, in the order of the invocations.
+/// All messages of a history, in invocation order.
 #[derive(Default)]
 pub(super) struct Records<'a> {
     pub keys: Vec<String>,
@@ -38,7 +38,8 @@ pub(super) struct Records<'a> {
     batches: usize,
 }
 
-const UNDERSTOOD: &str = "operations of [:send key value] and [:poll] with integer offsets, and :subscribe, :assign, :crash";
+const UNDERSTOOD: &str =
+    "steps [:send key value] and [:poll] with integer offsets, :subscribe, :assign or :crash";
 
 impl<'a> Records<'a> {
     pub fn of(object: &Object<'a>) -> Result<Records<'a>, WorkloadError> {
@@ -69,7 +70,7 @@ impl<'a> Records<'a> {
         }
     }
 
-    /// Gives an acknowledged send without an offset the one at which it was polled, if that is unambiguous.
+    /// Fills in the offset of an acknowledged send from the polls of its message, if they are unambiguous.
     fn infer_offsets(&mut self, object: &Object<'a>) {
         let mut offsets: FxHashMap<Message<'a>, Option<i64>> = FxHashMap::default();
         for polled in self
@@ -95,7 +96,7 @@ impl<'a> Records<'a> {
         }
     }
 
-    /// `None` if a step is unknown.
+    /// Adds the steps of an operation. Returns `None` if a step is not supported.
     fn add(
         &mut self,
         by: usize,
@@ -123,7 +124,7 @@ impl<'a> Records<'a> {
                     let value = parts.next()?;
                     let told = answer.and_then(|answer| answer.parts()?.nth(2));
                     let told = told.and_then(Value::pair);
-                    // An answer is `[offset value]`; a history of completions has the value only there.
+                    // A response is `[offset value]`. In a history of completions, the value appears only there.
                     let (value, offset) = match told {
                         Some([offset, same]) if same == value || is_alone || asked.is_empty() => {
                             (same, read_offset(offset, symbols)?)
@@ -174,7 +175,7 @@ impl<'a> Records<'a> {
         Some(())
     }
 
-    /// The number of a log. JSON writes the keys of maps as text, including numbers.
+    /// Returns the number of a log. JSON encodes all map keys as strings, even numeric ones.
     fn number(
         &mut self,
         key: Value<'_>,
@@ -205,7 +206,7 @@ fn steps(value: Value<'_>) -> Option<Vec<Value<'_>>> {
     match value.token() {
         Token::Nil => Some(Vec::new()),
         Token::Open(Shape::Sequence, _) => Some(value.parts()?.collect()),
-        // A failed operation may have an error in place of its value.
+        // A failed operation may have an error instead of its value.
         _ => None,
     }
 }

@@ -1,11 +1,12 @@
-//! Decides by trying all orders, where neither a cycle nor an order was found. Transactions without common
-//! keys are decided separately, each part by [`search`] and under a budget of steps.
+//! The exhaustive search, which runs if neither a cycle nor an order was found. Groups of transactions that share no
+//! keys are checked separately, each by [`search`] and within a step budget.
 //!
-//! This is sound where only data orders transactions. With real time it is as for linearizability (Herlihy
-//! and Wing 1990): each part's order assigns times to its moments, and by these the parts are merged. That
-//! does not hold for the order of processes, so there all transactions of a process are in one part.
+//! This split is sound if only data dependencies order the transactions. It is also sound with real-time order, by
+//! the same argument as for linearizability (Herlihy and Wing 1990). Each part's order assigns times to its events,
+//! and the parts are merged by these times. The argument does not hold for process order, so in that case all
+//! transactions of a process are kept in one part.
 //!
-//! A part without an order is reduced to a few transactions that have none either.
+//! A part that has no order is reduced to a few transactions that have none either.
 
 mod part;
 mod search;
@@ -13,6 +14,7 @@ mod search;
 use crate::Finding;
 use crate::graph::{CycleKind, Kinds};
 use crate::history::pairs::Outcome;
+use crate::history::words::counted;
 use crate::levels::Level;
 use crate::sort::sort_by_number;
 use crate::txn::Proof;
@@ -20,35 +22,35 @@ use crate::txn::store::{Id, Store};
 use part::Part;
 use search::{Found, Rules, search};
 
-/// The default steps of a search for an order of transactions: some seconds, and some hundred megabytes.
+/// The default budget of the search for an order of transactions. It takes a few seconds and a few hundred megabytes.
 pub(crate) const BUDGET: u64 = 20_000_000;
 
 pub(crate) struct LevelCheck<'a> {
     pub store: &'a Store,
-    /// A level with one order of transactions, or of starts and commits.
+    /// A level that requires a total order of transactions, or of starts and commits.
     pub level: Level,
-    /// Whether the greater of two values is the later.
+    /// Whether the greater of two values is the later version.
     pub grows: bool,
-    /// By transaction: whether it was acknowledged, or is pending with a write that was read.
+    /// For each transaction, whether it was acknowledged, or is indeterminate and has a write that was read.
     pub took_effect: &'a [bool],
-    /// Whether values with unknown writers make it unclear which pending transactions took effect.
+    /// Whether ambiguous writers make it unclear which indeterminate transactions took effect.
     pub is_ambiguous: bool,
 }
 
 pub(crate) enum Answer {
     Valid(Proof),
     Violated(Finding),
-    /// The search did not decide, for this reason.
+    /// The search was inconclusive, for the given reason.
     Undecided(String),
 }
 
-/// The steps for testing whether one more transaction can be left out.
+/// The step budget for testing whether more transactions can be removed from a counterexample.
 const STEPS_TO_LEAVE_OUT: u64 = 200_000;
-/// The limit of transactions that a finding describes.
+/// The maximum number of transactions that a finding describes.
 const SHOWN: usize = 8;
 
 impl LevelCheck<'_> {
-    /// Decides the level with `budget` steps.
+    /// Checks the level in at most `budget` steps.
     pub fn answer(&self, budget: u64) -> Answer {
         let rules = Rules {
             apart: self.level.is_snapshot(),
@@ -56,10 +58,10 @@ impl LevelCheck<'_> {
         };
         let mut left = budget;
         let mut moments: Vec<(u32, u32, bool)> = Vec::new();
-        // The undecided parts: their number, and the size of the smallest.
+        // The number of inconclusive parts, and the size of the smallest.
         let mut open: Option<(usize, usize)> = None;
         for ids in self.parts(rules.order) {
-            // Each part may use half of the steps that are left.
+            // Each part may use half of the remaining steps.
             let mut steps = left.div_ceil(2);
             let given = steps;
             let part = (ids.len() as u64 <= steps)
@@ -90,9 +92,10 @@ impl LevelCheck<'_> {
         }
         if let Some((count, size)) = open {
             return Answer::Undecided(format!(
-                "no anomaly was found, but no order either that explains all reads: the search for one \
-                 gave up after {budget} steps, with {count} groups of transactions undecided that share \
-                 no keys, the smallest of {size} transactions. A greater --budget may decide it"
+                "found neither an anomaly nor an order that explains all reads: the search gave up after {budget} \
+                 steps, leaving {} of transactions unresolved (smallest: {}). A larger --budget may help",
+                counted(count, "independent group"),
+                counted(size, "transaction")
             ));
         }
         sort_by_number(&mut moments, |&(time, ..)| time.into());
@@ -105,7 +108,7 @@ impl LevelCheck<'_> {
         })
     }
 
-    /// Groups of transactions that can be decided separately, the smallest first.
+    /// Returns the groups of transactions that can be checked separately, smallest first.
     fn parts(&self, order: Kinds) -> Vec<Vec<Id>> {
         let store = self.store;
         let mut groups = Groups((0..store.len() as u32).collect());
@@ -120,7 +123,7 @@ impl LevelCheck<'_> {
                     groups.join(last, id);
                 }
             }
-            // Real time includes the order of a process, except after its unanswered transactions.
+            // Real-time order includes process order, except after an indeterminate transaction.
             let last = last_of_process[store.process[id as usize] as usize].replace(id);
             let joins = |last: &Id| {
                 order.has(Kinds::PROCESS) && !(order.has(Kinds::REALTIME) && store.is_ok(*last))
@@ -143,7 +146,7 @@ impl LevelCheck<'_> {
         parts
     }
 
-    /// The moments of a part's order, with times for merging.
+    /// Assigns times to the events of a part's order, so that the parts can be merged.
     fn in_time(&self, ids: &[Id], order: &[(u32, bool)], kinds: Kinds) -> Vec<(u32, Id, bool)> {
         let mut ended = vec![false; ids.len()];
         for &(at, ends) in order {
@@ -161,7 +164,7 @@ impl LevelCheck<'_> {
         in_time.collect()
     }
 
-    /// The finding for a part without an order.
+    /// Builds the finding for a part that has no order.
     fn finding(&self, part: &Part<'_>, rules: Rules) -> Finding {
         let (few, is_least) = fewest(part, rules);
         let (anomaly, rules) = self.name(part, &few, rules);
@@ -180,20 +183,19 @@ impl LevelCheck<'_> {
             ""
         };
         let within = if rules.order.has(Kinds::REALTIME) {
-            " in which each comes before those that began after it was complete"
+            " that respects real time"
         } else if rules.order.has(Kinds::PROCESS) {
-            " in which each process's come one after the other"
+            " that respects process order"
         } else {
             ""
         };
         let least = if is_least {
-            "; without any one of them there is one"
+            ", and removing any one of them makes an order possible"
         } else {
             ""
         };
         let explanation = format!(
-            "no order of {of}these {} transactions{within} explains what each read: all were \
-             tried{least}: {}",
+            "no order of {of}these {} transactions{within} explains their reads (all orders were tried{least}): {}",
             ids.len(),
             told.join("; ")
         );
@@ -201,7 +203,7 @@ impl LevelCheck<'_> {
             .finding(&anomaly, part.only_key(&few), &ids, explanation)
     }
 
-    /// The worst anomaly that transactions without an order show, and the rules that it breaks.
+    /// Returns the worst anomaly that a set of transactions without an order shows, and the rules that it breaks.
     fn name(&self, part: &Part<'_>, few: &[usize], rules: Rules) -> (String, Rules) {
         let question = part.question(few);
         let kinds = [CycleKind::GNonadjacent, CycleKind::G2Item];
@@ -236,7 +238,7 @@ fn named(kind: CycleKind, order: Kinds) -> String {
     format!("{}{suffix}", kind.name())
 }
 
-/// Leaves out transactions as long as the others have no order; returns whether all that are left are necessary.
+/// Removes transactions as long as the remainder still has no order. Also returns whether the result is minimal.
 fn fewest(part: &Part<'_>, rules: Rules) -> (Vec<usize>, bool) {
     let mut few: Vec<usize> = (0..part.len()).collect();
     let mut count = few.len().div_ceil(2);
@@ -261,7 +263,7 @@ fn fewest(part: &Part<'_>, rules: Rules) -> (Vec<usize>, bool) {
     (few, is_least)
 }
 
-/// Disjoint sets: each member points to an earlier one of its set, the first to itself.
+/// A union-find structure. Each member points to an earlier member of its set, and the first points to itself.
 struct Groups(Vec<u32>);
 
 impl Groups {

@@ -1,7 +1,7 @@
-//! The transactions of one part, each with the states of keys that it needs and produces.
+//! The transactions of one part, each with the key states that it requires and produces.
 //!
-//! Any subset can be tested alone: an order of all contains an order of the subset. Reads of transactions
-//! outside the subset are dropped, so a subset without an order proves that there is none for all.
+//! Any subset can be tested on its own, because an order of all transactions contains an order of the subset. Reads
+//! from transactions outside the subset are dropped, so if a subset has no order, neither does the full set.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -11,7 +11,7 @@ use crate::txn::store::{Id, NONE, SpecialRead, StepKind, Store};
 /// The reads and writes of a transaction on one key.
 struct Use {
     key: usize,
-    /// Results of reads: values of a register, lengths of a list.
+    /// The results of reads, which are values for a register and lengths for a list.
     reads: Vec<u32>,
     writes: Vec<u32>,
 }
@@ -21,10 +21,10 @@ struct Member {
     uses: Vec<Use>,
 }
 
-/// Transactions that share no keys with others.
+/// A group of transactions that shares no keys with other groups.
 pub(super) struct Part<'a> {
     store: &'a Store,
-    /// Whether the greater of two values of a key is the later.
+    /// Whether the greater of two values of a key is the later version.
     grows: bool,
     members: Vec<Member>,
     /// The longest read of each list.
@@ -34,14 +34,14 @@ pub(super) struct Part<'a> {
 }
 
 pub(super) struct Transaction {
-    /// Whether the transaction certainly took effect.
+    /// Whether the transaction definitely took effect.
     pub is_sure: bool,
     pub process: u32,
     pub begun: u32,
     pub ended: u32,
-    /// The states of keys that the transaction needs when it starts.
+    /// The key states that the transaction requires when it starts.
     pub needs: Vec<(usize, u32)>,
-    /// The changes of keys.
+    /// The changes that it makes to keys.
     pub puts: Vec<(usize, Put)>,
 }
 
@@ -49,22 +49,22 @@ pub(super) struct Transaction {
 pub(super) enum Put {
     /// The next state of a register.
     State(u32),
-    /// Elements for the end of a list.
+    /// The elements appended to a list.
     Elements(Vec<u32>),
 }
 
-/// A key with numbered states: the values of a register or lengths of a list, and one more for all that are
-/// never read.
+/// A key with numbered states. There is one state per register value or list length, plus one that represents all
+/// values that are never read.
 pub(super) struct Key {
     /// The number of the key's first state.
     pub first: usize,
     /// The longest read of a list.
     pub list: Vec<u32>,
-    /// The state for values that are never read; growing registers have none.
+    /// The state for values that are never read. Monotonic registers don't use it.
     pub unread: u32,
 }
 
-/// The chosen transactions, for a search.
+/// The input of a search, built from the chosen transactions.
 pub(super) struct Question {
     pub grows: bool,
     pub states: usize,
@@ -73,7 +73,7 @@ pub(super) struct Question {
 }
 
 impl<'a> Part<'a> {
-    /// `None` if lists contradict each other, which other checks report.
+    /// Creates a part. Returns `None` if its lists contradict each other, which other checks report.
     pub fn new(store: &'a Store, ids: &[Id], grows: bool) -> Option<Part<'a>> {
         let mut part = Part {
             store,
@@ -139,7 +139,7 @@ impl<'a> Part<'a> {
         chosen.iter().map(|&at| self.members[at].id).collect()
     }
 
-    /// The key of these members, if they use only one.
+    /// Returns the key that the chosen members access, if there is only one.
     pub fn only_key(&self, chosen: &[usize]) -> Option<u32> {
         let steps = chosen
             .iter()
@@ -149,11 +149,11 @@ impl<'a> Part<'a> {
         keys.all(|key| key == first).then_some(first)
     }
 
-    /// The question whether these members have an order.
+    /// Builds the search input for the chosen members.
     pub fn question(&self, chosen: &[usize]) -> Question {
         let within: FxHashSet<usize> = chosen.iter().copied().collect();
         let writers = |key: usize, value: u32| self.writers.get(&(key, value));
-        // A read counts if its value was written by a chosen member, or has no writer.
+        // Keep a read only if its value was written by a chosen member or has no writer.
         let is_told = |key: usize, value: u32| {
             value == NIL
                 || writers(key, value).is_none_or(|all| all.iter().all(|at| within.contains(at)))

@@ -1,9 +1,12 @@
-//! Tries every order of some transactions, or of their starts and commits, until one explains all reads.
+//! Tries every order of a set of transactions, or of their starts and commits, until one explains all reads.
 //!
-//! A situation consists of the transactions started and committed, and the states of the keys; each is
-//! visited once. Three kinds of transactions need no alternatives, as any order that explains all reads
-//! permits them now: one that only reads; one with writes that are never read, if no other needs the
-//! overwritten states; and a commit, if no transaction that has yet to start needs them.
+//! A configuration consists of the started and committed transactions and the states of the keys. Each is visited
+//! once. Three kinds of moves are made without branching, because any order that explains all reads allows them
+//! immediately:
+//!
+//! - Running a read-only transaction.
+//! - Running a transaction whose writes are never read, if no other transaction needs the overwritten states.
+//! - Committing, if no transaction that has yet to start needs the overwritten states.
 
 use rustc_hash::FxHashSet;
 
@@ -11,21 +14,21 @@ use super::part::{Put, Question, Transaction};
 use crate::graph::Kinds;
 use crate::txn::store::NONE;
 
-/// The rules for an order.
+/// The constraints on an order.
 #[derive(Clone, Copy)]
 pub(super) struct Rules {
-    /// Whether starts and commits are separate: a transaction reads the state at its start, and until it
-    /// commits, no other commits to a key that it writes.
+    /// Whether starts and commits are separate. If so, a transaction reads the state at its start, and until it
+    /// commits, no other transaction may commit to a key that it writes.
     pub apart: bool,
-    /// The orders to respect: of processes, of real time, or both.
+    /// The orders to respect: process order, real-time order, or both.
     pub order: Kinds,
 }
 
 pub(super) enum Found {
-    /// Transactions by number, each with whether it commits (or does both at once).
+    /// Transaction numbers, each with a flag that is set for a commit, or for a combined start and commit.
     Order(Vec<(u32, bool)>),
     Nothing,
-    /// The steps were used up.
+    /// The budget was exhausted.
     TooLong,
 }
 
@@ -39,7 +42,7 @@ enum Phase {
 struct Frame {
     /// The length of the order before the choice.
     taken: usize,
-    /// The range of its choices, and the next one.
+    /// The start of this frame's choices, and the next choice to try.
     from: usize,
     next: usize,
 }
@@ -49,19 +52,19 @@ struct Search<'a> {
     rules: Rules,
     phases: Vec<Phase>,
     now: Vec<u32>,
-    /// By key: whether a running transaction will write it.
+    /// For each key, whether a running transaction will write it.
     held: Vec<bool>,
-    /// By state: the number of transactions that have yet to start and need it, and of those that have yet
-    /// to commit and produce it.
+    /// For each state, the number of unstarted transactions that need it, and the number of uncommitted transactions
+    /// that produce it.
     needed: Vec<u32>,
     coming: Vec<u32>,
-    /// By key: the number of transactions that have yet to start and need any of its states.
+    /// For each key, the number of unstarted transactions that need any of its states.
     readers: Vec<u32>,
-    /// Uncommitted transactions, as a ring in their order; the last position is its anchor.
+    /// The uncommitted transactions in order, as a circular doubly linked list. The last index is the sentinel.
     next: Vec<u32>,
     before: Vec<u32>,
     processes: Vec<Vec<u32>>,
-    /// The number of uncommitted transactions that certainly took effect.
+    /// The number of uncommitted transactions that definitely took effect.
     left: usize,
     taken: Vec<(u32, bool)>,
     overwritten: Vec<u32>,
@@ -69,7 +72,7 @@ struct Search<'a> {
     steps: u64,
 }
 
-/// Searches for an order; each transaction visited is a step.
+/// Searches for an order. Each transaction visited costs one step.
 pub(super) fn search(question: &Question, rules: Rules, steps: &mut u64) -> Found {
     let mut search = Search::new(question, rules, *steps);
     let found = search.run();
@@ -77,7 +80,7 @@ pub(super) fn search(question: &Question, rules: Rules, steps: &mut u64) -> Foun
     found
 }
 
-/// The hash of one fact about a situation (SplitMix64's finish, twice).
+/// Hashes one fact about a configuration, using the SplitMix64 finalizer twice.
 fn mark(thing: u64) -> u128 {
     let half = |seed: u64| {
         let mut z = (thing ^ seed).wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -171,7 +174,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Takes all transactions that need no alternatives; `false` if the steps are used up.
+    /// Makes all moves that need no branching. Returns `false` if the budget is exhausted.
     fn settle(&mut self) -> bool {
         loop {
             let length = self.taken.len();
@@ -206,7 +209,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// The time from which others have to wait for a transaction.
+    /// Returns the time after which other transactions must wait for this one.
     fn end(&self, asked: &Transaction) -> u32 {
         if self.rules.order.has(Kinds::REALTIME) {
             asked.ended
@@ -215,7 +218,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Collects the possible next transactions, the first to end first.
+    /// Collects the transactions that can come next, each with its completion time for sorting.
     fn choices(&mut self, choices: &mut Vec<(u32, u32)>) {
         let mut at = self.next[self.question.all.len()];
         let mut first_end = NONE;
@@ -236,7 +239,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Whether a transaction only reads, or overwrites only states that no other needs, with values never read.
+    /// Returns whether a transaction is read-only, or only overwrites states that no other needs with values that are
+    /// never read.
     fn is_harmless(&self, asked: &Transaction) -> bool {
         let mut puts = asked.puts.iter();
         puts.all(|(key, put)| {
@@ -253,11 +257,11 @@ impl<'a> Search<'a> {
             && (!self.rules.order.has(Kinds::PROCESS) || self.is_in_turn(at, asked))
     }
 
-    /// Whether the earlier transactions of its process are done, and no later one has started.
+    /// Returns whether the earlier transactions of the same process are done, and no later one has started.
     fn is_in_turn(&self, at: u32, asked: &Transaction) -> bool {
         let all = &self.processes[asked.process as usize];
         let place = all.partition_point(|&other| other < at);
-        // The next certain transaction on either side covers all that lie beyond it.
+        // The nearest acknowledged transaction on either side accounts for all transactions beyond it.
         for &earlier in all[..place].iter().rev() {
             let phase = self.phases[earlier as usize];
             if self.question.all[earlier as usize].is_sure {
@@ -281,8 +285,8 @@ impl<'a> Search<'a> {
         true
     }
 
-    /// Whether a transaction may commit its writes. With `now`, no other may need the overwritten states,
-    /// even if they can return.
+    /// Returns whether a transaction may commit its writes. If `now` is set, no other transaction may need the
+    /// overwritten states, even if a later write could restore them.
     fn may_commit(&self, asked: &Transaction, now: bool) -> bool {
         asked.puts.iter().all(|(key, put)| {
             let Some(after) = self.after(*key, put) else {
@@ -291,7 +295,7 @@ impl<'a> Search<'a> {
             let first = self.question.keys[*key].first;
             let state = self.now[*key];
             let is_open = self.held[*key];
-            // Before its start, the transaction may itself need the state.
+            // A transaction that has not started yet may need the state itself.
             let own = !is_open && asked.needs.contains(&(*key, state));
             let own = u32::from(own);
             match put {
@@ -311,7 +315,7 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// The state of a key after a write; `None` if a growing value would shrink.
+    /// Returns the state of a key after a write, or `None` if a monotonic value would not increase.
     fn after(&self, key: usize, put: &Put) -> Option<u32> {
         let (now, known) = (self.now[key], &self.question.keys[key]);
         match put {
@@ -326,7 +330,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Starts a transaction, commits it, or does both where there is no difference.
+    /// Starts or commits a transaction, or does both if starts and commits are not separate.
     fn take(&mut self, at: u32) {
         let question = self.question;
         let asked = &question.all[at as usize];
@@ -383,8 +387,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// A transaction that has started needs no states any more, and holds the keys that it will write;
-    /// `false` undoes that.
+    /// Records that a transaction has started, so that it no longer needs any states and holds the keys that it will
+    /// write. If `starts` is false, undoes this.
     fn start(&mut self, asked: &Transaction, starts: bool) {
         for &(key, state) in &asked.needs {
             let place = self.question.keys[key].first + state as usize;
@@ -406,7 +410,7 @@ impl<'a> Search<'a> {
         self.now[key] = state;
     }
 
-    /// Counts the states that transactions have yet to produce.
+    /// Updates the count of the transactions that have yet to produce a state.
     fn count(&mut self, key: usize, put: &Put, comes: bool) {
         if let Put::State(state) = put {
             let count = &mut self.coming[self.question.keys[key].first + *state as usize];
