@@ -1,5 +1,7 @@
-//! The scan for 100,000 canaries and 8 keys, all spellings of all of them, over 256 MB of what
-//! disks are full of, read and mapped: `cargo bench -p keyquake-audit --bench scan`.
+//! Benchmarks scanning 256 MB of typical disk contents for 100,000 canaries and 8 keys in all encodings, with both
+//! `read` and `mmap`.
+//!
+//! Run it with `cargo bench -p keyquake-audit --bench scan`.
 
 use std::fs::File;
 use std::io::Write;
@@ -27,7 +29,7 @@ fn needles() -> Needles {
     Needles::new(Some(&canaries), secrets)
 }
 
-/// Bytes of an alphabet, or any.
+/// Generates random bytes from `alphabet`, or from all byte values if it is empty.
 fn content(alphabet: &[u8]) -> Vec<u8> {
     let mut bytes = vec![0; BYTES];
     ChaCha8Rng::seed_from_u64(2).fill_bytes(&mut bytes);
@@ -54,19 +56,20 @@ fn scan(criterion: &mut Criterion) {
         ("canaries' letters", b"abcdefghijklmnopqrstuvwxyz234567"),
     ] {
         let mut file = tempfile::NamedTempFile::new().expect("a temporary file");
-        file.write_all(&content(alphabet)).expect("room for it");
+        file.write_all(&content(alphabet))
+            .expect("write the benchmark file");
         group.bench_function(format!("{name}, read"), |bencher| {
             bencher.iter(|| {
                 let mut hits = 0_u64;
                 let bytes = needles.each_in_file(file.path(), |_, _| hits += 1);
-                (bytes.expect("it can be read"), hits)
+                (bytes.expect("read the benchmark file"), hits)
             });
         });
         group.bench_function(format!("{name}, mapped"), |bencher| {
             bencher.iter(|| {
-                let open = File::open(file.path()).expect("it can be opened");
+                let open = File::open(file.path()).expect("open the benchmark file");
                 // SAFETY: no other process knows this file.
-                let map = unsafe { Mmap::map(&open) }.expect("it can be mapped");
+                let map = unsafe { Mmap::map(&open) }.expect("map the benchmark file");
                 let mut hits = 0_u64;
                 needles.each_in(&map, |_, _| hits += 1);
                 hits

@@ -1,10 +1,13 @@
-//! What `scripts/nonce-registry.sh` measures: a new registry that is given pairs, a batch for
-//! each audit. `nonce_speed FILE PAIRS BATCH SHAPE` prints milliseconds on the clock and of
-//! the processor, bytes and pairs.
+//! Benchmark for `scripts/nonce-registry.sh`. It fills a new nonce registry with (key, nonce) pairs, one batch per
+//! simulated audit. `nonce_speed FILE PAIRS BATCH SHAPE` prints the wall-clock time and CPU time in milliseconds, the
+//! file size in bytes, and the number of pairs.
 //!
-//! Shapes: `dense`, every count of three nodes in turn; `gaps`, every fifth count, as after
-//! compactions; `again`, as `dense`, with half of each batch known already; `random`, counts
-//! without any order, which no store makes.
+//! Shapes:
+//!
+//! - `dense`: consecutive counter values from three nodes.
+//! - `gaps`: every fifth counter value, as after compactions.
+//! - `again`: like `dense`, but half of each batch is already in the registry.
+//! - `random`: random counter values, which no real store produces.
 
 use std::path::Path;
 use std::time::Instant;
@@ -19,7 +22,7 @@ const NODES: u64 = 3;
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let words: Vec<String> = std::env::args().skip(1).collect();
     let [file, pairs, batch, shape] = &words[..] else {
-        return Err("say FILE PAIRS BATCH SHAPE".into());
+        return Err("usage: nonce_speed FILE PAIRS BATCH SHAPE".into());
     };
     let (pairs, batch): (u64, u64) = (pairs.parse()?, batch.parse()?);
     let mut registry = NonceRegistry::open(Path::new(file))?;
@@ -29,13 +32,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     while registry.pairs()? < pairs {
         let set = batch_of(number, batch, shape, &mut rng)?;
         let run = format!("20261130-02{number:04}-register-kill");
-        // What an audit pays for the registry: the set it has anyway.
+        // Time only the registry update, because an audit builds the set in any case.
         let (begun, spent) = (Instant::now(), processor()?);
         let added = registry.add(&run, &set)?;
         clock_ms += begun.elapsed().as_millis();
         processor_ms += processor()? - spent;
         if !added.reuses.is_empty() {
-            return Err("a reuse was found where there is none".into());
+            return Err("the registry reported a false nonce reuse".into());
         }
         number += 1;
     }
@@ -46,14 +49,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// What this thread has had of a processor, in milliseconds: others may want it too.
+/// Returns this thread's CPU time in milliseconds. Unlike wall-clock time, it excludes time spent waiting for a CPU.
 fn processor() -> Result<u64, Box<dyn std::error::Error>> {
     let said = std::fs::read_to_string("/proc/thread-self/schedstat")?;
     let nanoseconds: u64 = said.split(' ').next().unwrap_or_default().parse()?;
     Ok(nanoseconds / 1_000_000)
 }
 
-/// What one audit met. Every eighth batch is another cluster's.
+/// Generates the pairs of one simulated audit. Every eighth batch starts a new cluster with a new key.
 fn batch_of(
     number: u64,
     pairs: u64,
@@ -78,12 +81,16 @@ fn batch_of(
                 "dense" | "again" => at,
                 "gaps" => at * 5,
                 "random" => rng.next_u64(),
-                other => return Err(format!("there is no shape {other}")),
+                other => {
+                    return Err(format!(
+                        "unknown shape {other}; expected dense, gaps, again or random"
+                    ));
+                }
             };
             let mut nonce = [0; 12];
             nonce[..4].copy_from_slice(&[0xd4, node as u8, 0, 3]);
             nonce[4..].copy_from_slice(&count.to_be_bytes());
-            // The tag follows from the pair, so that what is known stays the same.
+            // Derive the tag from the pair, so that a repeated pair is not a reuse.
             let mut tag = [0; 16];
             let mixed =
                 (count ^ (node << 60) ^ ((number / 8) << 50)).wrapping_mul(0x9e37_79b9_7f4a_7c15);

@@ -1,7 +1,7 @@
-//! What `scripts/scan-speed.sh` measures beside `grep`: writes the files, and scans one.
+//! Benchmark for `scripts/scan-speed.sh`, which compares the scanner with `grep`.
 //!
-//! `make FOLDER MEGABYTES CANARIES` writes `patterns` and files of several contents;
-//! `scan FILE CANARIES` prints milliseconds on the clock and of the processor, and the hits.
+//! `make DIRECTORY MEGABYTES CANARIES` writes a `patterns` file and one input file per kind of content.
+//! `scan FILE CANARIES` prints the wall-clock time and CPU time in milliseconds, and the number of hits.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
@@ -20,10 +20,10 @@ const CONTENTS: [(&str, &[u8]); 4] = [
         b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/",
     ),
     ("letters", b"abcdefghijklmnopqrstuvwxyz234567"),
-    // Every hundred bytes a canary: a disk that is not encrypted.
+    // Simulates an unencrypted disk, with a canary every 100 bytes.
     ("clear", b"\0"),
 ];
-/// Bytes from one canary to the next, of those planted in the clear.
+/// The distance in bytes between canaries in the plaintext file.
 const APART: usize = 100;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -33,7 +33,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             make(Path::new(folder), megabytes.parse()?, canaries.parse()?)
         }
         ["scan", file, canaries] => scan(Path::new(file), canaries.parse()?),
-        _ => Err("say `make FOLDER MEGABYTES CANARIES` or `scan FILE CANARIES`".into()),
+        _ => Err("usage: `scan_speed make DIRECTORY MEGABYTES CANARIES` or `scan_speed scan FILE CANARIES`".into()),
     }
 }
 
@@ -76,7 +76,7 @@ fn scan(file: &Path, planted: u64) -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// What this thread has had of a processor: others may want it too.
+/// Returns this thread's CPU time in milliseconds. Unlike wall-clock time, it excludes time spent waiting for a CPU.
 fn processor_ms() -> Result<u64, Box<dyn std::error::Error>> {
     let said = fs::read_to_string("/proc/thread-self/schedstat")?;
     let nanoseconds: u64 = said.split(' ').next().unwrap_or_default().parse()?;

@@ -1,19 +1,18 @@
-//! The canaries that a run planted: which value, where it is allowed in the clear, and whether it
-//! has to be on the disks.
+//! Tracks the canaries that a run wrote, where each may appear in plaintext, and whether it must be on disk.
 
 use elle_rs::history::{Action, Event, Key, Kind, Op, Phase, Step, Value};
 use keyquake_formats::canary::{CANARY_BYTES, Canary, EMPTY_VALUE};
 use keyquake_judge::Location;
 use rustc_hash::FxHashMap;
 
-/// Where a value is allowed in the clear. It depends on when it was written.
+/// Where a value may appear in plaintext, which depends on when it was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ClearAllowed {
-    /// Anywhere: it was written, or may have been, before phase 1.
+    /// The value was written, or may have been written, before phase 1.
     Anywhere,
-    /// In the Raft log only: between phase 1 and phase 2.
+    /// The value was written between phases 1 and 2, so only the Raft log may hold it in plaintext.
     InLog,
-    /// Nowhere: after phase 2.
+    /// The value was written after phase 2.
     Nowhere,
 }
 
@@ -22,14 +21,14 @@ pub(crate) struct Planted {
     pub(crate) key: Key,
     pub(crate) value: Value,
     pub(crate) clear_allowed: ClearAllowed,
-    /// The operation that writes it, by the index of its invocation; `None` if that is not known.
+    /// The history index of the invocation that wrote the value, if known.
     pub(crate) op: Option<u64>,
-    /// It was read back at the end, so it has to be on the disks in some form.
+    /// Whether a final read returned the value, in which case it must be on disk in some form.
     pub(crate) living: bool,
 }
 
 impl Planted {
-    /// The location of this value, with the client's write that it comes from.
+    /// Annotates `location` with the key and the client operation that wrote this value.
     pub(crate) fn mark(&self, location: Location) -> Location {
         Location {
             key: Some(self.key),
@@ -39,19 +38,19 @@ impl Planted {
     }
 }
 
-/// All planted values of a run.
+/// The canary values that a run wrote or may have written.
 pub struct Canaries {
     canary: Canary,
     planted: Vec<Planted>,
     places: FxHashMap<(Key, Value), usize>,
-    /// Whether the final reads have begun, which show the store's last state.
+    /// Whether the history has reached the final reads, which show the store's final state.
     reading_back: bool,
-    /// Whether values that are allowed anywhere are left out until they are read back.
+    /// Whether to skip values that may be in plaintext anywhere, unless a final read returns them.
     only_restricted: bool,
 }
 
 impl Canaries {
-    /// Canaries of the run with this key; none is planted yet.
+    /// Creates an empty set for a run whose values are derived from `canary`.
     pub fn new(canary: Canary) -> Canaries {
         Canaries {
             canary,
@@ -62,8 +61,8 @@ impl Canaries {
         }
     }
 
-    /// The same, without the values that can prove nothing: those that are allowed anywhere and
-    /// need not be on the disks. A long run has more of them than memory holds.
+    /// Like [`Canaries::new`], but skips values that may be in plaintext anywhere and need not be on disk. Such
+    /// values cannot reveal a violation, and a long run writes more of them than fit in memory.
     pub fn only_restricted(canary: Canary) -> Canaries {
         Canaries {
             only_restricted: true,
@@ -71,8 +70,8 @@ impl Canaries {
         }
     }
 
-    /// The values that the operations of a history may have written. `clear_allowed` is called with
-    /// the invocation of each.
+    /// Collects the values that the operations of a history may have written. `clear_allowed` is called with each
+    /// invocation.
     pub fn of_history<'a>(
         canary: Canary,
         events: impl IntoIterator<Item = &'a Event>,
@@ -85,7 +84,7 @@ impl Canaries {
         canaries
     }
 
-    /// Takes the next event of a history.
+    /// Processes the next event of a history.
     pub fn event(&mut self, event: &Event, clear_allowed: impl Fn(&Op) -> ClearAllowed) {
         match event {
             Event::Phase(phase) => self.reading_back = phase.phase == Phase::Final,
@@ -110,8 +109,10 @@ impl Canaries {
         }
     }
 
-    /// Adds a value that was, or may have been, written under a key. A value that was written twice
-    /// is allowed wherever either write allows it, since the disks don't show which one left it.
+    /// Adds a value that was, or may have been, written to `key`.
+    ///
+    /// If the value was written twice, the more permissive rule applies, because the disks do not show which write
+    /// stored it.
     pub fn plant(&mut self, key: Key, value: Value, clear_allowed: ClearAllowed) {
         self.add(key, value, clear_allowed, None);
     }
@@ -132,8 +133,8 @@ impl Canaries {
         });
     }
 
-    /// Marks a planted value as part of the store's last state, so that it has to be on the disks.
-    /// A value that was never planted is ignored.
+    /// Marks a planted value as part of the store's final state, so that it must be on disk. Ignores a value that was
+    /// never planted.
     pub fn must_be_there(&mut self, key: Key, value: Value) {
         if let Some(place) = self.places.get(&(key, value)) {
             self.planted[*place].living = true;
@@ -152,14 +153,14 @@ impl Canaries {
         &self.planted
     }
 
-    /// The bytes to look for, in the order of [`Canaries::planted`].
+    /// Returns the byte strings to search for, in the order of [`Canaries::planted`].
     pub(crate) fn needles(&self) -> impl Iterator<Item = [u8; CANARY_BYTES]> {
         let planted = self.planted.iter();
         planted.map(|planted| self.canary.canary(planted.key, planted.value))
     }
 }
 
-/// Whether the value can be found on a disk at all.
+/// Returns whether the value contains a canary. The empty value does not.
 fn has_canary((_, value): &(Key, Value)) -> bool {
     *value != EMPTY_VALUE
 }
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_history_says_what_was_written_when_and_what_is_left() {
+    fn derives_canaries_from_history() {
         let append = |value| Action::Txn {
             steps: vec![Step::Append { key: 9, value }],
         };
@@ -261,7 +262,7 @@ mod tests {
             canaries.needles().nth(1),
             Some(Canary::of_seed(1).canary(9, 6))
         );
-        // Of a long run, what may stand anywhere is held only if it was read back.
+        // For long runs, an unrestricted value is tracked only if a final read returns it.
         let mut telling = Canaries::only_restricted(Canary::of_seed(1));
         events
             .iter()

@@ -1,45 +1,45 @@
-//! What is on a node's disk, to be compared with what was there before: log, writer registry,
-//! values, snapshots.
+//! Captures a node's log, writer registry, state and snapshots for a before-and-after comparison.
 //!
-//! Rows are compared, not files: a storage engine rewrites its files whenever it opens them. This
-//! shows whether a start that was refused changed anything (ROL-REFUSE).
+//! The comparison shows whether a node changed anything when it refused to start (ROL-REFUSE). It compares rows
+//! instead of files, because a storage engine rewrites its files whenever it opens them.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
 use crate::disk::{self, Data, DiskContents, DiskError};
+use crate::wording::count;
 
-/// The prefix of the rows in which the store keeps its own state.
+/// The key prefix of the store's metadata rows.
 const NOTES: &[u8] = b"_meta_";
-/// The prefix of the rows of the writer registry.
+/// The key prefix of the writer registry.
 const REGISTRY: &[u8] = b"!encryption|writers|";
 
-/// A piece of a disk's contents that can be named.
+/// Identifies one log entry, row or snapshot on a disk.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Piece {
-    /// An entry of a generation of the log.
+    /// A log entry, identified by log generation and index.
     Entry(String, u64),
     /// A row of the writer registry.
     Writer(Vec<u8>),
-    /// Any other row of the state, with its table's folder.
+    /// Any other row of the state, identified by table directory and key.
     Row(String, Vec<u8>),
     Snapshot(String),
 }
 
-/// Everything on a node's disk at one time. The node has to be down.
+/// The logical contents of a node's disk. The node must be down while they are read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Contents {
     pieces: BTreeMap<Piece, Vec<u8>>,
-    /// The rows of its newest snapshot.
+    /// The rows of the newest snapshot.
     newest: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
 impl Contents {
-    /// Reads the data directory of a node of the reference store.
+    /// Reads the data directory of a reference store node.
     ///
     /// # Errors
-    /// The first file that can't be read, since its contents could not be compared.
+    /// Returns the error for the first unreadable file, since its contents could not be compared.
     pub fn of(data_dir: &Path) -> Result<Self, DiskError> {
         let found = disk::read(data_dir);
         let DiskContents {
@@ -47,7 +47,7 @@ impl Contents {
             logs,
             snapshots,
             gaps,
-            // Only elastickv's disks have more.
+            // The remaining fields matter only for elastickv.
             ..
         } = found;
         if let Some(gap) = gaps.into_iter().next() {
@@ -89,17 +89,18 @@ impl Contents {
         Ok(Self { pieces, newest })
     }
 
-    /// The first difference to what was there `before`, in words, and how many more there are;
-    /// `None` if there is none. New entries at the end of the log are no difference. Nor is a state
-    /// that was loaded from the newest snapshot, as long as log and snapshots are unchanged: a
-    /// start that serves goes on from there to where it was.
+    /// Describes the first difference from `before` and counts the others. Returns `None` if nothing changed.
+    ///
+    /// Entries appended to the log do not count as a change. Neither does a state that was reloaded from the newest
+    /// snapshot, as long as the log and the snapshots are unchanged, because the next successful start replays the
+    /// log from there.
     pub fn changed_since(&self, before: &Contents) -> Option<String> {
         let reloaded = self.is_loaded_from_its_snapshot();
         let counts = |piece: &Piece| !(reloaded && piece.is_of_state());
         let was = before.pieces.iter().filter(|(piece, _)| counts(piece));
         let lost = was.filter_map(|(piece, was)| match self.pieces.get(piece) {
-            None => Some(format!("{piece} is gone")),
-            Some(is) if is != was => Some(format!("{piece} has other bytes")),
+            None => Some(format!("{piece} is missing")),
+            Some(is) if is != was => Some(format!("{piece} was modified")),
             Some(_) => None,
         });
         let is_new = |piece: &&Piece| {
@@ -107,15 +108,15 @@ impl Contents {
             counts(piece) && !known
         };
         let come = self.pieces.keys().filter(is_new);
-        let mut changes = lost.chain(come.map(|piece| format!("{piece} was not there before")));
+        let mut changes = lost.chain(come.map(|piece| format!("{piece} was added")));
         let first = changes.next()?;
         Some(match changes.count() {
             0 => first,
-            more => format!("{first}, and {more} more changes"),
+            more => format!("{first}, and {}", count(more, "more change")),
         })
     }
 
-    /// Whether the state is that of the newest snapshot, apart from the store's own rows.
+    /// Returns whether the state equals the newest snapshot, ignoring metadata rows.
     fn is_loaded_from_its_snapshot(&self) -> bool {
         let state = self.pieces.iter().filter_map(|(piece, value)| match piece {
             Piece::Writer(key) | Piece::Row(_, key) => Some((key, value)),
@@ -127,7 +128,7 @@ impl Contents {
         state == newest.collect()
     }
 
-    /// Whether a piece is an entry that follows all those of a generation of the log.
+    /// Returns whether `piece` is a log entry after the last entry of its log generation.
     fn is_followed_by(&self, piece: &Piece) -> bool {
         let Piece::Entry(generation, index) = piece else {
             return false;
@@ -150,16 +151,17 @@ impl Piece {
     }
 }
 
-/// The number of pieces of each kind.
+/// Formats the number of items of each kind.
 impl fmt::Display for Contents {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let counted = |noun: &str, kind: fn(&Piece) -> bool| count(self.count(kind), noun);
         write!(
             f,
-            "{} log entries, {} rows of the registry, {} of the state, {} snapshots",
-            self.count(|piece| matches!(piece, Piece::Entry(..))),
-            self.count(|piece| matches!(piece, Piece::Writer(_))),
-            self.count(|piece| matches!(piece, Piece::Row(..))),
-            self.count(|piece| matches!(piece, Piece::Snapshot(_))),
+            "{}, {}, {}, {}",
+            counted("log entry", |piece| matches!(piece, Piece::Entry(..))),
+            counted("registry row", |piece| matches!(piece, Piece::Writer(_))),
+            counted("state row", |piece| matches!(piece, Piece::Row(..))),
+            counted("snapshot", |piece| matches!(piece, Piece::Snapshot(_))),
         )
     }
 }
@@ -167,10 +169,12 @@ impl fmt::Display for Contents {
 impl fmt::Display for Piece {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Piece::Entry(generation, index) => write!(f, "entry {index} of the log ({generation})"),
-            Piece::Writer(key) => write!(f, "the registry's row {}", key.escape_ascii()),
-            Piece::Row(table, key) => write!(f, "the row {} of {table}", key.escape_ascii()),
-            Piece::Snapshot(file) => write!(f, "the snapshot {file}"),
+            Piece::Entry(generation, index) => {
+                write!(f, "log entry {index} (generation {generation})")
+            }
+            Piece::Writer(key) => write!(f, "registry row {}", key.escape_ascii()),
+            Piece::Row(table, key) => write!(f, "row {} of {table}", key.escape_ascii()),
+            Piece::Snapshot(file) => write!(f, "snapshot {file}"),
         }
     }
 }
@@ -207,26 +211,26 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_of_change_is_named() {
+    fn describes_each_kind_of_change() {
         let all = before();
         assert_eq!(contents(&all).changed_since(&contents(&all)), None);
         for place in 0..all.len() {
             let mut other = all.clone();
             other[place].1 = "?";
             let said = contents(&other).changed_since(&contents(&all)).unwrap();
-            assert_eq!(said, format!("{} has other bytes", all[place].0));
+            assert_eq!(said, format!("{} was modified", all[place].0));
             other.remove(place);
             let said = contents(&other).changed_since(&contents(&all)).unwrap();
-            assert_eq!(said, format!("{} is gone", all[place].0));
+            assert_eq!(said, format!("{} is missing", all[place].0));
             let said = contents(&all).changed_since(&contents(&other));
-            // A log that got its next entry is what it was.
-            let expected = format!("{} was not there before", all[place].0);
+            // Appending an entry to the log does not count as a change.
+            let expected = format!("{} was added", all[place].0);
             assert_eq!(said, (all[place].0 != entry(5)).then_some(expected));
         }
     }
 
     #[test]
-    fn a_state_may_be_loaded_from_its_snapshot() {
+    fn allows_reloading_state_from_snapshot() {
         let row = |key: &[u8], value| (Piece::Row("fsm.db".to_owned(), key.to_vec()), value);
         let note = row(b"_meta_applied_index", "7");
         let all = [before(), vec![row(b"l", "later"), note]].concat();
@@ -240,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_may_grow_at_its_end_only() {
+    fn allows_only_appends_to_log() {
         let all = before();
         let with = |piece: Piece| contents(&[&all[..], &[(piece, "c")]].concat());
         assert_eq!(with(entry(6)).changed_since(&contents(&all)), None);

@@ -1,12 +1,13 @@
-//! Envelopes: `0x01 ‖ flag ‖ key_id BE32 ‖ nonce(12) ‖ ciphertext ‖ tag(16)`. Authenticated with
-//! the ciphertext are, in storage, the envelope's header, the value's header and the row's key; in
-//! the Raft log `R ‖ version ‖ key_id`.
+//! The envelope format: `0x01 ‖ flag ‖ key_id BE32 ‖ nonce(12) ‖ ciphertext ‖ tag(16)`.
+//!
+//! In storage, the associated data consists of the envelope header, the value header and the row key. In the Raft
+//! log, it is `R ‖ version ‖ key_id`.
 
 use std::fmt;
 
-/// Bytes that an envelope adds to what it seals.
+/// The number of bytes that an envelope adds to its plaintext.
 pub(crate) const OVERHEAD_BYTES: usize = HEADER_BYTES + NONCE_BYTES + TAG_BYTES;
-/// Bytes before a row value's body.
+/// The size of the header that precedes the body of a row's value.
 pub(crate) const VALUE_HEADER_BYTES: usize = 9;
 pub(crate) const HEADER_BYTES: usize = 6;
 pub(crate) const NONCE_BYTES: usize = 12;
@@ -15,26 +16,26 @@ pub(crate) const TAG_BYTES: usize = 16;
 const VERSION: u8 = 0x01;
 /// Bit 0 is reserved for compressed content, which no store writes.
 const FLAG: u8 = 0x00;
-/// The first byte of a raft envelope's associated data, so that no storage envelope opens in its
-/// place.
+/// The first byte of a raft envelope's associated data. It prevents a storage envelope from being accepted as a raft
+/// envelope.
 const RAFT: u8 = b'R';
 
-/// The twelve bytes that must never be used twice under one key.
+/// A 12-byte nonce, which must never be used twice with the same key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Nonce(pub(crate) [u8; NONCE_BYTES]);
 
 impl Nonce {
-    /// The low 16 bits of the id of the node that sealed.
+    /// Returns the low 16 bits of the ID of the node that encrypted the envelope.
     pub(crate) fn node_id(self) -> u16 {
         u16::from_be_bytes([self.0[0], self.0[1]])
     }
 
-    /// The epoch, which counts the starts of that node's process.
+    /// Returns the epoch, which counts how often that node has started.
     pub(crate) fn epoch(self) -> u16 {
         u16::from_be_bytes([self.0[2], self.0[3]])
     }
 
-    /// The number of this nonce in its epoch, from 1.
+    /// Returns the nonce's counter, which starts at 1 in each epoch.
     pub(crate) fn count(self) -> u64 {
         let [_, _, _, _, count @ ..] = self.0;
         u64::from_be_bytes(count)
@@ -48,19 +49,19 @@ impl fmt::Display for Nonce {
     }
 }
 
-/// An envelope's parts, not opened yet.
+/// A parsed envelope that has not been decrypted.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Envelope {
     pub(crate) version: u8,
     pub(crate) flag: u8,
     pub(crate) key_id: u32,
     pub(crate) nonce: Nonce,
-    /// Ciphertext and tag.
+    /// The ciphertext followed by the tag.
     pub(crate) sealed: Vec<u8>,
 }
 
 impl Envelope {
-    /// Takes bytes apart, without verifying the tag; `None` if they are too few for an envelope.
+    /// Parses an envelope without verifying its tag. Returns `None` if `bytes` is too short.
     pub(crate) fn of(bytes: &[u8]) -> Option<Envelope> {
         let (header, rest) = bytes.split_first_chunk::<HEADER_BYTES>()?;
         let (nonce, sealed) = rest.split_first_chunk::<NONCE_BYTES>()?;
@@ -74,12 +75,12 @@ impl Envelope {
         })
     }
 
-    /// Whether its first two bytes are those of an envelope.
+    /// Returns whether the version and flag bytes have their expected values.
     pub(crate) fn has_known_form(&self) -> bool {
         (self.version, self.flag) == (VERSION, FLAG)
     }
 
-    /// The envelope with the right first two bytes.
+    /// Returns a copy with the expected version and flag bytes.
     pub(crate) fn in_known_form(&self) -> Envelope {
         Envelope {
             version: VERSION,
@@ -88,18 +89,18 @@ impl Envelope {
         }
     }
 
-    /// GCM's tag, which differs between two ciphertexts under the same key and nonce.
+    /// Returns the GCM tag, which distinguishes two ciphertexts that share a key and nonce.
     pub(crate) fn tag(&self) -> [u8; TAG_BYTES] {
         *self.sealed.last_chunk().unwrap_or(&[0; TAG_BYTES])
     }
 
-    /// The associated data of a storage envelope: its header, the value's, and the row's key.
+    /// Returns the associated data of a storage envelope: the envelope header, the value header and the row key.
     pub(crate) fn storage_aad(&self, value_header: &[u8], row_key: &[u8]) -> Vec<u8> {
         let id = self.key_id.to_be_bytes();
         [&[self.version, self.flag], &id[..], value_header, row_key].concat()
     }
 
-    /// The associated data of a raft envelope: the purpose, its version and its key.
+    /// Returns the associated data of a raft envelope: the purpose byte, the version and the key ID.
     pub(crate) fn raft_aad(&self) -> Vec<u8> {
         let id = self.key_id.to_be_bytes();
         [&[RAFT, self.version], &id[..]].concat()
@@ -111,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_and_what_they_are_bound_to() {
+    fn parses_fields_and_builds_associated_data() {
         let bytes: Vec<u8> = (1..=OVERHEAD_BYTES as u8).collect();
         let envelope = Envelope::of(&bytes).unwrap();
         assert_eq!((envelope.version, envelope.flag), (1, 2));

@@ -1,4 +1,4 @@
-//! All findings of an audit, by invariant. One cause may show in many places.
+//! Collects an audit's findings by invariant. One cause can occur in many locations.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,12 +6,12 @@ use std::fmt;
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Finding, Location};
 
-/// Of each kind the first findings are kept, and all are counted.
+/// The number of findings of each kind that are kept. The rest are only counted.
 const KEPT_MAX: usize = 20;
-/// Of each cause the first further places are kept, and all are counted.
+/// The number of additional locations that are kept for each cause. The rest are only counted.
 const PLACES_KEPT_MAX: usize = 4;
 
-/// All findings. Of many of a kind the first are kept.
+/// The findings of an audit, up to a limit for each invariant and anomaly.
 #[derive(Default)]
 pub(crate) struct Findings {
     kinds: BTreeMap<(Invariant, Anomaly), Kind>,
@@ -22,7 +22,7 @@ struct Kind {
     count: u64,
     places: u64,
     kept: Vec<Finding>,
-    /// By cause: the position of its finding among those that are kept; `None` if it is not kept.
+    /// Maps each cause to the index of its finding in `kept`, or to `None` if the finding was not kept.
     causes: BTreeMap<String, Option<usize>>,
 }
 
@@ -38,7 +38,7 @@ impl Kind {
     }
 }
 
-/// The number of findings of an invariant, and the first of them.
+/// The findings that were kept for one invariant, with the total counts.
 pub(crate) struct InvariantFindings {
     pub(crate) findings: u64,
     pub(crate) places: u64,
@@ -46,7 +46,7 @@ pub(crate) struct InvariantFindings {
 }
 
 impl Findings {
-    /// Adds a finding with a cause of its own.
+    /// Adds a finding that is not merged with any other.
     pub(crate) fn add(
         &mut self,
         invariant: Invariant,
@@ -57,13 +57,13 @@ impl Findings {
         self.push(invariant, anomaly, finding(anomaly, location, explanation));
     }
 
-    /// Adds a finding as it is.
+    /// Adds a prebuilt finding.
     pub(crate) fn push(&mut self, id: Invariant, anomaly: Anomaly, finding: Finding) {
         self.kinds.entry((id, anomaly)).or_default().add(finding);
     }
 
-    /// Adds one place of a cause that may show in many places of a node: all of them are one
-    /// finding. `cause` distinguishes it from other causes of this kind on the node.
+    /// Adds one occurrence of a cause. All occurrences on a node with the same invariant, anomaly and `cause` are
+    /// merged into one finding.
     pub(crate) fn add_by_cause(
         &mut self,
         invariant: Invariant,
@@ -89,7 +89,7 @@ impl Findings {
         kind.causes.insert(cause, at);
     }
 
-    /// The number of findings of each invariant that is broken.
+    /// Returns the number of findings of each violated invariant.
     pub(crate) fn totals(&self) -> BTreeMap<&'static str, u64> {
         let mut totals = BTreeMap::new();
         for ((invariant, _), kind) in &self.kinds {
@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn many_places_of_one_cause_are_one_finding() {
+    fn merges_occurrences_of_one_cause() {
         let mut findings = Findings::default();
         let location =
             |node: &str, at| Location::new(node, Place::Tables, Path::new("t")).index(at);

@@ -1,4 +1,4 @@
-//! The keys of one node, unwrapped from its sidecar under the KEK, ready to open envelopes.
+//! The keys of one node, unwrapped from its sidecar with the KEK and used to decrypt envelopes.
 
 use std::collections::BTreeMap;
 
@@ -26,19 +26,19 @@ pub(crate) struct Keyring {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OpenError {
-    /// Its first two bytes are not those of an envelope.
+    /// The version or flag byte is invalid.
     Form,
-    /// No key of this id is in the sidecar.
+    /// The sidecar has no key with this ID.
     KeyUnknown,
-    /// The key of this id is for the other purpose.
+    /// The key with this ID has the wrong purpose.
     OtherPurpose,
-    /// The tag does not match: key, nonce, ciphertext or associated data are not what was sealed.
+    /// Authentication failed, because the key, nonce, ciphertext or associated data is wrong.
     Tag,
 }
 
 impl Keyring {
-    /// Adds the keys of a sidecar that have unknown ids; gives the ids of those that don't
-    /// unwrap under the KEK.
+    /// Adds the keys of a sidecar that are not yet in the keyring. Returns the IDs of keys that the KEK fails to
+    /// unwrap.
     pub(crate) fn add(&mut self, sidecar: &Sidecar, kek: &Kek) -> Vec<u32> {
         let mut failed = Vec::new();
         for (id, key) in &sidecar.keys {
@@ -63,20 +63,20 @@ impl Keyring {
         failed
     }
 
-    /// Every key, by id.
+    /// Returns every key with its ID.
     pub(crate) fn keys(&self) -> impl Iterator<Item = (u32, &OpenedKey)> {
         self.keys.iter().map(|(id, key)| (*id, key))
     }
 
-    /// A digest of the key with this id.
+    /// Returns the fingerprint of the key with this ID.
     pub(crate) fn print(&self, id: u32) -> Option<KeyPrint> {
         self.keys.get(&id).map(|key| key.print)
     }
 
-    /// Opens an envelope in a place for envelopes of this purpose.
+    /// Decrypts an envelope whose location requires a key of the given `purpose`.
     ///
     /// # Errors
-    /// [`OpenError`]: the first thing that is wrong.
+    /// Returns an [`OpenError`] for the first check that fails.
     pub(crate) fn open(
         &self,
         envelope: &Envelope,
@@ -99,7 +99,7 @@ impl Keyring {
 }
 
 impl OpenedKey {
-    /// The content of an envelope, if it was sealed with this key and this associated data.
+    /// Decrypts an envelope. Returns `None` unless it was encrypted with this key and associated data.
     pub(crate) fn open(&self, envelope: &Envelope, aad: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         let payload = Payload {
             msg: &envelope.sealed,

@@ -1,15 +1,20 @@
-//! The audit of a cluster's disks: every envelope is opened with the keys of the sidecars, and
-//! every byte is scanned for canaries and bare keys.
+//! Audits the disks of a cluster by decrypting every envelope with the keys from the sidecars, and by scanning every
+//! byte for canaries and unwrapped keys.
 //!
-//! [`audit`] takes a [`Subject`] (data directories, sidecars, the KEK, the values that a run wrote)
-//! and gives an [`Audit`]: counts, and one verdict per invariant with its findings. It uses none of
-//! the stores' code and writes nothing to what it reads. `disk` reads the files by their formats, `look`
-//! opens what they hold, `scan` searches all bytes, `judge` has a file for each invariant, and `nonces`
-//! remembers nonces from audit to audit.
+//! [`audit`] takes a [`Subject`], which lists the data directories, the sidecars, the KEK and the values that a run
+//! wrote. It returns an [`Audit`] with statistics and one verdict per invariant. The audit shares no code with the
+//! stores and never modifies their files.
+//!
+//! - `disk` parses the file formats.
+//! - `look` decrypts their contents into disk snapshots. A disk snapshot is the view of one node's files at one time,
+//!   and is unrelated to Raft snapshots.
+//! - `scan` searches the raw bytes.
+//! - `judge` checks the invariants, one per file.
+//! - `nonces` tracks nonces across audits.
 
 #![allow(
     missing_docs,
-    reason = "an internal crate: a comment says more than a name, or is left out"
+    reason = "internal crate: items whose names are self-explanatory have no doc comment"
 )]
 
 mod canaries;
@@ -26,6 +31,7 @@ mod report;
 mod scan;
 mod secrets;
 mod subject;
+mod wording;
 
 pub use canaries::{Canaries, ClearAllowed};
 pub use contents::Contents;

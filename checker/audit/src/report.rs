@@ -1,4 +1,4 @@
-//! The result of an audit, as data and as text.
+//! The result of an audit, and its JSON and text formats.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,22 +9,24 @@ use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
-/// The text shows this many findings of an invariant.
+use crate::wording::{count, grouped};
+
+/// The number of findings per invariant that the text format shows.
 const SHOWN_MAX: usize = 5;
 
-/// The counts of one kind of place on one node.
+/// The envelope counts for one [`Place`] on one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct EnvelopeCounts {
     pub envelopes: u64,
-    /// Of these: opened, with the right key and the associated data of their place.
+    /// The envelopes that decrypted with the right key and the associated data of their location.
     pub opened: u64,
-    /// Envelopes that did not open, by reason.
+    /// The number of envelopes that failed to decrypt, by reason.
     pub failed: BTreeMap<&'static str, u64>,
-    /// Values and proposals that are allowed in the clear: from before the cutover of their place.
+    /// Plaintext values and proposals that are allowed, because they predate the applicable cutover.
     pub clear_by_right: u64,
-    /// Values and proposals that are not allowed in the clear.
+    /// Plaintext values and proposals that should have been encrypted.
     pub clear_by_wrong: u64,
-    /// Deleted keys, the store's own bookkeeping, membership changes: always in the clear.
+    /// Tombstones, store metadata and membership changes, which are never encrypted.
     pub bare: u64,
 }
 
@@ -47,99 +49,99 @@ pub struct NodeAudit {
     pub places: BTreeMap<Place, EnvelopeCounts>,
 }
 
-/// Where canaries were found, over all nodes.
+/// The number of canaries by where they were found, across all nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct CanaryCounts {
     /// Values that the run wrote, or may have written.
     pub planted: u64,
-    /// Of these: read back at the end, so that they must be on the disks.
+    /// Planted values that a final read returned, and that must therefore be on disk.
     pub living: u64,
-    /// Of those that were read back: found, in the clear or in an envelope that opened.
+    /// Values among `living` that were found, either in plaintext or in a decrypted envelope.
     pub living_seen: u64,
-    /// Seen in the clear by the scan of all bytes.
+    /// Values found in plaintext by the scan of the raw files.
     pub seen_in_bytes: u64,
-    /// Seen in the clear in rows and entries as the engine gives them.
+    /// Values found in plaintext in the parsed rows and entries.
     pub seen_in_rows: u64,
-    /// Seen in envelopes that opened.
+    /// Values found in decrypted envelopes.
     pub seen_sealed: u64,
-    /// Seen in the clear where they must not be.
+    /// Values found in plaintext where that is not allowed.
     pub seen_by_wrong: u64,
 }
 
-/// The size of the scan for canaries and bare keys.
+/// How much data was scanned for canaries and unwrapped keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Scanned {
     pub files: u64,
-    /// Bytes in them, without holes.
+    /// The total size of the files, excluding holes.
     pub bytes: u64,
 }
 
-/// How much of the collected evidence was looked at.
+/// How much of the collected evidence was inspected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct EvidenceCounts {
     pub copies: u64,
-    /// Envelopes seen in them, each as often as it was seen.
+    /// The number of envelopes in the copies. An envelope counts once for each copy in which it was inspected.
     pub envelopes: u64,
     pub opened: u64,
     pub sidecars: u64,
     pub answers: u64,
     pub processes: u64,
-    /// Different encryption entries in logs.
+    /// The number of distinct encryption entries in the logs.
     pub key_entries: u64,
     pub registry_rows: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Audit {
-    /// Violated if any invariant is, else inconclusive if any is, else valid.
+    /// The worst verdict of any invariant, in the order violated, inconclusive, valid.
     pub verdict: Verdict,
-    /// One per invariant that these disks are about.
+    /// A verdict for each invariant that applies to these disks.
     pub invariants: Vec<InvariantVerdict>,
-    /// By invariant: the number of findings, of which the verdict has the first.
+    /// The total number of findings of each invariant. Its verdict keeps only the first few.
     pub findings_total: BTreeMap<&'static str, u64>,
     pub nodes: Vec<NodeAudit>,
-    /// Where the canaries were found; `None` if none are known.
+    /// Where the canaries were found, or `None` if the written values are unknown.
     pub canaries: Option<CanaryCounts>,
-    /// Different pairs of key and nonce among the envelopes that opened.
+    /// The number of distinct (key, nonce) pairs among the decrypted envelopes.
     pub nonces: u64,
-    /// The size of the scan for canaries and bare keys.
+    /// How much data was scanned for canaries and unwrapped keys.
     pub scanned: Scanned,
-    /// Where a file ends in the middle of a record, as a kill or a power loss leaves it. What
-    /// follows is no part of the state.
+    /// Descriptions of files that end in a torn record, as is normal after a kill or a power loss. The torn tail is
+    /// not part of the state.
     pub cuts: Vec<String>,
-    /// Files that could not be looked at, and why.
+    /// The files that could not be inspected, each with the reason.
     pub gaps: Vec<String>,
-    /// The size of the evidence from the run; `None` without any.
+    /// How much evidence from the run was inspected, or `None` if there was none.
     pub evidence: Option<EvidenceCounts>,
-    /// Planted values of which no disk has a version; `None` if the store keeps no versions, or not
-    /// all disks could be read.
+    /// The planted values of which no disk has any version. It is `None` if the store does not retain versions or if
+    /// some disk was unreadable.
     pub never_stored: Option<NeverStored>,
-    /// Values that came back after another one had replaced them; of stores that keep versions.
+    /// The values that reappeared after being overwritten. Available only for stores that retain versions.
     pub written_twice: Vec<WrittenTwice>,
 }
 
-/// Values that would have a version on the disks if they had been written. Whether they were
-/// acknowledged is in the history.
+/// Values that would have a version on disk if they had been written. The history shows whether their writes were
+/// acknowledged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NeverStored {
-    /// The time since which every version is kept, in milliseconds since 1970.
+    /// The time since which all versions are retained, in Unix milliseconds.
     pub since_ms: u64,
     pub values: Vec<(Key, Value)>,
 }
 
 impl Audit {
-    /// The verdict on one invariant, if these disks are about it.
+    /// Returns the verdict for an invariant, if it applies to these disks.
     pub fn invariant(&self, id: &str) -> Option<&InvariantVerdict> {
         self.invariants.iter().find(|audited| audited.id == id)
     }
 
-    /// The counts of a kind of place, over all nodes.
+    /// Returns the counts for one [`Place`] across all nodes.
     pub fn total(&self, place: Place) -> EnvelopeCounts {
         total(&self.nodes, place)
     }
 }
 
-/// As `audit.json` has it.
+/// Serializes the audit in the format of `audit.json`.
 impl Serialize for Audit {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let stored = self.invariants.iter().map(|one| {
@@ -205,7 +207,7 @@ fn spot(location: &Location) -> serde_json::Value {
     spot
 }
 
-/// The counts of a kind of place, over these nodes.
+/// Sums the counts for one [`Place`] across `nodes`.
 pub(crate) fn total(nodes: &[NodeAudit], place: Place) -> EnvelopeCounts {
     let mut total = EnvelopeCounts::default();
     for counts in nodes.iter().filter_map(|node| node.places.get(&place)) {
@@ -214,19 +216,19 @@ pub(crate) fn total(nodes: &[NodeAudit], place: Place) -> EnvelopeCounts {
     total
 }
 
-/// A table of numbers, a line per invariant with its first findings, the verdict.
+/// Formats a table of counts, then each invariant with its first findings, and finally the overall verdict.
 impl fmt::Display for Audit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "node  place       envelopes   opened   failed  clear: by right  by wrong    bare"
+            "node  location    envelopes  decrypted   failed  plaintext: allowed  leaked  metadata"
         )?;
         for node in &self.nodes {
             for (place, counts) in &node.places {
                 let failed: u64 = counts.failed.values().sum();
                 writeln!(
                     f,
-                    "{:<5} {place:<10} {:>10} {:>8} {failed:>8} {:>16} {:>9} {:>7}",
+                    "{:<5} {place:<10} {:>10} {:>10} {failed:>8} {:>19} {:>7} {:>9}",
                     node.node,
                     counts.envelopes,
                     counts.opened,
@@ -239,34 +241,36 @@ impl fmt::Display for Audit {
         if let Some(canaries) = &self.canaries {
             writeln!(
                 f,
-                "canaries: {} planted; seen sealed {}, in the clear {}, of these where they must not be {}",
-                canaries.planted,
-                canaries.seen_sealed,
-                canaries.seen_in_bytes.max(canaries.seen_in_rows),
-                canaries.seen_by_wrong
+                "canaries: {} planted, {} found encrypted, {} found in plaintext ({} leaked)",
+                grouped(canaries.planted),
+                grouped(canaries.seen_sealed),
+                grouped(canaries.seen_in_bytes.max(canaries.seen_in_rows)),
+                grouped(canaries.seen_by_wrong)
             )?;
         }
         writeln!(
             f,
-            "scanned: {} files, {} bytes; {} nonces",
-            self.scanned.files, self.scanned.bytes, self.nonces
+            "scanned: {}, {}; {}",
+            count(self.scanned.files, "file"),
+            count(self.scanned.bytes, "byte"),
+            count(self.nonces, "distinct nonce")
         )?;
         for cut in &self.cuts {
-            writeln!(f, "cut: {cut}")?;
+            writeln!(f, "truncated: {cut}")?;
         }
         if let Some(evidence) = &self.evidence {
             writeln!(
                 f,
-                "on the way: {} copies of disks with {} envelopes, {} sidecars, {} answers, {} processes",
-                evidence.copies,
-                evidence.envelopes,
-                evidence.sidecars,
-                evidence.answers,
-                evidence.processes
+                "collected during the run: {} with {}, {}, {}, {}",
+                count(evidence.copies, "disk copy"),
+                count(evidence.envelopes, "envelope"),
+                count(evidence.sidecars, "sidecar state"),
+                count(evidence.answers, "admin response"),
+                count(evidence.processes, "process")
             )?;
         }
         for gap in &self.gaps {
-            writeln!(f, "not looked at: {gap}")?;
+            writeln!(f, "not inspected: {gap}")?;
         }
         for judged in &self.invariants {
             let (id, verdict) = (&judged.id, judged.verdict);

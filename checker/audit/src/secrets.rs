@@ -1,4 +1,4 @@
-//! The bytes of bare keys, in every encoding that a leak is likely to have.
+//! Encodes unwrapped keys in every form in which they are likely to leak.
 
 use std::fmt::Write;
 
@@ -8,17 +8,17 @@ use zeroize::Zeroizing;
 
 /// One key in one encoding.
 pub struct Secret {
-    /// The key that the bytes are of: `KEK`, `storage DEK 7`.
+    /// The name of the key, such as `KEK` or `storage DEK 7`.
     pub(crate) name: String,
     pub(crate) spelling: &'static str,
     pub(crate) bytes: Zeroizing<Vec<u8>>,
 }
 
-/// A key in every encoding.
+/// Returns every encoding of a key.
 pub fn spellings(name: &str, key: &[u8; 32]) -> Vec<Secret> {
     let mut all: Vec<Secret> = Vec::new();
     let mut add = |spelling, bytes: Vec<u8>| {
-        // A key may be the same text in two alphabets.
+        // Different encodings can produce the same bytes, for example the two base64 alphabets.
         if all.iter().all(|known| *known.bytes != bytes) {
             all.push(Secret {
                 name: name.to_owned(),
@@ -45,38 +45,38 @@ pub fn spellings(name: &str, key: &[u8; 32]) -> Vec<Secret> {
     all
 }
 
-/// The characters that depend on the key alone when it is encoded with `before` (modulo 3) bytes in
-/// front of it, and any behind it.
+/// Returns the base64 characters that depend only on the key when it is preceded by `before` bytes (modulo 3) and
+/// followed by any bytes.
 fn inside(engine: &impl Engine, key: &[u8], before: usize) -> Vec<u8> {
     let padded = [&[0; 3][..before], key].concat();
     let text = engine.encode(&padded).into_bytes();
-    // A character has six bits: the first ones are shared with the bytes in front.
+    // Each character encodes six bits, so the first characters are shared with the preceding bytes.
     let first = (before * 8).div_ceil(6);
     let end = padded.len() * 8 / 6;
     text[first..end].to_vec()
 }
 
-/// The differences between JSON encoders.
+/// The options in which JSON encoders differ.
 #[derive(Clone, Copy)]
 struct JsonStyle {
-    /// Digits of escapes in upper case.
+    /// Whether escapes use uppercase hex digits.
     upper: bool,
-    /// The characters that are escaped as `\u00XX` beside the controls.
+    /// The characters that are escaped as `\u00XX` in addition to control characters.
     escaped: Escaped,
-    /// Backspace and form feed as `\b` and `\f`.
+    /// Whether backspace and form feed are written as `\b` and `\f`.
     short: bool,
-    /// A slash as `\/` (PHP).
+    /// Whether a slash is written as `\/`, as PHP does.
     slash: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Escaped {
-    /// Nothing: the rest stands in UTF-8.
+    /// Only control characters. The rest are written as UTF-8.
     Controls,
-    /// Characters with a meaning in HTML (Go).
+    /// Characters that are special in HTML, as in Go.
     Html,
     BeyondAscii,
-    /// All that is not printable ASCII (Python).
+    /// Everything except printable ASCII, as in Python.
     BeyondPrintable,
     /// Every character.
     All,
@@ -97,7 +97,7 @@ impl JsonStyle {
     }
 }
 
-/// A key as a JSON string, without its quotes: each byte is the character of that number.
+/// Encodes a key as a JSON string without quotes, treating each byte as a code point.
 fn json(key: &[u8], style: JsonStyle) -> String {
     let mut text = String::new();
     for byte in key {
@@ -121,7 +121,7 @@ fn json(key: &[u8], style: JsonStyle) -> String {
         };
         match short.filter(|_| style.escaped != Escaped::All) {
             Some(short) => text.push_str(short),
-            // Writing to a string does not fail.
+            // Writing to a `String` cannot fail.
             None if long && style.upper => drop(write!(text, "\\u{byte:04X}")),
             None if long => drop(write!(text, "\\u{byte:04x}")),
             None => text.push(char::from(*byte)),
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn base64_is_found_wherever_in_a_text_the_key_begins() {
+    fn finds_base64_key_at_any_offset() {
         let key = std::array::from_fn(|i| i as u8 * 7 + 3);
         let all = spellings("KEK", &key);
         for before in 0..7 {
@@ -155,7 +155,7 @@ mod tests {
                 let text = STANDARD_NO_PAD.encode(&around).into_bytes();
                 assert!(
                     !found(&all, &text).is_empty(),
-                    "{before} before, {behind} behind"
+                    "{before} bytes before, {behind} bytes after"
                 );
             }
         }
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn json_is_found_as_an_encoder_writes_it() {
+    fn finds_key_in_json_encoder_output() {
         for first in [0, 0x22, 0x3c, 0x5c, 0x7f, 0x90, 0xe0] {
             let key: [u8; 32] = std::array::from_fn(|i| first + i as u8);
             let all = spellings("KEK", &key);
@@ -178,7 +178,7 @@ mod tests {
             let escapes: String = key.iter().map(|byte| format!("\\u00{byte:02X}")).collect();
             assert!(found(&all, escapes.as_bytes()).contains(&"JSON escapes"));
         }
-        // By a run of Python's json.dumps and Go's json.Marshal.
+        // The expected strings come from Python's `json.dumps` and Go's `json.Marshal`.
         let key = *b"\x00\x08\x0c\n\r\t\x1f<>&\"\\aZ0~\x80\x9f\xa0\xe9\xff0123456789a";
         let all = spellings("KEK", &key);
         for text in [PYTHON, GO, OLD_GO] {

@@ -1,4 +1,4 @@
-//! The subject of an audit: the disks of a cluster, its KEK, and the values that a run wrote.
+//! The input of an audit: a cluster's disks, its KEK, and the values that a run wrote.
 
 use std::io;
 use std::path::PathBuf;
@@ -9,21 +9,21 @@ use thiserror::Error;
 use crate::canaries::Canaries;
 use crate::evidence::{NodeCopy, RunEvidence};
 
-/// Where one node's files are.
+/// The paths of one node's files.
 #[derive(Clone, Debug)]
 pub struct NodePaths {
-    /// Its Raft id.
+    /// The node's Raft ID.
     pub name: String,
-    /// Its data directory: the folder that holds its tables, log and snapshots.
+    /// The data directory, which holds the tables, the log and the snapshots.
     pub data_dir: PathBuf,
-    /// Its sidecar, which need not be there; `None` if it was started without.
+    /// The sidecar, which need not exist. It is `None` if the node was started without a sidecar path.
     pub sidecar: Option<PathBuf>,
-    /// What it printed, to be scanned for keys.
+    /// The process logs, which are scanned for keys.
     pub logs: Vec<PathBuf>,
 }
 
 impl NodePaths {
-    /// Where the files of a copy are that was made during the run.
+    /// Returns the paths within a copy that was made during the run.
     pub(crate) fn of_copy(evidence: &RunEvidence, copy: &NodeCopy) -> NodePaths {
         let folder = evidence.folder.join(&copy.folder);
         NodePaths {
@@ -35,40 +35,41 @@ impl NodePaths {
     }
 }
 
-/// The log indexes that the store answered for cutovers before the workloads.
+/// The log indexes that the store reported for cutovers performed before the workloads started.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Answered {
-    /// Phase 1's.
+    /// The index of the phase 1 cutover.
     pub storage: Option<u64>,
-    /// Phase 2's.
+    /// The index of the phase 2 cutover.
     pub raft: Option<u64>,
 }
 
-/// A cluster to audit. Its nodes must be stopped or frozen: an engine's files that change
-/// while they are copied may not fit together.
+/// A cluster to audit.
+///
+/// Its nodes must be stopped or frozen, because files that change while they are copied may be inconsistent.
 pub struct Subject {
-    /// The key-encryption key's file. Without it no envelope is opened.
+    /// The file with the key-encryption key. Without it, no envelope can be decrypted.
     pub kek: Option<PathBuf>,
     pub nodes: Vec<NodePaths>,
-    /// Raft ids of members that wrote and are not among `nodes` any more.
+    /// The Raft IDs of members that wrote data but are no longer among `nodes`.
     pub former_members: Vec<String>,
-    /// The log indexes that the store answered for its cutovers, where they are known.
+    /// The cutover indexes that the store reported, where known.
     pub answered: Answered,
-    /// The values that were written; `None` if they are not known.
+    /// The values that were written, or `None` if they are unknown.
     pub canaries: Option<Canaries>,
-    /// Whether the store encrypts all its files by itself, in a format that is not known here. Then there is nothing to
-    /// open: no value may stand in the clear anywhere, and that is all that the disks show.
+    /// Whether the store encrypts all of its files in a format that the audit does not know. In that case nothing is
+    /// decrypted, and the audit only checks that no value appears in plaintext.
     pub encrypts_itself: bool,
-    /// The evidence of the run; `None` for disks without a run.
+    /// The evidence of the run, or `None` if the disks do not belong to a run.
     pub evidence: Option<RunEvidence>,
 }
 
-/// Why an audit could not be made at all.
+/// An error that prevents an audit from running.
 #[derive(Debug, Error)]
 pub enum AuditError {
-    #[error("no node was named; give at least one data directory")]
+    #[error("no nodes to audit; specify at least one data directory")]
     NoNodes,
-    #[error("the data directory of {node}, {path}, can't be read: {source}")]
+    #[error("failed to read the data directory of {node} ({path}): {source}")]
     DataDir {
         node: String,
         path: PathBuf,

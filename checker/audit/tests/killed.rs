@@ -1,5 +1,7 @@
-//! The nonce registry under `kill -9` in the middle of adding, by a real process: this program
-//! itself, started with `add-for-ever`. What `add` said is in the file, whole batches only.
+//! Tests that the nonce registry survives `kill -9` while it is adding nonces.
+//!
+//! The test runs its own binary with the argument `add-for-ever`, and kills it. Every acknowledged batch must be in
+//! the file, and no batch may be partial.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -10,7 +12,7 @@ use keyquake_audit::nonces::{KeyPrint, NonceRegistry, NonceSet, Pair};
 use keyquake_audit::{Location, Place};
 
 const ADD: &str = "add-for-ever";
-/// Pairs of a batch.
+/// The number of pairs per batch.
 const PAIRS: u64 = 3_000;
 const KILLS: u64 = 10;
 
@@ -22,7 +24,7 @@ fn main() {
     }
 }
 
-/// The pairs of a batch, all under one key. Every third count: neighbours are of other batches.
+/// Returns a batch of pairs for one key. It uses every third counter value, so that batches share rows.
 fn batch(number: u64, tag: u8) -> NonceSet {
     let key = KeyPrint::of(&[1; 32]);
     let mut set = NonceSet::default();
@@ -39,76 +41,74 @@ fn batch(number: u64, tag: u8) -> NonceSet {
 }
 
 fn add_for_ever(path: &Path) {
-    let mut registry = NonceRegistry::open(path).expect("the registry opens");
-    let mut number = registry.pairs().expect("it can be read") / PAIRS;
+    let mut registry = NonceRegistry::open(path).expect("open the registry");
+    let mut number = registry.pairs().expect("count the pairs") / PAIRS;
     loop {
-        let added = registry
-            .add("run", &batch(number, 1))
-            .expect("it takes a batch");
+        let added = registry.add("run", &batch(number, 1)).expect("add a batch");
         assert_eq!((added.new, added.reuses.len()), (PAIRS, 0));
         number += 1;
         println!("{number}");
-        std::io::stdout().flush().expect("the parent reads");
+        std::io::stdout().flush().expect("flush stdout");
     }
 }
 
 fn killed_while_adding() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("create a temporary directory");
     let path = folder.path().join("nonces");
-    let myself = std::env::current_exe().expect("this program");
+    let myself = std::env::current_exe().expect("locate the test binary");
     for kill in 0..KILLS {
         let mut child = Command::new(&myself)
             .arg(ADD)
             .arg(&path)
             .stdout(Stdio::piped())
             .spawn()
-            .expect("it starts");
-        let said = BufReader::new(child.stdout.take().expect("its output"));
+            .expect("spawn the child");
+        let said = BufReader::new(child.stdout.take().expect("capture the child's stdout"));
         let mut lines = said.lines();
-        // Some batches, and then a part of one that differs from kill to kill.
+        // Wait for a few batches, and then kill the child at a varying point in the next one.
         let mut acknowledged = 0;
         for line in lines.by_ref().take(1 + kill as usize % 3) {
             acknowledged = line.expect("a line").parse().expect("a number");
         }
         std::thread::sleep(Duration::from_micros(kill * 1_700));
-        child.kill().expect("it is killed");
-        child.wait().expect("it ends");
+        child.kill().expect("kill the child");
+        child.wait().expect("wait for the child");
         for line in lines.map_while(Result::ok) {
             acknowledged = line.parse().unwrap_or(acknowledged);
         }
 
-        let mut registry = NonceRegistry::open(&path).expect("it opens after a kill");
-        let pairs = registry.pairs().expect("it can be read");
+        let mut registry = NonceRegistry::open(&path).expect("open the registry after a kill");
+        let pairs = registry.pairs().expect("count the pairs");
         assert_eq!(
             pairs % PAIRS,
             0,
-            "a batch is there in part after kill {kill}"
+            "a partial batch is present after kill {kill}"
         );
         let batches = pairs / PAIRS;
         assert!(
             batches == acknowledged || batches == acknowledged + 1,
             "{batches} batches after {acknowledged} were acknowledged"
         );
-        // What is counted is there, each pair of it.
+        // Verify that every pair of a counted batch is present.
         for number in [0, batches / 2, batches - 1] {
             let same = registry
                 .add("later", &batch(number, 1))
-                .expect("it takes it");
+                .expect("add a batch");
             assert_eq!(
                 (same.new, same.known),
                 (0, PAIRS),
                 "batch {number} of {batches}"
             );
         }
-        let next = registry.reuses().expect("it can be read");
+        let next = registry.reuses().expect("list the reuses");
         assert_eq!(next, [], "no batch was torn");
     }
-    let mut registry = NonceRegistry::open(&path).expect("it opens");
-    let batches = registry.pairs().expect("it can be read") / PAIRS;
+    let mut registry = NonceRegistry::open(&path).expect("open the registry");
+    let batches = registry.pairs().expect("count the pairs") / PAIRS;
     assert!(batches > KILLS, "{batches} batches were added");
     let last = registry
         .add("later", &batch(batches - 1, 2))
-        .expect("it takes it");
+        .expect("add a batch");
     assert_eq!((last.new, last.reuses.len() as u64), (0, PAIRS));
     println!("{KILLS} kills, {batches} batches of {PAIRS} pairs: none lost, none torn");
 }

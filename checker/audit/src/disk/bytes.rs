@@ -1,9 +1,9 @@
-//! Reading bytes that may be damaged: every step is checked, and none panics.
+//! Bounds-checked parsing of bytes that may be corrupt. Nothing in this module panics on bad input.
 
-/// A value, or what does not fit, in words.
+/// A parsed value, or a description of the parse error.
 pub(super) type Read<T> = Result<T, String>;
 
-/// A position in bytes that moves forward.
+/// A forward-only read position in a byte slice.
 pub(super) struct Cursor<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -14,7 +14,7 @@ impl<'a> Cursor<'a> {
         Cursor { bytes, at: 0 }
     }
 
-    /// The number of bytes that were read.
+    /// Returns the number of bytes consumed so far.
     pub(super) fn at(&self) -> usize {
         self.at
     }
@@ -30,7 +30,7 @@ impl<'a> Cursor<'a> {
     pub(super) fn take(&mut self, bytes: usize) -> Read<&'a [u8]> {
         let end = self.at.checked_add(bytes);
         let taken = end.and_then(|end| self.bytes.get(self.at..end));
-        let taken = taken.ok_or_else(|| format!("it is cut short at byte {}", self.at))?;
+        let taken = taken.ok_or_else(|| format!("unexpected end of data at byte {}", self.at))?;
         self.at += bytes;
         Ok(taken)
     }
@@ -69,7 +69,7 @@ impl<'a> Cursor<'a> {
         self.array().map(u64::from_le_bytes)
     }
 
-    /// A number in base 128, the lowest seven bits first.
+    /// Reads a base-128 varint, least significant group first.
     pub(super) fn varint(&mut self) -> Read<u64> {
         let begin = self.at;
         let mut value = 0_u64;
@@ -80,26 +80,25 @@ impl<'a> Cursor<'a> {
                 return Ok(value);
             }
         }
-        Err(format!("the number at byte {begin} has no end"))
+        Err(format!("the varint at byte {begin} is too long"))
     }
 
-    /// A number in base 128 that counts bytes in memory.
+    /// Reads a varint that must fit in a `usize`.
     pub(super) fn length(&mut self) -> Read<usize> {
         let begin = self.at;
         let length = usize::try_from(self.varint()?);
-        length.map_err(|_| format!("the length at byte {begin} is beyond all bounds"))
+        length.map_err(|_| format!("the length at byte {begin} is out of range"))
     }
 
-    /// Bytes behind their length.
+    /// Reads a length-prefixed byte string.
     pub(super) fn prefixed(&mut self) -> Read<&'a [u8]> {
         let length = self.length()?;
         self.take(length)
     }
 }
 
-/// Whether a record was cut off by a power loss or a kill while it was written: then a sector of
-/// it, or its part in one, is all zeros. `offset` is where the bytes begin in their file. etcd uses
-/// the same criterion (`isTornEntry`).
+/// Returns whether a record is a torn write from a power loss or a kill, that is, whether its part of some sector is
+/// all zeros. `offset` is the record's position in the file. etcd uses the same criterion (`isTornEntry`).
 pub(super) fn is_torn(bytes: &[u8], offset: usize) -> bool {
     const SECTOR_BYTES: usize = 512;
     let mut at = 0;
@@ -118,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_their_ends() {
+    fn reads_varints_and_rejects_truncated_input() {
         let mut cursor = Cursor::new(&[0xac, 0x02, 3, b'a', b'b', b'c', 0x80]);
         assert_eq!(cursor.varint(), Ok(300));
         assert_eq!(cursor.prefixed(), Ok(&b"abc"[..]));
@@ -133,12 +132,18 @@ mod tests {
     }
 
     #[test]
-    fn a_sector_that_was_never_written_tells_a_torn_record() {
+    fn zeroed_sector_marks_torn_record() {
         let mut record = vec![7; 1500];
         assert!(!is_torn(&record, 100));
         record[412..924].fill(0);
-        assert!(is_torn(&record, 100), "a whole sector in the middle");
-        assert!(!is_torn(&record, 0), "parts of two sectors are no sector");
+        assert!(
+            is_torn(&record, 100),
+            "an entire sector in the middle is zeroed"
+        );
+        assert!(
+            !is_torn(&record, 0),
+            "the zeros span two sectors but fill neither"
+        );
         let mut tail = vec![7; 600];
         tail[512..].fill(0);
         assert!(is_torn(&tail, 0));

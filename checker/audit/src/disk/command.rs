@@ -1,6 +1,6 @@
-//! What a command of the reference store certainly does to rows (its `Command`, in a log entry
-//! behind the opcode). Whether a conditional write took effect depends on the state before it, so
-//! its key is left out.
+//! Decodes the reference store's `Command`, which follows the opcode in a log entry, to find its effects on rows.
+//!
+//! The outcome of a conditional write depends on the preceding state, so its effect counts as unknown.
 
 use std::hash::{Hash, Hasher};
 
@@ -8,9 +8,9 @@ use prost::{Message, Oneof};
 use rustc_hash::FxHasher;
 
 const COMMAND: u8 = 0x00;
-/// The prefix of texts among the rows.
+/// The key prefix of string rows.
 const TEXT: &[u8] = b"!redis|str|";
-/// The first byte of the store's own rows.
+/// The first key byte of the store's internal rows.
 const OWN: u8 = b'!';
 const ALWAYS: i32 = 0;
 
@@ -45,7 +45,7 @@ struct Step {
     op: Option<Op>,
 }
 
-/// The kinds of `Step` that write, and some that read. Of most only the keys are needed.
+/// The kinds of `Step` that write, and some that read. For most of them only the keys are decoded.
 #[derive(Clone, PartialEq, Oneof)]
 enum Op {
     #[prost(message, tag = "1")]
@@ -122,7 +122,7 @@ pub(crate) enum Effect {
     Depends,
 }
 
-/// A client's request with all its fields, but for the time at which the leader proposed it.
+/// A client's request with all of its fields except the time at which the leader proposed it.
 #[derive(Clone, PartialEq, Message)]
 struct CommandBytes {
     #[prost(bytes = "vec", tag = "1")]
@@ -131,8 +131,8 @@ struct CommandBytes {
     batch: Vec<u8>,
 }
 
-/// A digest of the command in a payload in the clear: the same for one that was sent again. `None` if it is not a
-/// client's.
+/// Returns a hash of the client command in a plaintext payload, or `None` if the payload is not a client command. A
+/// retried command has the same hash.
 pub(crate) fn print(payload: &[u8]) -> Option<u64> {
     let (&COMMAND, command) = payload.split_first()? else {
         return None;
@@ -143,19 +143,19 @@ pub(crate) fn print(payload: &[u8]) -> Option<u64> {
     Some(hasher.finish())
 }
 
-/// The rows that a payload in the clear writes, in order, by their keys without the timestamp.
-/// `None` for a command that is not known.
+/// Returns the effects of a plaintext payload in order, each with its row key without the timestamp. Returns `None`
+/// for an unknown command.
 pub(crate) fn effects(payload: &[u8]) -> Option<Vec<(Vec<u8>, Effect)>> {
     let command = match payload.split_first() {
         Some((&COMMAND, command)) => Command::decode(command).ok()?,
-        // Encryption entries write no client's row.
+        // Encryption entries do not write client rows.
         _ => return Some(Vec::new()),
     };
     let steps = match command.body? {
         Body::Single(step) => vec![step],
         Body::Batch(batch) => batch.steps,
     };
-    // If one step is refused, none takes effect. Nor does any of a command that meets a lock.
+    // No step takes effect if any step is rejected or if the command runs into a lock.
     let is_sure = !command.respects_locks && steps.iter().all(|step| !may_be_refused(step));
     let all = steps.into_iter().flat_map(effects_of_step);
     let all = all.map(|(key, effect)| match is_sure {
@@ -177,7 +177,7 @@ fn may_be_refused(step: &Step) -> bool {
 
 fn effects_of_step(step: Step) -> Vec<(Vec<u8>, Effect)> {
     let text = |key: &[u8]| [TEXT, key].concat();
-    // A raw key may be that of any row.
+    // A raw key can address any row, including an internal one.
     let raw = |key: Vec<u8>, effect| match key.first() {
         Some(&OWN) => vec![(key, Effect::Depends)],
         _ => vec![(key, effect)],
@@ -200,7 +200,7 @@ fn effects_of_step(step: Step) -> Vec<(Vec<u8>, Effect)> {
             let accounts = keys.iter().map(|key| (text(key), Effect::Depends));
             accounts.collect()
         }
-        // A new list, hash or set removes a text that ran out.
+        // Creating a list, hash or set removes an expired string under the same key.
         Some(
             Op::Incr(OfKey { key })
             | Op::CompareAndSet(OfKey { key })
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_certainly_happens_is_said() {
+    fn reports_only_certain_effects() {
         use Effect::{Deleted, Depends, Written};
         let del = |one: &str| {
             Op::Del(OfKeys {

@@ -1,8 +1,7 @@
-//! The rows of a fjall database, read from a copy.
+//! Reads the rows of a fjall database from a temporary copy.
 //!
-//! Opening a database writes to it: the engine takes a lock, cuts a torn journal, makes and deletes
-//! files. So the files are copied into a temporary folder first, which is removed afterwards; the
-//! originals are only read.
+//! Opening a database modifies it: the engine takes a lock, truncates a torn journal, and creates and deletes files.
+//! The original files are therefore copied to a temporary directory, which is removed afterwards.
 
 use std::fs;
 use std::path::Path;
@@ -12,12 +11,12 @@ use rustc_hash::FxHashSet;
 
 use super::{DiskError, KeyValue, journal, sparse};
 
-/// Small copies are opened in memory: an engine syncs whenever it opens a database, and a run's
-/// evidence has hundreds of them. This folder need not exist.
+/// The directory for small copies, which need not exist. It is in memory because the engine syncs whenever it opens a
+/// database, and a run's evidence contains hundreds of databases.
 const IN_MEMORY: &str = "/dev/shm";
 const IN_MEMORY_BYTES_MAX: u64 = 16 << 20;
 
-/// Every row of every keyspace, as the engine reads them.
+/// Returns every row of every keyspace, as the engine reads it.
 pub(crate) fn rows(database: &Path) -> Result<Vec<KeyValue>, DiskError> {
     if super::sparse::bytes_below(database).is_ok_and(|bytes| bytes <= IN_MEMORY_BYTES_MAX)
         && let Ok(copy) = tempfile::tempdir_in(IN_MEMORY)
@@ -29,8 +28,8 @@ pub(crate) fn rows(database: &Path) -> Result<Vec<KeyValue>, DiskError> {
     rows_of_copy(database, copy.path())
 }
 
-/// What a database's journals hold beside these rows: what was deleted, or written over. A journal stays
-/// until the engine needs it for nothing, whatever became of what is in it.
+/// Returns the deleted and overwritten rows that remain in a database's journals, given its live `rows`. The engine
+/// keeps a journal, obsolete rows included, until it needs none of it.
 pub(crate) fn deleted_rows(database: &Path, rows: &[KeyValue]) -> Result<Vec<KeyValue>, DiskError> {
     let mut known: FxHashSet<(&[u8], &[u8])> = FxHashSet::default();
     known.extend(rows.iter().map(|(key, value)| (&key[..], &value[..])));

@@ -1,5 +1,5 @@
-//! The layout of elastickv's data directory: Pebble databases, the Raft log and pointers to
-//! snapshots in etcd's formats, snapshots in files of their own.
+//! The layout of elastickv's data directory. It holds Pebble databases, the Raft log and snapshot pointers in etcd's
+//! formats, and separate snapshot files.
 
 use std::path::Path;
 
@@ -8,20 +8,22 @@ use keyquake_judge::Place;
 use super::etcd::{snap, wal};
 use super::{DiskContents, Entry, Log, Stamps, entries, entry, pebble, read_file};
 
-/// This file names the Raft library that wrote the data directory; the reference store has it too.
+/// The file that names the Raft library that wrote the data directory. The reference store has it too.
 const ENGINE: &str = "raft-engine";
-/// The database. Folders with longer names are copies of it.
+/// The directory of the live database. Directories that have this name as a prefix are copies of it.
 const STATE: &str = "fsm.db";
-/// A folder that the reference store's engine has, and Pebble has not.
+/// A subdirectory that the reference store's engine creates and Pebble does not.
 const KEYSPACES: &str = "keyspaces";
-/// The prefixes of the catalogue of routes. Every process writes it into its state at its first
-/// start, with a time of its own, and changes of it are recorded there.
+/// The key prefixes of the route catalog and its change records. Each process writes the catalog to its state on
+/// first start, with a local timestamp.
 const UNLOGGED: &[&[u8]] = &[b"!dist|meta|", b"!dist|route|", b"!dist|delta|"];
-/// The prefix of a snapshot that is being received.
+/// The file name prefix of a snapshot that is being received.
 const SPOOL: &str = "elastickv-etcd-snapshot-";
 
-/// Whether this is a data directory of elastickv. The reference store's has the same names; it is
-/// recognised by its databases: folders in its log, keyspaces in its state.
+/// Returns whether `data_dir` belongs to elastickv.
+///
+/// The reference store uses the same top-level names. It is recognized by the subdirectories in its log and the
+/// keyspaces in its state.
 pub(super) fn is_its(data_dir: &Path) -> bool {
     let logs = entries(&data_dir.join("wal")).unwrap_or_default();
     if logs.iter().any(|path| path.is_dir()) || data_dir.join(STATE).join(KEYSPACES).is_dir() {
@@ -37,14 +39,14 @@ pub(super) fn is_its(data_dir: &Path) -> bool {
         || in_folder(&data_dir.join(STATE), |name| name.starts_with("MANIFEST-"))
 }
 
-/// The part of a folder that is read.
+/// The part of a data directory to read.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Part {
     Logs,
     Rest,
 }
 
-/// Reads only the Raft log of a node. What can't be read becomes a gap.
+/// Reads only the Raft log of a node. Unreadable files are recorded as gaps.
 pub(super) fn read_logs(data_dir: &Path) -> DiskContents {
     let mut found = DiskContents {
         stamps: Stamps::Clock,
@@ -55,7 +57,7 @@ pub(super) fn read_logs(data_dir: &Path) -> DiskContents {
     found
 }
 
-/// Reads everything but the log.
+/// Reads everything except the Raft log.
 pub(super) fn read_rest(data_dir: &Path, mut found: DiskContents) -> DiskContents {
     found.folder(data_dir, Part::Rest);
     found
@@ -65,7 +67,7 @@ impl DiskContents {
     fn folder(&mut self, data_dir: &Path, part: Part) {
         let paths = match entries(data_dir) {
             Ok(paths) => paths,
-            // The other part reports it.
+            // The second pass reports this error.
             Err(_) if part == Part::Logs => return,
             Err(error) => return self.gaps.push(error),
         };
@@ -75,7 +77,7 @@ impl DiskContents {
             match (name, part) {
                 ("wal", Part::Logs) if path.is_dir() => self.segments(path),
                 (_, Part::Logs) => {}
-                // Checkpoints, restores and unfinished tables as well.
+                // This also matches checkpoints, restores and unfinished tables.
                 _ if name.starts_with(STATE) && path.is_dir() => {
                     pebble::read(path, name == STATE, self);
                 }
@@ -87,7 +89,7 @@ impl DiskContents {
         }
     }
 
-    /// All segments in their order, as one log. Entries that a later one replaced are marked.
+    /// Reads all WAL segments in order as one log, and marks overwritten entries.
     fn segments(&mut self, folder: &Path) {
         let paths = self.paths_in(folder);
         let mut segments = wal::Segments::default();
@@ -97,7 +99,7 @@ impl DiskContents {
             let paths = paths.iter();
             paths.filter(move |path| path.extension().is_some_and(|is| is == ending))
         };
-        // A segment gets its final name only when its head is written.
+        // A segment is renamed from `.tmp` only after its header is written.
         for path in ends_in("wal").chain(ends_in("tmp")) {
             let Some(file) = self.file(path) else {
                 continue;
@@ -114,7 +116,7 @@ impl DiskContents {
             for (at, item) in segment.items {
                 match item {
                     wal::Item::Snapshot { index } => {
-                        // The log continues behind a snapshot that came from another node.
+                        // After a snapshot from another node, the log continues at the snapshot's index.
                         last = last.map(|last: u64| last.max(index));
                         self.log_begins_behind = self.log_begins_behind.max(index);
                     }
@@ -123,7 +125,7 @@ impl DiskContents {
                             let jumps = last.is_some_and(|last| entry.index > last + 1);
                             if jumps && fits {
                                 let what =
-                                    format!("entries before index {} are missing", entry.index);
+                                    format!("log entries before index {} are missing", entry.index);
                                 self.damage(Place::Log, path, at, what);
                             }
                             last = Some(entry.index);
@@ -131,7 +133,7 @@ impl DiskContents {
                             log.entries.push(Entry { offset, ..entry });
                         }
                         Err(what) if fits => self.form(path, format!("at byte {at}: {what}")),
-                        // The damage was reported already.
+                        // The corruption has already been reported.
                         Err(_) => {}
                     },
                 }
@@ -142,7 +144,7 @@ impl DiskContents {
         self.logs.append(&mut logs);
     }
 
-    /// Compares pointers to snapshots with the files that they point to.
+    /// Verifies each snapshot pointer against the file that it points to.
     fn pointers(&mut self, folder: &Path) {
         let paths = self.paths_in(folder);
         let is_pointer = |path: &&std::path::PathBuf| path.extension().is_some_and(|e| e == "snap");
@@ -159,18 +161,18 @@ impl DiskContents {
             };
             let name = format!("{:016x}-{:016x}", pointer.term, pointer.index);
             if path.file_stem().is_some_and(|stem| stem != name.as_str()) {
-                let what = format!("its name is not that of the snapshot it is for, {name}");
+                let what = format!("the file name does not match its snapshot, {name}");
                 self.damage(Place::Snapshots, path, 0, what);
             }
             match pointer.state {
-                snap::State::Here(bytes) if bytes.is_empty() => {}
-                snap::State::Here(_) => {
+                snap::State::Inline(bytes) if bytes.is_empty() => {}
+                snap::State::Inline(_) => {
                     self.form(
                         path,
-                        "it holds the state itself, which is not read".to_owned(),
+                        "snapshots with inline state are not supported".to_owned(),
                     );
                 }
-                snap::State::Elsewhere { crc } => self.points_to(path, pointer.index, crc),
+                snap::State::External { crc } => self.points_to(path, pointer.index, crc),
             }
         }
     }
@@ -180,11 +182,11 @@ impl DiskContents {
             return;
         };
         let state = data_dir.join("fsm-snap").join(format!("{index:016x}.fsm"));
-        // An old pointer may exist for a moment after its file was removed.
+        // An old pointer may briefly outlive its snapshot file.
         let Ok(file) = read_file(&state) else { return };
         if file.last_chunk::<4>() != Some(&crc.to_be_bytes()) {
             let what = format!(
-                "it points to {}, which has another checksum",
+                "the pointer's checksum does not match the snapshot {}",
                 state.display()
             );
             self.damage(Place::Snapshots, pointer, 0, what);
@@ -209,7 +211,7 @@ mod tests {
     use super::super::Data;
     use super::*;
 
-    /// Key, writer, last epoch: as in the fixture's sidecar.
+    /// The key ID, writer and last epoch of each registry row, as in the fixture's sidecar.
     const REGISTERED: [(u32, u16, u16); 4] = [
         (790_942_205, 0xd4c0, 2),
         (887_240_941, 0xd4c0, 0),
@@ -217,7 +219,7 @@ mod tests {
         (3_555_221_489, 0xd4c0, 0),
     ];
 
-    /// The files of a real node in `tests/fixtures`, unpacked.
+    /// Decompresses the files of a real node from `tests/fixtures` into `target`.
     fn unpack(packed: &Path, target: &Path) {
         std::fs::create_dir_all(target).unwrap();
         for path in entries(packed).unwrap() {
@@ -233,12 +235,12 @@ mod tests {
     }
 
     #[test]
-    fn a_real_node_is_known_by_its_files_and_its_registry_is_read() {
+    fn detects_real_node_and_reads_its_registry() {
         let dir = tempfile::tempdir().unwrap();
         let packed = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/elastickv/n1");
         unpack(&packed, dir.path());
         for file in ["", ENGINE, "wal/0000000000000000-0000000000000000.wal"] {
-            // Each of its marks is enough.
+            // Any one marker file is enough for detection.
             _ = std::fs::remove_file(dir.path().join(file));
             assert!(is_its(dir.path()), "without {file}");
         }
@@ -256,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_later_entry_takes_the_place_of_is_marked() {
+    fn marks_overwritten_entries() {
         let log = |indexes: &[u64]| Log {
             path: "wal".into(),
             entries: Vec::from_iter(indexes.iter().map(|index| Entry {

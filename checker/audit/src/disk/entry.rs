@@ -1,4 +1,4 @@
-//! A log entry: the protobuf of raft-rs and etcd around `0x01 ‖ proposal id BE64 ‖ payload`.
+//! Decodes a Raft log entry, which is a raft-rs or etcd protobuf whose data is `0x01 ‖ proposal id BE64 ‖ payload`.
 
 use prost::Message;
 
@@ -6,7 +6,7 @@ use super::Entry;
 
 /// The first byte of an entry's data.
 const VERSION: u8 = 0x01;
-/// The length of what comes before the payload.
+/// The length of the header before the payload.
 const HEADER_BYTES: usize = 9;
 /// `entry_type` of a proposal by a client or an operator.
 const NORMAL: i32 = 0;
@@ -26,27 +26,27 @@ struct EntryMessage {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Data {
-    /// A change of members, or a new leader's empty entry, which are always in the clear.
+    /// A membership change or a new leader's empty entry. Neither is ever encrypted.
     Bare,
     Payload(Vec<u8>),
 }
 
-/// Reads the row of an entry.
+/// Decodes an entry and checks that its index matches the index in its row key.
 pub(crate) fn parse(key_index: u64, bytes: &[u8]) -> Result<Entry, String> {
     let entry = decode(bytes).map_err(|what| format!("index {key_index}: {what}"))?;
     if entry.index != key_index {
         return Err(format!(
-            "the entry at index {key_index} says to be that of {}",
+            "the entry stored at index {key_index} claims index {}",
             entry.index
         ));
     }
     Ok(entry)
 }
 
-/// Reads an entry that says itself which it is.
+/// Decodes an entry, trusting the index that it contains.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Entry, String> {
     let message = EntryMessage::decode(bytes)
-        .map_err(|error| format!("an entry does not decode: {error}"))?;
+        .map_err(|error| format!("failed to decode a log entry: {error}"))?;
     let data = match message.data.as_slice() {
         [] => Data::Bare,
         _ if message.entry_type != NORMAL => Data::Bare,
@@ -55,7 +55,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Entry, String> {
         }
         data => {
             return Err(format!(
-                "the data of entry {} ({} bytes, the first 0x{:02x}) has no known header",
+                "log entry {} has an unknown header (length {}, first byte 0x{:02x})",
                 message.index,
                 data.len(),
                 data[0]
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_told_apart() {
+    fn distinguishes_entry_kinds() {
         let proposal = [&[1, 0, 0, 0, 0, 0, 0, 0, 9][..], b"\x00payload"].concat();
         let data = |bytes: &[u8]| parse(5, bytes).map(|entry| entry.data);
         assert_eq!(
@@ -98,15 +98,15 @@ mod tests {
         assert_eq!(data(&message(0, 5, &[])), Ok(Data::Bare));
         assert_eq!(data(&message(1, 5, b"a change of members")), Ok(Data::Bare));
         assert_eq!(data(&message(2, 5, &[])), Ok(Data::Bare));
-        assert!(data(&message(0, 6, &proposal)).is_err(), "another index");
+        assert!(data(&message(0, 6, &proposal)).is_err(), "index mismatch");
         assert!(data(&message(0, 5, &proposal[..9])).is_err(), "no payload");
         assert!(data(&message(0, 5, b"\x02somethingelse")).is_err());
         assert!(data(b"\xff\xff\xff").is_err());
     }
 
     #[test]
-    fn the_bytes_are_raft_rs_own() {
-        // entry_type 0 is left out; term 2, index 300, data "\x01" + 8 bytes + "\x02".
+    fn decodes_raft_rs_encoding() {
+        // entry_type 0 is omitted; term 2, index 300, data "\x01" + 8 bytes + "\x02".
         let by_hand = [
             &[0x10, 0x02, 0x18, 0xac, 0x02, 0x22, 0x0a, 0x01][..],
             &[0; 8],

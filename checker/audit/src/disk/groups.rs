@@ -1,16 +1,18 @@
-//! The folders of a node's Raft groups.
+//! Finds the directories of a node's Raft groups.
 
 use std::path::{Path, PathBuf};
 
 use super::entries;
 
-/// The group that has the keys and the registry of writers. Cutovers are indexes of its log.
+/// The Raft group that manages the keys and the writer registry. Cutovers are indexes in its log.
 pub(crate) const DEFAULT_GROUP: u64 = 1;
-/// The prefix of the folders of a node's groups, if it has several.
+/// The name prefix of the group directories on a node that has several groups.
 pub(crate) const GROUP: &str = "group-";
 
-/// The groups with their folders, the default group first. That is the lowest one but for 0, which holds no data, unless
-/// the data directory has a state itself.
+/// Returns each group's ID and directory, with the default group first.
+///
+/// If the data directory itself contains a state, it is the default group's directory. Otherwise the default group is
+/// the lowest group other than 0, which holds no data.
 pub(crate) fn groups(data_dir: &Path) -> Vec<(u64, PathBuf)> {
     let of_group = |path: PathBuf| {
         let id = path

@@ -1,5 +1,6 @@
-//! The journal of a fjall database, `*.jnl`: everything that was written, batch by batch, even if
-//! it was replaced later. The format is that of fjall's `journal/entry.rs`. The engine verifies the
+//! Parses fjall journals (`*.jnl`), following fjall's `journal/entry.rs`.
+//!
+//! A journal holds every batch that was written, including rows that were overwritten later. The engine verifies the
 //! checksums when it opens the journal.
 
 use super::KeyValue;
@@ -9,16 +10,15 @@ const START: u8 = 1;
 const ITEM: u8 = 2;
 const END: u8 = 3;
 const CLEAR: u8 = 4;
-/// Behind the checksum at a batch's end.
+/// The marker that follows the checksum at the end of a batch.
 const TRAILER: &[u8] = b"FJL\x03";
-/// An item's kind, and that it is not compressed.
+/// The item type of a value, followed by the tag for no compression.
 const VALUE: u8 = 0;
 const PLAIN: u8 = 0;
 const CHECKSUM_BYTES: usize = 8;
 const KEYSPACE_BYTES: usize = 8;
 
-/// Everything that whole batches set, oldest first, up to the first batch that is cut off or not
-/// known.
+/// Returns the rows written by complete batches, oldest first. Stops at the first truncated or unrecognized batch.
 pub(super) fn sets(journal: &[u8]) -> Vec<KeyValue> {
     let mut cursor = Cursor::new(journal);
     let mut all = Vec::new();
@@ -30,7 +30,7 @@ pub(super) fn sets(journal: &[u8]) -> Vec<KeyValue> {
 
 fn batch(cursor: &mut Cursor<'_>) -> Read<Vec<KeyValue>> {
     if cursor.byte()? != START {
-        return Err("no batch begins here".to_owned());
+        return Err("expected the start of a batch".to_owned());
     }
     cursor.u32_little()?;
     cursor.u64_little()?;
@@ -43,10 +43,10 @@ fn batch(cursor: &mut Cursor<'_>) -> Read<Vec<KeyValue>> {
                 cursor.take(CHECKSUM_BYTES)?;
                 return match cursor.take(TRAILER.len())? == TRAILER {
                     true => Ok(sets),
-                    false => Err("the batch has no end".to_owned()),
+                    false => Err("the batch has no trailer".to_owned()),
                 };
             }
-            tag => return Err(format!("a record of kind {tag}")),
+            tag => return Err(format!("unknown record type {tag}")),
         }
     }
 }
@@ -59,7 +59,7 @@ fn item(cursor: &mut Cursor<'_>) -> Read<Option<KeyValue>> {
     let value = cursor.u32_little()? as usize;
     let (key, value) = (cursor.take(key)?, cursor.take(value)?);
     if compression != PLAIN {
-        return Err("a value is compressed".to_owned());
+        return Err("compressed values are not supported".to_owned());
     }
     Ok((kind == VALUE).then(|| (key.to_vec(), value.to_vec())))
 }
@@ -70,7 +70,7 @@ mod tests {
     use fjall::{Database, KeyspaceCreateOptions, PersistMode};
 
     #[test]
-    fn what_the_engine_wrote_is_read_up_to_where_it_is_torn() {
+    fn reads_engine_journal_up_to_torn_batch() {
         let dir = tempfile::tempdir().unwrap();
         let database = Database::builder(dir.path())
             .worker_threads(1)

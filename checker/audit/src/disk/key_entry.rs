@@ -1,25 +1,27 @@
-//! Encryption entries of the log: `0x03` registration, `0x04` bootstrap, `0x05` rotations and
-//! cutovers. Only the fields that show which node made which key are read. Numbers are big endian.
+//! Parses the encryption entries of the Raft log: registration (`0x03`), bootstrap (`0x04`), and rotation or cutover
+//! (`0x05`).
+//!
+//! Only the fields that show which node created which key are decoded. Numbers are big-endian.
 
 use keyquake_formats::Purpose;
 
 const VERSION: u8 = 0x01;
-/// Bytes of a registry row: key id, full node id, epoch.
+/// The size of a registry row, which holds a key ID, a full node ID and an epoch.
 const ROW_BYTES: usize = 14;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum KeyEntry {
-    /// A writer may seal under a key.
+    /// Allows a writer to encrypt with a key.
     Register {
         key_id: u32,
         writer: u64,
     },
-    /// The first keys: storage and raft.
+    /// Creates the first storage key and the first raft key.
     Bootstrap {
         storage: u32,
         raft: u32,
     },
-    /// A new key, and the node that proposed it.
+    /// Creates a new key, proposed by the node `proposer`.
     Rotate {
         purpose: Purpose,
         key_id: u32,
@@ -27,11 +29,11 @@ pub(crate) enum KeyEntry {
     },
     EnableStorage,
     EnableRaft,
-    /// Another encryption entry.
+    /// Any other encryption entry.
     Other,
 }
 
-/// Reads a payload; `None` if it is no encryption entry.
+/// Parses a payload. Returns `None` if it is not an encryption entry.
 pub(crate) fn parse(payload: &[u8]) -> Option<KeyEntry> {
     let (&opcode, rest) = payload.split_first()?;
     if !(0x03..=0x05).contains(&opcode) {
@@ -55,7 +57,7 @@ fn registration(row: &[u8]) -> Option<KeyEntry> {
     Some(KeyEntry::Register { key_id, writer })
 }
 
-/// The full node id in a registry row.
+/// Returns the full node ID in a registry row.
 fn writer(row: &[u8]) -> Option<u64> {
     let row: &[u8; ROW_BYTES] = row.try_into().ok()?;
     Some(u64::from_be_bytes(row[4..12].try_into().ok()?))
@@ -94,7 +96,7 @@ fn number(bytes: &[u8]) -> Option<(u32, &[u8])> {
     Some((u32::from_be_bytes(*number), rest))
 }
 
-/// The bytes behind a byte string that begins with its length.
+/// Skips a length-prefixed byte string and returns the remaining bytes.
 fn counted(bytes: &[u8]) -> Option<&[u8]> {
     let (length, rest) = number(bytes)?;
     rest.get(length as usize..)
@@ -105,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_are_read_and_told_from_users() {
+    fn parses_key_entries_and_ignores_user_entries() {
         let row = [&7u32.to_be_bytes()[..], &9u64.to_be_bytes(), &[0, 3]].concat();
         let wrapped = [&[0, 0, 0, 2][..], b"ab"].concat();
         let rotation = |tag: u8, purpose: u8| {

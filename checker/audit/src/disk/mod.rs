@@ -1,8 +1,8 @@
-//! The files of a node, read and never written: tables, log, snapshots.
+//! Read-only access to a node's tables, Raft log and snapshots.
 //!
-//! The rest of the auditor uses [`DiskContents`], whichever store wrote the files. `reference` and
-//! `elastickv` know the layout of each store; `database` reads the reference store's engine,
-//! `pebble` and `etcd` read elastickv's.
+//! The rest of the audit uses [`DiskContents`], which is the same for every store. `reference` and `elastickv`
+//! implement each store's directory layout. `database` reads the reference store's engine, and `pebble` and `etcd`
+//! read elastickv's.
 
 mod bytes;
 pub(crate) mod command;
@@ -33,25 +33,25 @@ pub(crate) use pebble::listed::EngineState;
 pub(crate) use reference::entry as parse_entry;
 pub(crate) use registry::Registered;
 
-/// Why something on a disk could not be looked at.
+/// An error reading a node's files.
 #[derive(Debug, Error)]
 pub enum DiskError {
     #[error("{path}: {source}")]
     Io { path: PathBuf, source: io::Error },
     /// The storage engine could not open a copy of these files.
-    #[error("{path}: the storage engine can't read a copy of it: {source}")]
+    #[error("{path}: the storage engine failed to read a copy of this database: {source}")]
     Engine {
-        /// The database's folder.
+        /// The database directory.
         path: PathBuf,
         source: fjall::Error,
     },
-    /// The bytes do not have the form that the store writes.
+    /// The file is not in the format that the store writes.
     #[error("{path}: {what}")]
     Form { path: PathBuf, what: String },
 }
 
 impl DiskError {
-    /// For `map_err`: what the operating system said of a path.
+    /// Returns a `map_err` adapter that attaches `path` to an I/O error.
     pub(crate) fn io(path: &Path) -> impl FnOnce(io::Error) -> DiskError + use<> {
         let path = path.to_owned();
         move |source| DiskError::Io { path, source }
@@ -61,21 +61,21 @@ impl DiskError {
 pub(crate) struct Row {
     pub(crate) key: Vec<u8>,
     pub(crate) value: Vec<u8>,
-    /// Where the value begins in its file; in a compressed block, where the block begins.
+    /// The file offset of the value, or of its block if the block is compressed.
     pub(crate) offset: Option<u64>,
-    /// The engine's sequence number of the write, if it is known: higher is newer.
+    /// The engine's sequence number of the write, if known. Higher is newer.
     pub(crate) seq: u64,
 }
 
 pub(crate) struct Table {
-    /// The database's folder, or the file.
+    /// The database directory or the table file.
     pub(crate) path: PathBuf,
     pub(crate) rows: Vec<Row>,
-    /// The number of deletions, which have no value.
+    /// The number of tombstones, which have no value.
     pub(crate) bare: u64,
-    /// Whether it is part of the state; if not, the engine has not removed it yet.
+    /// Whether the table is part of the state, as opposed to an obsolete file that the engine has not yet removed.
     pub(crate) live: bool,
-    /// Its compressed blocks, decompressed: a scan of the file's bytes can't see into them.
+    /// The decompressed contents of the compressed blocks, which a scan of the raw file would miss.
     pub(crate) inflated: Vec<Inflated>,
 }
 
@@ -91,9 +91,9 @@ impl Table {
     }
 }
 
-/// A compressed block, decompressed.
+/// The decompressed contents of a block.
 pub(crate) struct Inflated {
-    /// Where it lies in its file.
+    /// The file offset of the block.
     pub(crate) offset: u64,
     pub(crate) bytes: Vec<u8>,
 }
@@ -102,34 +102,34 @@ pub(crate) struct Inflated {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub(crate) index: u64,
-    /// The term of the leader that proposed it; 0 if that is not known.
+    /// The term of the leader that proposed the entry, or 0 if unknown.
     pub(crate) term: u64,
     pub(crate) data: Data,
-    /// Where it lies in its file, if that is known.
+    /// The file offset of the entry, if known.
     pub(crate) offset: Option<u64>,
-    /// A later entry of the same log replaced it, so it was never committed.
+    /// Whether a later entry in the same log replaced this entry, which was therefore never committed.
     pub(crate) overwritten: bool,
 }
 
-/// One generation of a Raft log, or one segment.
+/// One generation or one segment of a Raft log.
 pub(crate) struct Log {
     pub(crate) path: PathBuf,
     pub(crate) entries: Vec<Entry>,
 }
 
-/// A key and its value, as a database has them.
+/// A raw key and value from a database.
 pub(crate) type KeyValue = (Vec<u8>, Vec<u8>);
 
-/// Rows that a database's journal still holds, though they were deleted or replaced.
+/// Deleted or overwritten rows that remain in a database's journal.
 pub(crate) struct DeletedRows {
-    /// The database's folder.
+    /// The database directory.
     pub(crate) path: PathBuf,
-    /// Whether it is a Raft log.
+    /// Whether the database is a Raft log.
     pub(crate) of_log: bool,
     pub(crate) rows: Vec<KeyValue>,
 }
 
-/// Bytes that are not what was written: a checksum does not match.
+/// Corruption in a file, such as a checksum mismatch.
 pub(crate) struct Damage {
     pub(crate) place: Place,
     pub(crate) path: PathBuf,
@@ -137,60 +137,60 @@ pub(crate) struct Damage {
     pub(crate) what: String,
 }
 
-/// The meaning of a row's stamp: the last eight bytes of its key.
+/// How to interpret a row's stamp, which is the last eight bytes of its key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Stamps {
     /// The log index of the write.
     #[default]
     Indexes,
-    /// The time of the cluster's clock; the log has the same times.
+    /// A timestamp from the cluster's clock. Log entries carry the same timestamps.
     Clock,
 }
 
 pub(crate) struct Snapshot {
-    /// The log index it stands for.
+    /// The last log index that the snapshot covers.
     pub(crate) index: u64,
     pub(crate) version: u8,
-    /// The raft cutover that its header names, 0 if none.
+    /// The raft cutover index in the snapshot's header, or 0 if there is none.
     pub(crate) cutover: u64,
     pub(crate) checksum_fits: bool,
     pub(crate) table: Table,
-    /// Further damage in it: where, and what.
+    /// The offset and description of any other corruption in the snapshot.
     pub(crate) damage: Vec<(u64, String)>,
 }
 
-/// Everything that could be read of a node's files, and what could not.
+/// The parsed contents of a node's files, and the errors encountered while reading them.
 #[derive(Default)]
 pub(crate) struct DiskContents {
     pub(crate) tables: Vec<Table>,
-    /// The write-ahead logs of tables, if they are read on their own.
+    /// The storage engine's write-ahead logs, if they are read separately from its tables.
     pub(crate) table_logs: Vec<Table>,
     pub(crate) logs: Vec<Log>,
     pub(crate) snapshots: Vec<Snapshot>,
-    /// Snapshots that were being made or received when the node ended.
+    /// Snapshots that were still being written or received when the node stopped.
     pub(crate) half_snapshots: Vec<Table>,
-    /// Deleted and replaced rows that journals still hold.
+    /// Deleted and overwritten rows that remain in journals.
     pub(crate) deleted_rows: Vec<DeletedRows>,
-    /// The writer registry in the live state: the newest row of each writer.
+    /// The newest row of each writer in the live state's writer registry.
     pub(crate) registry: Vec<Registered>,
-    /// The meaning of the rows' stamps.
+    /// How to interpret the rows' stamps.
     pub(crate) stamps: Stamps,
-    /// Prefixes of rows that each process writes by itself, so that they differ between nodes.
+    /// The key prefixes of rows that each process writes locally, and that therefore differ between nodes.
     pub(crate) unlogged: &'static [&'static [u8]],
     pub(crate) damage: Vec<Damage>,
-    /// Undamaged tables that do not match the engine's manifest, and how they differ.
+    /// Intact tables that do not match the engine's manifest, each with a description of the mismatch.
     pub(crate) other_tables: Vec<(PathBuf, String)>,
-    /// The engine's record of its own files, if it can be read.
+    /// The contents of the engine's manifests, where they are readable.
     pub(crate) engine_states: Vec<EngineState>,
-    /// The index of the snapshot that the Raft log begins behind; 0 if none.
+    /// The index of the snapshot after which the Raft log starts, or 0 if there is none.
     pub(crate) log_begins_behind: u64,
-    /// Where a file ends in the middle of a record, as kills and power losses leave it.
+    /// Descriptions of files that end in a torn record, as is normal after a kill or a power loss.
     pub(crate) cuts: Vec<String>,
     pub(crate) gaps: Vec<DiskError>,
 }
 
 impl DiskContents {
-    /// The sorted paths in a folder; none if it can't be read, which is a gap.
+    /// Returns the sorted paths in a directory. If it is unreadable, records a gap and returns no paths.
     fn paths_in(&mut self, folder: &Path) -> Vec<PathBuf> {
         entries(folder).unwrap_or_else(|error| {
             self.gaps.push(error);
@@ -198,12 +198,12 @@ impl DiskContents {
         })
     }
 
-    /// The bytes of a file; `None` if it can't be read, which is a gap.
+    /// Returns the contents of a file. If it is unreadable, records a gap and returns `None`.
     fn file(&mut self, path: &Path) -> Option<Vec<u8>> {
         read_file(path).map_err(|error| self.gaps.push(error)).ok()
     }
 
-    /// All tables but those of whole snapshots, with their places.
+    /// Returns every table with its [`Place`], except for the tables of complete snapshots.
     pub(crate) fn placed_tables(&self) -> impl Iterator<Item = (Place, &Table)> {
         let tables = self.tables.iter().map(|table| (Place::Tables, table));
         let logs = self
@@ -217,8 +217,8 @@ impl DiskContents {
     }
 }
 
-/// Begins to read the data directory of a node of either store. Of elastickv this reads the Raft
-/// log, which is needed to place its rows.
+/// Starts reading a data directory of either store. For elastickv this reads the Raft log, which is needed to map
+/// rows to log indexes.
 pub(crate) fn begin(data_dir: &Path) -> DiskContents {
     match elastickv::is_its(data_dir) {
         true => elastickv::read_logs(data_dir),
@@ -226,7 +226,7 @@ pub(crate) fn begin(data_dir: &Path) -> DiskContents {
     }
 }
 
-/// Reads the rest of a data directory.
+/// Reads the part of a data directory that [`begin`] skipped.
 pub(crate) fn read_on(data_dir: &Path, begun: DiskContents) -> DiskContents {
     let mut found = match elastickv::is_its(data_dir) {
         true => elastickv::read_rest(data_dir, begun),
@@ -236,12 +236,12 @@ pub(crate) fn read_on(data_dir: &Path, begun: DiskContents) -> DiskContents {
     found
 }
 
-/// Reads a whole data directory.
+/// Reads an entire data directory.
 pub(crate) fn read(data_dir: &Path) -> DiskContents {
     read_on(data_dir, begin(data_dir))
 }
 
-/// A whole file, without the hole at its end: logs are allocated before they are written.
+/// Reads a file without the trailing hole that preallocated logs have.
 pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, DiskError> {
     let read = || {
         let file = File::open(path)?;
@@ -257,7 +257,7 @@ pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, DiskError> {
     read().map_err(DiskError::io(path))
 }
 
-/// The paths in a folder, sorted, so that an audit of the same disk gives the same result.
+/// Returns the paths in a directory, sorted so that audits are deterministic.
 pub(crate) fn entries(folder: &Path) -> Result<Vec<PathBuf>, DiskError> {
     let listed = fs::read_dir(folder).and_then(|entries| {
         entries
@@ -269,7 +269,7 @@ pub(crate) fn entries(folder: &Path) -> Result<Vec<PathBuf>, DiskError> {
     Ok(paths)
 }
 
-/// Every file in a folder and below it, sorted. Links are not followed.
+/// Returns all files under a directory recursively, in sorted order. Skips symbolic links.
 pub(crate) fn files(folder: &Path) -> Result<Vec<PathBuf>, DiskError> {
     let mut found = Vec::new();
     for path in entries(folder)? {

@@ -1,5 +1,5 @@
-//! The layout of the reference store's data directory: tables and log are fjall databases,
-//! snapshots are files.
+//! The layout of the reference store's data directory. The tables and the log are fjall databases, and snapshots are
+//! plain files.
 
 use std::path::Path;
 
@@ -9,25 +9,25 @@ use super::{
     DeletedRows, DiskContents, DiskError, Entry, KeyValue, Log, Row, Table, database, entry::parse,
 };
 
-/// The first byte of a log row that is an entry. The other rows are the node's own.
+/// The first key byte of a log entry's row. All other rows hold the node's metadata.
 const ENTRY_ROW: u8 = b'e';
-/// The row with the snapshot that the log begins behind.
+/// The key of the row that describes the snapshot after which the log starts.
 const SNAPSHOT: &[u8] = b"m/snapshot";
 
-/// The part of `eraftpb.SnapshotMetadata` that is needed.
+/// The part of `eraftpb.SnapshotMetadata` that the audit needs.
 #[derive(Clone, PartialEq, Message)]
 struct SnapshotMetadata {
     #[prost(uint64, tag = "2")]
     index: u64,
 }
 
-/// Reads everything of a node that can be read. What can't be read becomes a gap.
+/// Reads all of a node's files. Unreadable files are recorded as gaps.
 pub(super) fn read(data_dir: &Path) -> DiskContents {
     let mut found = DiskContents::default();
     for path in found.paths_in(data_dir) {
         let name = path.file_name().and_then(|name| name.to_str());
         match name.unwrap_or_default() {
-            // Also those that were set aside or not removed completely.
+            // This also matches databases that were set aside or only partly removed.
             name if name.starts_with("fsm.db") && path.is_dir() => found.database(&path),
             "wal" => found.generations(&path),
             "fsm-snap" => found.snapshots(&path),
@@ -52,14 +52,14 @@ impl DiskContents {
                         seq: 0,
                     })
                     .collect(),
-                // A database that was set aside is no part of the state.
+                // A database that was set aside is not part of the state.
                 ..Table::at(path, path.ends_with("fsm.db"))
             }),
             Err(error) => self.gap(path, error),
         }
     }
 
-    /// Reads the deleted rows of a database, which need not open.
+    /// Reads the deleted rows from a database's journals. This works even if the engine cannot open the database.
     fn deleted_rows(&mut self, path: &Path, of_log: bool, rows: &[KeyValue]) {
         match database::deleted_rows(path, rows) {
             Ok(rows) => self.deleted_rows.push(DeletedRows {
@@ -71,8 +71,8 @@ impl DiskContents {
         }
     }
 
-    /// A killed node may leave a database that is not complete, and need not open. Its bytes are
-    /// scanned all the same.
+    /// Records a gap, unless the database is temporary or was set aside. A killed node may leave such a database
+    /// incomplete. Its bytes are still scanned.
     fn gap(&mut self, path: &Path, error: DiskError) {
         let name = path.to_string_lossy();
         if !name.ends_with(".tmp") && !name.ends_with("-aside") {
@@ -90,7 +90,7 @@ impl DiskContents {
             match rows {
                 Ok(rows) => self.log(path, rows),
                 Err(error) if Some(path) == newest => self.gap(path, error),
-                // The node was removing it. Its bytes are scanned all the same.
+                // The node was removing this old generation. Its bytes are still scanned.
                 Err(_) => {}
             }
         }
@@ -122,12 +122,12 @@ impl DiskContents {
     }
 }
 
-/// The entry in a row of the log; `None` for one of the node's own rows.
+/// Parses a row of the log database as an entry. Returns `None` for a metadata row.
 pub(crate) fn entry(key: &[u8], value: &[u8]) -> Option<Result<Entry, String>> {
     let (&ENTRY_ROW, index) = key.split_first()? else {
         return None;
     };
     let index = <[u8; 8]>::try_from(index).map(u64::from_be_bytes);
-    let index = index.map_err(|_| format!("the row {key:02x?} is no entry's"));
+    let index = index.map_err(|_| format!("invalid log entry key {key:02x?}"));
     Some(index.and_then(|index| parse(index, value)))
 }

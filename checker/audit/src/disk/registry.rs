@@ -1,5 +1,7 @@
-//! The writer registry among the rows of the state. Key: `!encryption|writers|` ‖ key id BE32 ‖ `|`
-//! ‖ node id BE16. Value: full id BE64 ‖ first epoch BE16 ‖ last epoch BE16.
+//! Parses the writer registry, which is stored among the rows of the state.
+//!
+//! The key is `!encryption|writers|` ‖ key ID BE32 ‖ `|` ‖ node ID BE16. The value is full ID BE64 ‖ first epoch BE16
+//! ‖ last epoch BE16.
 
 use std::collections::BTreeMap;
 
@@ -8,21 +10,21 @@ use super::{Row, Table};
 
 const PREFIX: &[u8] = b"!encryption|writers|";
 
-/// A node that may seal under a key, and the epochs that it registered.
+/// A node that may encrypt with a key, and the range of epochs that it registered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Registered {
     pub(crate) key_id: u32,
-    /// The low 16 bits of the node's id, as in nonces.
+    /// The low 16 bits of the node's ID, as used in nonces.
     pub(crate) node_id: u16,
-    /// The node's whole id.
+    /// The node's full ID.
     pub(crate) full_node_id: u64,
     pub(crate) first_seen: u16,
     pub(crate) last_seen: u16,
-    /// The engine's sequence number of the write; 0 if it is not known.
+    /// The engine's sequence number of the write, or 0 if unknown.
     pub(crate) seq: u64,
 }
 
-/// The newest row of every writer, of what the state is made of.
+/// Returns the newest row of each writer in the live tables.
 pub(super) fn newest<'a>(tables: impl Iterator<Item = &'a Table>) -> Vec<Registered> {
     let mut newest: BTreeMap<(u32, u16), Registered> = BTreeMap::new();
     let rows = tables
@@ -37,7 +39,7 @@ pub(super) fn newest<'a>(tables: impl Iterator<Item = &'a Table>) -> Vec<Registe
     newest.into_values().collect()
 }
 
-/// A row of the registry; `None` if it is another, or of no form that it could have.
+/// Parses a registry row. Returns `None` for any other row or a malformed one.
 fn parse(row: &Row) -> Option<Registered> {
     let read = |key: &[u8]| -> Read<Registered> {
         let mut key = Cursor::new(key);
@@ -76,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_row_of_the_live_state_counts() {
+    fn keeps_newest_live_row() {
         let table = |live, rows| Table {
             rows,
             ..Table::at(Path::new("t"), live)

@@ -1,5 +1,7 @@
-//! The parts of a file that hold data. A store's journals are made large and mostly empty;
-//! holes are neither copied nor scanned, and zeros that a store wrote become holes.
+//! Helpers for sparse files.
+//!
+//! Stores preallocate large journals that stay mostly empty. Holes are neither copied nor scanned, and zeros that a
+//! store wrote are turned into holes.
 
 use std::fs::File;
 use std::io;
@@ -12,11 +14,11 @@ use nix::fcntl::{FallocateFlags, fallocate};
 use nix::unistd::{Whence, lseek};
 
 const CHUNK_BYTES: usize = 1 << 20;
-/// File systems keep no smaller holes.
+/// The smallest hole that file systems support.
 const BLOCK_BYTES: usize = 4096;
 
-/// The ranges of a file that are not holes, in order. Where the file system does not know
-/// holes it is one range.
+/// Returns the data ranges of a file in order. If the file system does not support holes, the entire file is one
+/// range.
 pub(crate) fn data(file: &File) -> io::Result<Vec<Range<u64>>> {
     let length = file.metadata()?.len();
     let mut ranges = Vec::new();
@@ -24,7 +26,7 @@ pub(crate) fn data(file: &File) -> io::Result<Vec<Range<u64>>> {
     while at < length {
         let start = match seek(file, at, Whence::SeekData) {
             Ok(start) => start,
-            // No data behind this point.
+            // There is no more data after this offset.
             Err(Errno::ENXIO) => break,
             Err(Errno::EINVAL) => at,
             Err(errno) => return Err(errno.into()),
@@ -43,7 +45,7 @@ pub(crate) fn data(file: &File) -> io::Result<Vec<Range<u64>>> {
     Ok(ranges)
 }
 
-/// The bytes of all files below a folder, without holes.
+/// Returns the disk usage in bytes of all files under a directory, which excludes holes.
 pub(crate) fn bytes_below(folder: &Path) -> io::Result<u64> {
     const BLOCK_BYTES: u64 = 512;
     let mut bytes = 0;
@@ -58,8 +60,8 @@ pub(crate) fn bytes_below(folder: &Path) -> io::Result<u64> {
     Ok(bytes)
 }
 
-/// Copies a file to where none is, its holes and zeros left out; gives the bytes that were copied. One that
-/// gets shorter meanwhile is copied as far as it goes.
+/// Copies a file to a new path, skipping holes and zeroed blocks, and returns the number of bytes copied. If the
+/// source shrinks during the copy, the remaining part is copied.
 pub fn copy(from: &Path, to: &Path) -> io::Result<u64> {
     copy_file(&File::open(from)?, &File::create_new(to)?)
 }
@@ -81,14 +83,14 @@ fn copy_file(from: &File, to: &File) -> io::Result<u64> {
     Ok(copied)
 }
 
-/// Gives the space that zeros take in the files below a folder back to the disk, and what was reserved and never
-/// written. What the files hold stays the same. Links are not followed.
+/// Frees the disk space taken by zeroed blocks and unused preallocation in all files under a directory. File contents
+/// do not change, and symbolic links are not followed.
 ///
 /// # Errors
-/// A file that can't be read or written. On a file system without holes nothing is done.
+/// Fails if a file cannot be read or written. Does nothing on a file system that does not support holes.
 pub fn dig_holes(folder: &Path) -> io::Result<()> {
     for path in super::files(folder).map_err(io::Error::other)? {
-        // A file that may not be written to keeps its zeros.
+        // Skip files that are not writable.
         if let Ok(file) = File::options().read(true).write(true).open(&path) {
             match dig(&file) {
                 Err(error) if error.kind() == io::ErrorKind::Unsupported => return Ok(()),
@@ -106,7 +108,7 @@ fn dig(file: &File) -> io::Result<()> {
         let bytes = (hole.end - hole.start) as i64;
         Ok(fallocate(file, flags, hole.start as i64, bytes)?)
     };
-    // Space that is only reserved reads as a hole, and takes as much as data.
+    // Preallocated space is reported as a hole, but still occupies the disk.
     let mut end = 0;
     for range in data(file)? {
         if end < range.start {
@@ -123,7 +125,7 @@ fn dig(file: &File) -> io::Result<()> {
     })
 }
 
-/// Reads the data of a file, part by part.
+/// Calls `take` with the offset and bytes of each chunk of data in a file.
 fn each_chunk(file: &File, mut take: impl FnMut(u64, &[u8]) -> io::Result<()>) -> io::Result<()> {
     let mut buffer = vec![0; CHUNK_BYTES];
     for range in data(file)? {
@@ -141,12 +143,12 @@ fn each_chunk(file: &File, mut take: impl FnMut(u64, &[u8]) -> io::Result<()>) -
     Ok(())
 }
 
-/// Takes bytes at a place of a file apart: whole blocks of zeros, and all else.
+/// Splits the bytes at file offset `at` into runs of all-zero blocks (`true`) and runs of other bytes (`false`).
 fn runs(at: u64, bytes: &[u8]) -> Vec<(bool, Range<u64>)> {
     let mut runs: Vec<(bool, Range<u64>)> = Vec::new();
     let mut from = 0;
     while from < bytes.len() {
-        // Up to the end of the block that it is in.
+        // Stop at the next block boundary.
         let in_block = ((at + from as u64) % BLOCK_BYTES as u64) as usize;
         let until = (from + BLOCK_BYTES - in_block).min(bytes.len());
         let block = &bytes[from..until];
@@ -172,11 +174,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn zeros_that_were_written_take_no_space_and_files_stay_the_same() {
+    fn frees_zeroed_blocks_without_changing_contents() {
         let folder = tempfile::tempdir().unwrap();
         let (below, copied) = (folder.path().join("below"), folder.path().join("copy"));
         std::fs::create_dir(&below).unwrap();
-        // A log that was filled with zeros before it was written.
+        // Simulate a log that was zero-filled before it was written.
         let mut bytes = vec![0; 8 << 20];
         bytes[..5].copy_from_slice(b"begin");
         bytes[(3 << 20) + 77] = 1;
@@ -202,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_found_and_holes_are_not() {
+    fn finds_data_ranges_in_sparse_file() {
         let file = tempfile::tempfile().unwrap();
         assert_eq!(data(&file).unwrap(), []);
         file.set_len(64 << 20).unwrap();

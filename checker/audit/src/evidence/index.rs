@@ -1,6 +1,6 @@
-//! `evidence/evidence.json`: what was collected during a run, and when.
+//! The format of `evidence/evidence.json`, which lists what was collected during a run, and when.
 //!
-//! Times are nanoseconds on the history's clock. Paths are from the run's folder.
+//! Times are nanoseconds on the history's clock. Paths are relative to the run directory.
 
 use std::collections::BTreeMap;
 
@@ -12,50 +12,50 @@ use super::machine::MachineLoad;
 /// The version of `evidence.json` that this code writes, and the newest it reads.
 pub const EVIDENCE_FORMAT: u32 = 1;
 
-/// The evidence of a run. Field order is the file's order.
+/// The index of a run's evidence. Fields are serialized in declaration order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EvidenceIndex {
     /// Version of this file; see [`EVIDENCE_FORMAT`].
     pub format: u32,
     /// Copies of the nodes' files, oldest first.
     pub collections: Vec<Collection>,
-    /// Every state of every sidecar that was seen, oldest first.
+    /// Every observed state of every sidecar, oldest first.
     pub sidecars: Vec<SidecarCopy>,
-    /// Every process of every node, in the order in which they were first seen.
+    /// Every process of every node, in order of first observation.
     pub loads: Vec<ProcessLoad>,
-    /// Bytes that the copies take.
+    /// The total size of the copies in bytes.
     pub bytes: u64,
     /// Evidence that could not be collected, and why.
     pub lost: Vec<String>,
-    /// Whether the run came to its end; `false` while it goes on, or if it was cut off.
+    /// Whether the run finished. It is `false` while the run is in progress, or if it was interrupted.
     pub complete: bool,
-    /// How far the replicas came after the last write; `None` if that was not recorded.
+    /// How far the replicas caught up after the last write, if recorded.
     #[serde(default)]
     pub settled: Option<CatchUp>,
-    /// The same for the Raft groups from the second on.
+    /// The catch-up results for the second and later Raft groups.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub further_groups: Vec<CatchUp>,
-    /// When different nodes led the Raft groups, oldest first.
+    /// The periods in which the Raft groups had different leaders, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leaders_apart: Vec<TimeApart>,
-    /// Which node led, oldest first.
+    /// The leader changes, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leaders: Vec<LeaderChange>,
-    /// How busy the machine was; `None` if that was not recorded.
+    /// The CPU load of the host, if recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<MachineLoad>,
 }
 
-/// A node that led when another had led before, by the nodes' own answers.
+/// A change of leader, as reported by the nodes themselves.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaderChange {
-    /// When that was first seen.
+    /// When the new leader was first observed.
     pub time_ns: u64,
     pub node: String,
 }
 
 impl EvidenceIndex {
-    /// How far the replicas of a Raft group came after the last write.
+    /// Returns how far the replicas of a Raft group caught up after the last write.
     pub(crate) fn catch_up(&self, group: u64) -> Option<&CatchUp> {
         let mut groups = self.settled.iter().chain(&self.further_groups);
         groups.nth(usize::try_from(group.checked_sub(1)?).ok()?)
@@ -75,14 +75,14 @@ impl EvidenceIndex {
     }
 }
 
-/// The replicas after the last write, once they had had time to catch up.
+/// The progress of the replicas after the last write, once they had time to catch up.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CatchUp {
-    /// The highest index that one of them had applied at the last write: all have to reach it.
+    /// The highest index that any replica had applied at the last write. All replicas must reach it.
     pub index: u64,
-    /// How long the suite waited for them.
+    /// How long keyquake waited for the replicas.
     pub waited_ns: u64,
-    /// When the wait was over; `None` if that was not recorded.
+    /// When the wait ended, if recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ns: Option<u64>,
     pub nodes: Vec<ReplicaProgress>,
@@ -91,38 +91,38 @@ pub struct CatchUp {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaProgress {
     pub node: String,
-    /// The last index that it had applied; `None` if it never answered.
+    /// The replica's last applied index, or `None` if it never responded.
     pub applied: Option<u64>,
-    /// Whether it advanced during the wait.
+    /// Whether the applied index advanced during the wait.
     pub moved: bool,
-    /// The reason why it need not have caught up, if there is one.
+    /// Why the replica is exempt from catching up, if it is.
     pub excused: Option<String>,
-    /// How the member served its own clients; `None` if the suite sent it no read.
+    /// Whether the member served its own clients, or `None` if no read was sent to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<MemberService>,
 }
 
-/// The service of a member for its own clients, once all faults had healed.
+/// Whether a member served its own clients after all faults had healed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberService {
     pub ended: Option<String>,
-    /// By protocol: why a read was not answered until the time was up; `None` for one that was.
+    /// Maps each protocol to the reason why no read succeeded before the deadline, or to `None` if a read succeeded.
     pub protocols: BTreeMap<String, Option<String>>,
-    /// What its log says of it, if it did not serve.
+    /// The relevant line from the member's log, if it did not serve.
     pub said: Option<String>,
 }
 
-/// Copies and answers that were collected together.
+/// Disk copies and node responses that were collected together.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Collection {
-    /// Its folder (`evidence/007-after-fault-3`).
+    /// The collection's directory, such as `evidence/007-after-fault-3`.
     pub folder: String,
-    /// Why it was made: `after fault 3 (kill)`, `n2 went down`, `finding`.
+    /// What triggered the collection, such as `after fault 3 (kill)`, `n2 went down` or `finding`.
     pub why: String,
     pub time_ns: u64,
-    /// Operations that the history had completed by then.
+    /// The number of operations that had completed by then.
     pub operations: u64,
-    /// The nodes with copied files.
+    /// The nodes whose files were copied.
     pub nodes: Vec<NodeCopy>,
     pub answers: Vec<NodeAnswer>,
 }
@@ -131,50 +131,50 @@ pub struct Collection {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeCopy {
     pub node: String,
-    /// The folder of the copy: `data/<raft id>`, `keys`, `deleted` below it.
+    /// The directory of the copy, which contains `data/<raft id>`, `keys` and `deleted`.
     pub folder: String,
-    /// The name of the node's data directory, which is its id in the Raft group.
+    /// The node's Raft ID, which is also the name of its data directory.
     pub raft_id: String,
     pub time_ns: u64,
-    /// Why the files did not change meanwhile: the node was `stopped` for the copy, `paused` by a
-    /// fault, or `down`.
+    /// Why the files could not change during the copy. The node was `stopped` for the copy, `paused` by a fault, or
+    /// `down`.
     pub stood: String,
-    /// How long it was stopped for the copy.
+    /// How long the node was stopped for the copy.
     pub stopped_ns: u64,
-    /// The process that wrote these files: the last that ran; `None` if none ever did.
+    /// The PID of the node's most recent process, which wrote these files, or `None` if it never ran.
     pub pid: Option<u32>,
 }
 
 impl NodeCopy {
-    /// Whether the node's process had ended.
+    /// Returns whether the node's process had exited.
     pub fn is_down(&self) -> bool {
         self.stood == "down"
     }
 }
 
-/// A node's answer to a question: the protobuf message as it came, in a file.
+/// A node's response to an admin request, stored in a file as the raw protobuf message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeAnswer {
     pub node: String,
-    /// The question: `GetSidecarState`, `GetCapability`.
+    /// The name of the RPC, such as `GetSidecarState` or `GetCapability`.
     pub question: String,
     pub time_ns: u64,
     pub file: String,
 }
 
-/// A state of a node's sidecar.
+/// One observed state of a node's sidecar.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SidecarCopy {
     pub node: String,
-    /// When this state was first seen.
+    /// When this state was first observed.
     pub time_ns: u64,
-    /// When the state before it was last seen; 0 for the first.
+    /// When the previous state was last observed, or 0 for the first state.
     pub not_yet_ns: u64,
-    /// The copy; `None` when there was no sidecar.
+    /// The path of the copy, or `None` if there was no sidecar.
     pub file: Option<String>,
-    /// The process that ran then, if one did.
+    /// The PID of the node's process at that time, if it was running.
     pub pid: Option<u32>,
-    /// The active keys, for pictures: storage, raft; 0 for none.
+    /// The IDs of the active storage and raft keys, or 0 for none. Used for charts.
     pub active: (u32, u32),
     /// Whether values are encrypted.
     pub storage_on: bool,
@@ -183,37 +183,38 @@ pub struct SidecarCopy {
     pub epoch: u16,
 }
 
-/// One process of a node, from its start to its end.
+/// One process of a node, from start to exit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessLoad {
     pub node: String,
     pub pid: u32,
     pub release: String,
-    /// Its encryption flags, in words (`encryption on, kek own`); empty for none.
+    /// A description of the encryption flags, such as `encryption on, kek own`. Empty if there are none.
     pub flags: String,
-    /// Whether it has flag, KEK and sidecar path.
+    /// Whether the process has the encryption flag, a KEK and a sidecar path.
     pub capable: bool,
-    /// Whether it was asked to rotate at its start.
+    /// Whether the process was configured to rotate keys on startup.
     pub rotates_on_startup: bool,
-    /// When it was first seen: not before it began.
+    /// When the process was first observed, which is no earlier than its start.
     pub begun_ns: u64,
-    /// When it was seen to have ended; `None` for one that ran to the end of the run.
+    /// When the exit was observed, or `None` if the process ran until the end of the run.
     pub ended_ns: Option<u64>,
     pub ending: Option<String>,
 }
 
 impl ProcessLoad {
-    /// Whether its release refuses every change of keys, whatever its flags: 6a, and those before it.
+    /// Returns whether the release rejects all key changes regardless of its flags, as 6a and earlier releases do.
     pub fn is_of_inert_release(&self) -> bool {
         ["5d", "6a"].contains(&self.release.as_str())
     }
 
-    /// Whether its release refuses unsafe starts: those before 6c do not.
+    /// Returns whether the release has startup guards, which were introduced in 6c.
     pub fn has_guards(&self) -> bool {
         !["5d", "6a", "6b"].contains(&self.release.as_str())
     }
 
-    /// Whether it can propose a change of keys: for that it also needs flag, KEK and sidecar.
+    /// Returns whether the process can propose a key change. This requires a release after 6a, the encryption flag, a
+    /// KEK and a sidecar path.
     pub fn can_change_keys(&self) -> bool {
         self.capable && !self.is_of_inert_release()
     }

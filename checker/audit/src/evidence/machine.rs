@@ -1,24 +1,24 @@
-//! How busy the machine was while a run went on.
+//! The CPU load of the host during a run.
 
 use keyquake_record::StarvedTime;
 use serde::{Deserialize, Serialize};
 
-/// The load of the machine's processors.
+/// How much processes on the host had to wait for a CPU.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MachineLoad {
-    /// The source of the numbers: `/proc/pressure/cpu` where the kernel has it.
+    /// The source of the measurements, which is `/proc/pressure/cpu` if the kernel provides it.
     pub source: String,
-    /// For how much of the run something waited for a processor, in percent.
+    /// The percentage of the run during which some process was waiting for a CPU.
     pub waiting_percent: u64,
-    /// When that was so for more than 80 % of the time, oldest first.
+    /// The periods in which CPU pressure exceeded 80%, oldest first.
     pub starved: Vec<StarvedTime>,
-    /// The same for more than 50 %; empty in runs of earlier versions.
+    /// The periods in which CPU pressure exceeded 50%. Empty in runs recorded by earlier versions.
     #[serde(default)]
     pub busy: Vec<StarvedTime>,
 }
 
 impl MachineLoad {
-    /// How long it was so between two times.
+    /// Returns how long the host was starved of CPU between two times.
     pub fn starved_ns(&self, from_ns: u64, until_ns: u64) -> u64 {
         let within = self.starved.iter().map(|time| {
             let until_ns = time.until_ns.min(until_ns);

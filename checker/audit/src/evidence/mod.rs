@@ -1,5 +1,7 @@
-//! The evidence of a run: what was collected while the cluster ran, and what plan and history say of
-//! changes of keys and of tampering. All times are nanoseconds on the history's clock.
+//! The evidence of a run. It combines what was collected while the cluster ran with the key changes and tampering
+//! recorded in the plan and history.
+//!
+//! All times are nanoseconds on the history's clock.
 
 mod index;
 mod machine;
@@ -17,20 +19,21 @@ use crate::disk::DEFAULT_GROUP;
 
 #[derive(Clone, Debug, Default)]
 pub struct RunEvidence {
-    /// The run's folder, which the paths in the index are from.
+    /// The run directory. Paths in the index are relative to it.
     pub folder: PathBuf,
-    /// The collected evidence. Nodes go by their ids in the Raft group.
+    /// The collected evidence. Nodes are identified by their Raft IDs.
     pub index: EvidenceIndex,
-    /// Calls that change keys, and their outcomes.
+    /// The admin requests that change keys, and their outcomes.
     pub calls: Vec<KeyCall>,
-    /// By node: since when the plan had tampered with its files. What is collected of the node from
-    /// then on proves nothing about the store.
+    /// Maps each node to the time at which the plan first tampered with its files. Later evidence from that node
+    /// cannot count against the store.
     pub tampered: BTreeMap<String, u64>,
-    /// By node: each loss of power, from before the node was killed until its disk had forgotten.
+    /// Maps each node to its power losses. Each interval starts before the kill and ends once the unsynced writes
+    /// were discarded.
     pub power_losses: BTreeMap<String, Vec<(u64, u64)>>,
 }
 
-/// The kind of entry that a call makes.
+/// The kind of log entry that an admin request creates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CallKind {
     Bootstrap,
@@ -43,39 +46,37 @@ pub enum CallKind {
 #[derive(Clone, Debug)]
 pub struct KeyCall {
     pub kind: CallKind,
-    /// When its answer was known; 0 for one before the workloads.
+    /// When the response arrived, or 0 for a request made before the workloads started.
     pub time_ns: u64,
     pub accepted: bool,
-    /// Whether it must have changed something if it was accepted. A request that is repeated, or asks
-    /// for what is already so, may be accepted without effect.
+    /// Whether acceptance implies a change. A repeated or redundant request may be accepted without effect.
     pub must_change: bool,
-    /// Log entries that the call may have made, accepted or not.
+    /// The maximum number of log entries that the request may have created, whether or not it was accepted.
     pub entries_max: u32,
-    /// The log index that was answered.
+    /// The log index in the response.
     pub index: Option<u64>,
 }
 
 impl RunEvidence {
-    /// Whether the plan had tampered with a node's files by then.
+    /// Returns whether the plan had tampered with a node's files by `time_ns`.
     pub(crate) fn is_tampered(&self, node: &str, time_ns: u64) -> bool {
         let since = self.tampered.get(node);
         since.is_some_and(|since| time_ns >= *since)
     }
 
-    /// The copies of nodes' files that are the store's own doing, oldest first.
+    /// Returns the copies of node files that the plan had not tampered with, oldest first.
     pub(crate) fn copies(&self) -> impl Iterator<Item = &NodeCopy> {
         let all = self.index.collections.iter().flat_map(|one| &one.nodes);
         all.filter(|copy| !self.is_tampered(&copy.raft_id, copy.time_ns))
     }
 
-    /// The files in a copy that the process had deleted and still held open, if there are any.
+    /// Returns the directory with the files that the process had deleted but still held open, if the copy has any.
     pub(crate) fn deleted_files(&self, copy: &NodeCopy) -> Option<PathBuf> {
         let folder = self.folder.join(&copy.folder).join("deleted");
         folder.is_dir().then_some(folder)
     }
 
-    /// Whether the machine had no time for the store in more than half of the time in which the suite waited for
-    /// the replicas at the end: how long, in words.
+    /// Returns an explanation if the host was starved of CPU for more than half of the final wait for the replicas.
     pub(crate) fn starved_at_the_end(&self) -> Option<String> {
         let (machine, settled) = (self.index.machine.as_ref()?, self.index.settled.as_ref()?);
         let until_ns = settled.until_ns?;
@@ -83,14 +84,15 @@ impl RunEvidence {
         let starved_ns = machine.starved_ns(from_ns, until_ns);
         (2 * starved_ns > settled.waited_ns).then(|| {
             format!(
-                "the machine was too busy to blame the store: for {} of these {} s its processes waited for a processor",
+                "the host was overloaded, so the store may not be at fault (processes waited for a CPU for {} s of \
+                 {} s)",
                 starved_ns / 1_000_000_000,
                 settled.waited_ns / 1_000_000_000,
             )
         })
     }
 
-    /// The index that a node is known to have applied by the end, in a Raft group.
+    /// Returns the index that a node is known to have applied in a Raft group by the end of the run.
     pub(crate) fn caught_up(&self, node: &str, group: u64) -> Option<u64> {
         let catch_up = self.index.catch_up(group)?;
         let replica = catch_up.nodes.iter().find(|one| one.node == node)?;
@@ -98,8 +100,10 @@ impl RunEvidence {
         has_caught_up.then_some(catch_up.index)
     }
 
-    /// Whether a node has applied everything that was committed. [`Self::caught_up`] alone does not show that: its index
-    /// is the highest among the nodes that responded, and those that were ahead may have halted.
+    /// Returns whether a node has applied every committed entry.
+    ///
+    /// [`Self::caught_up`] alone does not prove this. Its index is the highest among the nodes that responded, and
+    /// nodes that were further ahead may have halted.
     pub(crate) fn has_applied_all(&self, node: &str) -> bool {
         let Some(catch_up) = self.index.catch_up(DEFAULT_GROUP) else {
             return false;
@@ -118,8 +122,8 @@ impl RunEvidence {
             && self.caught_up(node, DEFAULT_GROUP).is_some()
     }
 
-    /// Whether a node has run on the files that the plan had changed, and has applied since what the others had. A release
-    /// with startup guards has every key again then, or would have refused the files.
+    /// Returns whether a node restarted on files that the plan tampered with, and then caught up with the others. A
+    /// release with startup guards must then have every key again, because it would otherwise have refused to start.
     pub(crate) fn has_recovered(&self, node: &str) -> bool {
         let Some(since) = self.tampered.get(node) else {
             return false;
@@ -130,15 +134,15 @@ impl RunEvidence {
         runs && later.iter().all(|load| load.has_guards()) && self.has_applied_all(node)
     }
 
-    /// The reason why a node's state need not be that of the others at the end, if there is one.
+    /// Returns why a node's final state may differ from the other nodes' states, if it may.
     pub(crate) fn excused(&self, node: &str) -> Option<String> {
         if self.is_tampered(node, u64::MAX) {
-            return Some("the plan had changed its files".to_owned());
+            return Some("the plan modified its files".to_owned());
         }
         let catch_up = self.index.settled.as_ref()?;
         match catch_up.nodes.iter().find(|one| one.node == node) {
             Some(replica) => replica.excused.clone(),
-            None => Some("it was no member any more".to_owned()),
+            None => Some("it was no longer a member".to_owned()),
         }
     }
 }

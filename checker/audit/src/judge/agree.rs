@@ -1,4 +1,4 @@
-//! ENC-AGREE: the sidecars of nodes that have applied the same log are the same.
+//! Checks ENC-AGREE: nodes that have applied the same log have the same sidecar.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +8,11 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Location;
 
 use super::boundary::cutovers_differ;
-use super::{Basis, DiskInvariant, Gathered, Judge};
+use super::{Basis, DiskInvariant, Gathered, InvariantChecker};
 use crate::finding::Findings;
-use crate::look::{FinalSidecar, Known, Look, Need, sidecar_location};
+use crate::look::{DiskSnapshot, FinalSidecar, Known, Need, sidecar_location};
 use crate::subject::NodePaths;
+use crate::wording::{count, list};
 
 const ID: Invariant = Invariant::EncAgree;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -22,12 +23,12 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 
 #[derive(Default)]
 struct Agreement {
-    /// By node: the index that its state has applied at the end.
+    /// Maps each node to the applied index of its final state.
     applied: BTreeMap<String, u64>,
 }
 
-impl Judge for Agreement {
-    fn see(&mut self, look: &Look<'_>, _: &mut Findings) {
+impl InvariantChecker for Agreement {
+    fn see(&mut self, look: &DiskSnapshot<'_>, _: &mut Findings) {
         if !look.node.is_default_group() {
             return;
         }
@@ -55,41 +56,48 @@ impl Judge for Agreement {
         let evidence = known.evidence();
         let is_past = |node: &str, index: u64| {
             let has_all = evidence.is_some_and(|evidence| evidence.has_applied_all(node));
-            // Some releases name no index of the last change.
+            // Some releases do not record the index of the last key change.
             has_all || (index != 0 && applied(node) >= Some(index))
         };
         keys_complete(&own, &recovered, is_past, findings);
         let sidecars = known.sidecars().count();
-        (sidecars > 1).then(|| rests_on(known, own.len() + recovered.len(), sidecars, behind))
+        (sidecars > 1).then(|| summarize(known, own.len() + recovered.len(), sidecars, behind))
     }
 }
 
-/// The verdict on `compared` of all sidecars; `behind` are the nodes with other keys, and which they are.
-fn rests_on(
+/// Returns the reason for the verdict after `compared` of the `sidecars` were compared. `behind` lists the nodes that
+/// use other keys, each with a description.
+fn summarize(
     known: &Known<'_>,
     compared: usize,
     sidecars: usize,
     behind: Vec<(String, String)>,
 ) -> Result<String, String> {
-    let mut reason =
-        format!("{compared} sidecars have the same keys, and say the same at the same index");
+    let mut reason = format!(
+        "Compared {}: the keys match, and so do the contents at equal applied indexes",
+        count(compared, "sidecar")
+    );
     if compared < sidecars {
         let others = sidecars - compared;
-        reason += &format!("; {others} more prove nothing, as the plan had changed them");
+        reason += &format!("; skipped {others} that the plan modified");
     }
     for (node, text) in behind {
         match known
             .evidence()
             .and_then(|evidence| evidence.excused(&node))
         {
-            Some(why) => reason += &format!("; {text}, as it may: {why}"),
-            None => return Err(format!("{text}, and may not have come so far")),
+            Some(why) => reason += &format!("; {text}, which is allowed because {why}"),
+            None => {
+                return Err(format!(
+                    "{text}; {node} may not have applied the last key change yet"
+                ));
+            }
         }
     }
     Ok(reason)
 }
 
-/// At the same applied index all sidecars say the same.
+/// Checks that sidecars with the same applied index have the same contents.
 fn same_at_same_index<'a>(
     sidecars: impl Iterator<Item = (Location, &'a Sidecar)>,
     findings: &mut Findings,
@@ -101,16 +109,18 @@ fn same_at_same_index<'a>(
         let first = first_at.entry(index);
         let (first, expected) = first.or_insert_with(|| (location.clone(), agreed.clone()));
         if let Some(difference) = expected.difference(&agreed) {
-            let text =
-                format!("at applied index {index} its {difference} are others than in {first}");
+            let text = format!(
+                "the sidecar's {difference} at applied index {index} differ from those in {first}"
+            );
             findings.add(ID, Anomaly::SidecarsDiffer, location, text);
         }
     }
 }
 
-/// Compares the active keys: a node with a state past the last change of keys uses the keys of
-/// the others, whatever index its sidecar names. Gives the nodes with other keys that have not come
-/// so far, or of which that is not known.
+/// Checks that every node whose state is past the last key change uses the same active keys, regardless of the index
+/// in its sidecar.
+///
+/// Returns the nodes that use other keys but are not known to have reached that change.
 fn active_agree(
     sidecars: &[FinalSidecar<'_>],
     applied: impl Fn(&str) -> Option<u64>,
@@ -128,21 +138,22 @@ fn active_agree(
             ("raft", sidecar.active.raft, last.active.raft),
         ];
         let (name, index) = (&node.name, last.raft_applied_index);
-        // At the same index, this is a difference that was found already.
+        // A difference at the same index has already been reported.
         let others = purposes.iter().filter(|(_, uses, others)| uses != others);
         for (what, uses, others) in others.filter(|_| sidecar.raft_applied_index != index) {
             let has = match sidecar.keys.contains_key(others) {
                 true => "",
-                false => ", which it has not",
+                false => " (missing from this node's sidecar)",
             };
             let text = format!(
-                "{name} uses the {what} key {uses}, and {} uses {others}{has}",
+                "{name} uses {what} key {uses}, but {} uses key {others}{has}",
                 first.name
             );
             match applied(name) {
                 Some(applied) if applied >= index => {
                     let text = format!(
-                        "{text}: its state is at applied index {applied}, past the last change of keys at {index}"
+                        "{text}, although the node has applied index {applied} and the last key change is at index \
+                         {index}"
                     );
                     let location = sidecar_location(node).key_id(*uses);
                     findings.add(ID, Anomaly::SidecarsDiffer, location, text);
@@ -154,9 +165,10 @@ fn active_agree(
     behind
 }
 
-/// Compares the lists of keys: a node that has applied all changes of keys has every key that any node has, used or
-/// not. `recovered` are the nodes that have done so since the plan changed their files; `is_past` says whether a node's
-/// state is past a log index.
+/// Checks that a node that has applied all key changes has every key that any other node has, active or not.
+///
+/// `recovered` lists the nodes that have caught up since the plan modified their files. `is_past` returns whether a
+/// node's state has reached a log index.
 fn keys_complete(
     own: &[FinalSidecar<'_>],
     recovered: &[FinalSidecar<'_>],
@@ -181,16 +193,16 @@ fn keys_complete(
         }
         for (id, others) in missing {
             let text = format!(
-                "{} has applied all changes of keys, and lacks key {id}, which {} have",
+                "{} has applied all key changes but is missing key {id}, which is present on {}",
                 node.name,
-                others.join(" and ")
+                list(&others)
             );
             let location = sidecar_location(node).key_id(id);
             findings.add(ID, Anomaly::SidecarsDiffer, location, text);
         }
     };
     for (node, sidecar) in own {
-        // At the same index all was compared, and the active keys were everywhere.
+        // Skip what is already covered: sidecars at the same index, and the active keys of all nodes.
         let is_compared = index != 0 && sidecar.raft_applied_index == index;
         if !is_compared && is_past(&node.name, index) {
             compare(node, sidecar, &|id| index != 0 && active.contains(&id));
@@ -201,7 +213,7 @@ fn keys_complete(
     }
 }
 
-/// A key id has the same wrapped bytes on every node.
+/// Checks that each key ID has the same wrapped bytes on every node.
 fn keys_agree(sidecars: &[FinalSidecar<'_>], findings: &mut Findings) {
     let mut first_of: BTreeMap<u32, (&str, &[u8])> = BTreeMap::new();
     for (node, sidecar) in sidecars {
@@ -209,7 +221,7 @@ fn keys_agree(sidecars: &[FinalSidecar<'_>], findings: &mut Findings) {
             let bytes = key.wrapped.as_bytes();
             let (first, expected) = *first_of.entry(*id).or_insert((&node.name, bytes));
             if expected != bytes {
-                let text = format!("key {id} has other wrapped bytes than on {first}");
+                let text = format!("the wrapped bytes of key {id} differ from those on {first}");
                 let location = sidecar_location(node).key_id(*id);
                 findings.add(ID, Anomaly::KeysDiffer, location, text);
             }
@@ -217,7 +229,7 @@ fn keys_agree(sidecars: &[FinalSidecar<'_>], findings: &mut Findings) {
     }
 }
 
-/// The parts of a sidecar that depend on the applied index alone.
+/// The parts of a sidecar that depend only on the applied index.
 #[derive(Clone, PartialEq, Eq)]
 struct Agreed {
     active: (u32, u32),

@@ -1,5 +1,5 @@
-//! The order of the looks: copies from the run, oldest first, and the final disks last. Each look goes to every
-//! invariant.
+//! Passes every disk snapshot to every invariant checker. Copies made during the run come first, oldest first,
+//! followed by the final disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
@@ -9,39 +9,39 @@ use keyquake_judge::Place;
 
 use super::facts::Facts;
 use super::versions::Versions;
-use super::{Gathered, INVARIANTS, Judge, conclude};
+use super::{Gathered, INVARIANTS, InvariantChecker, conclude};
 use crate::disk::{self, Data, DiskContents};
 use crate::evidence::RunEvidence;
 use crate::finding::Findings;
 use crate::keyring::Keyring;
-use crate::look::{Look, Node, Occurrence, Reader};
+use crate::look::{DiskSnapshot, Node, Occurrence, Reader};
 use crate::report::Audit;
 use crate::subject::NodePaths;
 
-/// At most this many bytes of logs are kept in memory between their two uses; other logs are read twice.
+/// The memory budget for caching logs between their two uses. Logs beyond it are read twice.
 const KEPT_BYTES_MAX: usize = 256 << 20;
 
-/// What was read of the folder of each Raft group.
+/// The ID, directory and parsed contents of each Raft group.
 type Groups = Vec<(u64, PathBuf, DiskContents)>;
 
-/// A copy, once its log was read.
+/// The state of a copy after the first pass, which reads its log.
 enum Begun {
-    /// All its files are those of the copy before.
+    /// All files are identical to those of the node's previous copy.
     Unchanged,
     Kept(Groups),
-    /// Its log has to be read again.
+    /// The log did not fit in the memory budget and must be read again.
     Dropped,
 }
 
-/// An audit under way.
+/// An audit in progress.
 pub(super) struct Auditor<'a> {
     reader: Reader<'a>,
     /// In the order of [`INVARIANTS`].
-    judges: Vec<Box<dyn Judge>>,
+    judges: Vec<Box<dyn InvariantChecker>>,
     facts: Facts,
     versions: Versions,
     findings: Findings,
-    /// Files of copies that were scanned already, by device and inode.
+    /// The device and inode numbers of the copied files that have already been scanned.
     scanned: BTreeSet<(u64, u64)>,
 }
 
@@ -60,10 +60,10 @@ impl<'a> Auditor<'a> {
         }
     }
 
-    /// Looks at everything, and gives the verdicts.
+    /// Inspects all copies and final disks, and returns the verdicts.
     pub(super) fn audit(mut self) -> Audit {
         let known = self.reader.known;
-        // All logs are read before any row is judged: they say which entry wrote it, on whichever node.
+        // Read all logs before checking any row, because the entry that wrote a row may be in any node's log.
         let mut begun = Vec::new();
         for (position, paths) in known.subject.nodes.iter().enumerate() {
             let has_data = !self.reader.tally.missing.has_no_data(paths);
@@ -109,7 +109,7 @@ impl<'a> Auditor<'a> {
         let copies = evidence.copies();
         let copies = copies.map(|copy| (copy, NodePaths::of_copy(evidence, copy)));
         let copies = Vec::from_iter(copies);
-        // All logs are read first: an entry may be missing from later logs, and from other nodes'.
+        // Read all logs first, because an entry may be missing from later logs and from the logs of other nodes.
         let mut begun = Vec::new();
         let mut before = BTreeMap::new();
         let mut kept_bytes = 0;
@@ -155,7 +155,7 @@ impl<'a> Auditor<'a> {
         }
     }
 
-    /// Scans what nodes answered during the run.
+    /// Scans the admin responses that were collected during the run.
     fn answers(&mut self, evidence: &RunEvidence) {
         let known = self.reader.known;
         let answers = evidence
@@ -173,7 +173,7 @@ impl<'a> Auditor<'a> {
         }
     }
 
-    /// Begins to read a data directory, and notes the times in its logs.
+    /// Reads the logs in a data directory and records their timestamps.
     fn read_times(&mut self, data_dir: &Path, ring: &Keyring) -> Groups {
         let groups = begin(data_dir);
         for (group, _, found) in &groups {
@@ -182,7 +182,7 @@ impl<'a> Auditor<'a> {
         groups
     }
 
-    /// Reads the rest of a node's files, and shows them to every invariant, group by group.
+    /// Reads the rest of a node's files and passes them to every checker, one Raft group at a time.
     fn look(&mut self, node: &Node<'_>, begun: Groups) {
         for (group, folder, begun) in begun {
             let node = Node {
@@ -200,7 +200,7 @@ impl<'a> Auditor<'a> {
             let occurrences = self.reader.scan_inflated(node, place, table);
             self.occur(&occurrences);
         }
-        let look: Look<'_> = self.reader.look(node, &found);
+        let look: DiskSnapshot<'_> = self.reader.look(node, &found);
         self.facts.see(&look);
         self.versions.see(&look);
         for judge in &mut self.judges {
@@ -240,7 +240,8 @@ fn bytes_of_logs(groups: &Groups) -> usize {
     bytes.sum()
 }
 
-/// Identifies a version of a folder: unchanged files are hard links to the same copy.
+/// Returns a fingerprint of a directory. Inode numbers suffice, because unchanged files are hard links to the same
+/// copy.
 fn signature(folder: &Path) -> Vec<(PathBuf, (u64, u64))> {
     let files = disk::files(folder).unwrap_or_default();
     let named = files.into_iter().map(|path| {

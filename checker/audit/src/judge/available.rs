@@ -1,4 +1,4 @@
-//! AVAIL: once all faults have healed, each member serves its own clients.
+//! Checks AVAIL: after all faults have healed, every member serves its own clients.
 
 use std::path::Path;
 
@@ -24,8 +24,10 @@ fn verdict(all: &mut Gathered<'_>) -> Basis {
     (!unknown.is_empty()).then(|| Err(unknown.join("; ")))
 }
 
-/// Adds a finding for each member that does not serve. Gives those that had no time to, as the machine was `starved`;
-/// one that has ended is a finding all the same.
+/// Adds a finding for each member that does not serve.
+///
+/// If the host was `starved`, members that are still running are returned as inconclusive instead. A member that
+/// exited is always a finding.
 fn services(replicas: &CatchUp, starved: Option<&str>, findings: &mut Findings) -> Vec<String> {
     let mut unknown = Vec::new();
     let waited_s = replicas.waited_ns / 1_000_000_000;
@@ -35,7 +37,7 @@ fn services(replicas: &CatchUp, starved: Option<&str>, findings: &mut Findings) 
             continue;
         };
         if let Some(why) = starved.filter(|_| service.ended.is_none()) {
-            unknown.push(format!("{text}; but {why}"));
+            unknown.push(format!("{text}; however, {why}"));
             continue;
         }
         let location = Location::new(node, Place::Other, Path::new(""));
@@ -49,22 +51,22 @@ fn services(replicas: &CatchUp, starved: Option<&str>, findings: &mut Findings) 
     unknown
 }
 
-/// In which way a member does not serve, if so.
+/// Returns the anomaly and its explanation if a member does not serve.
 fn unserved(node: &str, service: &MemberService, waited_s: u64) -> Option<(Anomaly, String)> {
     if let Some(ended) = &service.ended {
         let text = format!(
-            "{node} is down at the end of the run, and did not come back when it was started: its process {ended}"
+            "{node} failed to restart and is down at the end of the run: its process {ended}"
         );
         return Some((Anomaly::MemberDown, text));
     }
     let answers = service.protocols.iter();
     let silent = answers.filter_map(|(protocol, why)| Some((protocol, why.as_ref()?)));
     let silent = silent.map(|(protocol, why)| format!("{protocol} ({why})"));
-    let silent = Vec::from_iter(silent).join(" nor ");
+    let silent = Vec::from_iter(silent).join(" or ");
     (!silent.is_empty()).then(|| {
         let text = format!(
-            "{node} runs, and does not serve its clients over {silent}: all faults had healed, and it was still so \
-             after {waited_s} s"
+            "{node} is running but does not serve clients over {silent}, although all faults had healed and it had \
+             {waited_s} s to recover"
         );
         (Anomaly::MemberUnserved, text)
     })

@@ -1,15 +1,15 @@
-//! ROL-BARRIER: a write that waited for phase 2's cutover is proposed once.
+//! Checks ROL-BARRIER: a write that was blocked by the phase 2 cutover is proposed only once.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use rustc_hash::FxHashMap;
 
-use super::{Basis, DiskInvariant, Gathered, Judge};
+use super::{Basis, DiskInvariant, Gathered, InvariantChecker};
 use crate::disk::key_entry;
 use crate::finding::Findings;
-use crate::look::Look;
+use crate::look::DiskSnapshot;
 
-/// This many entries behind phase 2's cutover are searched for proposals that occur twice: about as
-/// many as writes may have waited for it. LIN and SSER find later duplicates.
+/// The number of entries after the phase 2 cutover that are searched for duplicates. It is roughly the number of
+/// writes that the cutover may have blocked. LIN and SSER detect later duplicates.
 const BEHIND_CUTOVER: u64 = 256;
 
 const ID: Invariant = Invariant::RolBarrier;
@@ -21,13 +21,13 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 
 #[derive(Default)]
 struct Barrier {
-    /// Clients' proposals right behind the cutover, each with its index.
+    /// Maps each client proposal shortly after the cutover to its first log index.
     proposals: FxHashMap<Vec<u8>, u64>,
 }
 
-impl Judge for Barrier {
-    fn see(&mut self, look: &Look<'_>, findings: &mut Findings) {
-        // No write has waited for a cutover that came before the clients.
+impl InvariantChecker for Barrier {
+    fn see(&mut self, look: &DiskSnapshot<'_>, findings: &mut Findings) {
+        // A cutover that happened before the clients started cannot have blocked a write.
         if look.known.subject.answered.raft.is_some() {
             return;
         }
@@ -47,8 +47,9 @@ impl Judge for Barrier {
                 .or_insert(entry.index);
             if first != entry.index {
                 let text = format!(
-                    "one write of a client stands in the log twice behind the cutover at {cutover}: at \
-                     index {first}, and here"
+                    "a client write appears twice in the log after the cutover at index {cutover}: at indexes \
+                     {first} and {}",
+                    entry.index
                 );
                 findings.add_by_cause(
                     ID,

@@ -1,4 +1,4 @@
-//! ENC-BOUNDARY: entries of the Raft log are envelopes above the cutover, and only there.
+//! Checks ENC-BOUNDARY: a Raft log entry is encrypted if and only if it comes after the cutover.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +6,11 @@ use keyquake_formats::sidecar::Sidecar;
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Location, Place};
 
-use super::{Basis, DiskInvariant, Gathered, Judge, some};
+use super::{Basis, DiskInvariant, Gathered, InvariantChecker, some};
 use crate::disk::Snapshot;
 use crate::finding::Findings;
-use crate::look::{Content, Known, Look, Need, sidecar_location};
+use crate::look::{Content, DiskSnapshot, Known, Need, sidecar_location};
+use crate::wording::{count, grouped};
 
 const ID: Invariant = Invariant::EncBoundary;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -23,11 +24,11 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 
 #[derive(Default)]
 struct Boundary {
-    /// Snapshots with a header that names the cutover that the sidecars name.
+    /// The number of snapshots whose header records the same cutover as the sidecars.
     headers: u64,
-    /// The term of the cutover's own entry, if a log has it.
+    /// The term of the cutover entry, if a log contains it.
     term: Option<u64>,
-    /// Entries in the clear above the cutover: those of copies first, by node, index and term.
+    /// The plaintext entries after the cutover, keyed by `(is_final, node, index, term)` so that copies sort first.
     clear: BTreeMap<(bool, String, u64, u64), ClearEntry>,
 }
 
@@ -36,8 +37,8 @@ struct ClearEntry {
     location: Location,
 }
 
-impl Judge for Boundary {
-    fn see(&mut self, look: &Look<'_>, findings: &mut Findings) {
+impl InvariantChecker for Boundary {
+    fn see(&mut self, look: &DiskSnapshot<'_>, findings: &mut Findings) {
         let cutover = look.known.raft_cutover;
         for snapshot in &look.found.snapshots {
             self.headers += u64::from(snapshot.cutover != 0 && snapshot.cutover == cutover);
@@ -49,7 +50,12 @@ impl Judge for Boundary {
             }
             match item.content {
                 Content::Opened(_) if !look.known.is_above_raft_cutover(entry.index) => {
-                    let text = format!("it is an envelope, and the cutover is at {cutover}");
+                    let text = match cutover {
+                        0 => "a log entry is encrypted, but no raft cutover is recorded".to_owned(),
+                        _ => format!(
+                            "a log entry at or before the raft cutover (index {cutover}) is encrypted"
+                        ),
+                    };
                     let location = look.location(item);
                     findings.add_by_cause(ID, Anomaly::EnvelopeBelowCutover, "", location, text);
                 }
@@ -69,8 +75,8 @@ impl Judge for Boundary {
     fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
         let cutover = all.known.raft_cutover;
         for ((is_final, node, _, term), entry) in std::mem::take(&mut self.clear) {
-            // A leader that did not know of the cutover proposed it, and it was never committed: within a log no term
-            // is lower than that of an entry before it.
+            // Terms never decrease within a log. An entry with a lower term than the cutover therefore came from a
+            // leader that did not know about the cutover, and was never committed.
             let was_lost = self
                 .term
                 .map_or(entry.overwritten, |cutover| term < cutover);
@@ -80,7 +86,9 @@ impl Judge for Boundary {
                 counts.clear_by_wrong += u64::from(!was_lost);
             }
             if !was_lost {
-                let text = format!("it is in the clear, above the cutover at {cutover}");
+                let text = format!(
+                    "a log entry after the raft cutover (index {cutover}) is not encrypted"
+                );
                 let anomaly = Anomaly::ClearAboveCutover;
                 all.findings
                     .add_by_cause(ID, anomaly, "", entry.location, text);
@@ -89,22 +97,25 @@ impl Judge for Boundary {
         let log = all.tally.total(Place::Log);
         (cutover > 0 || log.envelopes > 0).then(|| {
             if cutover == 0 {
-                return Err("no sidecar names phase 2's cutover".to_owned());
+                return Err("No sidecar records the phase 2 cutover".to_owned());
             }
-            // If the log was just cut, the snapshot before it still names the cutover.
-            let nothing = "neither an entry above the cutover nor a snapshot past it is left";
+            // If the log was just compacted, the snapshot's header still records the cutover.
+            let nothing = "No log entry or snapshot after the cutover remains to be checked";
             some(log.envelopes + self.headers, nothing, || {
                 format!(
-                    "cutover at {cutover}: {} envelopes above it, {} entries in the clear at or below, \
-                     {} snapshots name it",
-                    log.envelopes, log.clear_by_right, self.headers
+                    "Cutover at index {}: {} after it, {} up to it, recorded in {}",
+                    grouped(cutover),
+                    count(log.envelopes, "encrypted entry"),
+                    count(log.clear_by_right, "plaintext entry"),
+                    count(self.headers, "snapshot")
                 )
             })
         })
     }
 }
 
-/// The sidecars name one cutover, at the indexes that the store answered.
+/// Checks that the sidecars agree on the raft cutover, and that both cutovers match the indexes in the store's
+/// responses.
 fn compare_sidecars(known: &Known<'_>, findings: &mut Findings) {
     let answered = known.subject.answered;
     for (node, sidecar) in known.own_sidecars() {
@@ -118,7 +129,7 @@ fn compare_sidecars(known: &Known<'_>, findings: &mut Findings) {
         ] {
             if let Some(index) = answered.filter(|index| named != 0 && *index != named) {
                 let text = format!(
-                    "it names {named} as the {what} cutover, and the store answered {index}"
+                    "the sidecar records the {what} cutover at index {named}, but the store reported index {index}"
                 );
                 findings.add(
                     ID,
@@ -133,7 +144,7 @@ fn compare_sidecars(known: &Known<'_>, findings: &mut Findings) {
     cutovers_differ(known, "raft", index, ID, findings);
 }
 
-/// All sidecars that name a cutover name the same. That of a node that is behind names none.
+/// Checks that all sidecars that record a cutover record the same index. A lagging node's sidecar records none.
 pub(super) fn cutovers_differ(
     known: &Known<'_>,
     what: &str,
@@ -148,21 +159,25 @@ pub(super) fn cutovers_differ(
         return;
     };
     for (node, index) in named.filter(|(_, index)| *index != first) {
-        let text = format!("it names {index} as the {what} cutover, and others {first}");
+        let text = format!(
+            "the sidecar records the {what} cutover at index {index}, but another node's records index {first}"
+        );
         findings.add(id, Anomaly::CutoversDiffer, sidecar_location(node), text);
     }
 }
 
-/// A snapshot past the cutover names it in its header.
-fn compare_header(look: &Look<'_>, snapshot: &Snapshot, findings: &mut Findings) {
+/// Checks that a snapshot at or after the cutover records the cutover in its header.
+fn compare_header(look: &DiskSnapshot<'_>, snapshot: &Snapshot, findings: &mut Findings) {
     let (index, header, cutover) = (snapshot.index, snapshot.cutover, look.known.raft_cutover);
     let (anomaly, text) = if header != 0 && header != cutover {
-        let text =
-            format!("its header names the cutover {header}, and the sidecars name {cutover}");
+        let text = format!(
+            "the snapshot header records cutover index {header}, but the sidecars record {cutover}"
+        );
         (Anomaly::CutoversDiffer, text)
     } else if cutover != 0 && index >= cutover && header == 0 {
         let text = format!(
-            "it stands for index {index}, past the cutover at {cutover}, and its header (version {}) does not name it",
+            "the snapshot at index {index} covers the cutover at index {cutover}, but its header (version {}) does \
+             not record the cutover",
             snapshot.version
         );
         (Anomaly::SnapshotLosesCutover, text)

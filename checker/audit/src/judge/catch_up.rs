@@ -1,5 +1,6 @@
-//! CONV: after the last write, every replica that serves catches up. How far each is comes from the nodes'
-//! own answers; what they have is compared on their disks.
+//! The part of CONV that checks that every serving replica catches up after the last write.
+//!
+//! Progress is taken from the nodes' own responses. Their data is compared separately, on their disks.
 
 use std::path::Path;
 
@@ -10,10 +11,11 @@ use super::CONVERGED as ID;
 use crate::evidence::CatchUp;
 use crate::finding::Findings;
 
-/// Adds a finding for each replica that stood still behind the others, unless the machine was `starved`.
+/// Adds a finding for each lagging replica that made no progress, unless the host was `starved`.
 ///
 /// # Errors
-/// Which replicas were still advancing, did not answer, or had no time to: they might have caught up later.
+/// Describes the replicas that were still advancing, did not respond, or were starved of CPU. They might have caught
+/// up later.
 pub(super) fn judge(
     replicas: &CatchUp,
     starved: Option<&str>,
@@ -27,21 +29,21 @@ pub(super) fn judge(
         match one.applied {
             Some(applied) if applied >= index => {}
             Some(applied) if one.moved => unknown.push(format!(
-                "{node} was still catching up after {waited} s: it had come to index {applied} of {index}"
+                "{node} was still catching up after {waited} s (at index {applied} of {index})"
             )),
             Some(applied) => {
                 let text = format!(
-                    "{node} stands at applied index {applied}, and others at {index}: all faults had healed, \
-                     nothing was written, and in {waited} s it did not move"
+                    "{node} is stuck at applied index {applied} while other replicas reached {index}; it made no \
+                     progress in {waited} s, with all faults healed and no new writes"
                 );
                 let location = Location::new(node, Place::Tables, Path::new("")).index(applied);
                 match starved {
-                    Some(why) => unknown.push(format!("{text}; but {why}")),
+                    Some(why) => unknown.push(format!("{text}; however, {why}")),
                     None => findings.add(ID, Anomaly::ReplicaBehind, location, text),
                 }
             }
             None => unknown.push(format!(
-                "{node} runs, and did not say in {waited} s how far it is"
+                "{node} is running but did not report its applied index within {waited} s"
             )),
         }
     }

@@ -1,13 +1,15 @@
-//! CONV: after the last write all replicas catch up, and have the same state. No file was replaced by an older one.
+//! Checks CONV: after the last write, all replicas catch up and have the same state, and no file was rolled back to
+//! an older version.
 
 use std::collections::BTreeMap;
 
 use super::replicas::Replicas;
 use super::rollback::Rollbacks;
-use super::{Basis, CONVERGED, DiskInvariant, Gathered, Judge, catch_up};
+use super::{Basis, CONVERGED, DiskInvariant, Gathered, InvariantChecker, catch_up};
 use crate::disk::DEFAULT_GROUP;
 use crate::finding::Findings;
-use crate::look::{Look, Need};
+use crate::look::{DiskSnapshot, Need};
+use crate::wording::count;
 
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: CONVERGED,
@@ -21,12 +23,12 @@ struct Convergence {
     rollbacks: Rollbacks,
 }
 
-/// The Raft groups, which each have replicas of their own.
+/// The convergence checker of each Raft group. Groups are compared separately.
 #[derive(Default)]
 struct Groups(BTreeMap<u64, Convergence>);
 
-impl Judge for Groups {
-    fn see(&mut self, look: &Look<'_>, findings: &mut Findings) {
+impl InvariantChecker for Groups {
+    fn see(&mut self, look: &DiskSnapshot<'_>, findings: &mut Findings) {
         let group = self.0.entry(look.node.group).or_default();
         group.see(look, findings);
     }
@@ -43,7 +45,9 @@ impl Judge for Groups {
                 Some(Ok(text)) => held.push(name(text)),
                 Some(Err(text)) => unknown.push(name(text)),
                 None if has_several && all.known.subject.nodes.len() > 1 => {
-                    unknown.push(name("fewer than two nodes have a state".to_owned()));
+                    unknown.push(name(
+                        "fewer than two nodes have a readable state".to_owned(),
+                    ));
                 }
                 None => {}
             }
@@ -56,7 +60,7 @@ impl Judge for Groups {
 }
 
 impl Convergence {
-    fn see(&mut self, look: &Look<'_>, findings: &mut Findings) {
+    fn see(&mut self, look: &DiskSnapshot<'_>, findings: &mut Findings) {
         if look.node.is_final() {
             self.replicas.see(look);
         }
@@ -75,9 +79,9 @@ impl Convergence {
             &excused,
             &mut all.findings,
         );
-        // A further group is empty if the workloads have no key in it.
+        // A non-default group is legitimately empty if no workload key maps to it.
         if group != DEFAULT_GROUP && self.replicas.are_all_empty() {
-            compared = Ok("no replica has a row".to_owned());
+            compared = Ok("All replicas are empty".to_owned());
         }
         if let Some(evidence) = evidence
             && let Some(replicas) = evidence.index.catch_up(group)
@@ -88,8 +92,7 @@ impl Convergence {
         }
         let rows = self.rollbacks.rows;
         if let Some(reason) = compared.as_mut().ok().filter(|_| rows > 0) {
-            *reason +=
-                &format!("; of {rows} that the log or an earlier look tells of, none is older");
+            *reason += &format!("; no rollback in {}", count(rows, "row check"));
         }
         let is_about = self.replicas.several() || all.tally.missing.nodes() > 0;
         is_about.then_some(compared)

@@ -1,5 +1,5 @@
-//! The differences between replicas, put together: a replica that lost a stretch of the log lacks
-//! thousands of rows, and that is one finding.
+//! Aggregates the differences between replicas. A replica that lost a range of the log is missing thousands of rows,
+//! which should be reported as one finding.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -11,30 +11,31 @@ use super::CONVERGED as ID;
 use crate::disk::Stamps;
 use crate::finding::{Findings, finding};
 use crate::look::{Clock, shown_user};
+use crate::wording::{count, list};
 
-/// Fewer missing entries may lie side by side by chance.
+/// The minimum number of missing entries that counts as a range of the log. Fewer could be adjacent by chance.
 const STRETCH: usize = 10;
 
 /// How a node differs from another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum DifferenceKind {
-    /// The node has an older version of a row than others, or none.
-    Lacks,
-    /// The node has the same version of a row, with another value.
+    /// The node has an older version of a row than the other nodes, or no version.
+    Outdated,
+    /// The node has the same version of a row, but with a different value.
     OtherValue,
-    /// Others have a row that it lacks, though none of them has applied more.
+    /// The node is missing a row that other nodes have at the same applied index.
     Alone,
 }
 
-/// The row that one replica has under a key.
+/// One replica's version of a row.
 #[derive(Clone, Copy)]
 pub(super) struct ReplicaRow<'a> {
     pub(super) node: &'a str,
     pub(super) path: &'a Path,
     pub(super) applied: u64,
-    /// The index of its newest snapshot; 0 without one.
+    /// The index of the replica's newest snapshot, or 0 if it has none.
     pub(super) snapshot: u64,
-    /// The stamp of its row; `None` for no row.
+    /// The stamp of the row, or `None` if the replica does not have the row.
     pub(super) has: Option<u64>,
 }
 
@@ -43,21 +44,21 @@ struct NodeDifferences {
     applied: u64,
     snapshot: u64,
     others: BTreeSet<String>,
-    /// By user key: its own stamp, and that of the other node.
+    /// Maps each user key to its stamp on this node and on the other node.
     rows: BTreeMap<Vec<u8>, (Option<u64>, Option<u64>)>,
-    /// The first of them, in words.
+    /// A description of the first differing row.
     first: String,
 }
 
 #[derive(Default)]
 pub(super) struct Differences {
     found: BTreeMap<(String, DifferenceKind), NodeDifferences>,
-    /// By node, the stamps of rows that it shares with another one.
+    /// Maps each node to the stamps of the rows that match on another node.
     shared: BTreeMap<String, BTreeSet<u64>>,
 }
 
 impl Differences {
-    /// Adds a key with a row on `node` that differs from that on `other`.
+    /// Records that the row for `key` differs between `node` and `other`.
     pub(super) fn add(
         &mut self,
         how: DifferenceKind,
@@ -78,7 +79,7 @@ impl Differences {
         group.rows.insert(key.to_vec(), (node.has, other.has));
     }
 
-    /// Notes a row that two nodes have alike.
+    /// Records that a row matches on two nodes.
     pub(super) fn add_shared(&mut self, nodes: [&str; 2], stamp: u64) {
         for node in nodes {
             match self.shared.get_mut(node) {
@@ -88,7 +89,9 @@ impl Differences {
         }
     }
 
-    /// What a node lacks of the log, by the rows that it has in the same stretch.
+    /// Classifies a node's missing entries, based on the rows that it does have in the same range.
+    ///
+    /// The returned strings are part of finding IDs and must not change.
     fn mechanism(
         &self,
         node: &str,
@@ -114,7 +117,7 @@ impl Differences {
                 .collect();
             let mechanism = match how {
                 DifferenceKind::OtherValue => None,
-                DifferenceKind::Lacks | DifferenceKind::Alone => {
+                DifferenceKind::Outdated | DifferenceKind::Alone => {
                     self.mechanism(node, group.snapshot, &written)
                 }
             };
@@ -122,24 +125,22 @@ impl Differences {
                 Stamps::Indexes => Written::At(written),
                 Stamps::Clock => Written::of(&written, clock),
             };
-            let others = Vec::from_iter(group.others.iter().map(String::as_str)).join(" and ");
+            let others = list(&group.others);
             let (rows, applied) = (group.rows.len(), group.applied);
-            let counted = match rows {
-                1 => "1 row".to_owned(),
-                _ => format!("{rows} rows"),
-            };
+            let counted = count(rows, "row");
             let summary = match how {
-                DifferenceKind::Lacks => format!(
-                    "{node}, at applied index {applied}, lacks what was committed {}: {counted} of {others}",
+                DifferenceKind::Outdated => format!(
+                    "{node} has applied index {applied} but is missing writes committed {}, so it differs from \
+                     {others} in {counted}",
                     written.in_words()
                 ),
                 DifferenceKind::OtherValue => format!(
-                    "{node} has other values than {others} in {counted} committed {}",
+                    "{node} has different values from {others} in {counted} committed {}",
                     written.in_words()
                 ),
                 DifferenceKind::Alone => format!(
-                    "{node} has {counted} less than {others} at the same applied index {applied}, \
-                     committed {}: it lost them, or the others never deleted them",
+                    "{node} is missing {counted} present on {others} at the same applied index {applied}, \
+                     committed {} (lost on this node, or never deleted on the others)",
                     written.in_words()
                 ),
             };
@@ -168,26 +169,26 @@ impl Differences {
 
 fn first(how: DifferenceKind, key: &[u8], node: ReplicaRow<'_>, other: ReplicaRow<'_>) -> String {
     let has = |side: ReplicaRow<'_>| match side.has {
-        Some(stamp) => format!("{} has that of {stamp}", side.node),
-        None => format!("{} has none", side.node),
+        Some(stamp) => format!("{} has version {stamp}", side.node),
+        None => format!("{} has no row", side.node),
     };
     let same = match how {
-        DifferenceKind::OtherValue => ", with another value",
-        DifferenceKind::Lacks | DifferenceKind::Alone => "",
+        DifferenceKind::OtherValue => " with a different value",
+        DifferenceKind::Outdated | DifferenceKind::Alone => "",
     };
     format!(
-        "of {} {}, and {}{same}",
+        "for key {}, for example, {} and {}{same}",
         shown_user(key),
         has(node),
         has(other)
     )
 }
 
-/// When rows were committed.
+/// When a set of rows was committed.
 enum Written {
-    /// At these indexes of the log.
+    /// The log indexes of the writes.
     At(BTreeSet<u64>),
-    /// Between two times of the cluster's clock; no log has their entries.
+    /// The first and last cluster timestamp, used if no log contains the entries any more.
     Between(u64, u64),
 }
 
@@ -212,23 +213,23 @@ impl Written {
         match self {
             Written::At(indexes) => match (indexes.first(), indexes.last()) {
                 (Some(first), Some(last)) if first != last => {
-                    format!("from log index {first} to {last}")
+                    format!("at log indexes {first} to {last}")
                 }
                 (Some(only), _) => format!("at log index {only}"),
-                _ => "at no known index".to_owned(),
+                _ => "at an unknown log index".to_owned(),
             },
             Written::Between(first, last) if first == last => {
-                format!("at {} by the cluster's clock", time_of_day(*first))
+                format!("at {} (cluster time)", time_of_day(*first))
             }
             Written::Between(first, last) => {
                 let (first, last) = (time_of_day(*first), time_of_day(*last));
-                format!("from {first} to {last} by the cluster's clock")
+                format!("from {first} to {last} (cluster time)")
             }
         }
     }
 }
 
-/// A time of the cluster's clock: milliseconds since 1970, and a 16-bit counter below them.
+/// Formats a cluster timestamp, which holds Unix milliseconds above a 16-bit counter, as a time of day.
 fn time_of_day(stamp: u64) -> String {
     let ms = stamp >> 16;
     let (seconds, ms) = (ms / 1000 % 86_400, ms % 1000);

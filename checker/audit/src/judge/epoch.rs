@@ -1,13 +1,15 @@
-//! ENC-EPOCH: a process seals under an epoch above those of earlier processes of its node, and registers it.
+//! Checks ENC-EPOCH: each process encrypts with a higher epoch than the node's earlier processes, and registers that
+//! epoch.
 
 use std::collections::BTreeMap;
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Place;
 
-use super::{Basis, DiskInvariant, Gathered, Judge};
+use super::{Basis, DiskInvariant, Gathered, InvariantChecker};
 use crate::finding::Findings;
-use crate::look::{Item, Look, Need, Source};
+use crate::look::{DiskSnapshot, Item, Need, Source};
+use crate::wording::count;
 
 const ID: Invariant = Invariant::EncEpoch;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -16,25 +18,25 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     judge: |_, _| Box::new(Epochs::default()),
 };
 
-/// How many new entries a later process of a node may apply before it has registered: that takes a leader that it can
-/// reach.
+/// The number of new entries that a restarted node may apply before it must be registered. Registering requires a
+/// reachable leader, so it can be delayed.
 const REGISTERED_AFTER: u64 = 300;
 
 #[derive(Default)]
 struct Epochs {
-    /// The end of the longest log so far.
+    /// The last index of the longest log seen so far.
     log_end: u64,
-    /// By node: how far it had come when its processes ended.
+    /// Maps each node to the progress that its exited processes had made.
     ended: BTreeMap<String, Ended>,
-    /// By node id, key and epoch.
+    /// The writers, keyed by node ID, key ID and epoch.
     writers: BTreeMap<(u16, u32, u16), Writer>,
 }
 
-/// What a process has sealed under one key.
+/// The range of log indexes that one process encrypted with one key.
 struct Writer {
-    /// The end of the longest log before the process was first seen; `None` for the node's first process.
+    /// The last index of the longest log before the process was first seen, or `None` for the node's first process.
     began_at: Option<u64>,
-    /// The highest index of a row, and of an entry of the log.
+    /// The highest index of any row or log entry that the process encrypted.
     last: u64,
 }
 
@@ -42,25 +44,25 @@ struct Writer {
 struct Ended {
     rows_end: u64,
     log_end: u64,
-    /// The highest term in its log.
+    /// The highest term in the node's log.
     log_term: u64,
-    /// By key: the last epoch that the node used.
+    /// Maps each key ID to the last epoch that the node used.
     epochs: BTreeMap<u32, u16>,
 }
 
-impl Judge for Epochs {
-    fn see(&mut self, look: &Look<'_>, findings: &mut Findings) {
+impl InvariantChecker for Epochs {
+    fn see(&mut self, look: &DiskSnapshot<'_>, findings: &mut Findings) {
         if !look.node.is_default_group() {
             return;
         }
         let node = look.node.name;
-        // By key, epoch and place: the node's own envelope at the highest index.
+        // For each key, epoch and place, find the node's own envelope with the highest index.
         let mut latest: BTreeMap<(u32, u16, Place), (u64, &Item<'_>)> = BTreeMap::new();
         for item in &look.items {
             let (Some((key_id, opened)), Some(index)) = (item.sealed(), item.index) else {
                 continue;
             };
-            // The rows of a snapshot may have been sealed by the node that sent it.
+            // The rows of a snapshot may have been encrypted by the node that sent it.
             if opened.nonce.node_id() != look.node.id() || item.place == Place::Snapshots {
                 continue;
             }
@@ -81,8 +83,8 @@ impl Judge for Epochs {
         }
         if let Some(before) = self.ended.get(node) {
             for ((key_id, epoch, _), (index, item)) in &latest {
-                // A leader may have sent entries that were not yet in its own log when it ended,
-                // and receive them again: those have no later term.
+                // A leader may send entries before they reach its own log, exit, and then receive them back. Such
+                // entries do not have a later term.
                 let (ended, may_be_of_it) = match item.source {
                     Source::Entry(entry) => (before.log_end, entry.term <= before.log_term),
                     _ => (before.rows_end, false),
@@ -90,8 +92,8 @@ impl Judge for Epochs {
                 let last = before.epochs.get(key_id).filter(|last| epoch <= *last);
                 if let Some(last) = last.filter(|_| *index > ended && !may_be_of_it) {
                     let text = format!(
-                        "{node} sealed index {index} under epoch {epoch} of key {key_id}, and a process \
-                         of it that had ended at index {ended} had sealed under epoch {last}"
+                        "{node} encrypted index {index} with epoch {epoch} of key {key_id}, but an earlier process \
+                         of the node, which exited at index {ended}, had already used epoch {last}"
                     );
                     let (cause, location) = (format!("{key_id} {epoch}"), look.location(item));
                     findings.add_by_cause(ID, Anomaly::EpochUsedAgain, cause, location, text);
@@ -128,10 +130,10 @@ impl Judge for Epochs {
             }
             let text = match all.facts.registered.get(&(*key_id, *node_id)) {
                 None => format!(
-                    "{name} sealed under key {key_id}, and no registry ever had a row of it under that key"
+                    "{name} encrypted with key {key_id} but never appeared in a writer registry for that key"
                 ),
                 Some(row) if *epoch > row.last_seen => format!(
-                    "{name} sealed under epoch {epoch} of key {key_id}, and never registered more than epoch {} there",
+                    "{name} encrypted with epoch {epoch} of key {key_id} but registered only up to epoch {}",
                     row.last_seen
                 ),
                 Some(_) => continue,
@@ -142,9 +144,9 @@ impl Judge for Epochs {
         let writers = all.facts.sealed.len();
         (writers > 0 || all.may_have_missed_sidecars()).then(|| {
             Ok(format!(
-                "{writers} writers (node, key, epoch) in {} copies of disks, each registered, none under an epoch of an \
-                 earlier process",
-                all.tally.evidence.copies
+                "No unregistered or reused epoch: checked {} (node, key, epoch) in {}",
+                count(writers, "writer"),
+                count(all.tally.evidence.copies, "disk copy")
             ))
         })
     }

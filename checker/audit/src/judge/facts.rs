@@ -1,5 +1,5 @@
-//! What several invariants need of all looks: the nodes that sealed, the registry's rows, and the encryption entries
-//! of the logs.
+//! Facts that several invariants need from all disk snapshots: which nodes encrypted data, the writer registry's
+//! rows, and the encryption entries in the logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,22 +7,22 @@ use keyquake_judge::Location;
 
 use crate::disk::Registered;
 use crate::disk::key_entry::{self, KeyEntry};
-use crate::look::{Content, Look};
+use crate::look::{Content, DiskSnapshot};
 
 #[derive(Default)]
 pub(super) struct Facts {
-    /// By node id, key and epoch: where the first envelope that was sealed so was found.
+    /// Maps each node ID, key ID and epoch to the location of the first envelope found for it.
     pub(super) sealed: BTreeMap<(u16, u32, u16), Location>,
-    /// By key and node id: the lowest and highest epochs of the registry's rows.
+    /// Maps each key ID and node ID to the lowest and highest epoch in the registry's rows.
     pub(super) registered: BTreeMap<(u32, u16), Registered>,
-    /// By index and term: an encryption entry, and the nodes that have it in their logs.
+    /// Maps each index and term to its encryption entry and the nodes whose logs contain it.
     pub(super) key_entries: BTreeMap<(u64, u64), (KeyEntry, BTreeSet<String>)>,
-    /// By term: the node id in the nonces of its entries, which is the leader's.
+    /// Maps each term to its leader's node ID, taken from the nonces of the term's entries.
     pub(super) leaders: BTreeMap<u64, u16>,
 }
 
 impl Facts {
-    pub(super) fn see(&mut self, look: &Look<'_>) {
+    pub(super) fn see(&mut self, look: &DiskSnapshot<'_>) {
         for item in &look.items {
             if let Some((key_id, opened)) = item.sealed() {
                 let writer = (opened.nonce.node_id(), key_id, opened.nonce.epoch());

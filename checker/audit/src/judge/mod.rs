@@ -1,6 +1,7 @@
-//! From looks at the disks to one verdict per invariant.
+//! Checks the invariants against the disks and produces one verdict per invariant.
 //!
-//! `auditor` shows every [`Look`] to all [`INVARIANTS`]. Each is a file, and says at the end what its verdict rests on.
+//! `auditor` passes every [`DiskSnapshot`] to the checkers in [`INVARIANTS`]. Each checker has its own file, and
+//! reports at the end what it checked.
 
 mod agree;
 mod auditor;
@@ -37,16 +38,17 @@ use keyquake_invariants::Invariant;
 use keyquake_judge::{InvariantVerdict, Place, Verdict};
 
 use crate::finding::Findings;
-use crate::look::{Clock, Known, Look, Missing, Need, Occurrence, Reader, Tally};
+use crate::look::{Clock, DiskSnapshot, Known, Missing, Need, Occurrence, Reader, Tally};
 use crate::nonces::NonceSet;
 use crate::report::{Audit, EvidenceCounts};
 use crate::scan::Needles;
 use crate::subject::{AuditError, Subject};
+use crate::wording::count;
 use auditor::Auditor;
 use facts::Facts;
 use versions::Versions;
 
-/// Every invariant that disks show, in the order of reports.
+/// The invariants that can be checked on disk, in report order.
 const INVARIANTS: &[DiskInvariant] = &[
     available::INVARIANT,
     converged::INVARIANT,
@@ -73,65 +75,67 @@ const INVARIANTS: &[DiskInvariant] = &[
     nonempty::INVARIANT,
 ];
 
-/// The id of [`converged`], which is judged in several files.
+/// The ID of [`converged`], whose checks are spread over several files.
 const CONVERGED: Invariant = Invariant::Conv;
 
-/// An invariant, and what judges it.
+/// An invariant and the constructor of its checker.
 struct DiskInvariant {
     id: Invariant,
-    /// If one of these is missing, the invariant can be broken, and not valid.
+    /// The inputs that a valid verdict requires. If one is missing, the verdict is either violated or inconclusive.
     needs: &'static [Need],
-    judge: fn(&Known<'_>, &mut Findings) -> Box<dyn Judge>,
+    judge: fn(&Known<'_>, &mut Findings) -> Box<dyn InvariantChecker>,
 }
 
-trait Judge {
-    /// Takes the next look at a node.
-    fn see(&mut self, _look: &Look<'_>, _findings: &mut Findings) {}
+trait InvariantChecker {
+    /// Processes the next disk snapshot.
+    fn see(&mut self, _look: &DiskSnapshot<'_>, _findings: &mut Findings) {}
 
-    /// Takes a canary or bare key that stands in a file where it must not be.
+    /// Processes a canary or an unwrapped key that the scan found where it is not allowed.
     fn occurs(&mut self, _found: &Occurrence<'_>, _findings: &mut Findings) {}
 
-    /// Adds the findings that only all looks together show, and says what the verdict rests on.
+    /// Adds the findings that depend on all disk snapshots, and returns the reason for the verdict.
     fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis;
 }
 
-/// An invariant that is judged once all looks are over.
-impl<F: FnMut(&mut Gathered<'_>) -> Basis> Judge for F {
+/// Lets a function act as a checker that runs only after all disk snapshots have been read.
+impl<F: FnMut(&mut Gathered<'_>) -> Basis> InvariantChecker for F {
     fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
         self(all)
     }
 }
 
-/// The reason of a valid verdict, or why there can't be any verdict; `None` if the disks are not about the
-/// invariant.
+/// The reason for a valid verdict (`Ok`) or an inconclusive one (`Err`), or `None` if the invariant does not apply to
+/// these disks.
 type Basis = Option<Result<String, String>>;
 
-/// The result of all looks.
+/// The data accumulated from all disk snapshots.
 struct Gathered<'a> {
     known: &'a Known<'a>,
-    /// By Raft group.
+    /// The timestamp index of each Raft group.
     clocks: BTreeMap<u64, Clock>,
     tally: Tally,
-    /// Different pairs of key and nonce.
+    /// The number of distinct (key, nonce) pairs.
     nonces: u64,
     facts: Facts,
     findings: Findings,
 }
 
-/// Audits a cluster. Reads only: nothing that belongs to it is written or locked.
+/// Audits a cluster's disks without modifying or locking any of its files.
 ///
 /// # Errors
-/// [`AuditError`] if nothing could be looked at. What can't be looked at on its own is a gap
-/// in the audit, not an error.
+/// Returns [`AuditError`] if the audit cannot run at all. An individual unreadable file is not an error, and is
+/// recorded as a gap.
 pub fn audit(subject: &Subject) -> Result<Audit, AuditError> {
     audit_remembering(subject, &mut NonceSet::default())
 }
 
-/// The same for one of several audits of a cluster: `nonces` holds those that the earlier audits found,
-/// and this one adds its own. ENC-NONCE is judged over all of them.
+/// Like [`audit`], but for one of several audits of the same cluster.
+///
+/// `nonces` holds the nonces from earlier audits, and this audit adds its own. ENC-NONCE is checked across all of
+/// them.
 ///
 /// # Errors
-/// As [`audit`]. The nonces found until then stay in `nonces`.
+/// Fails like [`audit`]. Nonces found before the error remain in `nonces`.
 pub fn audit_remembering(subject: &Subject, nonces: &mut NonceSet) -> Result<Audit, AuditError> {
     if subject.nodes.is_empty() {
         return Err(AuditError::NoNodes);
@@ -144,7 +148,11 @@ pub fn audit_remembering(subject: &Subject, nonces: &mut NonceSet) -> Result<Aud
     Ok(Auditor::new(Reader::new(&known, &needles, nonces, missing)).audit())
 }
 
-fn conclude(mut all: Gathered<'_>, judges: &mut [Box<dyn Judge>], versions: &Versions) -> Audit {
+fn conclude(
+    mut all: Gathered<'_>,
+    judges: &mut [Box<dyn InvariantChecker>],
+    versions: &Versions,
+) -> Audit {
     let bases = judges.iter_mut().map(|judge| judge.verdict(&mut all));
     let bases = Vec::from_iter(bases);
     let judged = INVARIANTS.iter().zip(bases);
@@ -178,17 +186,15 @@ fn conclude(mut all: Gathered<'_>, judges: &mut [Box<dyn Judge>], versions: &Ver
 }
 
 impl Gathered<'_> {
-    /// Violated if there are findings; else inconclusive if the basis is an error, or if something is missing.
+    /// Builds an invariant's verdict. It is violated if there are findings, and otherwise inconclusive if `basis` is
+    /// an error or a required input is missing.
     fn judged(&self, invariant: &DiskInvariant, basis: Basis) -> Option<InvariantVerdict> {
         let found = self.findings.of(invariant.id);
         let (verdict, reason) = match basis {
             _ if found.findings > 0 => {
-                let places = count(found.places, "place");
-                let causes = count(found.findings, "cause");
-                (
-                    Verdict::Violated,
-                    format!("broken in {places}, by {causes}"),
-                )
+                let places = count(found.places, "location");
+                let causes = count(found.findings, "finding");
+                (Verdict::Violated, format!("{causes} in {places}"))
             }
             Some(Err(reason)) => (Verdict::Inconclusive, reason),
             Some(Ok(reason)) => match self.tally.not_looked_at(invariant.needs) {
@@ -205,7 +211,7 @@ impl Gathered<'_> {
         })
     }
 
-    /// The numbers of envelopes on the final disks, and of those that opened.
+    /// Returns the number of envelopes on the final disks, and the number that were decrypted.
     fn envelopes(&self) -> (u64, u64) {
         let places = [
             Place::Tables,
@@ -219,27 +225,32 @@ impl Gathered<'_> {
         (envelopes, totals.iter().map(|counts| counts.opened).sum())
     }
 
-    /// Whether anything is encrypted, or has to be.
+    /// Returns whether any data is encrypted or should be.
     fn is_sealing(&self) -> bool {
         self.known.storage_cutover > 0 || self.envelopes().0 > 0
     }
 
-    /// Whether the files of a store that encrypts them by itself are large enough for the values that must be in them. No
-    /// more can be told of them: what is sealed looks like any other bytes.
+    /// Checks that the files of a store with its own encryption format are large enough to hold the expected values.
+    /// Nothing more can be verified, because the ciphertext looks like random bytes.
     fn room_for_values(&self) -> Result<String, String> {
         let living = self.tally.canary_counts(self.known).living;
         let (needed, bytes) = (living * CANARY_BYTES as u64, self.tally.data_bytes);
         let text = format!(
-            "the encrypted files have {bytes} bytes, for {living} values that must be in them"
+            "the encrypted files hold {} for {}",
+            count(bytes, "byte"),
+            count(living, "expected value")
         );
         match living {
-            0 => Err("no value is known to be on the disks: the scan proves nothing".to_owned()),
-            _ if bytes < needed => Err(format!("{text}: they must be somewhere else")),
+            0 => Err("No value is known to be on disk, so the scan proves nothing".to_owned()),
+            _ if bytes < needed => Err(format!(
+                "The files are too small, so the values must be stored elsewhere: {text}"
+            )),
             _ => Ok(text),
         }
     }
 
-    /// Whether there were sidecars during the run that are not among the evidence, or keys that nothing can open.
+    /// Returns whether sidecars existed during the run but are missing from the evidence, or whether there are keys
+    /// but no KEK to unwrap them.
     fn may_have_missed_sidecars(&self) -> bool {
         let states = &self.known.states;
         let lost = self
@@ -251,7 +262,7 @@ impl Gathered<'_> {
             || states.keys_max() > 0 && self.tally.missing.has_no_kek()
     }
 
-    /// The size of the evidence that was looked at; `None` without any.
+    /// Returns how much evidence was inspected, or `None` if there was none.
     fn evidence_counts(&self) -> Option<EvidenceCounts> {
         let index = &self.known.evidence()?.index;
         let has_copies = index.collections.iter().any(|one| !one.nodes.is_empty());
@@ -269,16 +280,10 @@ impl Gathered<'_> {
     }
 }
 
-/// The basis of a verdict, if there was anything to look at.
+/// Returns `reason()` if `count` is nonzero, and otherwise `else_reason` as the reason for an inconclusive verdict.
 fn some(count: u64, else_reason: &str, reason: impl FnOnce() -> String) -> Result<String, String> {
     match count {
         0 => Err(else_reason.to_owned()),
         _ => Ok(reason()),
     }
-}
-
-/// "1 place", "2 places".
-fn count(number: u64, noun: &str) -> String {
-    let plural = if number == 1 { "" } else { "s" };
-    format!("{number} {noun}{plural}")
 }

@@ -1,11 +1,12 @@
-//! ENC-NONCE: no key and nonce seal two different things.
+//! Checks ENC-NONCE: no (key, nonce) pair is used for two different encryptions.
 
 use keyquake_invariants::{Anomaly, Invariant};
 
-use super::{Basis, DiskInvariant, Gathered, Judge, some};
+use super::{Basis, DiskInvariant, Gathered, InvariantChecker, some};
 use crate::finding::Findings;
-use crate::look::{Content, Look, Need};
+use crate::look::{Content, DiskSnapshot, Need};
 use crate::nonces::SetReuse;
+use crate::wording::count;
 
 pub(crate) const ID: Invariant = Invariant::EncNonce;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -21,8 +22,8 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 
 struct Nonce;
 
-impl Judge for Nonce {
-    fn see(&mut self, look: &Look<'_>, findings: &mut Findings) {
+impl InvariantChecker for Nonce {
+    fn see(&mut self, look: &DiskSnapshot<'_>, findings: &mut Findings) {
         for item in &look.items {
             if let Content::Opened(opened) = &item.content
                 && let Some(reuse) = &opened.reuse
@@ -42,10 +43,11 @@ impl Judge for Nonce {
     fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
         let (_, opened) = all.envelopes();
         all.is_sealing().then(|| {
-            some(opened, "no envelope was opened", || {
+            some(opened, "No envelope was decrypted", || {
                 format!(
-                    "{opened} envelopes here, {} different nonces known",
-                    all.nonces
+                    "No nonce reused: checked {} and {}",
+                    count(opened, "envelope"),
+                    count(all.nonces, "distinct nonce")
                 )
             })
         })
@@ -55,7 +57,7 @@ impl Judge for Nonce {
 fn report(reuse: SetReuse, findings: &mut Findings) {
     let (pair, first) = (reuse.pair, reuse.first);
     let text = format!(
-        "key {} sealed two different things under one nonce ({}): here, and {first}",
+        "key {} encrypted two different messages with the same nonce ({}); the other one is at {first}",
         pair.key_id,
         pair.nonce()
     );

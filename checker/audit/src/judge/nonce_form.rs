@@ -1,14 +1,15 @@
-//! ENC-NONCE-FORM: a nonce is the 16-bit id of the node that sealed, an epoch that this node has persisted, and a
-//! count from 1.
+//! Checks ENC-NONCE-FORM: a nonce consists of the encrypting node's 16-bit ID, an epoch that the node has persisted,
+//! and a counter that starts at 1.
 
 use std::collections::BTreeMap;
 
 use keyquake_formats::node_id::{full_node_id, node_id};
 use keyquake_invariants::{Anomaly, Invariant};
 
-use super::{Basis, DiskInvariant, Gathered, Judge, some};
+use super::{Basis, DiskInvariant, Gathered, InvariantChecker, some};
 use crate::finding::Findings;
-use crate::look::{Content, Known, Look, Need};
+use crate::look::{Content, DiskSnapshot, Known, Need};
+use crate::wording::count;
 
 const ID: Invariant = Invariant::EncNonceForm;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -18,9 +19,9 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 };
 
 struct NonceForm {
-    /// Names of the members by the 16 bits of their ids that are in nonces.
+    /// Maps the 16-bit node IDs used in nonces to member names.
     members: BTreeMap<u16, String>,
-    /// The last epoch that a member has in its sidecar, by member and key.
+    /// Maps each node ID and key ID to the highest epoch in that member's sidecar.
     persisted: BTreeMap<(u16, u32), u16>,
 }
 
@@ -44,34 +45,35 @@ impl NonceForm {
     }
 }
 
-impl Judge for NonceForm {
-    fn see(&mut self, look: &Look<'_>, findings: &mut Findings) {
+impl InvariantChecker for NonceForm {
+    fn see(&mut self, look: &DiskSnapshot<'_>, findings: &mut Findings) {
         for item in &look.items {
             let (Content::Opened(opened), Some(key_id)) = (&item.content, item.key_id) else {
                 continue;
             };
             let nonce = opened.nonce;
             let mut add = |anomaly, text| {
-                // All nonces of a process are made in the same way.
+                // A process builds all of its nonces the same way, so merge their findings.
                 let cause = format!("{key_id} {} {}", nonce.node_id(), nonce.epoch());
                 findings.add_by_cause(ID, anomaly, cause, look.location(item), text);
             };
             let Some(member) = self.members.get(&nonce.node_id()) else {
-                let text = format!("no member has the node id in this nonce ({nonce})");
+                let text =
+                    format!("the node ID in a nonce ({nonce}) does not belong to any member");
                 add(Anomaly::NodeIdUnknown, text);
                 continue;
             };
             if nonce.count() == 0 {
                 add(
                     Anomaly::CountZero,
-                    format!("the count begins at 1 ({nonce})"),
+                    format!("a nonce has count 0 ({nonce}), but counts must start at 1"),
                 );
             }
             let persisted = self.persisted.get(&(nonce.node_id(), key_id));
             if let Some(last) = persisted.filter(|last| nonce.epoch() > **last) {
                 let text = format!(
-                    "{member} sealed this under an epoch that it has not persisted: its sidecar \
-                     is at {last} for key {key_id} ({nonce})"
+                    "{member} encrypted with an epoch that it never persisted: its sidecar has epoch {last} for \
+                     key {key_id}, but the nonce has {nonce}"
                 );
                 add(Anomaly::EpochNotPersisted, text);
             }
@@ -81,8 +83,11 @@ impl Judge for NonceForm {
     fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
         let (_, opened) = all.envelopes();
         all.is_sealing().then(|| {
-            some(opened, "no envelope was opened", || {
-                format!("the {opened} nonces are of members, of persisted epochs, and count from 1")
+            some(opened, "No envelope was decrypted", || {
+                format!(
+                    "All nonces are well-formed: checked {}",
+                    count(opened, "envelope")
+                )
             })
         })
     }

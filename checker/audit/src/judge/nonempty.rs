@@ -1,34 +1,45 @@
-//! SELF-NONEMPTY: the audit sees the values that must be on the disks, or its silence proves nothing.
+//! Checks SELF-NONEMPTY: the audit finds the values that must be on disk. Otherwise the absence of findings proves
+//! nothing.
 
 use keyquake_invariants::Invariant;
 
 use super::{Basis, DiskInvariant, Gathered};
+use crate::wording::{count, grouped};
 
-/// The part of the values that must be on the disks, in percent, that the audit has to find.
+/// The percentage of the expected values that the audit must find.
 const SEEN_PERCENT_MIN: u64 = 99;
 
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     id: Invariant::SelfNonempty,
-    // It is about the disks that are there.
+    // This check covers only the disks that are present.
     needs: &[],
     judge: |_, _| Box::new(verdict),
 };
 
 fn verdict(all: &mut Gathered<'_>) -> Basis {
     if all.known.subject.canaries.is_none() {
-        return Some(Err("which values were written is not known".to_owned()));
+        return Some(Err(
+            "The written values are unknown, so the scan cannot be validated".to_owned(),
+        ));
     }
     if all.known.subject.encrypts_itself {
-        return Some(all.room_for_values());
+        return Some(
+            all.room_for_values()
+                .map(|text| format!("Plausible size: {text}")),
+        );
     }
     let canaries = all.tally.canary_counts(all.known);
     let (living, seen) = (canaries.living, canaries.living_seen);
-    let text = format!("{seen} of {living} values that must be on the disks were seen");
+    let text = format!(
+        "Found {} of {} on disk",
+        grouped(seen),
+        count(living, "expected value")
+    );
     Some(if living == 0 {
-        Err("no value is known to be on the disks: the scan proves nothing".to_owned())
+        Err("No value is known to be on disk, so the scan proves nothing".to_owned())
     } else if seen * 100 >= living * SEEN_PERCENT_MIN {
         Ok(text)
     } else {
-        Err(format!("{text}: the scan is void"))
+        Err(format!("{text}, too few to trust the scan"))
     })
 }

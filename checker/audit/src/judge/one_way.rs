@@ -1,9 +1,10 @@
-//! ENC-ONEWAY: once on, no phase goes off again.
+//! Checks ENC-ONEWAY: once enabled, an encryption phase is never disabled.
 
 use keyquake_invariants::{Anomaly, Invariant};
 
 use super::{Basis, DiskInvariant, Gathered};
 use crate::look::Need;
+use crate::wording::count;
 
 const ID: Invariant = Invariant::EncOneWay;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -26,7 +27,8 @@ fn verdict(all: &mut Gathered<'_>) -> Basis {
     (is_sealing || all.may_have_missed_sidecars()).then(|| {
         let states = states.count();
         Ok(format!(
-            "once on, no phase went off in {states} states of sidecars"
+            "No encryption phase was disabled: checked {}",
+            count(states, "sidecar state")
         ))
     })
 }

@@ -1,12 +1,13 @@
-//! ENC-OPEN: every envelope opens with the key that it names and the binding of its place.
+//! Checks ENC-OPEN: every envelope decrypts with the key that it names and the associated data of its location.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Place;
 
-use super::{Basis, DiskInvariant, Gathered, Judge, some};
+use super::{Basis, DiskInvariant, Gathered, InvariantChecker, some};
 use crate::disk::{Damage, DiskContents};
 use crate::finding::Findings;
-use crate::look::{Content, Item, Look, Need};
+use crate::look::{Content, DiskSnapshot, Item, Need};
+use crate::wording::{count, grouped};
 
 const ID: Invariant = Invariant::EncOpen;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -17,8 +18,8 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 
 struct Open;
 
-impl Judge for Open {
-    fn see(&mut self, look: &Look<'_>, findings: &mut Findings) {
+impl InvariantChecker for Open {
+    fn see(&mut self, look: &DiskSnapshot<'_>, findings: &mut Findings) {
         damaged(look, look.found, findings);
         for item in &look.items {
             let Some(flaw) = &item.flaw else { continue };
@@ -29,7 +30,10 @@ impl Judge for Open {
             }
             let has_no_sidecar = flaw.is_of_key() && look.node.never_had_sidecar;
             let text = match has_no_sidecar {
-                true => format!("{} has no sidecar, and so no key: {text}", look.node.name),
+                true => format!(
+                    "{} has no sidecar and therefore no keys: {text}",
+                    look.node.name
+                ),
                 false => text,
             };
             let cause = match item.key_id {
@@ -44,30 +48,35 @@ impl Judge for Open {
     fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
         for location in &all.known.wrapped_otherwise {
             let key_id = location.key_id.unwrap_or_default();
-            let text = format!("key {key_id} does not unwrap under the KEK");
+            let text = format!("key {key_id} cannot be unwrapped with the KEK");
             all.findings
                 .add(ID, Anomaly::KeyDoesNotUnwrap, location.clone(), text);
         }
         let (envelopes, opened) = all.envelopes();
         all.is_sealing().then(|| {
             if !all.known.has_kek && envelopes > 0 {
-                return Err(format!("there are {envelopes} envelopes, and no KEK to open them with"));
+                return Err(format!(
+                    "Found {} but no KEK for decryption",
+                    count(envelopes, "envelope")
+                ));
             }
-            some(opened, "there is no envelope", || {
+            some(opened, "No envelope was decrypted", || {
                 let opened_in = |place| all.tally.total(place).opened;
-                let [tables, log, snapshots] =
-                    [Place::Tables, Place::Log, Place::Snapshots].map(opened_in);
+                let [tables, log, snapshots] = [Place::Tables, Place::Log, Place::Snapshots]
+                    .map(|place| grouped(opened_in(place)));
                 let table_logs = match opened_in(Place::TableLogs) {
                     0 => String::new(),
-                    some => format!("{some} in table logs, "),
+                    some => format!("{} in table logs, ", grouped(some)),
                 };
                 let deleted = match opened_in(Place::Deleted) {
                     0 => String::new(),
-                    some => format!(", {some} of what is gone"),
+                    some => format!(", {} in deleted rows", grouped(some)),
                 };
                 format!(
-                    "{opened} of {envelopes} opened: {tables} in tables, {table_logs}{log} in the log, \
-                     {snapshots} in snapshots{deleted}"
+                    "Decrypted {} of {}: {tables} in tables, {table_logs}{log} in the Raft log, \
+                     {snapshots} in snapshots{deleted}",
+                    grouped(opened),
+                    count(envelopes, "envelope")
                 )
             })
         })
@@ -79,8 +88,8 @@ fn in_file(item: &Item<'_>) -> String {
     format!("{} {file}", item.place)
 }
 
-/// Adds the bytes that are not what was written.
-fn damaged(look: &Look<'_>, found: &DiskContents, findings: &mut Findings) {
+/// Adds findings for corrupt files.
+fn damaged(look: &DiskSnapshot<'_>, found: &DiskContents, findings: &mut Findings) {
     for Damage {
         place,
         path,
@@ -95,7 +104,7 @@ fn damaged(look: &Look<'_>, found: &DiskContents, findings: &mut Findings) {
             _ => Anomaly::TableDamaged,
         };
         let location = look.file(*place, path).offset(Some(*offset));
-        // Copies of a file have the same damage.
+        // All copies of a file have the same corruption, so merge them by file name.
         let file = path.file_name().unwrap_or_default().display();
         findings.add_by_cause(ID, anomaly, file, location, what);
     }
@@ -113,7 +122,7 @@ fn damaged(look: &Look<'_>, found: &DiskContents, findings: &mut Findings) {
         .iter()
         .filter(|snapshot| !snapshot.checksum_fits)
     {
-        let what = "the checksum at its end is not that of its bytes";
+        let what = "checksum mismatch in the snapshot";
         add(&snapshot.table.path, None, what);
     }
 }

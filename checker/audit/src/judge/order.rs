@@ -1,10 +1,11 @@
-//! ENC-ORDER: keys come before what is done with them, and a second bootstrap never replaces them.
+//! Checks ENC-ORDER: keys are created before any cutover, and a second bootstrap never replaces them.
 
 use keyquake_invariants::{Anomaly, Invariant};
 
 use super::{Basis, DiskInvariant, Gathered};
 use crate::evidence::CallKind;
 use crate::look::Need;
+use crate::wording::count;
 
 const ID: Invariant = Invariant::EncOrder;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -26,8 +27,9 @@ fn verdict(all: &mut Gathered<'_>) -> Basis {
         ];
         for (what, index) in cutovers {
             if let Some(first) = first.filter(|first| index != 0 && index <= *first) {
-                let text =
-                    format!("the {what} cutover is at {index}, and the bootstrap at {first}");
+                let text = format!(
+                    "the {what} cutover at index {index} does not come after the key bootstrap at index {first}"
+                );
                 let location = state.location.clone();
                 all.findings
                     .add(ID, Anomaly::CutoverBeforeKeys, location, text);
@@ -37,7 +39,8 @@ fn verdict(all: &mut Gathered<'_>) -> Basis {
     (states.keys_max() > 0 || all.may_have_missed_sidecars()).then(|| {
         let states = states.count();
         Ok(format!(
-            "in {states} states of sidecars no key was replaced, and keys came first"
+            "Keys were created before any cutover and never replaced: checked {}",
+            count(states, "sidecar state")
         ))
     })
 }

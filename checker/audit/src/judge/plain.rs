@@ -1,12 +1,13 @@
-//! ENC-PLAIN: no value written after phase 1's cutover stands in the clear.
+//! Checks ENC-PLAIN: no value written after the phase 1 cutover is stored in plaintext.
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Place;
 
-use super::{Basis, DiskInvariant, Gathered, Judge};
+use super::{Basis, DiskInvariant, Gathered, InvariantChecker};
 use crate::canaries::ClearAllowed;
 use crate::finding::Findings;
-use crate::look::{Content, Look, Need, Needle, Occurrence, Source, shown};
+use crate::look::{Content, DiskSnapshot, Need, Needle, Occurrence, Source, shown};
+use crate::wording::count;
 
 const ID: Invariant = Invariant::EncPlain;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -17,8 +18,8 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 
 struct Plain;
 
-impl Judge for Plain {
-    fn see(&mut self, look: &Look<'_>, findings: &mut Findings) {
+impl InvariantChecker for Plain {
+    fn see(&mut self, look: &DiskSnapshot<'_>, findings: &mut Findings) {
         let cutover = look.known.storage_cutover;
         for item in look.items.iter().filter(|item| item.flaw.is_none()) {
             if let (Source::Row(row), Content::Clear { is_late: true }) =
@@ -26,7 +27,8 @@ impl Judge for Plain {
             {
                 let key = shown(&row.key);
                 let text = format!(
-                    "the value of {key} stands in the clear, above the cutover at {cutover}"
+                    "the value of {key} is stored in plaintext, but was written after the cutover at index \
+                     {cutover}"
                 );
                 findings.add_by_cause(ID, Anomaly::ClearValue, "", look.location(item), text);
             }
@@ -37,8 +39,8 @@ impl Judge for Plain {
         if let Needle::Value(planted, spelling) = found.needle {
             let (key, value) = (planted.key, planted.value);
             let (location, spelled) = (found.location.clone(), spelling.in_words());
-            let text = format!("value {value} of key {key} stands in the clear{spelled}");
-            // Each spelling comes from another piece of code.
+            let text = format!("value {value} of key {key} appears in plaintext{spelled}");
+            // Different encodings come from different code paths, so report them separately.
             let cause = format!("{}{spelled}", found.place);
             findings.add_by_cause(ID, Anomaly::CanaryInTheClear, cause, location, text);
         }
@@ -57,21 +59,23 @@ impl Judge for Plain {
                 .any(|one| is_late(one.clear_allowed));
         is_about.then(|| {
             if all.known.subject.canaries.is_none() {
-                let reason = "which values were written is not known, so none was looked for";
+                let reason =
+                    "The written values are unknown, so the disks were not scanned for them";
                 return Err(reason.to_owned());
             }
             if all.known.subject.encrypts_itself {
-                let planted = all.known.planted().len();
-                let none = |text| format!("none of {planted} canaries in any byte; {text}");
+                let planted = count(all.known.planted().len(), "canary");
+                let none = |text| format!("No plaintext leak: scanned for {planted}; {text}");
                 return all.room_for_values().map(none);
             }
             if all.known.storage_cutover == 0 {
-                return Err("no sidecar names phase 1's cutover".to_owned());
+                return Err("No sidecar records the phase 1 cutover".to_owned());
             }
             let by_right: u64 = counted.iter().map(|counts| counts.clear_by_right).sum();
             Ok(format!(
-                "none of {} canaries where it must not be; {by_right} older values in the clear",
-                all.known.planted().len()
+                "No plaintext leak: scanned for {}; {} from before the cutover",
+                count(all.known.planted().len(), "canary"),
+                count(by_right, "plaintext value")
             ))
         })
     }

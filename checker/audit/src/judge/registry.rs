@@ -1,14 +1,15 @@
-//! ENC-REGISTRY: the registry of writers has a row of every member that seals, one writer per row, and its epochs only
-//! grow.
+//! Checks ENC-REGISTRY: the writer registry has a row for every member that encrypts, each row belongs to one writer,
+//! and epochs never decrease.
 
 use std::collections::BTreeMap;
 
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Place;
 
-use super::{Basis, DiskInvariant, Gathered, Judge};
+use super::{Basis, DiskInvariant, Gathered, InvariantChecker};
 use crate::finding::Findings;
-use crate::look::{Look, Need};
+use crate::look::{DiskSnapshot, Need};
+use crate::wording::count;
 
 const ID: Invariant = Invariant::EncRegistry;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -19,15 +20,15 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 
 #[derive(Default)]
 struct Registry {
-    /// By key and node id: the whole id of the writer.
+    /// Maps each key ID and 16-bit node ID to the writer's full ID.
     writers: BTreeMap<(u32, u16), u64>,
-    /// By node, key and node id: the last epoch in the registry on its disk, and an index that the node
-    /// had not passed when that epoch was first seen.
+    /// Maps each node, key ID and writer ID to the last epoch in that node's registry, and to an upper bound on the
+    /// node's log index when that epoch was first seen.
     last_seen: BTreeMap<(String, u32, u16), (u16, u64)>,
 }
 
-impl Judge for Registry {
-    fn see(&mut self, look: &Look<'_>, findings: &mut Findings) {
+impl InvariantChecker for Registry {
+    fn see(&mut self, look: &DiskSnapshot<'_>, findings: &mut Findings) {
         let rows_end = look.rows_end();
         let end = rows_end.max(look.log_end().0);
         for row in &look.found.registry {
@@ -35,29 +36,34 @@ impl Judge for Registry {
             let location = look
                 .file(Place::Tables, &look.node.paths.data_dir)
                 .key_id(row.key_id);
-            let name = format!("writer {:04x} under key {}", row.node_id, row.key_id);
+            let name = format!("writer {:04x} for key {}", row.node_id, row.key_id);
             let mut add = |anomaly, text| {
                 findings.add_by_cause(ID, anomaly, &name, location.clone(), text);
             };
             if row.full_node_id as u16 != row.node_id || row.first_seen > row.last_seen {
                 add(
                     Anomaly::RowNotRight,
-                    format!("the row of {name} is in itself not right: {row:?}"),
+                    format!("the registry row of {name} is inconsistent: {row:?}"),
                 );
             }
             let known = *self.writers.entry(slot).or_insert(row.full_node_id);
             if known != row.full_node_id {
-                let text = format!("{name} is {:#x} here, and was {known:#x}", row.full_node_id);
+                let text = format!(
+                    "{name} has the full node ID {:#x}, but previously had {known:#x}",
+                    row.full_node_id
+                );
                 add(Anomaly::TwoWriters, text);
             }
-            // Last epochs only grow, as the state does. After a kill, a node may start again from an older state.
+            // The last epoch may decrease only together with the state, because a killed node can restart from an
+            // older state.
             let slot = (look.node.name.to_owned(), row.key_id, row.node_id);
             let (last, by) = self.last_seen.entry(slot).or_insert((row.last_seen, end));
             if row.last_seen > *last {
                 (*last, *by) = (row.last_seen, end);
             } else if row.last_seen < *last && rows_end >= *by {
                 let text = format!(
-                    "the last epoch of {name} went back from {last} to {}, though nothing before index {by} is missing",
+                    "the last epoch of {name} decreased from {last} to {}, although the state has reached index \
+                     {by}",
                     row.last_seen
                 );
                 add(Anomaly::LastSeenGoesBack, text);
@@ -72,7 +78,7 @@ impl Judge for Registry {
             let is_registered = all.facts.registered.contains_key(&(*key_id, *node_id));
             if let Some(name) = members.get(node_id).filter(|_| !is_registered) {
                 let text = format!(
-                    "{name} sealed under key {key_id}, and no registry ever had a row of it under that key"
+                    "{name} encrypted with key {key_id} but never appeared in a writer registry for that key"
                 );
                 all.findings
                     .add(ID, Anomaly::WriterWithoutRow, location.clone(), text);
@@ -82,7 +88,9 @@ impl Judge for Registry {
         (rows > 0 || all.may_have_missed_sidecars()).then(|| {
             let copies = all.tally.evidence.copies;
             Ok(format!(
-                "{rows} rows, each of one writer, none going back, in {copies} copies of disks"
+                "The writer registry is consistent: checked {} in {}",
+                count(rows, "row"),
+                count(copies, "disk copy")
             ))
         })
     }

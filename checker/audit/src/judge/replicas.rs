@@ -1,12 +1,13 @@
-//! CONV: replicas that have applied the same log have the same state.
+//! The part of CONV that checks that replicas that have applied the same log have the same state.
 //!
-//! Rows are compared by their content: values are opened first, since every replica seals under its
-//! own nonces. In the reference store a row's stamp is the index of the entry that wrote it, so
-//! nodes need not have applied the same index: compared are the rows at or below what both have
-//! applied. A row that only the node behind has may have been deleted since. In elastickv the
-//! stamps are times, so only nodes at the same index are compared, in the version that each key had
-//! there: what was written behind that index is left out. If a node is at another index, the verdict
-//! is inconclusive, unless there is a reason for it.
+//! Values are decrypted before they are compared, because each replica encrypts with its own nonces.
+//!
+//! In the reference store, a row's stamp is the index of the entry that wrote it. Nodes can therefore be at different
+//! indexes, and the comparison covers the rows up to the lower one. A row that only the lagging node has may have
+//! been deleted since.
+//!
+//! In elastickv, stamps are timestamps, so only nodes at the same index are compared, ignoring versions written after
+//! that index. A node at another index makes the verdict inconclusive, unless it is exempt from catching up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -20,18 +21,20 @@ use crate::disk::Stamps;
 use crate::envelope::{Envelope, VALUE_HEADER_BYTES};
 use crate::finding::Findings;
 use crate::keyring::Keyring;
-use crate::look::{CLEAR, Clock, ENVELOPED, Look, Newest, STATE};
+use crate::look::{CLEAR, Clock, DiskSnapshot, ENVELOPED, Newest, STATE};
+use crate::wording::{count, grouped, list};
 
-/// The prefix of locks. elastickv writes into these bytes of one when it expires, by each replica's own clock.
+/// The key prefix of locks. elastickv stores a lock's expiry time in the bytes [`LOCK_EXPIRY`], using each replica's
+/// local clock, so these bytes are not compared.
 const LOCK: &[u8] = b"!txn|lock|";
 const LOCK_EXPIRY: Range<usize> = 9..17;
 
-/// The version of a row that is compared: the newest at the index that its node has applied.
+/// The newest version of a row as of its node's applied index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Version {
-    /// The index of the entry that wrote it, or the time.
+    /// The index of the entry that wrote the version, or its timestamp.
     index: u64,
-    /// A digest of its content; `None` if it does not open, which is a finding of ENC-OPEN.
+    /// A hash of the contents, or `None` if decryption failed, which ENC-OPEN reports.
     digest: Option<u64>,
 }
 
@@ -39,27 +42,27 @@ struct Replica {
     node: String,
     path: PathBuf,
     applied: u64,
-    /// The index of its newest snapshot; 0 without one.
+    /// The index of the newest snapshot, or 0 if there is none.
     snapshot: u64,
     stamps: Stamps,
     rows: BTreeMap<Vec<u8>, Version>,
-    /// Keys of which the version at that index may have been removed.
+    /// The keys whose version at the applied index may have been garbage-collected.
     unknown: BTreeSet<Vec<u8>>,
 }
 
 #[derive(Default)]
 pub(super) struct Replicas {
     all: Vec<Replica>,
-    /// Nodes with a state that can't be compared, and why.
+    /// A message for each node whose state cannot be compared.
     apart: Vec<String>,
 }
 
-/// The reason why a node need not have caught up, if there is one.
+/// Returns why a node is exempt from catching up, if it is.
 pub(super) type Excused<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 impl Replicas {
     /// Adds the state on a node's final disk.
-    pub(super) fn see(&mut self, look: &Look<'_>) {
+    pub(super) fn see(&mut self, look: &DiskSnapshot<'_>) {
         let node = look.node.name;
         let state = match &look.final_state {
             Some(Ok(state)) => state,
@@ -88,7 +91,7 @@ impl Replicas {
         });
     }
 
-    /// Whether there is more than one node that should have the same state.
+    /// Returns whether more than one node should have the same state.
     pub(super) fn several(&self) -> bool {
         !self.all.is_empty() && self.all.len() + self.apart.len() > 1
     }
@@ -97,8 +100,9 @@ impl Replicas {
         self.apart.is_empty() && self.all.iter().all(|one| one.rows.is_empty())
     }
 
-    /// The replica that the others are compared with: the one that has applied most; in elastickv
-    /// one of those at the index that most nodes have applied.
+    /// Returns the replica that the others are compared with.
+    ///
+    /// It is the one with the highest applied index. For elastickv, it is one at the most common applied index.
     fn first(&self) -> Option<&Replica> {
         let beside = |applied| self.all.iter().filter(move |one| one.applied == applied);
         self.all.iter().max_by_key(|one| match one.stamps {
@@ -107,10 +111,10 @@ impl Replicas {
         })
     }
 
-    /// Compares every node with that one.
+    /// Compares every replica with the one that [`Self::first`] chooses, and returns a summary.
     ///
     /// # Errors
-    /// Why nothing, or not enough, could be compared.
+    /// Explains why too few replicas could be compared.
     pub(super) fn compare(
         &self,
         clock: &Clock,
@@ -126,9 +130,9 @@ impl Replicas {
             let (node, applied) = (&behind.node, behind.applied);
             if behind.stamps == Stamps::Clock && applied != furthest.applied {
                 let (other, at) = (&furthest.node, furthest.applied);
-                let stands = format!("{node} stands at {applied}, and {other} at {at}");
+                let stands = format!("{node} is at index {applied} while {other} is at index {at}");
                 match excused(node) {
-                    Some(why) => alone.push(format!("{stands}, as it may: {why}")),
+                    Some(why) => alone.push(format!("{stands}, which is allowed because {why}")),
                     None => elsewhere.push(stands),
                 }
                 continue;
@@ -136,45 +140,76 @@ impl Replicas {
             let pair = Pair { behind, furthest };
             match pair.compare(&mut differences) {
                 0 => alone.push(format!(
-                    "{node} stands at {applied}, and has no row in common with {} at {}",
+                    "{node} at index {applied} has no comparable rows with {} at index {}",
                     furthest.node, furthest.applied
                 )),
-                rows => equal.push(format!("{rows} rows of {node} (at {applied})")),
+                rows => equal.push((behind, rows)),
             }
         }
         differences.report(furthest.stamps, clock, findings);
         if !elsewhere.is_empty() {
-            let reason = "where a clock stamps rows, only states at one index can be compared";
+            let reason = "rows with timestamps can only be compared at the same index";
             return Err(format!("{}: {reason}", elsewhere.join("; ")));
         }
-        let beside = format!("{} (at {})", furthest.node, furthest.applied);
-        match (equal.is_empty(), alone.is_empty()) {
-            (true, _) => Err(match alone.is_empty() {
-                true => format!("there is no other state than that of {beside}"),
-                false => alone.join("; "),
-            }),
-            (false, true) => Ok(format!("{} are those of {beside}", equal.join(", "))),
-            (false, false) => Ok(format!(
-                "{} are those of {beside}; not compared: {}",
-                equal.join(", "),
+        if equal.is_empty() {
+            return Err(if alone.is_empty() {
+                format!("Only {} has a state to compare", furthest.node)
+            } else {
                 alone.join("; ")
-            )),
+            });
         }
+        Ok(describe_match(furthest, &equal, &alone))
     }
 }
 
-/// Two states; the second has applied as much as the first, or more.
+/// Summarizes a comparison with `reference`.
+///
+/// `matching` lists the other replicas with the number of rows compared on each. `skipped` has a message for each
+/// replica that was not compared.
+fn describe_match(reference: &Replica, matching: &[(&Replica, u64)], skipped: &[String]) -> String {
+    let subject = match (matching.len() + 1, skipped.is_empty()) {
+        (2, true) => "Both replicas".to_owned(),
+        (replicas, true) => format!("All {replicas} replicas"),
+        (replicas, false) => format!("{replicas} replicas"),
+    };
+    let extent =
+        |rows: u64, applied: u64| format!("{} at index {}", count(rows, "row"), grouped(applied));
+    let first_rows = matching.first().map_or(0, |(_, rows)| *rows);
+    let is_uniform = matching
+        .iter()
+        .all(|(replica, rows)| replica.applied == reference.applied && *rows == first_rows);
+    let details = if is_uniform {
+        extent(first_rows, reference.applied)
+    } else {
+        let each = matching.iter().map(|(replica, rows)| {
+            format!("{} ({})", replica.node, extent(*rows, replica.applied))
+        });
+        format!(
+            "compared {} with {} at index {}",
+            list(each),
+            reference.node,
+            grouped(reference.applied)
+        )
+    };
+    let mut text = format!("{subject} match: {details}");
+    if !skipped.is_empty() {
+        text += &format!("; not compared: {}", skipped.join("; "));
+    }
+    text
+}
+
+/// Two replicas, of which `furthest` has applied at least as much as `behind`.
 struct Pair<'a> {
     behind: &'a Replica,
     furthest: &'a Replica,
 }
 
 impl Pair<'_> {
-    /// The number of keys that could be compared.
+    /// Records the differences, and returns the number of keys that could be compared.
     fn compare(&self, differences: &mut Differences) -> u64 {
         let mut compared = 0;
         let (behind, furthest) = (&self.behind.rows, &self.furthest.rows);
-        // Written after the index that the other has applied. What was there before is not known.
+        // If a row was written after the lagging node's index, its earlier version is unknown.
         let is_later = |version: &Version| {
             self.behind.stamps == Stamps::Indexes && version.index > self.behind.applied
         };
@@ -189,7 +224,7 @@ impl Pair<'_> {
             let (behind, furthest) = (self.behind.side(here), self.furthest.side(Some(there)));
             match here {
                 Some(here) if here.index > there.index => {
-                    differences.add(DifferenceKind::Lacks, key, furthest, behind);
+                    differences.add(DifferenceKind::Outdated, key, furthest, behind);
                 }
                 Some(here) if here.index == there.index => match (here.digest, there.digest) {
                     (Some(one), Some(other)) if one != other => {
@@ -201,11 +236,11 @@ impl Pair<'_> {
                     }
                     _ => continue,
                 },
-                _ => differences.add(DifferenceKind::Lacks, key, behind, furthest),
+                _ => differences.add(DifferenceKind::Outdated, key, behind, furthest),
             }
             compared += 1;
         }
-        // The further node may have deleted it, unless both have applied the same.
+        // The node that is ahead may have deleted a row, so extra rows count only at equal indexes.
         if self.behind.applied == self.furthest.applied {
             let is_alone = |(key, here): &(&Vec<u8>, &Version)| {
                 !furthest.contains_key(*key) && !is_later(here) && !is_unknown(key)
@@ -213,8 +248,8 @@ impl Pair<'_> {
             for (key, here) in behind.iter().filter(is_alone) {
                 let how = match self.behind.stamps {
                     Stamps::Indexes => DifferenceKind::Alone,
-                    // A deletion leaves a row too.
-                    Stamps::Clock => DifferenceKind::Lacks,
+                    // Here a deletion would have left a tombstone, so a write is missing.
+                    Stamps::Clock => DifferenceKind::Outdated,
                 };
                 let (with, without) = (self.behind.side(Some(here)), self.furthest.side(None));
                 differences.add(how, key, without, with);
@@ -226,7 +261,7 @@ impl Pair<'_> {
 }
 
 impl Replica {
-    /// The row that this state has under a key.
+    /// Describes this replica's version of a row.
     fn side(&self, version: Option<&Version>) -> ReplicaRow<'_> {
         ReplicaRow {
             node: &self.node,
@@ -238,7 +273,7 @@ impl Replica {
     }
 }
 
-/// A digest of a row's content, whichever node sealed it: its marks, its expiry and its value.
+/// Hashes a row's flags, expiry and plaintext value. The hash does not depend on which node encrypted the row.
 fn content(ring: &Keyring, key: &[u8], value: &[u8]) -> Option<u64> {
     let (header, body) = value.split_at_checked(VALUE_HEADER_BYTES)?;
     let opened;

@@ -1,10 +1,11 @@
-//! ENC-RETIRE: no key is dropped while something is sealed under it.
+//! Checks ENC-RETIRE: no key is removed while data is still encrypted with it.
 
 use keyquake_invariants::{Anomaly, Invariant};
 
-use super::{Basis, DiskInvariant, Gathered, Judge};
+use super::{Basis, DiskInvariant, Gathered, InvariantChecker};
 use crate::finding::Findings;
-use crate::look::{Content, Look, Need};
+use crate::look::{Content, DiskSnapshot, Need};
+use crate::wording::count;
 
 const ID: Invariant = Invariant::EncRetire;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -15,8 +16,8 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 
 struct Retired;
 
-impl Judge for Retired {
-    fn see(&mut self, look: &Look<'_>, findings: &mut Findings) {
+impl InvariantChecker for Retired {
+    fn see(&mut self, look: &DiskSnapshot<'_>, findings: &mut Findings) {
         for item in &look.items {
             let is_sealed = item.sealed().is_some()
                 || matches!(
@@ -29,8 +30,9 @@ impl Judge for Retired {
                 .key_id
                 .filter(|key_id| look.node.dropped.contains(key_id));
             if let Some(key_id) = dropped.filter(|_| is_sealed) {
-                let text =
-                    format!("key {key_id} is not in this node's sidecar any more, and seals this");
+                let text = format!(
+                    "key {key_id} was removed from this node's sidecar, but data is still encrypted with it"
+                );
                 findings.add_by_cause(
                     ID,
                     Anomaly::DroppedKeyInUse,
@@ -47,7 +49,8 @@ impl Judge for Retired {
         let keys = all.known.states.keys_max();
         (keys > 2 || all.may_have_missed_sidecars()).then(|| {
             Ok(format!(
-                "{keys} keys, none dropped while something was sealed under it"
+                "No key was removed while in use: checked {}",
+                count(keys, "key")
             ))
         })
     }

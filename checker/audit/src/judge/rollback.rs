@@ -1,11 +1,12 @@
-//! CONV: no file was replaced by an older one. Every envelope of an older file opens, and every
-//! checksum matches. What shows the replacement is an earlier copy of the node, its log, and its
-//! engine's manifest.
+//! The part of CONV that checks that no file was replaced by an older version.
 //!
-//! The state at an applied index depends on the log alone, whatever kills, snapshots or compactions
-//! came between. So if a later copy of a node has applied as much as an earlier one, none of its
-//! rows may be older. A state that has applied less is legal if a process began in between: it may
-//! have started from a snapshot. The log always keeps what was applied.
+//! An older file still has valid envelopes and checksums. A rollback therefore only shows in a comparison with an
+//! earlier copy of the node, with its log, or with its engine's manifest.
+//!
+//! The state at an applied index depends only on the log, regardless of kills, snapshots and compactions. If a later
+//! copy of a node has applied at least as much as an earlier one, none of its rows may be older. A lower applied
+//! index is legal if the node restarted in between, because it may have started from a snapshot. The log must always
+//! cover the applied index.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,16 +19,16 @@ use super::CONVERGED as ID;
 use crate::disk::command::{self, Effect};
 use crate::disk::{Data, EngineState, Stamps};
 use crate::finding::Findings;
-use crate::look::{Look, State, shown_user};
+use crate::look::{DiskSnapshot, State, shown_user};
 
-/// How long a process may take until its files are its own: it may begin from a snapshot.
+/// How long a new process may take to take over its files, for example by restoring a snapshot.
 const BEGINS_WITHIN_NS: u64 = 2_000_000_000;
 
 /// A node's state at one time.
 struct Observation {
     time_ns: u64,
     applied: u64,
-    /// By user key: the stamp of the newest version.
+    /// Maps each user key to the stamp of its newest version.
     rows: BTreeMap<Vec<u8>, u64>,
     engine_states: Vec<EngineState>,
 }
@@ -39,36 +40,36 @@ struct Before {
     furthest: Option<Rc<Observation>>,
 }
 
-/// The certain effects of an entry on rows; `None` if they are not known.
+/// The effects of an entry on rows, or `None` if they are unknown.
 type Effects = Option<Vec<(Vec<u8>, Effect)>>;
 
 struct LoggedEntry {
     effects: Effects,
-    /// A digest of the client's command in the entry. A command that was sent again has the same.
+    /// A hash of the entry's client command. A retried command has the same hash.
     print: Option<u64>,
 }
 
-/// All observations of all nodes.
+/// The rollback checker, which tracks earlier observations of each node.
 #[derive(Default)]
 pub(super) struct Rollbacks {
     before: BTreeMap<String, Before>,
-    /// The number of rows that were compared with the log, or with an earlier observation.
+    /// The number of comparisons of a row with the log or with an earlier observation.
     pub(super) rows: u64,
 }
 
-/// Whether it is known that no process of the node began after a moment, or so shortly before that the files were
-/// still those of the process before it.
-fn none_began_since(at: &Look<'_>, since_ns: u64) -> bool {
+/// Returns whether the node is known not to have restarted since `since_ns`. A start shortly before that time counts
+/// as a restart, because the files may still have been those of the previous process.
+fn none_began_since(at: &DiskSnapshot<'_>, since_ns: u64) -> bool {
     let evidence = at.known.evidence().into_iter();
     let loads = evidence.flat_map(|one| &one.index.loads);
     let began = loads.filter(|load| load.node == at.node.name);
-    // Without a record of its processes, nothing is known.
+    // Without process records, a restart cannot be ruled out.
     let last = began.map(|load| load.begun_ns).max();
     last.is_some_and(|last| last <= since_ns.saturating_sub(BEGINS_WITHIN_NS))
 }
 
 impl Rollbacks {
-    pub(super) fn see(&mut self, look: &Look<'_>, findings: &mut Findings) {
+    pub(super) fn see(&mut self, look: &DiskSnapshot<'_>, findings: &mut Findings) {
         let found = look.found;
         for (path, what) in &found.other_tables {
             let location = look.file(Place::Tables, path);
@@ -109,9 +110,14 @@ impl Rollbacks {
     }
 }
 
-/// Every applied entry was committed and synced before: the log has it, or begins behind a snapshot
-/// that does.
-fn log_keeps(at: &Look<'_>, state: Option<&State<'_>>, had: Option<u64>, findings: &mut Findings) {
+/// Checks that the log covers the applied index, either with an entry or with the snapshot that it starts after.
+/// Every entry is committed and synced before it is applied.
+fn log_keeps(
+    at: &DiskSnapshot<'_>,
+    state: Option<&State<'_>>,
+    had: Option<u64>,
+    findings: &mut Findings,
+) {
     let found = at.found;
     let is_damaged = found.damage.iter().any(|damage| damage.place == Place::Log);
     let Some(log) = found.logs.last() else { return };
@@ -126,8 +132,8 @@ fn log_keeps(at: &Look<'_>, state: Option<&State<'_>>, had: Option<u64>, finding
         .max()
         .unwrap_or_default()
         .max(found.log_begins_behind);
-    // elastickv puts a snapshot that it has received into its state first, and then into its log. A copy of a running
-    // node may lie in between.
+    // elastickv installs a received snapshot into its state before it updates its log. A copy of a running node may
+    // fall between the two steps.
     let is_running = !at.node.is_down && !at.node.is_final();
     let may_be_installing =
         |applied: u64| is_running && found.snapshots.iter().any(|one| one.index >= applied);
@@ -136,20 +142,20 @@ fn log_keeps(at: &Look<'_>, state: Option<&State<'_>>, had: Option<u64>, finding
         .filter(|applied| !may_be_installing(*applied));
     let (applied, when) = match (now, had) {
         (Some(now), _) if end < now => (now, "has applied"),
-        (_, Some(had)) if end < had => (had, "had applied before"),
+        (_, Some(had)) if end < had => (had, "had previously applied"),
         _ => return,
     };
     let text = format!(
-        "the log ends at index {end}, and {} {when} index {applied}: an older log is in its place",
+        "the Raft log was rolled back: it ends at index {end}, but {} {when} index {applied}",
         at.node.name
     );
     let location = at.file(Place::Log, &log.path).index(end);
     findings.add(ID, Anomaly::LogWentBack, location, text);
 }
 
-/// For every key that the last entries of the log certainly write, the state has what the last of
-/// them wrote.
-fn as_logged(at: &Look<'_>, state: &State<'_>, findings: &mut Findings) -> u64 {
+/// Checks that the state reflects the last write to each key in the log, as far as the effects of the most recent
+/// entries are certain. Returns the number of rows checked.
+fn as_logged(at: &DiskSnapshot<'_>, state: &State<'_>, findings: &mut Findings) -> u64 {
     let entries = at.entries();
     let valid = entries.filter(|(_, entry)| !entry.overwritten || entry.data == Data::Bare);
     let log: BTreeMap<u64, LoggedEntry> = valid
@@ -160,7 +166,7 @@ fn as_logged(at: &Look<'_>, state: &State<'_>, findings: &mut Findings) -> u64 {
             (entry.index, LoggedEntry { effects, print })
         })
         .collect();
-    // The last entry for each key is the one nearest to the applied index.
+    // Walk backward from the applied index, so that the last entry for each key wins.
     let mut last_words = BTreeMap::new();
     let mut index = state.applied;
     while let Some(effects) = log.get(&index).and_then(|entry| entry.effects.as_ref()) {
@@ -183,21 +189,21 @@ fn as_logged(at: &Look<'_>, state: &State<'_>, findings: &mut Findings) -> u64 {
             Effect::Written => has.is_none_or(|has| has < index),
             Effect::Deleted => has.is_some_and(|has| has < index),
         };
-        // A write that was sent again need not be applied again: the row is that of the first one, or of a later write.
+        // The store may deduplicate a retried write. The row then comes from the first attempt or a later write.
         let print = log.get(&index).and_then(|entry| entry.print);
         let first = print.and_then(|print| first_sent.get(&print));
         let was_applied = first.is_some_and(|first| has.is_some_and(|has| has >= *first));
         rows += 1;
         if is_older && !was_applied {
             let text = format!(
-                "entry {index} of the log {} {}, and the state, at applied index {}, has {}",
+                "log entry {index} {} {}, but the state at applied index {} has {}",
                 match effect {
                     Effect::Deleted => "deletes",
                     _ => "writes",
                 },
                 shown_user(key),
                 state.applied,
-                has.map_or("none".to_owned(), |has| format!("that of {has}")),
+                has.map_or("no such row".to_owned(), |has| format!("version {has}")),
             );
             let location = at.file(Place::Tables, &state.path).index(index);
             findings.add_by_cause(ID, Anomaly::RowNotAsLogged, "", location, text);
@@ -206,9 +212,9 @@ fn as_logged(at: &Look<'_>, state: &State<'_>, findings: &mut Findings) -> u64 {
     rows
 }
 
-/// While a process runs, its state never goes back.
+/// Checks that the applied index never decreases while a process runs.
 fn state_keeps(
-    at: &Look<'_>,
+    at: &DiskSnapshot<'_>,
     path: &Path,
     before: &Observation,
     now: &Observation,
@@ -217,18 +223,18 @@ fn state_keeps(
     let (was, is) = (before.applied, now.applied);
     if is < was && none_began_since(at, before.time_ns) {
         let text = format!(
-            "the state is at applied index {is}, and was at {was} before; no process began in \
-             between, which could have begun from a snapshot: an older state is in its place"
+            "the state was rolled back from applied index {was} to {is} without a restart, so restoring a snapshot \
+             does not explain it"
         );
         let location = at.file(Place::Tables, path).index(is);
         findings.add(ID, Anomaly::StateWentBack, location, text);
     }
 }
 
-/// The later state has applied as much as the earlier one. Gives how many of its rows were
-/// compared.
+/// Checks that no row is older than in an earlier observation, and returns the number of rows checked. `now` must
+/// have applied at least as much as `before`.
 fn rows_keep(
-    at: &Look<'_>,
+    at: &DiskSnapshot<'_>,
     path: &Path,
     before: &Observation,
     now: &Observation,
@@ -236,9 +242,9 @@ fn rows_keep(
 ) -> u64 {
     let mut tell = |key: &[u8], anomaly, has: Option<u64>, had: Option<u64>| {
         let version =
-            |one: Option<u64>| one.map_or("none".to_owned(), |one| format!("that of {one}"));
+            |one: Option<u64>| one.map_or("no row".to_owned(), |one| format!("version {one}"));
         let text = format!(
-            "of {} there was {} at applied index {}, and there is {} at {}",
+            "key {} was rolled back: it had {} at applied index {}, but has {} at applied index {}",
             shown_user(key),
             version(had),
             before.applied,
@@ -255,7 +261,7 @@ fn rows_keep(
     for (key, &has) in &now.rows {
         match before.rows.get(key) {
             Some(&had) if has < had => tell(key, Anomaly::RowWentBack, Some(has), Some(had)),
-            // It was deleted by then, and is back without having been written since.
+            // The row had been deleted, and reappeared without a new write.
             None if at.found.stamps == Stamps::Indexes && has <= before.applied => {
                 tell(key, Anomaly::RowCameBack, Some(has), None);
             }
@@ -263,7 +269,7 @@ fn rows_keep(
         }
     }
     if at.found.stamps == Stamps::Clock {
-        // The newest version of every key stays, even if it is a deletion.
+        // This store always keeps the newest version of a key, even if it is a tombstone.
         for (key, &had) in before
             .rows
             .iter()
@@ -275,9 +281,16 @@ fn rows_keep(
     now.rows.len() as u64
 }
 
-/// The engine's record of its own files never goes back. A state that came from another node begins
-/// a new record, so this is judged only if a table is still there and no process began in between.
-fn engine_keeps(at: &Look<'_>, before: &Observation, now: &Observation, findings: &mut Findings) {
+/// Checks that the engine's manifest is not rolled back and that its tables do not change.
+///
+/// A state received from another node starts a new manifest. The counters are therefore compared only if a table is
+/// unchanged and the node has not restarted.
+fn engine_keeps(
+    at: &DiskSnapshot<'_>,
+    before: &Observation,
+    now: &Observation,
+    findings: &mut Findings,
+) {
     let file = |engine_state: &EngineState, number: u64| -> PathBuf {
         engine_state.folder.join(format!("{number:06}.sst"))
     };
@@ -293,17 +306,17 @@ fn engine_keeps(at: &Look<'_>, before: &Observation, now: &Observation, findings
             };
             goes_on = true;
             if had != digest {
-                let text = "the manifest has the same table as before, and the file holds another";
+                let text = "the contents of a table file changed, but its manifest entry did not";
                 let location = at.file(Place::Tables, &file(engine_state, *number));
                 findings.add(ID, Anomaly::TableReplaced, location, text);
             }
         }
         if goes_on && engine_state.reached < was.reached && none_began_since(at, before.time_ns) {
             let in_words = |(manifest, file, write): (u64, u64, u64)| {
-                format!("manifest {manifest}, next file {file}, last write {write}")
+                format!("(manifest {manifest}, next file {file}, last sequence number {write})")
             };
             let text = format!(
-                "the engine's account of the state went back from {} to {}",
+                "the storage engine's manifest was rolled back from {} to {}",
                 in_words(was.reached),
                 in_words(engine_state.reached)
             );

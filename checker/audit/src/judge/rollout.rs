@@ -1,5 +1,7 @@
-//! ROL-*: each committed change of keys comes from a call that was accepted, or has an unknown outcome, or from a
-//! start of a node that has to rotate then.
+//! Checks the ROL-* invariants that are visible on disk.
+//!
+//! Every committed key change must come from an accepted or indeterminate admin request, or from a node that is
+//! configured to rotate on startup.
 
 use std::collections::BTreeMap;
 
@@ -12,6 +14,7 @@ use super::{Basis, DiskInvariant, Gathered};
 use crate::disk::key_entry::KeyEntry;
 use crate::evidence::{CallKind, KeyCall, RunEvidence};
 use crate::look::Need;
+use crate::wording::count;
 
 pub(super) const GATE: DiskInvariant = DiskInvariant {
     id: Invariant::RolGate,
@@ -38,23 +41,25 @@ pub(super) const STARTUP_ROTATE: DiskInvariant = DiskInvariant {
 pub(super) struct Committed {
     term: u64,
     pub(super) entry: KeyEntry,
-    /// The entry in the log of one of the nodes.
+    /// The entry's location in the log of one node.
     location: Location,
     pub(super) index: u64,
 }
 
-/// Committed rotations that no answer names.
+/// Committed rotations whose index appears in no response.
 struct Unexplained<'a> {
     rotations: Vec<&'a Committed>,
-    /// The number of them that calls with an unknown outcome may have made.
+    /// How many of these rotations indeterminate requests could account for.
     may_be_of_calls: u32,
 }
 
-/// Adds all committed changes of keys, where no node was ever able to make one.
+/// Adds a finding for every committed key change. Used when no node was ever able to propose one.
 fn impossible(all: &mut Gathered<'_>, id: Invariant, anomaly: Anomaly) {
     for one in committed(all) {
         let entry = one.entry;
-        let text = format!("{entry:?} was committed, and no node was ever able to make it");
+        let text = format!(
+            "the key change {entry:?} was committed, but no node was ever able to propose it"
+        );
         all.findings.add(id, anomaly, one.location, text);
     }
 }
@@ -62,7 +67,7 @@ fn impossible(all: &mut Gathered<'_>, id: Invariant, anomaly: Anomaly) {
 fn gate(all: &mut Gathered<'_>) -> Basis {
     let evidence = all.known.evidence()?;
     if !evidence.could_change_keys() {
-        // Where all nodes are of an inert release, it is a finding of ROL-6A-INERT.
+        // If every node runs an inert release, ROL-6A-INERT reports the entries instead.
         let mut loads = evidence.index.loads.iter();
         if loads.any(|load| !load.is_of_inert_release()) {
             impossible(all, GATE.id, Anomaly::EntryBehindShutGates);
@@ -93,8 +98,8 @@ fn gate(all: &mut Gathered<'_>) -> Basis {
         };
         for one in refused {
             let text = format!(
-                "{:?} was committed; calls that were accepted, or had an unknown outcome, can have made \
-                 {may} of its kind",
+                "the key change {:?} was committed, but accepted and indeterminate requests account for at most \
+                 {may} of this kind",
                 one.entry
             );
             let (anomaly, location) = (Anomaly::CommittedThoughRefused, one.location.clone());
@@ -112,14 +117,14 @@ fn inert(all: &mut Gathered<'_>) -> Basis {
     None
 }
 
-/// A cutover that is asked for again stays where it is.
+/// Checks that repeating a cutover request does not move the cutover.
 fn idempotent(all: &mut Gathered<'_>) -> Basis {
     let states = &all.known.states;
     states.report(IDEMPOTENT.id, &[Anomaly::CutoverMoved], &mut all.findings);
     None
 }
 
-/// A node that has to rotate at its start does so as the leader, once in its leadership.
+/// Checks that only the leader performs a startup rotation, and at most once per term.
 fn startup_rotate(all: &mut Gathered<'_>) -> Basis {
     let evidence = all
         .known
@@ -144,15 +149,15 @@ fn startup_rotate(all: &mut Gathered<'_>) -> Basis {
                 Some(leader) if may_be_of_calls == 0 => (
                     Anomaly::FollowerRotated,
                     format!(
-                        "a rotation that no call asked for was proposed by {proposer:04x}, and {leader:04x} led in \
-                         term {term}"
+                        "node {proposer:04x} proposed a rotation that nobody requested, but node {leader:04x} was \
+                         the leader in term {term}"
                     ),
                 ),
                 _ if *times > 1 + may_be_of_calls => (
                     Anomaly::RotatedAgain,
                     format!(
-                        "{proposer:04x} rotated {times} times in its leadership of term {term}, and no call asked for \
-                         it"
+                        "node {proposer:04x} rotated {times} times as the leader of term {term} without being \
+                         requested to"
                     ),
                 ),
                 _ => continue,
@@ -162,11 +167,12 @@ fn startup_rotate(all: &mut Gathered<'_>) -> Basis {
         }
     }
     Some(Ok(format!(
-        "{rotations} rotations at starts, each of a leader, once in its leadership"
+        "Only leaders rotated on startup, at most once per term: checked {}",
+        count(rotations, "rotation")
     )))
 }
 
-/// The encryption entries that a majority of the nodes had in their logs.
+/// Returns the encryption entries that appeared in the logs of a majority of nodes.
 pub(super) fn committed(all: &Gathered<'_>) -> Vec<Committed> {
     let nodes = &all.known.subject.nodes;
     let majority = nodes.len() / 2 + 1;
@@ -206,7 +212,7 @@ impl Committed {
 }
 
 impl RunEvidence {
-    /// Whether any node was ever able to propose a change of keys.
+    /// Returns whether any node was ever able to propose a key change.
     fn could_change_keys(&self) -> bool {
         self.index.loads.iter().any(|load| load.can_change_keys())
     }
@@ -215,10 +221,10 @@ impl RunEvidence {
         self.index.loads.iter().any(|load| load.rotates_on_startup)
     }
 
-    /// The number of entries of a kind that its calls may have made.
+    /// Returns the maximum number of entries of this kind that admin requests may have created.
     fn may_have_made(&self, kind: CallKind) -> u32 {
         let made_by = |call: &&KeyCall| {
-            // Phase 1's cutover makes the first keys, if there are none.
+            // The phase 1 cutover also bootstraps the keys if there are none.
             call.kind == kind
                 || (kind == CallKind::Bootstrap && call.kind == CallKind::EnableStorage)
         };

@@ -1,7 +1,7 @@
-//! ENC-ROTATE: a node that is registered under a new key seals nothing under an older one any more.
+//! Checks ENC-ROTATE: once a node is registered for a new key, it stops encrypting with older keys.
 //!
-//! The log has the exact indexes of rotations and registrations, but it may be compacted between two copies of the
-//! disks. The sidecars then still show the order of the keys, and the writer registry shows the registered nodes.
+//! The log has the exact indexes of rotations and registrations, but it may be compacted between two disk copies. The
+//! sidecars then still show the order of the keys, and the writer registry shows the registered nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +12,11 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Location, Place};
 
 use super::rollout::committed;
-use super::{Basis, DiskInvariant, Gathered, Judge, count};
+use super::{Basis, DiskInvariant, Gathered, InvariantChecker};
 use crate::disk::key_entry::KeyEntry;
 use crate::finding::Findings;
-use crate::look::{Look, Need, Source};
+use crate::look::{DiskSnapshot, Need, Source};
+use crate::wording::count;
 
 const ID: Invariant = Invariant::EncRotate;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -24,8 +25,10 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     judge: |_, _| Box::new(Rotations::default()),
 };
 
-/// How many entries may follow a registration before the writer uses the key: on a busy machine it hears late that it is
-/// registered, and a leader has sealed proposals before.
+/// Returns the grace period, in log entries, between a registration and the first use of the new key.
+///
+/// On a busy host a writer learns of its registration late, and a leader may already have encrypted pending
+/// proposals.
 fn used_after(purpose: Purpose) -> u64 {
     match purpose {
         Purpose::Storage => 300,
@@ -35,15 +38,16 @@ fn used_after(purpose: Purpose) -> u64 {
 
 #[derive(Default)]
 struct Rotations {
-    /// By purpose, writer and key: the last thing that was sealed so.
+    /// Maps each purpose, writer and key ID to its last use.
     last: BTreeMap<(Purpose, u16, u32), LastUse>,
-    /// By key and node id: the lowest index by which a registry is known to have had the row.
+    /// Maps each key ID and node ID to the lowest index by which a registry is known to have had the row.
     registered_by: BTreeMap<(u32, u16), u64>,
 }
 
 impl Rotations {
-    /// A node has applied the registrations in its registry, so none of them is beyond the end of its log.
-    fn see_registry(&mut self, look: &Look<'_>) {
+    /// Records an upper bound on the index of each registration. A node has applied the registrations in its
+    /// registry, so none of them is past the end of its log.
+    fn see_registry(&mut self, look: &DiskSnapshot<'_>) {
         let compacted = look.found.log_begins_behind;
         if compacted == 0 && look.entries().next().is_none() {
             return;
@@ -64,8 +68,8 @@ struct LastUse {
     location: Location,
 }
 
-impl Judge for Rotations {
-    fn see(&mut self, look: &Look<'_>, _: &mut Findings) {
+impl InvariantChecker for Rotations {
+    fn see(&mut self, look: &DiskSnapshot<'_>, _: &mut Findings) {
         if !look.node.is_default_group() {
             return;
         }
@@ -75,7 +79,7 @@ impl Judge for Rotations {
                 continue;
             };
             let purpose = match (item.place, item.source) {
-                // A copy of rows that other looks show.
+                // A snapshot only duplicates rows that are checked in the tables.
                 (Place::Snapshots, _) => continue,
                 (_, Source::Entry(entry)) if entry.overwritten => continue,
                 (_, Source::Entry(_)) => Purpose::Raft,
@@ -93,7 +97,7 @@ impl Judge for Rotations {
     fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
         all.known.evidence()?;
         let mut keys = Keys::default();
-        // An entry that a minority had may have been committed too: then its key is not the first one.
+        // An entry seen on only a minority may also have been committed, in which case its key is not the first one.
         for ((index, _), (entry, _)) in &all.facts.key_entries {
             keys.make(*index, *entry);
         }
@@ -118,8 +122,8 @@ impl Judge for Rotations {
             let newer = keys.registered_before(*purpose, *writer, *key_id, last.index);
             if let (Some((newer, since)), Some(name)) = (newer, members.get(writer)) {
                 let text = format!(
-                    "{name} sealed index {} under key {key_id}, and was registered under the newer key {newer} since \
-                     index {since}",
+                    "{name} encrypted index {} with the old key {key_id}, although it had been registered for the \
+                     newer key {newer} since index {since}",
                     last.index
                 );
                 let location = last.location.clone();
@@ -128,28 +132,30 @@ impl Judge for Rotations {
         }
         let registrations = keys.registered.len() as u64;
         Some(Ok(format!(
-            "{}, {}, and nothing was sealed under an older key after them",
+            "No old key used after rotation: checked {} and {}",
             count(rotations, "rotation"),
             count(registrations, "registration")
         )))
     }
 }
 
-/// The keys of a cluster, and the nodes that may seal under them.
+/// The keys of a cluster, and the nodes that may encrypt with them.
 #[derive(Default)]
 struct Keys {
-    /// By key: its purpose, and the index of the entry that made it. A rotation that is repeated later makes no new key.
+    /// Maps each key ID to its purpose and the index of the entry that created it. A repeated rotation does not
+    /// create a new key.
     made: BTreeMap<u32, (Purpose, u64)>,
-    /// Pairs of a key that was inactive in some sidecar, and the key that was active for the same purpose.
+    /// Pairs of a key that was inactive in some sidecar and the key that was active for the same purpose.
     replaced: BTreeSet<(u32, u32)>,
-    /// By key and node id: the index of the first committed registration after a rotation, or an upper bound of it.
+    /// Maps each key ID and node ID to the index of the first committed registration after a rotation, or to an upper
+    /// bound on it.
     registered: BTreeMap<(u32, u16), u64>,
-    /// Committed rotations.
+    /// The number of committed rotations.
     rotations: u64,
 }
 
 impl Keys {
-    /// Takes entries by ascending index.
+    /// Records the keys that an entry creates. Entries must be passed in index order.
     fn make(&mut self, index: u64, entry: KeyEntry) {
         let mut add = |key_id, purpose| {
             self.made.entry(key_id).or_insert((purpose, index));
@@ -211,7 +217,8 @@ impl Keys {
             .collect()
     }
 
-    /// The newer key that a writer had to use at `index` in place of `key_id`, and since when it was registered.
+    /// Returns the newer key that a writer should have used at `index` instead of `key_id`, and the index of its
+    /// registration.
     fn registered_before(
         &self,
         purpose: Purpose,
@@ -231,7 +238,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_registered_writer_has_to_use_the_new_key() {
+    fn registered_writer_must_use_new_key() {
         let mut keys = Keys::default();
         let rotate = |key_id, purpose| KeyEntry::Rotate {
             purpose,
@@ -264,16 +271,24 @@ mod tests {
         let late = used_after(Purpose::Storage);
         assert_eq!(newer(1, 90, 11 + late), Some((50, 10)));
         assert_eq!(newer(2, 90, 21 + late), Some((50, 20)));
-        assert_eq!(newer(2, 90, 20 + late), None, "it may not know yet");
-        assert_eq!(newer(3, 90, 9_999), None, "it is not registered");
+        assert_eq!(
+            newer(2, 90, 20 + late),
+            None,
+            "still within the grace period"
+        );
+        assert_eq!(newer(3, 90, 9_999), None, "the writer is not registered");
         assert_eq!(newer(1, 50, 9_999), None, "this is the newest key");
-        assert_eq!(newer(1, 70, 9_999), None, "nobody knows when it was made");
+        assert_eq!(
+            newer(1, 70, 9_999),
+            None,
+            "the key's creation index is unknown"
+        );
         keys.make(30, rotate(70, Purpose::Storage));
         keys.make(40, rotate(50, Purpose::Storage));
         let newer = keys.registered_before(Purpose::Storage, 1, 70, 9_999);
         assert_eq!(
             newer, None,
-            "a repeated rotation does not make the key a newer one"
+            "a repeated rotation does not make the key newer"
         );
         let raft = keys.registered_before(Purpose::Raft, 1, 80, 9_999);
         assert_eq!(raft, None, "only the storage key was rotated");

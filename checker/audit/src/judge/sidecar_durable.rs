@@ -1,5 +1,5 @@
-//! ENC-SIDECAR-DURABLE: a change of keys is in a sidecar before it is acknowledged, survives a loss of power, and a
-//! sidecar is always whole.
+//! Checks ENC-SIDECAR-DURABLE: a key change reaches a sidecar before it is acknowledged and survives a power loss,
+//! and sidecars are always intact.
 
 use keyquake_invariants::{Anomaly, Invariant};
 
@@ -7,6 +7,7 @@ use super::{Basis, DiskInvariant, Gathered};
 use crate::evidence::{KeyCall, RunEvidence};
 use crate::finding::Findings;
 use crate::look::{Known, Need, SYNCED_AFTER_NS, SidecarState};
+use crate::wording::count;
 
 const ID: Invariant = Invariant::EncSidecarDurable;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -24,17 +25,18 @@ fn verdict(all: &mut Gathered<'_>) -> Basis {
     let acknowledged = acknowledged(known, known.evidence()?, findings);
     (acknowledged + power_losses > 0).then(|| {
         let lost = match power_losses {
-            0 => "what only a loss of power shows was not looked at".to_owned(),
-            losses => format!("sidecars outlasted {losses} losses of power"),
+            0 => "no power loss was tested".to_owned(),
+            losses => format!("sidecars survived {}", count(losses, "power loss")),
         };
         Ok(format!(
-            "{acknowledged} acknowledged changes were in a sidecar before their answer; {lost}"
+            "Key changes were written before they were acknowledged: checked {}; {lost}",
+            count(acknowledged, "change")
         ))
     })
 }
 
-/// Compares the sidecars before and after each loss of power, and gives the number of losses. A sidecar may go back as
-/// far as the store was still writing it.
+/// Compares the sidecars before and after each power loss, and returns the number of power losses. A sidecar may lose
+/// only the changes that the store was still writing.
 fn over_power_losses(known: &Known<'_>, findings: &mut Findings) -> u64 {
     let mut losses = 0;
     for states in known.states.by_node.values() {
@@ -45,8 +47,8 @@ fn over_power_losses(known: &Known<'_>, findings: &mut Findings) -> u64 {
             losses += 1;
             if age_ns >= SYNCED_AFTER_NS && !after.contradictions.is_empty() {
                 let text = format!(
-                    "what was in the sidecar for {} s is gone since the power loss, so it was never made durable \
-                     (before: {})",
+                    "a power loss reverted sidecar contents that were written {} s earlier, so they were never \
+                     made durable (previous state: {})",
                     age_ns / 1_000_000_000,
                     before.path.display()
                 );
@@ -57,8 +59,8 @@ fn over_power_losses(known: &Known<'_>, findings: &mut Findings) -> u64 {
     losses
 }
 
-/// Compares each accepted change of keys with the sidecars, and gives the number of those of which it is known when
-/// they were in one.
+/// Checks that each accepted key change reached a sidecar before the response. Returns the number of changes whose
+/// write time is known.
 fn acknowledged(known: &Known<'_>, evidence: &RunEvidence, findings: &mut Findings) -> u64 {
     let applied = |state: &SidecarState| state.sidecar.raft_applied_index;
     let mut compared = 0;
@@ -73,12 +75,12 @@ fn acknowledged(known: &Known<'_>, evidence: &RunEvidence, findings: &mut Findin
         else {
             continue;
         };
-        // Of each node, all states, and the first that has the change.
+        // For each node, collect its states and the first state that contains the change.
         let reached = known.states.by_node.values().filter_map(|states| {
             let first = states.iter().position(|state| applied(state) >= index)?;
             let before = first.checked_sub(1).map(|before| applied(&states[before]));
-            // Some releases do not write the applied index into the sidecar. Such a state may have
-            // had the change already.
+            // Some releases do not write the applied index to the sidecar, so the previous state may already have
+            // contained the change.
             (before != Some(0)).then(|| (states, &states[first]))
         });
         let reached = Vec::from_iter(reached);
@@ -88,7 +90,7 @@ fn acknowledged(known: &Known<'_>, evidence: &RunEvidence, findings: &mut Findin
             continue;
         };
         compared += 1;
-        // A sidecar with applied index 0, as some releases write it, may hold the change.
+        // A sidecar with applied index 0, as some releases write it, may contain the change.
         let may_have = |state: &&SidecarState| applied(state) >= index || applied(state) == 0;
         let tampered = known.states.tampered.iter().filter(may_have);
         let having = reached.iter().map(|(_, state)| *state).chain(tampered);
@@ -97,8 +99,8 @@ fn acknowledged(known: &Known<'_>, evidence: &RunEvidence, findings: &mut Findin
             .min();
         if let Some(late_ns @ 1..) = late_ns {
             let text = format!(
-                "a change of keys was acknowledged at log index {index}, and {} ms later no \
-                 node's sidecar had it: a loss of power would have lost it",
+                "the key change at log index {index} was acknowledged, but {} ms later it was still in no node's \
+                 sidecar, so a power loss would have lost it",
                 late_ns / 1_000_000
             );
             findings.add(

@@ -1,9 +1,10 @@
-//! ENC-SIDECAR-MONO: indexes and epochs in a sidecar only grow, and its keys stay.
+//! Checks ENC-SIDECAR-MONO: the indexes and epochs in a sidecar never decrease, and its keys never disappear.
 
 use keyquake_invariants::{Anomaly, Invariant};
 
 use super::{Basis, DiskInvariant, Gathered};
 use crate::look::Need;
+use crate::wording::count;
 
 const ID: Invariant = Invariant::EncSidecarMono;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -24,12 +25,16 @@ fn verdict(all: &mut Gathered<'_>) -> Basis {
     all.known.evidence()?;
     let states = &all.known.states;
     for location in &states.disappeared {
-        let text = "the sidecar that was here is gone";
+        let text = "the sidecar disappeared";
         all.findings
             .add(ID, Anomaly::SidecarGone, location.clone(), text);
     }
     states.report(ID, BACKWARDS, &mut all.findings);
-    let count = states.count();
-    (count > 1 || all.may_have_missed_sidecars())
-        .then(|| Ok(format!("in {count} states of sidecars nothing went back")))
+    let total = states.count();
+    (total > 1 || all.may_have_missed_sidecars()).then(|| {
+        Ok(format!(
+            "No sidecar regressed: checked {}",
+            count(total, "sidecar state")
+        ))
+    })
 }

@@ -1,5 +1,7 @@
-//! Values that a store carried out twice: a row has two versions with the same value, and another one in
-//! between. Only stores that keep all versions show it, with a time for each.
+//! Detects writes that a store applied twice, which show as two versions of a row with the same value and a different
+//! version between them.
+//!
+//! This works only for stores that keep all versions with their timestamps.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -9,19 +11,19 @@ use rustc_hash::{FxHashMap, FxHasher};
 
 use crate::canaries::Planted;
 use crate::disk::Stamps;
-use crate::look::{Look, MALFORMED, STAMP_BYTES, Source, UNCOMMITTED};
+use crate::look::{DiskSnapshot, MALFORMED, STAMP_BYTES, Source, UNCOMMITTED};
 
-/// The versions of all rows of clients, on all nodes.
+/// The versions of all client rows on all nodes.
 #[derive(Default)]
 pub(super) struct Versions {
-    /// By a digest of the row's key: by time, which planted value was written; `None` for a deletion, and for
-    /// bytes that are no value of a client.
+    /// Maps the hash of each row key to its versions by timestamp. A version is the index of a planted value, or
+    /// `None` for a deletion or for bytes that are not a client value.
     rows: FxHashMap<u64, BTreeMap<u64, Option<usize>>>,
 }
 
 impl Versions {
-    /// Adds the rows that a look shows.
-    pub(super) fn see(&mut self, look: &Look<'_>) {
+    /// Adds the rows of a disk snapshot.
+    pub(super) fn see(&mut self, look: &DiskSnapshot<'_>) {
         if look.found.stamps != Stamps::Clock {
             return;
         }
@@ -42,7 +44,7 @@ impl Versions {
         }
     }
 
-    /// Adds a version of a row; `canary` is the position of its value among those that were planted.
+    /// Adds a version of a row. `canary` is the index of its value among the planted values.
     fn add(&mut self, row: &[u8], canary: Option<usize>) {
         let Some((key, stamp)) = row.split_last_chunk::<STAMP_BYTES>() else {
             return;
@@ -56,7 +58,7 @@ impl Versions {
         }
     }
 
-    /// The values that came back after another one had replaced them, in the order of their keys.
+    /// Returns the values that reappeared after being overwritten, sorted by key.
     pub(super) fn written_twice(&self, planted: &[Planted]) -> Vec<WrittenTwice> {
         let value_of = |canary: &usize| planted.get(*canary).map(|one| one.value);
         let mut all = Vec::new();
@@ -97,7 +99,7 @@ mod tests {
     use crate::canaries::ClearAllowed;
 
     #[test]
-    fn a_value_that_came_back_after_another_one_was_written_twice() {
+    fn detects_value_that_reappears_after_overwrite() {
         let planted = [30, 31, 32, 33].map(|value| Planted {
             key: 4,
             value,
@@ -110,14 +112,14 @@ mod tests {
             let stamp = !(time_ms << 16);
             versions.add(&[row.as_bytes(), &stamp.to_be_bytes()].concat(), canary);
         };
-        // Each replica has the same versions, and a transaction its values before it commits.
+        // All replicas have the same versions, and a transaction also stores its values before it commits.
         for _ in 0..3 {
             see("!txn|int|k", 5, Some(0));
             see("k", 10, Some(0));
             see("k", 20, Some(1));
             see("k", 30, Some(0));
             see("k", 40, Some(2));
-            // Two versions without another in between, and one value in two rows, show no second write.
+            // Neither adjacent equal versions nor the same value in two rows count as a duplicate write.
             see("k", 50, Some(3));
             see("k", 60, Some(3));
             see("other", 20, Some(1));
@@ -130,7 +132,7 @@ mod tests {
             replaced_by: Some(32),
         };
         assert_eq!(versions.written_twice(&planted), [expected]);
-        // A deletion in between is something else too, and the last version has no next.
+        // A deletion also counts as a different version. Here nothing replaces the last version.
         let mut versions = Versions::default();
         for (time, canary) in [(1_u64, Some(0)), (2, None), (3, Some(0))] {
             let stamp = !(time << 16);

@@ -1,6 +1,7 @@
-//! The rows of elastickv carry the time of the cluster's clock at which they were written, and no
-//! log index. The log's entries carry the same times, in the clear or in envelopes that open, so
-//! they tell which entry wrote a row.
+//! Maps the timestamps of elastickv rows to log indexes.
+//!
+//! elastickv stamps each row with the cluster time of its write instead of a log index. Log entries carry the same
+//! timestamps, in plaintext or inside their envelopes, which identifies the entry that wrote a row.
 
 use keyquake_formats::Purpose;
 use prost::Message;
@@ -13,14 +14,14 @@ use crate::keyring::Keyring;
 const ONE_REQUEST: u8 = 0x00;
 const BATCH: u8 = 0x01;
 const LEGACY_MIN: u8 = 0x08;
-/// A transaction in one entry, and the last entry of a transaction in two. Its rows carry the time
-/// of its commit; the request's time is that of its first read.
+/// The phases of a one-phase transaction and of the commit of a two-phase transaction. The rows carry the commit
+/// time, while the request carries the time of the transaction's first read.
 const ONE_PHASE: i32 = 0;
 const COMMIT: i32 = 2;
-/// A mutation with this key writes nothing: it carries a transaction's times.
+/// The key prefix of a mutation that writes nothing and only carries a transaction's timestamps.
 const TRANSACTION: &[u8] = b"!txn|meta|";
 
-/// The prefix of rows of transactions that are not committed yet. The committed rows have another time.
+/// The key prefix of uncommitted transaction rows. The committed rows have a different timestamp.
 pub(crate) const UNCOMMITTED: &[u8] = b"!txn|";
 
 /// `RaftCommand` of elastickv's `internal.proto`.
@@ -30,7 +31,7 @@ struct Command {
     requests: Vec<Request>,
 }
 
-/// `Request`, as far as it matters.
+/// The part of `Request` that the audit needs.
 #[derive(Clone, PartialEq, Message)]
 struct Request {
     #[prost(bool, tag = "1")]
@@ -55,36 +56,37 @@ struct Mutation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WrittenAt {
     Index(u64),
-    /// The entry is in no log any more; it was not after the storage cutover.
+    /// No log contains the entry any more, but it was at or before the storage cutover.
     BeforeCutover,
-    /// The entry is in no log any more; it was after the storage cutover.
+    /// No log contains the entry any more, but it was after the storage cutover.
     AfterCutover,
     Unknown,
 }
 
-/// The times next to a cutover.
+/// The timestamps on either side of a cutover.
 #[derive(Clone, Copy)]
 struct CutoverTimes {
     cutover: u64,
-    /// The latest at or below the cutover.
+    /// The latest timestamp at or before the cutover.
     latest_below: Option<u64>,
     earliest_above: Option<u64>,
 }
 
-/// The times in the logs of all nodes.
+/// An index of the timestamps in the logs of all nodes.
 #[derive(Default)]
 pub(crate) struct Clock {
-    /// The first entry that writes at a time.
+    /// Maps each timestamp to the first entry that writes rows at that time.
     indexes: FxHashMap<u64, u64>,
-    /// The first entry that locks at a time. Another entry may have written at the same time.
+    /// Maps each timestamp to the first entry that takes locks at that time. Another entry may write at the same
+    /// time.
     locks: FxHashMap<u64, u64>,
     around: Option<CutoverTimes>,
-    /// Values in the clear for which the answer was [`WrittenAt::Unknown`].
+    /// The number of plaintext values whose write time was [`WrittenAt::Unknown`].
     pub(crate) unplaced: u64,
 }
 
 impl Clock {
-    /// Reads the times in the logs of a node.
+    /// Adds the timestamps in a node's logs to the index.
     pub(crate) fn read<'b>(&mut self, logs: impl IntoIterator<Item = &'b Log>, ring: &Keyring) {
         let entries = logs.into_iter().flat_map(|log| &log.entries);
         for entry in entries.filter(|entry| !entry.overwritten) {
@@ -107,13 +109,15 @@ impl Clock {
         }
     }
 
-    /// The index of the entry that wrote at this time, if a log has it.
+    /// Returns the index of the entry that wrote at this time, if any log contains it.
     pub(crate) fn index(&self, time: u64) -> Option<u64> {
         self.indexes.get(&time).copied()
     }
 
-    /// When the row with this key and time was written. A transaction locks at the time of the newest row that it may
-    /// read, so that time places only its own rows.
+    /// Returns when the row with this key and timestamp was written.
+    ///
+    /// A transaction takes its locks at the timestamp of the newest row that it may read, so a lock timestamp
+    /// identifies only the transaction's uncommitted rows.
     pub(crate) fn written_at(&mut self, key: &[u8], time: u64, cutover: u64) -> WrittenAt {
         let locked = || {
             self.locks
@@ -123,7 +127,7 @@ impl Clock {
         if let Some(index) = self.indexes.get(&time).or_else(locked) {
             return WrittenAt::Index(*index);
         }
-        // Some rows have no entry: a node writes the first route table by itself.
+        // Some rows have no log entry. For example, a node writes its initial route table locally.
         let around = self.around(cutover);
         match (around.latest_below, around.earliest_above) {
             (Some(latest), _) if time <= latest => WrittenAt::BeforeCutover,
@@ -151,7 +155,8 @@ impl Clock {
     }
 }
 
-/// Every time that a proposal may give to rows, and whether it writes rows or only locks them.
+/// Returns every timestamp that a proposal may assign to rows, and whether it writes them (`true`) or only locks
+/// them.
 fn times(payload: &[u8]) -> Vec<(u64, bool)> {
     let requests = match payload.split_first() {
         Some((&ONE_REQUEST, request)) => Request::decode(request).map(|request| vec![request]),
@@ -178,8 +183,8 @@ fn times(payload: &[u8]) -> Vec<(u64, bool)> {
     times
 }
 
-/// When a transaction commits: `1 ‖ time to live BE64 ‖ commit BE64 ‖ …`, or `2 ‖ flags ‖
-/// length BE64 ‖ primary key ‖ the fields that the flags name`.
+/// Parses the commit time from transaction metadata, which is either `1 ‖ time to live BE64 ‖ commit BE64 ‖ …` or `2
+/// ‖ flags ‖ length BE64 ‖ primary key ‖ the fields selected by the flags`.
 fn committed_at(meta: &[u8]) -> Option<u64> {
     let number = |at: usize| {
         let bytes = meta.get(at..at.checked_add(8)?)?;
@@ -198,7 +203,7 @@ fn committed_at(meta: &[u8]) -> Option<u64> {
 
 #[cfg(test)]
 impl Clock {
-    /// A clock for tests, from times and log indexes.
+    /// Builds a clock for tests from pairs of a timestamp and a log index.
     pub(crate) fn of(indexes: &[(u64, u64)]) -> Clock {
         Clock {
             indexes: indexes.iter().copied().collect(),
@@ -238,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_are_placed_by_what_the_log_carries() {
+    fn maps_row_timestamps_to_log_indexes() {
         let version_1 = [&[1][..], &[0; 8], &70_u64.to_be_bytes(), &[0; 8]].concat();
         let version_2 = [
             &[2, 3][..],
@@ -250,7 +255,7 @@ mod tests {
         .concat();
         let prepared = request(60, 1, &version_1).encode_to_vec();
         let one = [&[ONE_REQUEST][..], &prepared].concat();
-        // This one began to read when the row at 50 was the newest.
+        // This transaction started reading when the row at time 50 was the newest.
         let requests = vec![request(50, ONE_PHASE, &version_2), request(71, 0, b"")];
         let batch = [&[BATCH][..], &Command { requests }.encode_to_vec()].concat();
         let log = Log {
@@ -265,7 +270,7 @@ mod tests {
         assert_eq!(
             clock.written_at(b"!txn|lock|k", 60, 5),
             WrittenAt::Unknown,
-            "no log is left"
+            "there is no log"
         );
         clock.around = None;
         clock.read(&[log], &Keyring::default());
@@ -291,7 +296,7 @@ mod tests {
         assert_eq!(
             clock.written_at(b"!txn|lock|k", 50, 4),
             WrittenAt::BeforeCutover,
-            "before anything above the cutover"
+            "older than every entry after the cutover"
         );
         assert_eq!(
             clock.written_at(b"!txn|lock|k", 90, 4),

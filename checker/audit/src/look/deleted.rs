@@ -1,5 +1,7 @@
-//! Envelopes of rows and entries that were deleted or replaced, and that a journal still holds. They have to
-//! open, and their nonces count. They are no part of the state, so nothing else is judged.
+//! Decrypts the deleted and overwritten rows and log entries that remain in a journal.
+//!
+//! Their envelopes must decrypt, and their nonces must be unique. They are not part of the state, so nothing else is
+//! checked.
 
 use std::hash::{Hash, Hasher};
 
@@ -14,7 +16,8 @@ use crate::disk::{Data, DiskContents, parse_entry};
 use crate::envelope::VALUE_HEADER_BYTES;
 
 impl Reader<'_> {
-    /// Opens every one. The copies of a run hold the same ones again and again: there, each is opened once.
+    /// Decrypts all deleted rows. The copies of a run contain the same rows repeatedly, so each is decrypted in only
+    /// one copy.
     pub(super) fn deleted<'l>(
         &mut self,
         node: &Node<'_>,

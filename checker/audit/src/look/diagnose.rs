@@ -1,8 +1,7 @@
-//! Why an envelope does not open: which part of it was changed.
+//! Diagnoses why an envelope fails to decrypt.
 //!
-//! The tag shows only that something was changed. What it was is found by trying: another first
-//! byte, another key id, another row's key, one bit flipped back. If the tag then matches, that was
-//! the change.
+//! A tag mismatch shows only that something changed. To find out what, this module tries candidate repairs: a
+//! different header, key ID or row key, or one flipped bit. A repair that makes the tag match identifies the change.
 
 use keyquake_formats::Purpose;
 use keyquake_invariants::Anomaly;
@@ -11,13 +10,13 @@ use crate::disk::Table;
 use crate::envelope::{Envelope, TAG_BYTES};
 use crate::keyring::{Keyring, OpenError};
 
-/// Longer ones are not repaired bit by bit: each bit costs a decryption of the whole.
+/// The size limit for trying single-bit repairs, since each bit costs a full decryption.
 const REPAIR_BYTES_MAX: usize = 4096;
 
-/// The anomalies of an envelope without its key.
+/// The anomalies that mean that an envelope's key is missing.
 const KEY_UNKNOWN: [Anomaly; 2] = [Anomaly::KeyMissingHere, Anomaly::KeyUnknown];
 
-/// A defect: its fixed name, and an explanation.
+/// An anomaly and its explanation.
 #[derive(Clone)]
 pub(crate) struct Diagnosis {
     pub(crate) anomaly: Anomaly,
@@ -30,23 +29,23 @@ impl Diagnosis {
         Diagnosis { anomaly, text }
     }
 
-    /// Whether it is the key that is missing, rather than the envelope that was changed.
+    /// Returns whether the cause is a missing key instead of a modified envelope.
     pub(crate) fn is_of_key(&self) -> bool {
         KEY_UNKNOWN.contains(&self.anomaly)
     }
 }
 
-/// A place for envelopes, and the associated data there.
+/// A location that holds envelopes and determines their associated data.
 pub(super) trait Binding {
-    /// The purpose of keys that belong here.
+    /// The key purpose that this location requires.
     const PURPOSE: Purpose;
-    /// The associated data of an envelope here.
+    /// Returns the associated data of an envelope in this location.
     fn aad(&self, envelope: &Envelope) -> Vec<u8>;
-    /// Looks for an explanation in the associated data.
+    /// Tries to explain a decryption failure by a difference in the associated data.
     fn explain(&self, envelope: &Envelope, ring: &Keyring) -> Option<Diagnosis>;
 }
 
-/// Finds out why an envelope does not open. `others` are the other nodes' keys.
+/// Determines why an envelope fails to decrypt. `others` are the keyrings of the other nodes.
 pub(super) fn diagnose<B: Binding>(
     envelope: &Envelope,
     shut: OpenError,
@@ -63,16 +62,16 @@ pub(super) fn diagnose<B: Binding>(
     };
     if shut == OpenError::Form {
         let (version, flag) = (envelope.version, envelope.flag);
-        let text = format!("its first bytes are {version:02x} {flag:02x} in place of 01 00");
+        let text = format!("the envelope starts with {version:02x} {flag:02x} instead of 01 00");
         let repaired = envelope.in_known_form();
         return match opens(&repaired) {
             true => Diagnosis::new(
                 Anomaly::HeaderChanged,
-                format!("{text}; with those it opens"),
+                format!("{text}; it decrypts once these bytes are restored"),
             ),
             false => Diagnosis::new(
                 Anomaly::HeaderChanged,
-                format!("{text}, and with those it does not open"),
+                format!("{text}; it fails to decrypt even with these bytes restored"),
             ),
         };
     }
@@ -86,16 +85,20 @@ pub(super) fn diagnose<B: Binding>(
             })
     });
     if let Some((right, _)) = under_another_id {
-        let text = format!("its key id is {key_id}, and it was sealed under key {right}");
+        let text = format!(
+            "the envelope's key ID was changed to {key_id}; it was encrypted with key {right}"
+        );
         return Diagnosis::new(Anomaly::KeyIdChanged, text);
     }
-    // It may have been sealed with the bytes of another key.
+    // The store may have used another key's bytes under this key ID.
     let aad = binding.aad(envelope);
     let maker = ring
         .keys()
         .find(|(_, key)| key.open(envelope, &aad).is_some());
     if let Some((maker, _)) = maker {
-        let text = format!("it says key {key_id}, and was sealed with the bytes of key {maker}");
+        let text = format!(
+            "the envelope names key {key_id}, but was encrypted with the bytes of key {maker}"
+        );
         return Diagnosis::new(Anomaly::SealedUnderAnotherKey, text);
     }
     if shut == OpenError::KeyUnknown {
@@ -106,8 +109,8 @@ pub(super) fn diagnose<B: Binding>(
         .or_else(|| flipped_bit(envelope, opens))
         .unwrap_or_else(|| {
             let text = format!(
-                "key {key_id} is the right one by its id, and the tag does not fit; no single \
-                 change explains it"
+                "the envelope fails authentication with key {key_id}, and no single modification explains the \
+                 failure"
             );
             Diagnosis::new(Anomaly::DoesNotOpen, text)
         })
@@ -118,11 +121,11 @@ fn other_purpose(envelope: &Envelope, belongs: Purpose) -> Diagnosis {
     match belongs {
         Purpose::Storage => Diagnosis::new(
             Anomaly::RaftEnvelopeInStorage,
-            format!("key {key_id} is a raft key, and a {place} envelope belongs here"),
+            format!("expected a {place} envelope, but it uses raft key {key_id}"),
         ),
         Purpose::Raft => Diagnosis::new(
             Anomaly::StorageEnvelopeInLog,
-            format!("key {key_id} is a storage key, and a {place} envelope belongs here"),
+            format!("expected a {place} envelope, but it uses storage key {key_id}"),
         ),
     }
 }
@@ -140,16 +143,18 @@ fn key_unknown<B: Binding>(
     match owner {
         Some((node, _)) => Diagnosis::new(
             Anomaly::KeyMissingHere,
-            format!("key {key_id} is not in this node's sidecar; with that of {node} it opens"),
+            format!(
+                "key {key_id} is missing from this node's sidecar; the envelope decrypts with the sidecar of {node}"
+            ),
         ),
         None => Diagnosis::new(
             Anomaly::KeyUnknown,
-            format!("no sidecar has a key {key_id}, and no other key opens it"),
+            format!("no sidecar contains key {key_id}, and no other key decrypts the envelope"),
         ),
     }
 }
 
-/// The one bit of nonce, ciphertext or tag that, flipped back, makes it open.
+/// Searches the nonce, ciphertext and tag for a single flipped bit that explains the failure.
 fn flipped_bit(envelope: &Envelope, opens: impl Fn(&Envelope) -> bool) -> Option<Diagnosis> {
     let mut trial = envelope.clone();
     let nonce = flipped(&envelope.nonce.0, |nonce| {
@@ -157,7 +162,10 @@ fn flipped_bit(envelope: &Envelope, opens: impl Fn(&Envelope) -> bool) -> Option
         opens(&trial)
     });
     if nonce.is_some() {
-        let text = format!("one bit of its nonce was changed: it was {}", trial.nonce);
+        let text = format!(
+            "one bit of the envelope's nonce is flipped; the original nonce had {}",
+            trial.nonce
+        );
         return Some(Diagnosis::new(Anomaly::NonceChanged, text));
     }
     if envelope.sealed.len() > REPAIR_BYTES_MAX {
@@ -172,11 +180,11 @@ fn flipped_bit(envelope: &Envelope, opens: impl Fn(&Envelope) -> bool) -> Option
         Some(at) => (Anomaly::TagChanged, "tag", at),
         None => (Anomaly::CiphertextChanged, "ciphertext", byte),
     };
-    let text = format!("one bit of its {part} was changed, byte {byte}");
+    let text = format!("one bit in byte {byte} of the envelope's {part} is flipped");
     Some(Diagnosis::new(anomaly, text))
 }
 
-/// The byte of which one bit has to be flipped for this to hold.
+/// Returns the index of the byte in which flipping one bit satisfies `holds`.
 fn flipped(bytes: &[u8], mut holds: impl FnMut(&[u8]) -> bool) -> Option<usize> {
     let mut trial = bytes.to_vec();
     (0..bytes.len() * 8)
@@ -189,7 +197,7 @@ fn flipped(bytes: &[u8], mut holds: impl FnMut(&[u8]) -> bool) -> Option<usize> 
         })
 }
 
-/// A row of the state, among the others of its node.
+/// The location of a row of the state. `among` are the tables from which its value may have been moved.
 pub(super) struct RowBinding<'a> {
     pub(super) key: &'a [u8],
     pub(super) header: &'a [u8],
@@ -213,30 +221,31 @@ impl Binding for RowBinding<'_> {
             let key = String::from_utf8_lossy(&from.key).into_owned();
             return Some(Diagnosis::new(
                 Anomaly::Moved,
-                format!("it was sealed for the row {key:?}"),
+                format!("the envelope was moved here from row {key:?}"),
             ));
         }
         for (header, key, lacks) in [
-            (self.header, &[][..], "the row's key"),
-            (&[][..], self.key, "the value's header"),
-            (&[][..], &[][..], "the row's key and the value's header"),
+            (self.header, &[][..], "the row key"),
+            (&[][..], self.key, "the value header"),
+            (&[][..], &[][..], "the row key and the value header"),
         ] {
             if opens(header, key) {
-                let text = format!("it was sealed without {lacks} in what it is bound to");
+                let text =
+                    format!("the value was encrypted without {lacks} in its associated data");
                 return Some(Diagnosis::new(Anomaly::BindingIncomplete, text));
             }
         }
         if let Some(byte) = flipped(self.header, |header| opens(header, self.key)) {
-            let text = format!("one bit of the value's header was changed, byte {byte}");
+            let text = format!("one bit in byte {byte} of the value header is flipped");
             return Some(Diagnosis::new(Anomaly::ValueHeaderChanged, text));
         }
         let byte = flipped(self.key, |key| opens(self.header, key))?;
-        let text = format!("one bit of the row's key was changed, byte {byte}");
+        let text = format!("one bit in byte {byte} of the row key is flipped");
         Some(Diagnosis::new(Anomaly::RowKeyChanged, text))
     }
 }
 
-/// An entry of the Raft log. Its position is not part of the associated data.
+/// The location of a Raft log entry. The entry's index is not part of the associated data.
 pub(super) struct LogBinding;
 
 impl Binding for LogBinding {

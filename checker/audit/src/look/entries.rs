@@ -1,4 +1,4 @@
-//! Entries of the Raft log.
+//! Classifies and decrypts Raft log entries.
 
 use keyquake_formats::Purpose;
 use keyquake_judge::Place;
@@ -8,12 +8,11 @@ use super::{Content, Item, Node, Reader, Source};
 use crate::disk::{Data, Entry, Log};
 use crate::envelope::Envelope;
 
-/// The first two bytes of an envelope. The first is also the opcode of a batch, but no batch has
-/// the second.
+/// The first two bytes of an envelope. `0x01` is also the opcode of a batch, but a batch never continues with `0x00`.
 pub(super) const FORM: [u8; 2] = [0x01, 0x00];
-/// Opcodes that are allowed in the clear at or below the cutover.
+/// The opcodes of plaintext proposals, which are allowed at or before the cutover.
 const OPCODES: [u8; 6] = [0x00, 0x01, 0x02, 0x03, 0x04, 0x05];
-/// Early releases wrote proposals without an opcode; those begin with this byte or a higher one.
+/// Early releases wrote proposals without an opcode. Their first byte is at least this value.
 const LEGACY_MIN: u8 = 0x08;
 
 impl Reader<'_> {
@@ -35,15 +34,18 @@ impl Reader<'_> {
         } else {
             self.see_clear(&mut item, payload, false);
             item.content = Content::Clear { is_late };
-            // An entry above the cutover is counted once all logs were read: it may never have been committed.
+            // An entry after the cutover may never have been committed, so it is counted only after all logs are
+            // read.
             self.tally.counts(node, Place::Log).clear_by_right += u64::from(!is_late);
         }
         item
     }
 }
 
-/// Whether a payload is an envelope rather than a proposal in the clear. One with changed first bytes may look
-/// like a proposal; it is an envelope if it opens with the right ones.
+/// Returns whether a payload is an envelope instead of a plaintext proposal.
+///
+/// An envelope with a corrupt header may look like a proposal, so a payload also counts as an envelope if it decrypts
+/// with the header restored.
 fn is_envelope(node: &Node<'_>, payload: &[u8], above: bool) -> bool {
     let opens = || {
         Envelope::of(payload).is_some_and(|envelope| {

@@ -1,5 +1,4 @@
-//! One envelope: it is opened and counted, and its nonce is remembered. If it does not open, the reason is
-//! looked for.
+//! Decrypts and counts an envelope and records its nonce, or diagnoses why it fails to decrypt.
 
 use keyquake_invariants::Anomaly;
 use keyquake_judge::Place;
@@ -11,12 +10,13 @@ use crate::envelope::Envelope;
 use crate::keyring::{Keyring, OpenError};
 use crate::nonces::Pair;
 use crate::scan::Hit;
+use crate::wording::count;
 
-/// At most this many envelopes that do not open are diagnosed; the rest is only counted.
+/// The number of decryption failures that are diagnosed. The rest are only counted.
 const DIAGNOSED_MAX: u32 = 50;
 
 impl Reader<'_> {
-    /// Opens an envelope, or the bytes in a place for one.
+    /// Decrypts `bytes`, which are expected to be an envelope, and stores the result in `item`.
     pub(super) fn envelope<B: Binding>(
         &mut self,
         node: &Node<'_>,
@@ -27,7 +27,10 @@ impl Reader<'_> {
         let place = item.place;
         self.tally.counts(node, place).envelopes += 1;
         let Some(envelope) = Envelope::of(bytes) else {
-            let text = format!("{} bytes are too few for an envelope", bytes.len());
+            let text = format!(
+                "the envelope is truncated to {}",
+                count(bytes.len(), "byte")
+            );
             self.failed(node, place, Anomaly::TooShort.as_str());
             item.flaw = Some(Diagnosis::new(Anomaly::TooShort, text));
             return;
@@ -41,7 +44,7 @@ impl Reader<'_> {
         }
         let aad = binding.aad(&envelope);
         let is_deleted = place == Place::Deleted;
-        // A deleted row may have been sealed under a key that was dropped since.
+        // A deleted row may use a key that has since been removed.
         let ever = Some(&self.known.ever).filter(|_| is_deleted);
         let opened = match (node.ring.open(&envelope, B::PURPOSE, &aad), ever) {
             (Err(OpenError::KeyUnknown), Some(ever)) => ever.open(&envelope, B::PURPOSE, &aad),
@@ -113,8 +116,8 @@ impl Reader<'_> {
         shut: OpenError,
         binding: &B,
     ) -> Diagnosis {
-        // If a key is missing, the reason is the same for all that it sealed. The final disks are opened with
-        // other keys than the copies.
+        // All envelopes with the same missing key share one diagnosis. The final disks have a separate cache entry,
+        // because they use a different keyring than the copies.
         let slot = (node.name.to_owned(), node.is_final(), envelope.key_id);
         let known = self.unknown_keys.get(&slot);
         if let Some(known) = known.filter(|_| shut == OpenError::KeyUnknown) {
@@ -124,7 +127,7 @@ impl Reader<'_> {
         if self.diagnosed > DIAGNOSED_MAX {
             return Diagnosis::new(
                 Anomaly::Undiagnosed,
-                "why was not looked for: there are too many",
+                "the envelope fails to decrypt; the cause was not diagnosed because there are too many failures",
             );
         }
         let diagnosis = diagnose::diagnose(envelope, shut, binding, node.ring, &node.others);

@@ -1,4 +1,4 @@
-//! All bytes of all files of a node, scanned for canaries and bare keys.
+//! Scans every byte of a node's files for canaries and unwrapped keys.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -10,26 +10,27 @@ use crate::disk::{self, DiskError, Table};
 use crate::scan::{Hit, Spelling};
 use crate::secrets::Secret;
 
-/// After this many bare keys in one file, no more are noted.
+/// The maximum number of key occurrences that are recorded per file.
 const SECRETS_MAX: u32 = 10_000;
 
-/// A client's value or a bare key in the bytes of a file.
+/// A client value or an unwrapped key that was found in a file.
 pub(crate) struct Occurrence<'a> {
     pub(crate) needle: Needle<'a>,
     pub(crate) place: Place,
     pub(crate) location: Location,
-    /// `here`, or `in this block` of a compressed file.
+    /// Describes the position for messages: `in this file` or `in a compressed block`.
     pub(crate) whereabouts: &'static str,
 }
 
 pub(crate) enum Needle<'a> {
-    /// A value that is not allowed there in the clear.
+    /// A value that must not appear in plaintext in this location.
     Value(&'a Planted, Spelling),
     Key(&'a Secret),
 }
 
 impl<'a> Reader<'a> {
-    /// The files of a node at the end: its data directory, those beside the sidecar, and what the node printed.
+    /// Returns a node's files at the end of the run: its data directory, its sidecar's directory and its process
+    /// logs.
     pub(crate) fn final_files(&mut self, node: &Node<'_>) -> Vec<(Place, PathBuf)> {
         let data = self.files_in(node, &node.paths.data_dir, None);
         let beside = self.beside_the_sidecar(node).into_iter();
@@ -39,7 +40,8 @@ impl<'a> Reader<'a> {
         data.into_iter().chain(beside).chain(logs).collect()
     }
 
-    /// All files in a folder and below it. They are of one `place`, or of that which their paths name.
+    /// Returns all files under a directory, each with its [`Place`]. If `place` is `None`, it is derived from the
+    /// path.
     pub(crate) fn files_in(
         &mut self,
         node: &Node<'_>,
@@ -56,8 +58,8 @@ impl<'a> Reader<'a> {
             .collect()
     }
 
-    /// The files in the sidecar's folder: the sidecar, its temporaries, probes. What else may be there
-    /// (the KEK, data directories, logs) is left out.
+    /// Returns the files in the sidecar's directory, such as the sidecar, temporary files and probes. Skips the KEK,
+    /// data directories and process logs.
     fn beside_the_sidecar(&mut self, node: &Node<'_>) -> Vec<PathBuf> {
         let sidecar = node.paths.sidecar.as_deref();
         let folder = sidecar
@@ -90,7 +92,7 @@ impl<'a> Reader<'a> {
         let mut hits = Vec::new();
         let mut secrets = 0;
         let scanned = self.needles.each_in_file(path, |hit, offset| {
-            // A key of zeros is found all over an empty file.
+            // Limit key hits, because an all-zero key matches throughout a zero-filled file.
             secrets += u32::from(matches!(hit, Hit::Secret(_)));
             if secrets <= SECRETS_MAX || matches!(hit, Hit::Canary(..)) {
                 hits.push((hit, offset));
@@ -109,10 +111,10 @@ impl<'a> Reader<'a> {
                 self.tally.gap(node, DiskError::Io { path, source });
             }
         }
-        self.occurrences(hits, "here", (node, place, path))
+        self.occurrences(hits, "in this file", (node, place, path))
     }
 
-    /// Searches the blocks that a scan of the file's bytes can't see into, because they are compressed.
+    /// Scans a table's decompressed blocks, which a scan of the raw file would miss.
     pub(crate) fn scan_inflated(
         &mut self,
         node: &Node<'_>,
@@ -124,7 +126,7 @@ impl<'a> Reader<'a> {
             self.needles
                 .each_in(&block.bytes, |hit, _| hits.push((hit, block.offset)));
         }
-        self.occurrences(hits, "in this block", (node, place, &table.path))
+        self.occurrences(hits, "in a compressed block", (node, place, &table.path))
     }
 
     fn occurrences(
@@ -143,12 +145,12 @@ impl<'a> Reader<'a> {
                         continue;
                     };
                     let is_allowed = match place {
-                        // Clients get their values in answers.
+                        // Responses legitimately contain client values.
                         Place::Answer => continue,
                         Place::Log => planted.clear_allowed <= ClearAllowed::InLog,
                         _ => planted.clear_allowed == ClearAllowed::Anywhere,
                     };
-                    // What a process prints does not show that its values reached the disks.
+                    // A value in a process log does not show that the value reached the data files.
                     if place != Place::ProcessLog {
                         let seen = &mut self.tally.sightings[at];
                         seen.in_bytes = true;
@@ -179,7 +181,7 @@ fn same(one: &Path, other: &Path) -> bool {
         }
 }
 
-/// The kind of place of a file under a data directory.
+/// Classifies a file by its path within a data directory.
 fn place_of(data_dir: &Path, path: &Path) -> Place {
     let below = path.strip_prefix(data_dir).unwrap_or(path);
     let mut parts = below.components();

@@ -1,7 +1,7 @@
-//! What sidecars and KEK say of a cluster, before its disks are read: keys and cutovers.
+//! The keys and cutovers of a cluster, read from its sidecars and KEK before any disk is read.
 //!
-//! A node's envelopes are opened with the keys of its own sidecar. Where that is missing, or was tampered with,
-//! they are opened with those that it had before or that the other nodes have.
+//! A node's envelopes are decrypted with the keys of its own sidecar. If that sidecar is missing or was tampered
+//! with, the node's earlier keys or the other nodes' keys are used.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -23,34 +23,34 @@ use crate::nonces::SetReuse;
 use crate::secrets::{self, Secret};
 use crate::subject::{NodePaths, Subject};
 
-/// A node's sidecar at the end.
+/// A node and its sidecar at the end of the run.
 pub(crate) type FinalSidecar<'a> = (&'a NodePaths, &'a Sidecar);
 
 pub(crate) struct Known<'a> {
     pub(crate) subject: &'a Subject,
     pub(crate) has_kek: bool,
-    /// By node, in the subject's order: the sidecar at the end.
+    /// The final sidecar of each node, in the order of the subject's nodes.
     sidecars: Vec<Option<Sidecar>>,
     pub(crate) states: SidecarStates,
-    /// Final sidecars that break a rule of their format, and how.
+    /// The malformed final sidecars, each with its parse error.
     pub(crate) not_whole: Vec<(Location, String)>,
-    /// Keys of final sidecars that don't unwrap under the KEK.
+    /// The keys in final sidecars that the KEK fails to unwrap.
     pub(crate) wrapped_otherwise: Vec<Location>,
-    /// The log index of phase 1's cutover; 0 before it.
+    /// The log index of the phase 1 cutover, or 0 if it has not happened.
     pub(crate) storage_cutover: u64,
-    /// The log index of phase 2's cutover; 0 before it.
+    /// The log index of the phase 2 cutover, or 0 if it has not happened.
     pub(crate) raft_cutover: u64,
     rings: Vec<Keyring>,
-    /// Every key that any sidecar ever had.
+    /// Every key that appeared in any sidecar during the run.
     pub(crate) ever: Keyring,
-    /// Nonces that were used twice, as earlier audits of the cluster found.
+    /// The nonce reuses that earlier audits of this cluster found.
     pub(crate) earlier_reuses: Vec<SetReuse>,
-    /// Nodes without a sidecar that must have had one.
+    /// The nodes whose sidecar is missing although they presumably had one.
     without_sidecar: BTreeSet<&'a str>,
 }
 
 impl<'a> Known<'a> {
-    /// Reads all sidecars. Notes in `missing` those that should be there.
+    /// Reads all sidecars, and records in `missing` any that should exist but do not.
     pub(crate) fn read(subject: &'a Subject, kek: Option<&Kek>, missing: &mut Missing) -> Self {
         let mut known = Known {
             subject,
@@ -91,7 +91,7 @@ impl<'a> Known<'a> {
         known.complete_rings(kek, missing);
         let answered = subject.answered;
         let own = known.own_sidecars();
-        // Where the plan has changed every sidecar, what the store answered stands.
+        // If the plan modified every sidecar, fall back to the index in the store's response.
         let cutover = |index: fn(&Sidecar) -> u64, answered: Option<u64>| match own.is_empty() {
             true => answered.unwrap_or_default(),
             false => named(&own, index),
@@ -102,7 +102,7 @@ impl<'a> Known<'a> {
         known
     }
 
-    /// A node's sidecar; `None` if there is none, or it is not whole.
+    /// Reads a node's final sidecar. Returns `None` if it is missing or malformed.
     fn final_sidecar(&mut self, node: &NodePaths, missing: &mut Missing) -> Option<Sidecar> {
         match Sidecar::read(node.sidecar.as_deref()?) {
             Ok(sidecar) => return Some(sidecar),
@@ -117,9 +117,9 @@ impl<'a> Known<'a> {
         None
     }
 
-    /// Adds other keys to the rings of nodes with a sidecar that can't be relied on.
+    /// Adds fallback keys to the keyrings of nodes whose sidecar is missing or was tampered with.
     fn complete_rings(&mut self, kek: Option<&Kek>, missing: &mut Missing) {
-        // Without a look at the sidecars during the run, a node without one may have had one.
+        // If no sidecars were collected during the run, a node without a sidecar may have lost one.
         let may_have_had = self
             .evidence()
             .is_none_or(|one| one.index.sidecars.is_empty() && !one.index.lost.is_empty());
@@ -151,7 +151,7 @@ impl<'a> Known<'a> {
         self.subject.evidence.as_ref()
     }
 
-    /// Names of the members by their ids in nonces.
+    /// Returns the member names by the node IDs used in nonces.
     pub(crate) fn members(&self) -> BTreeMap<u16, String> {
         let nodes = self.subject.nodes.iter();
         nodes
@@ -159,18 +159,18 @@ impl<'a> Known<'a> {
             .collect()
     }
 
-    /// Whether an entry of the log must be an envelope.
+    /// Returns whether the log entry at `index` must be encrypted.
     pub(crate) fn is_above_raft_cutover(&self, index: u64) -> bool {
         self.raft_cutover != 0 && index > self.raft_cutover
     }
 
-    /// The client's values that may be on the disks.
+    /// Returns the client values that may be on disk.
     pub(crate) fn planted(&self) -> &'a [Planted] {
         let canaries = self.subject.canaries.as_ref();
         canaries.map_or(&[], |canaries| canaries.planted())
     }
 
-    /// Whether the plan had tampered with a node's files by the end, so that they prove nothing about the store.
+    /// Returns whether the plan tampered with a node's files, in which case they cannot count against the store.
     fn is_tampered(&self, node: &NodePaths) -> bool {
         let evidence = self.evidence();
         evidence.is_some_and(|evidence| evidence.is_tampered(&node.name, AT_THE_END))
@@ -181,14 +181,14 @@ impl<'a> Known<'a> {
         nodes.filter_map(|(node, sidecar)| Some((node, sidecar.as_ref()?)))
     }
 
-    /// The sidecars that the plan did not tamper with.
+    /// Returns the final sidecars that the plan did not tamper with.
     pub(crate) fn own_sidecars(&self) -> Vec<FinalSidecar<'_>> {
         self.sidecars()
             .filter(|(node, _)| !self.is_tampered(node))
             .collect()
     }
 
-    /// The sidecars that the plan tampered with, of nodes that have recovered since.
+    /// Returns the final sidecars of nodes that the plan tampered with and that have since recovered.
     pub(crate) fn recovered_sidecars(&self) -> Vec<FinalSidecar<'_>> {
         let has_recovered = |node: &NodePaths| {
             let evidence = self.evidence();
@@ -198,7 +198,7 @@ impl<'a> Known<'a> {
         tampered.filter(|(node, _)| has_recovered(node)).collect()
     }
 
-    /// A node at the end, by its position, with the keys of its own sidecar.
+    /// Returns the node at index `position` as of the end of the run, with the keys of its own sidecar.
     pub(crate) fn final_node(&self, position: usize) -> Node<'_> {
         let nodes = &self.subject.nodes;
         let others = nodes.iter().zip(&self.rings).enumerate();
@@ -215,7 +215,7 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// A node at some time of the run, with all keys of the run.
+    /// Returns a node as of a time during the run, with all keys of the run.
     pub(crate) fn node_during_run<'n>(
         &'n self,
         paths: &'n NodePaths,
@@ -236,12 +236,13 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// The bytes that must not be anywhere on the disks: the KEK, and every key.
+    /// Returns the byte strings that must not appear on any disk, which are the encodings of the KEK and of every
+    /// DEK.
     pub(crate) fn secrets(&self, kek: Option<&Kek>) -> Vec<Secret> {
         let mut names = BTreeMap::new();
         let rings = self.rings.iter().chain([&self.ever]);
         for (id, key) in rings.flat_map(Keyring::keys) {
-            // If an id has other bytes on another node, both are looked for.
+            // If a key ID has different bytes on different nodes, search for all of them.
             names.insert((id, *key.dek.expose()), format!("{} DEK {id}", key.purpose));
         }
         let keys = names.iter();
@@ -252,7 +253,7 @@ impl<'a> Known<'a> {
     }
 }
 
-/// The cutover that sidecars name; a node that is behind names none.
+/// Returns the first cutover index that a sidecar records, or 0. A lagging node's sidecar records none.
 fn named(sidecars: &[FinalSidecar<'_>], index: fn(&Sidecar) -> u64) -> u64 {
     let mut indexes = sidecars.iter().map(|(_, sidecar)| index(sidecar));
     indexes.find(|index| *index != 0).unwrap_or_default()

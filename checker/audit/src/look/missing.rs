@@ -1,5 +1,6 @@
-//! What is missing from a run's folder: a node's data, its sidecar, the KEK. The invariants that
-//! need it are inconclusive and say so; all others are judged.
+//! Tracks the inputs that are missing from a run directory, such as a node's data, its sidecar or the KEK.
+//!
+//! Invariants that need a missing input are inconclusive. All others are still checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -9,7 +10,7 @@ use keyquake_formats::sidecar::SidecarError;
 
 use crate::subject::{AuditError, NodePaths, Subject};
 
-/// Without these an invariant can't be judged.
+/// An input that an invariant needs for a valid verdict.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Need {
     /// The final disk of every node.
@@ -17,28 +18,28 @@ pub(crate) enum Need {
     Kek,
     /// The final sidecar of every node that had one.
     Sidecars,
-    /// All that was copied during the run.
+    /// Everything that was copied during the run.
     Copies,
 }
 
-/// Files of the cluster that are missing or can't be read.
+/// The files of a cluster that are missing or unreadable.
 #[derive(Default)]
 pub(crate) struct Missing {
-    /// Names of the nodes without data.
+    /// The names of the nodes whose data directory is unreadable.
     without_data: BTreeSet<String>,
     data: Vec<String>,
-    /// Why the KEK can't be used, if it should be there.
+    /// Why the KEK cannot be used, if one was expected.
     kek: Option<String>,
-    /// Missing sidecars by node, in words.
+    /// Maps each node whose sidecar is missing to a message.
     sidecars: BTreeMap<String, String>,
 }
 
 impl Missing {
-    /// Looks for data directories and loads the KEK.
+    /// Checks that the data directories are readable, and loads the KEK.
     ///
     /// # Errors
-    /// [`AuditError`] if there is nothing to look at. If the disks are not those of a run, also if a data
-    /// directory or the KEK is missing.
+    /// Returns [`AuditError`] if no data directory is readable. If the disks do not belong to a run, any missing data
+    /// directory or a missing KEK is also an error.
     pub(crate) fn look_for(&mut self, subject: &Subject) -> Result<Option<Kek>, AuditError> {
         let is_run = subject.evidence.is_some();
         for node in &subject.nodes {
@@ -46,7 +47,7 @@ impl Missing {
                 continue;
             };
             self.data.push(format!(
-                "the data of {}, {}, can't be read ({source})",
+                "failed to read the data directory of {} ({}): {source}",
                 node.name,
                 node.data_dir.display()
             ));
@@ -61,24 +62,24 @@ impl Missing {
         }
         match subject.kek.as_deref().map(Kek::load).transpose() {
             Err(error) if is_run => {
-                self.kek = Some(format!("there is no KEK to open anything with: {error}"));
+                self.kek = Some(format!("cannot decrypt anything without the KEK: {error}"));
                 Ok(None)
             }
             loaded => Ok(loaded?),
         }
     }
 
-    /// Notes that a node has, or had, keys, and that its sidecar is missing.
+    /// Records that a node has or had keys, but its sidecar is missing.
     pub(crate) fn sidecar(&mut self, node: &NodePaths) {
         let name = &node.name;
         let text = match &node.sidecar {
-            Some(path) => format!("the sidecar of {name}, {}, is not there", path.display()),
-            None => format!("no sidecar of {name} was given"),
+            Some(path) => format!("the sidecar of {name} is missing: {}", path.display()),
+            None => format!("no sidecar was specified for {name}"),
         };
         self.sidecars.entry(name.clone()).or_insert(text);
     }
 
-    /// Notes that a node's sidecar can't be read.
+    /// Records that a node's sidecar is unreadable.
     pub(crate) fn unreadable_sidecar(&mut self, node: &NodePaths, error: &SidecarError) {
         self.sidecars.insert(node.name.clone(), error.to_string());
     }
@@ -91,7 +92,7 @@ impl Missing {
         self.kek.is_some()
     }
 
-    /// The number of nodes without data.
+    /// Returns the number of nodes whose data directory is unreadable.
     pub(crate) fn nodes(&self) -> usize {
         self.without_data.len()
     }
@@ -101,7 +102,7 @@ impl Missing {
         data.chain(self.sidecars.values())
     }
 
-    /// The reasons why these needs are not met.
+    /// Returns a message for each of the `needs` that is not met.
     pub(crate) fn of(&self, needs: &[Need]) -> Vec<&String> {
         let all = needs.iter().flat_map(|need| match need {
             Need::Disks => Vec::from_iter(&self.data),

@@ -1,8 +1,8 @@
-//! A look at a node: everything that its files hold at one moment, with each envelope opened.
+//! Builds disk snapshots. A disk snapshot is the decrypted contents of one node's files at one time.
 //!
-//! [`Known`] is what sidecars and KEK say of a cluster before any disk is read. With it the [`Reader`]
-//! makes a [`Look`] of each copy of a node's files, and [`Occurrence`]s of the canaries and bare keys in
-//! their bytes. What it counts on the way is in [`Tally`]. Whether an invariant holds is decided in `judge`.
+//! [`Known`] holds the keys and cutovers from the sidecars and the KEK. The [`Reader`] uses it to build a
+//! [`DiskSnapshot`] from each copy of a node's files, and to find [`Occurrence`]s of canaries and unwrapped keys in
+//! the raw bytes. [`Tally`] accumulates the statistics. The invariants themselves are checked in `judge`.
 
 mod clock;
 mod deleted;
@@ -42,56 +42,56 @@ pub(crate) use sidecar_states::{SYNCED_AFTER_NS, SidecarState};
 pub(crate) use state::{Newest, State};
 pub(crate) use tally::Tally;
 
-/// A node at one moment, with the keys to open its files.
+/// A node at one point in time, with the keys that decrypt its files.
 #[derive(Clone)]
 pub(crate) struct Node<'a> {
     pub(crate) name: &'a str,
     pub(crate) paths: &'a NodePaths,
-    /// The Raft group of the files that are looked at.
+    /// The Raft group whose files are being inspected.
     pub(crate) group: u64,
     pub(crate) ring: &'a Keyring,
-    /// The keys of the other nodes, to say which of them has a key that is missing here.
+    /// The keyrings of the other nodes, used to report which of them has a key that is missing here.
     pub(crate) others: Vec<(&'a str, &'a Keyring)>,
-    /// Keys that its sidecar had earlier, and no longer has.
+    /// The keys that were removed from the node's sidecar.
     pub(crate) dropped: BTreeSet<u32>,
-    /// Whether its sidecar is missing, so that its keys are those of other nodes.
+    /// Whether the node's sidecar is missing, so that `ring` holds the keys of other nodes.
     pub(crate) without_sidecar: bool,
-    /// Whether no sidecar of the node is known, at any time.
+    /// Whether the node is not known to have had a sidecar at any time.
     pub(crate) never_had_sidecar: bool,
-    /// When the files were copied; [`AT_THE_END`] for the final disks.
+    /// When the files were copied, or [`AT_THE_END`] for the final disks.
     pub(crate) time_ns: u64,
-    /// Whether the process that wrote the files had ended by then.
+    /// Whether the process that wrote the files had exited by then.
     pub(crate) is_down: bool,
 }
 
-/// The time of the last look at each node.
+/// The sentinel timestamp for the end of the run.
 pub(crate) const AT_THE_END: u64 = u64::MAX;
 
 impl Node<'_> {
-    /// Whether these are the final disks, rather than a copy from the run.
+    /// Returns whether these are the final disks instead of a copy made during the run.
     pub(crate) fn is_final(&self) -> bool {
         self.time_ns == AT_THE_END
     }
 
-    /// Whether the indexes in these files are of the log that has the keys, registrations and cutovers.
+    /// Returns whether these files belong to the Raft group whose log holds the keys, registrations and cutovers.
     pub(crate) fn is_default_group(&self) -> bool {
         self.group == DEFAULT_GROUP
     }
 
-    /// The node's id in nonces.
+    /// Returns the node ID that appears in this node's nonces.
     pub(crate) fn id(&self) -> u16 {
         node_id(full_node_id(self.name))
     }
 }
 
-/// One node at one moment, and what its files hold.
-pub(crate) struct Look<'a> {
+/// The decrypted contents of one node's files at one point in time.
+pub(crate) struct DiskSnapshot<'a> {
     pub(crate) known: &'a Known<'a>,
     pub(crate) node: &'a Node<'a>,
     pub(crate) found: &'a DiskContents,
-    /// The state on a final disk, or why there is none to compare.
+    /// For a final disk, its state or the reason why it has no comparable state.
     pub(crate) final_state: Option<Result<State<'a>, &'static str>>,
-    /// Rows and entries: those of tables, of logs, of snapshots, and deleted ones.
+    /// The rows and entries from tables, logs and snapshots, including deleted ones.
     pub(crate) items: Vec<Item<'a>>,
 }
 
@@ -103,12 +103,12 @@ pub(crate) struct Item<'a> {
     /// The log index of the entry, or of the entry that wrote the row.
     pub(crate) index: Option<u64>,
     pub(crate) source: Source<'a>,
-    /// The key that its envelope names.
+    /// The key ID in the item's envelope.
     pub(crate) key_id: Option<u32>,
-    /// The client's value in it, by its position among those that were planted.
+    /// The index among the planted values of the client value that the item contains.
     pub(crate) canary: Option<usize>,
     pub(crate) content: Content,
-    /// Why it can't be read, or was changed.
+    /// Why the item is unreadable or corrupt, if it is.
     pub(crate) flaw: Option<Diagnosis>,
 }
 
@@ -116,20 +116,20 @@ pub(crate) struct Item<'a> {
 pub(crate) enum Source<'a> {
     Row(&'a Row),
     Entry(&'a Entry),
-    /// A row or entry that was deleted or replaced, and that a journal still holds.
+    /// A deleted or overwritten row or entry that remains in a journal.
     Deleted,
 }
 
 pub(crate) enum Content {
-    /// No value of a client, or none that can be read.
+    /// The item has no client value, or none that is readable.
     Nothing,
-    /// A value or proposal in the clear.
+    /// A plaintext value or proposal.
     Clear {
-        /// Whether it was written after the cutover of its place.
+        /// Whether it was written after the cutover that applies to its location.
         is_late: bool,
     },
     Opened(Opened),
-    /// An envelope that does not open with the keys of the node.
+    /// An envelope that the node's keys fail to decrypt.
     Shut {
         is_key_unknown: bool,
     },
@@ -137,9 +137,9 @@ pub(crate) enum Content {
 
 pub(crate) struct Opened {
     pub(crate) nonce: Nonce,
-    /// The content; empty unless it is an entry of the log.
+    /// The plaintext of a log entry. Empty for rows.
     pub(crate) plain: Zeroizing<Vec<u8>>,
-    /// Another envelope under the same key and nonce.
+    /// Another envelope that uses the same key and nonce, if any.
     pub(crate) reuse: Option<Box<SetReuse>>,
 }
 
@@ -158,7 +158,7 @@ impl<'a> Item<'a> {
         }
     }
 
-    /// The envelope that opened, if it is part of state or log.
+    /// Returns the key ID and the decrypted envelope, unless the item is deleted or was not decrypted.
     pub(crate) fn sealed(&self) -> Option<(u32, &Opened)> {
         match &self.content {
             Content::Opened(opened) if self.place != Place::Deleted => Some((self.key_id?, opened)),
@@ -166,7 +166,8 @@ impl<'a> Item<'a> {
         }
     }
 
-    /// A log entry's payload in the clear; empty for a change of members, `None` if it does not open.
+    /// Returns the plaintext payload of a log entry, or `None` if decryption failed. A membership change has an empty
+    /// payload.
     pub(crate) fn payload(&self) -> Option<&[u8]> {
         match (&self.content, self.source) {
             (Content::Opened(opened), _) => Some(&opened.plain),
@@ -181,8 +182,8 @@ impl<'a> Item<'a> {
     }
 }
 
-impl<'a> Look<'a> {
-    /// The entries of the Raft log.
+impl<'a> DiskSnapshot<'a> {
+    /// Returns the entries of the Raft log.
     pub(crate) fn entries(&self) -> impl Iterator<Item = (&Item<'a>, &'a Entry)> {
         self.items.iter().filter_map(|item| match item.source {
             Source::Entry(entry) => Some((item, entry)),
@@ -190,7 +191,7 @@ impl<'a> Look<'a> {
         })
     }
 
-    /// Where an item is, with the client's write that it comes from.
+    /// Returns an item's location, annotated with the client write that produced it.
     pub(crate) fn location(&self, item: &Item<'_>) -> Location {
         let planted = self.known.planted();
         let write = item.canary.and_then(|at| planted.get(at));
@@ -205,7 +206,7 @@ impl<'a> Look<'a> {
         Location::new(self.node.name, place, path)
     }
 
-    /// The last log index that a row of the state comes from; 0 if there is none.
+    /// Returns the highest log index that wrote a row of the state, or 0 if there is none.
     pub(crate) fn rows_end(&self) -> u64 {
         let rows = self
             .items
@@ -214,7 +215,7 @@ impl<'a> Look<'a> {
         rows.filter_map(|item| item.index).max().unwrap_or_default()
     }
 
-    /// The index of the log's last entry, and the highest term in it; 0 if there is none.
+    /// Returns the last index and the highest term in the log, or zeros if it is empty.
     pub(crate) fn log_end(&self) -> (u64, u64) {
         let entries = || self.entries().map(|(_, entry)| entry);
         let index = entries().map(|entry| entry.index).max();

@@ -1,4 +1,4 @@
-//! Opens every envelope in the files of a node, and notes the canaries in what is in the clear.
+//! Decrypts every envelope in a node's files, and records the canaries in plaintext rows and entries.
 
 use std::collections::BTreeMap;
 
@@ -9,23 +9,24 @@ use super::clock::Clock;
 use super::diagnose::Diagnosis;
 use super::state::{KnownIndex, State};
 use super::tally::Tally;
-use super::{Item, Known, Look, Missing, Node};
+use super::{DiskSnapshot, Item, Known, Missing, Node};
 use crate::disk::{DiskContents, Stamps, Table};
 use crate::nonces::NonceSet;
 use crate::scan::{Hit, Needles};
+use crate::wording::count;
 
 pub(crate) struct Reader<'a> {
     pub(crate) known: &'a Known<'a>,
     pub(super) needles: &'a Needles,
     pub(crate) nonces: &'a mut NonceSet,
-    /// By Raft group: which entry wrote which row, for rows that do not say it themselves.
+    /// The timestamp index of each Raft group, for rows that do not carry their log index.
     pub(crate) clocks: BTreeMap<u64, Clock>,
     pub(crate) tally: Tally,
-    /// Envelopes of which it was asked why they stay shut.
+    /// The number of decryption failures that were submitted for diagnosis.
     pub(super) diagnosed: u32,
-    /// By node and key: why envelopes under a key that the node does not have stay closed.
+    /// Cached diagnoses of missing keys, keyed by node name, whether the disk is final, and key ID.
     pub(super) unknown_keys: BTreeMap<(String, bool, u32), Diagnosis>,
-    /// Deleted rows in copies that were opened already.
+    /// Hashes of the deleted rows that were already decrypted in a copy.
     pub(super) deleted_opened: FxHashSet<u64>,
 }
 
@@ -52,8 +53,12 @@ impl<'a> Reader<'a> {
         self.clocks.entry(group).or_default()
     }
 
-    /// Looks at what was read of a node.
-    pub(crate) fn look<'l>(&'l mut self, node: &'l Node<'l>, found: &'l DiskContents) -> Look<'l> {
+    /// Decrypts a node's parsed files into a disk snapshot.
+    pub(crate) fn look<'l>(
+        &'l mut self,
+        node: &'l Node<'l>,
+        found: &'l DiskContents,
+    ) -> DiskSnapshot<'l> {
         if node.is_final() {
             self.tally.begin(node, found);
         }
@@ -63,7 +68,7 @@ impl<'a> Reader<'a> {
         let cuts = found.cuts.iter().map(|cut| format!("{}: {cut}", node.name));
         self.tally.of(node).cuts.extend(cuts);
         let mut items = Vec::new();
-        // A row may have been moved from any table of the state.
+        // A value may have been moved from any table of the state.
         let all: Vec<&Table> = found.tables.iter().chain(&found.table_logs).collect();
         for placed in found.placed_tables() {
             self.rows(node, placed, &all, found.stamps, &mut items);
@@ -80,8 +85,9 @@ impl<'a> Reader<'a> {
         let unplaced = std::mem::take(&mut self.clock(node.group).unplaced);
         if unplaced > 0 {
             let gap = format!(
-                "{unplaced} values in the clear can't be said to be older or newer than phase 1: no log \
-                 holds the entries that made them, nor any near the cutover"
+                "cannot determine whether {} predate phase 1, because no log contains their entries or any \
+                 entry near the cutover",
+                count(unplaced, "plaintext value")
             );
             self.tally.gap(node, gap);
         }
@@ -91,7 +97,7 @@ impl<'a> Reader<'a> {
             .and_then(|evidence| evidence.caught_up(node.name, node.group));
         let caught_up = caught_up.filter(|_| found.stamps == Stamps::Clock);
         let applied = caught_up.map(|applied| KnownIndex { applied, clock });
-        Look {
+        DiskSnapshot {
             known,
             node,
             found,
@@ -100,7 +106,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Notes the canaries in the clear value or proposal of an item.
+    /// Records the canaries in an item's plaintext value or proposal.
     pub(super) fn see_clear(&mut self, item: &mut Item<'_>, bytes: &[u8], is_row: bool) {
         self.needles.each_in(bytes, |hit, _| {
             if let Hit::Canary(at, _) = hit {

@@ -1,4 +1,4 @@
-//! Rows of the state, in tables and in snapshots.
+//! Classifies and decrypts the rows in tables and snapshots.
 
 use keyquake_invariants::Anomaly;
 use keyquake_judge::Place;
@@ -9,20 +9,20 @@ use super::{Content, Item, Node, Reader, Source};
 use crate::disk::{Row, Stamps, Table};
 use crate::envelope::{Envelope, OVERHEAD_BYTES, VALUE_HEADER_BYTES};
 
-/// Prefixes of the store's own rows, which have no timestamp and are always in the clear.
+/// The key prefixes of the store's metadata rows, which have no timestamp and are never encrypted.
 pub(crate) const BOOKKEEPING: [&[u8]; 2] = [b"_meta_", b"!encryption|"];
-/// Bytes of a row's key behind the user's: the inverted commit timestamp.
+/// The size of the inverted commit timestamp that follows the user key in a row's key.
 pub(crate) const STAMP_BYTES: usize = 8;
 /// The anomaly of a row without a stamp or header.
 pub(crate) const MALFORMED: Anomaly = Anomaly::RowMalformed;
 pub(crate) const TOMBSTONE: u8 = 0x01;
-/// Two bits of the flags say what the body is.
+/// The two flag bits that specify the format of the value's body.
 pub(crate) const STATE: u8 = 0x06;
 pub(crate) const CLEAR: u8 = 0x00;
 pub(crate) const ENVELOPED: u8 = 0x02;
 
 impl Row {
-    /// Its stamp: the log index or the commit time of the write.
+    /// Returns the row's stamp, which is the log index or the commit time of the write.
     fn stamp(&self) -> Option<u64> {
         let stamp = self.key.last_chunk::<STAMP_BYTES>()?;
         Some(!u64::from_be_bytes(*stamp))
@@ -30,7 +30,7 @@ impl Row {
 }
 
 impl Reader<'_> {
-    /// Reads the rows of a table. `among` are the tables that a row may have been moved from.
+    /// Reads the rows of a table. `among` are the tables from which a value may have been moved.
     pub(super) fn rows<'l>(
         &mut self,
         node: &Node<'_>,
@@ -64,7 +64,10 @@ impl Reader<'_> {
             .stamp()
             .filter(|_| row.value.len() >= VALUE_HEADER_BYTES);
         let Some(stamp) = stamp else {
-            let text = format!("row {} is too short to be one", shown(&row.key));
+            let text = format!(
+                "row {} is too short to contain a timestamp and a value header",
+                shown(&row.key)
+            );
             item.flaw = Some(Diagnosis::new(MALFORMED, text));
             return;
         };
@@ -85,7 +88,7 @@ impl Reader<'_> {
                 self.tally.counts(node, item.place).bare += 1;
                 if !body.is_empty() {
                     let key = shown(&row.key);
-                    item.flaw = changed(format!("{key} is marked deleted and has a value"));
+                    item.flaw = changed(format!("row {key} is marked as deleted but has a value"));
                 }
             }
             CLEAR => {
@@ -99,7 +102,8 @@ impl Reader<'_> {
                 item.content = Content::Clear { is_late };
                 if is_late && opens_if_marked(node, row) {
                     let key = shown(&row.key);
-                    let text = format!("the value of {key} is marked clear, and is an envelope");
+                    let text =
+                        format!("the value of {key} is marked as plaintext but is an envelope");
                     item.flaw = changed(text);
                 }
             }
@@ -109,14 +113,18 @@ impl Reader<'_> {
             }
             state => {
                 let key = shown(&row.key);
-                item.flaw = changed(format!("{key} has the reserved state {}", state >> 1));
+                item.flaw = changed(format!(
+                    "the value header of {key} has the reserved state {}",
+                    state >> 1
+                ));
             }
         }
     }
 
-    /// Whether a row was written after phase 1's cutover.
+    /// Returns whether a row was written after the phase 1 cutover.
     fn is_late(&mut self, node: &Node<'_>, written_at: WrittenAt) -> bool {
-        // The cutover has no place in another group's log. If it came while clients wrote, only their canaries tell.
+        // The cutover has no index in another group's log. If it happened while clients were writing, only canaries
+        // can reveal a leak.
         if !node.is_default_group() {
             return self.known.subject.answered.storage.is_some();
         }
@@ -134,7 +142,7 @@ impl Reader<'_> {
     }
 }
 
-/// Whether a row that is marked as clear opens once its header marks it as an envelope.
+/// Returns whether a row that is marked as plaintext decrypts once its header marks it as an envelope.
 fn opens_if_marked(node: &Node<'_>, row: &Row) -> bool {
     let (header, body) = row.value.split_at(VALUE_HEADER_BYTES);
     let Some(envelope) = Envelope::of(body).filter(|_| body.len() >= OVERHEAD_BYTES) else {
@@ -147,7 +155,7 @@ fn opens_if_marked(node: &Node<'_>, row: &Row) -> bool {
     opened.is_ok()
 }
 
-/// The user key of a row, as text.
+/// Formats the user key of a row for messages.
 pub(crate) fn shown(key: &[u8]) -> String {
     shown_user(&key[..key.len().saturating_sub(STAMP_BYTES)])
 }

@@ -1,4 +1,4 @@
-//! The sidecars of the nodes over time, and what each says against the one before it.
+//! Tracks each node's sidecar over time, and finds illegal transitions between consecutive states.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -11,23 +11,24 @@ use crate::evidence::RunEvidence;
 use crate::finding::Findings;
 use crate::subject::NodePaths;
 
-/// A store syncs a sidecar at once. This long after it was written, even a busy machine has.
+/// The age after which a sidecar must be durable. A store syncs it immediately, so this is enough even on a busy
+/// host.
 pub(crate) const SYNCED_AFTER_NS: u64 = 2_000_000_000;
 
-/// A sidecar as it was at some time.
+/// A sidecar at one point in time.
 pub(crate) struct SidecarState {
     pub(crate) time_ns: u64,
-    /// When the state before it was last seen; 0 if that is not known.
+    /// When the previous state was last observed, or 0 if unknown.
     pub(crate) not_yet_ns: u64,
     pub(crate) sidecar: Sidecar,
     pub(crate) path: PathBuf,
     pub(crate) location: Location,
-    /// If the node lost its power since the state before: how old that state was then.
+    /// The age of the previous state at the time of a power loss, if one occurred between the two states.
     pub(crate) power_lost_after_ns: Option<u64>,
     pub(crate) contradictions: Vec<Contradiction>,
 }
 
-/// Something in a sidecar that can't follow on the state before it.
+/// An illegal change from a sidecar's previous state.
 pub(crate) struct Contradiction {
     anomaly: Anomaly,
     explanation: String,
@@ -36,16 +37,16 @@ pub(crate) struct Contradiction {
 
 #[derive(Default)]
 pub(crate) struct SidecarStates {
-    /// By node, the oldest first.
+    /// The states of each node, oldest first.
     pub(crate) by_node: BTreeMap<String, Vec<SidecarState>>,
-    /// States since the plan changed a node's files. They prove nothing against the store, and they can show that
-    /// a change was written in time.
+    /// The states observed after the plan modified a node's files. They cannot count against the store, but they can
+    /// show that a change was written in time.
     pub(crate) tampered: Vec<SidecarState>,
-    /// Sidecars that disappeared, where they were last.
+    /// The last known locations of sidecars that disappeared.
     pub(crate) disappeared: Vec<Location>,
-    /// Sidecars that break a rule of their format, and how.
+    /// The malformed sidecars, each with its parse error.
     pub(crate) not_whole: Vec<(Location, String)>,
-    /// Nodes that had no sidecar when it was last looked for.
+    /// The nodes that had no sidecar when they were last polled.
     absent: BTreeSet<String>,
 }
 
@@ -71,7 +72,7 @@ impl SidecarStates {
                 all.disappeared.extend(last.filter(|_| is_synced));
             }
         }
-        // The copies of nodes' files have further states.
+        // The copies of the nodes' files provide additional states.
         for copy in evidence.copies() {
             let paths = NodePaths::of_copy(evidence, copy);
             if let Some(file) = paths.sidecar.filter(|file| file.exists()) {
@@ -93,7 +94,7 @@ impl SidecarStates {
     fn add(&mut self, node: &str, file: &Path, times: (u64, u64)) {
         match state_of(node, file, times) {
             Ok(state) => self.by_node.entry(node.to_owned()).or_default().push(state),
-            // A copy that the suite failed to make proves nothing; the others are compared.
+            // A failed copy is not the store's fault. Compare the remaining states.
             Err(SidecarError::Read { .. }) => {}
             Err(error) => {
                 let location = Location::new(node, Place::Sidecar, file);
@@ -102,18 +103,18 @@ impl SidecarStates {
         }
     }
 
-    /// Whether a node had a sidecar when it was last looked for.
+    /// Returns whether a node had a sidecar when it was last polled.
     pub(crate) fn had_sidecar(&self, node: &str) -> bool {
         !self.absent.contains(node) && self.of(node).next().is_some()
     }
 
-    /// The sidecars that a node had, oldest first.
+    /// Returns the states of a node's sidecar, oldest first.
     pub(crate) fn of(&self, node: &str) -> impl Iterator<Item = &Sidecar> {
         let states = self.by_node.get(node).into_iter().flatten();
         states.map(|state| &state.sidecar)
     }
 
-    /// Every sidecar there ever was, with its node.
+    /// Returns every observed sidecar state with its node's name.
     pub(crate) fn all(&self) -> impl Iterator<Item = (&str, &Sidecar)> {
         self.by_node.iter().flat_map(|(node, states)| {
             let sidecars = states.iter().map(|state| &state.sidecar);
@@ -125,19 +126,19 @@ impl SidecarStates {
         self.by_node.values().map(Vec::len).sum()
     }
 
-    /// The number of keys in the sidecar that has most.
+    /// Returns the largest number of keys in any sidecar.
     pub(crate) fn keys_max(&self) -> usize {
         let keys = self.all().map(|(_, sidecar)| sidecar.keys.len());
         keys.max().unwrap_or_default()
     }
 
-    /// The keys that a node's sidecar had before a time, and no longer had then.
+    /// Returns the keys that had been removed from a node's sidecar by `time_ns`.
     pub(crate) fn dropped(&self, node: &str, time_ns: u64) -> BTreeSet<u32> {
         let states = self.by_node.get(node).map_or(&[][..], |states| states);
         let until = &states[..states.partition_point(|state| state.time_ns <= time_ns)];
         let mut ever = BTreeSet::new();
         for state in until {
-            // A key that was lost with the power was not dropped; ENC-SIDECAR-DURABLE judges the loss.
+            // A key lost in a power loss does not count as removed. ENC-SIDECAR-DURABLE checks such losses.
             if state.power_lost_after_ns.is_some() {
                 ever.clear();
             }
@@ -149,7 +150,7 @@ impl SidecarStates {
         ever
     }
 
-    /// Adds a finding for each contradiction with one of these names, but for those that a power loss explains.
+    /// Adds a finding for each illegal change that is one of `anomalies`, unless a power loss explains it.
     pub(crate) fn report(
         &self,
         invariant: Invariant,
@@ -187,7 +188,8 @@ fn state_of(
     })
 }
 
-/// How old the last of these states was when its node lost its power; `None` if it did not before this time.
+/// Returns the age of the last of `states` when its node lost power, or `None` if there was no power loss between
+/// that state and `time_ns`.
 fn age_at_power_loss(
     evidence: &RunEvidence,
     node: &str,
@@ -203,12 +205,12 @@ fn age_at_power_loss(
     Some(begun.saturating_sub(written))
 }
 
-/// Compares a sidecar with the state before it.
+/// Returns the illegal changes between a sidecar and its previous state.
 fn contradictions(before: &SidecarState, is: &Sidecar) -> Vec<Contradiction> {
     let was = &before.sidecar;
     let mut all = Vec::new();
     let mut add = |anomaly, key_id, text: String| {
-        let explanation = format!("{text} (before: {})", before.path.display());
+        let explanation = format!("{text} (previous state: {})", before.path.display());
         all.push(Contradiction {
             anomaly,
             explanation,
@@ -218,7 +220,7 @@ fn contradictions(before: &SidecarState, is: &Sidecar) -> Vec<Contradiction> {
     let indexes = (was.raft_applied_index, is.raft_applied_index);
     if indexes.1 < indexes.0 {
         let text = format!(
-            "raft_applied_index went from {} to {}",
+            "raft_applied_index decreased from {} to {}",
             indexes.0, indexes.1
         );
         add(Anomaly::AppliedIndexGoesBack, None, text);
@@ -227,7 +229,7 @@ fn contradictions(before: &SidecarState, is: &Sidecar) -> Vec<Contradiction> {
         add(
             Anomaly::Phase1Off,
             None,
-            "storage_envelope_active went off again".to_owned(),
+            "storage_envelope_active changed from true to false".to_owned(),
         );
     }
     let cutovers = |one: &Sidecar| {
@@ -241,7 +243,7 @@ fn contradictions(before: &SidecarState, is: &Sidecar) -> Vec<Contradiction> {
         if was == 0 || was == is {
             continue;
         }
-        let text = format!("the {what} cutover went from {was} to {is}");
+        let text = format!("the {what} cutover index changed from {was} to {is}");
         let anomaly = if is == 0 {
             Anomaly::CutoverOff
         } else {
@@ -255,16 +257,21 @@ fn contradictions(before: &SidecarState, is: &Sidecar) -> Vec<Contradiction> {
     let has_kept = was.keys.keys().any(|id| is.keys.contains_key(id));
     if !has_kept && !was.keys.is_empty() && !is.keys.is_empty() {
         let (had, has) = (was.keys.keys(), is.keys.keys());
-        let text = format!("all its keys ({had:?}) were replaced by others ({has:?})");
+        let text =
+            format!("all keys in the sidecar ({had:?}) were replaced by different keys ({has:?})");
         add(Anomaly::KeysReplaced, None, text);
         return all;
     }
     for (id, key) in &was.keys {
         match is.keys.get(id).map(|now| now.local_epoch) {
-            None => add(Anomaly::KeyGone, Some(*id), format!("key {id} is gone")),
+            None => add(
+                Anomaly::KeyGone,
+                Some(*id),
+                format!("key {id} disappeared from the sidecar"),
+            ),
             Some(now) if now < key.local_epoch => {
                 let text = format!(
-                    "the epoch of key {id} went from {} to {now}",
+                    "the epoch of key {id} decreased from {} to {now}",
                     key.local_epoch
                 );
                 add(Anomaly::EpochGoesBack, Some(*id), text);

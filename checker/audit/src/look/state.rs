@@ -1,5 +1,5 @@
-//! The state of a node as one map, with the newest version of every key, whether the store keeps it
-//! in one database or in many tables and logs.
+//! Merges a node's state into one map with the newest version of every key, whether the store keeps it in one
+//! database or in many tables and logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -9,23 +9,22 @@ use crate::disk::{DiskContents, Row, Stamps, Table};
 use super::clock::Clock;
 use super::rows::{BOOKKEEPING, STAMP_BYTES};
 
-/// The folder of the state that a node serves. Folders with longer names are set aside or
-/// unfinished.
+/// The directory of the state that a node serves. Directories with longer names were set aside or are unfinished.
 const STATE_NAME: &str = "fsm.db";
-/// The row with the last index that has taken effect in the state.
+/// The key of the row that holds the applied index.
 const APPLIED: &[u8] = b"_meta_applied_index";
 
-/// Rows that hold the time up to which older versions may have been removed.
+/// The keys of the rows that hold the time up to which old versions may have been garbage-collected.
 const RETAINED: [&[u8]; 2] = [b"_meta_min_retained_ts", b"_meta_pending_min_retained_ts"];
 
 impl DiskContents {
-    /// The time since which every version of every row is kept, in milliseconds since 1970; `None`
-    /// for a store that keeps only the newest.
+    /// Returns the time, in Unix milliseconds, since which all versions of all rows are retained. Returns `None` for
+    /// a store that keeps only the newest version.
     pub(crate) fn versions_since_ms(&self) -> Option<u64> {
         Some(self.versions_since()? >> 16)
     }
 
-    /// The same, as rows are stamped.
+    /// Like [`Self::versions_since_ms`], but returns a row stamp.
     fn versions_since(&self) -> Option<u64> {
         let tables = self.tables.iter().chain(&self.table_logs);
         let marks = tables
@@ -39,7 +38,7 @@ impl DiskContents {
 
 /// The newest version of a row.
 pub(crate) struct Newest<'a> {
-    /// Its stamp: an index of the log, or a time of the cluster's clock.
+    /// The version's log index or cluster timestamp.
     pub(crate) stamp: u64,
     pub(crate) row: &'a Row,
 }
@@ -47,15 +46,16 @@ pub(crate) struct Newest<'a> {
 /// The state that a node would serve.
 pub(crate) struct State<'a> {
     pub(crate) path: PathBuf,
-    /// The last index that has taken effect in it.
+    /// The applied index.
     pub(crate) applied: u64,
-    /// By user key.
+    /// The newest version of each user key.
     pub(crate) rows: BTreeMap<&'a [u8], Newest<'a>>,
-    /// Keys that were written after that index, if the version before it may have been removed.
+    /// The keys that were written after the applied index, and whose previous version may have been
+    /// garbage-collected.
     pub(crate) unknown: BTreeSet<&'a [u8]>,
 }
 
-/// An index that a node is known to have applied, and what says which rows were written behind it.
+/// An index that a node is known to have applied, and the clock that identifies rows written after it.
 #[derive(Clone, Copy)]
 pub(crate) struct KnownIndex<'c> {
     pub(crate) applied: u64,
@@ -63,17 +63,18 @@ pub(crate) struct KnownIndex<'c> {
 }
 
 impl<'a> State<'a> {
-    /// Puts together what was read of a node.
+    /// Builds the state from a node's parsed files.
     ///
     /// # Errors
-    /// Why there is none, as the end of a sentence that begins with the node's name.
+    /// Explains why there is no usable state. The message is meant to follow the node's name.
     pub(crate) fn of(found: &'a DiskContents) -> Result<State<'a>, &'static str> {
         State::at(found, None)
     }
 
-    /// The same, as it was at an index that the node is known to have applied: of a key that was written
-    /// later, the version before. Some releases of elastickv do not write their applied index, and none
-    /// counts entries that write no row.
+    /// Like [`State::of`], but ignores versions written after an index that the node is known to have applied.
+    ///
+    /// The stored applied index is not enough, because some elastickv releases do not write it, and none of them
+    /// advances it for entries that write no row.
     pub(crate) fn at(
         found: &'a DiskContents,
         known: Option<KnownIndex<'_>>,
@@ -101,8 +102,8 @@ impl<'a> State<'a> {
         let mut folders = folders.into_iter();
         let path = match (folders.next(), folders.next()) {
             (Some(path), None) => path,
-            (None, _) => return Err("has no state"),
-            _ => return Err("has several states"),
+            (None, _) => return Err("has no state database"),
+            _ => return Err("has several state databases"),
         };
         let (mut applied, mut rows, mut unknown) = (None, BTreeMap::new(), BTreeSet::new());
         for row in live.iter().flat_map(|table| &table.rows) {
@@ -134,7 +135,7 @@ impl<'a> State<'a> {
         let applied = applied.and_then(|row: &Row| <[u8; 8]>::try_from(&row.value[..]).ok());
         let known = known.map(|known| known.applied);
         let applied = known.or(applied.map(u64::from_le_bytes));
-        let applied = applied.ok_or("has a state that does not say how far it is")?;
+        let applied = applied.ok_or("has no applied index in its state")?;
         Ok(State {
             path,
             applied,

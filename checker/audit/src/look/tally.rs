@@ -1,4 +1,4 @@
-//! Counts of envelopes, canaries and files, and the files that could not be read.
+//! Accumulates counts of envelopes, canaries and files, and tracks the files that could not be read.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -11,13 +11,14 @@ use crate::disk::DiskContents;
 use crate::report::{
     CanaryCounts, EnvelopeCounts, EvidenceCounts, NeverStored, NodeAudit, Scanned, total,
 };
+use crate::wording::count;
 
 #[derive(Clone, Copy, Default)]
 pub(crate) struct CanarySighting {
     pub(crate) in_bytes: bool,
     pub(crate) in_rows: bool,
     pub(crate) sealed: bool,
-    /// In a version of a row, even if the row was deleted or replaced later.
+    /// Whether the canary is in any version of a row, including a deleted or overwritten one.
     pub(crate) as_version: bool,
     pub(crate) by_wrong: bool,
 }
@@ -27,22 +28,22 @@ pub(crate) struct Counted {
     pub(crate) nodes: Vec<NodeAudit>,
     /// Files that could not be read.
     pub(crate) gaps: Vec<String>,
-    /// Where files end in the middle of a record.
+    /// Descriptions of files that end in a torn record.
     pub(crate) cuts: Vec<String>,
 }
 
 pub(crate) struct Tally {
     pub(crate) missing: Missing,
-    /// On the final disks.
+    /// The counts for the final disks.
     pub(crate) end: Counted,
     pub(crate) copies: Counted,
     pub(crate) evidence: EvidenceCounts,
     pub(crate) scanned: Scanned,
-    /// Bytes in the final data directories, without holes.
+    /// The size of the final data directories in bytes, excluding holes.
     pub(crate) data_bytes: u64,
-    /// In the order of the planted values.
+    /// Where each planted value was found, in planting order.
     pub(crate) sightings: Vec<CanarySighting>,
-    /// Since when every node keeps all versions of its rows; `None` if one does not.
+    /// The time since which every node retains all versions of its rows, or `None` if some node does not.
     versions_since_ms: Option<u64>,
 }
 
@@ -85,25 +86,25 @@ impl Tally {
         self.of(node).gaps.push(gap);
     }
 
-    /// The counts of a kind of place on the final disks.
+    /// Returns the counts for one [`Place`] across all final disks.
     pub(crate) fn total(&self, place: Place) -> EnvelopeCounts {
         total(&self.end.nodes, place)
     }
 
-    /// Why an invariant with these needs can't be said to hold.
+    /// Returns why an invariant with these `needs` cannot be valid, if some input could not be inspected.
     pub(crate) fn not_looked_at(&self, needs: &[Need]) -> Option<String> {
         let lost = &self.copies.gaps;
         if let Some(first) = lost.first().filter(|_| needs.contains(&Need::Copies)) {
-            let all = lost.len();
+            let all = count(lost.len(), "gap");
             return Some(format!(
-                "{all} things could not be looked at over time: {first}"
+                "The evidence collected during the run has {all}, starting with: {first}"
             ));
         }
         let gaps = [self.missing.of(needs), self.end.gaps.iter().collect()].concat();
         let first = gaps.first()?;
         Some(match gaps.len() {
             1 => (*first).clone(),
-            all => format!("{all} things could not be looked at: {first}; …"),
+            all => format!("{all} inputs could not be inspected, starting with: {first}"),
         })
     }
 
@@ -137,7 +138,8 @@ impl Tally {
         counts
     }
 
-    /// Values that no disk has a version of, if all disks keep versions and could be read.
+    /// Returns the values of which no disk has any version. Returns `None` unless all disks retain versions and were
+    /// readable.
     pub(crate) fn never_stored(&self, known: &Known<'_>) -> Option<NeverStored> {
         let is_whole = self.end.gaps.is_empty() && self.missing.all().next().is_none();
         let since_ms = self.versions_since_ms.filter(|_| is_whole)?;
@@ -153,7 +155,7 @@ impl Tally {
 
 impl Counted {
     pub(crate) fn counts(&mut self, node: &str, place: Place) -> &mut EnvelopeCounts {
-        // The node that is looked at is the last.
+        // Search from the end, because the current node was usually added last.
         let at = match self.nodes.iter().rposition(|audit| audit.node == node) {
             Some(at) => at,
             None => {

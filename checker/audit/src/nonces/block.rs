@@ -1,32 +1,31 @@
-//! The format of the registry's rows: each holds the nonces of 32 successive counts.
+//! The row format of the nonce registry. Each row covers 32 consecutive counter values.
 //!
-//! A node counts upwards, so most nonces of a key are neighbours. The key of a row has what they
-//! share (key, node, epoch, count without its last bits). In its value each takes 21 bytes: the
-//! last bits of the count, the tag, and where it was found. A count without neighbours has a row of
-//! its own.
+//! A node increments its counter, so most nonces of a key are adjacent. The row key holds their shared part: the key,
+//! node, epoch and high bits of the counter. Each nonce takes 21 bytes of the value, for the low bits of the counter,
+//! the tag and the location. An isolated nonce takes a row of its own.
 
 use super::pair::TAG_BYTES;
 use crate::envelope::{NONCE_BYTES, Nonce};
 
-/// Last bits of a count that stand in the value.
+/// The number of low counter bits that are stored in the value.
 const LOW_BITS: u32 = 5;
-/// Of a row's key: number of the key, node, epoch, count without its last bits.
+/// The size of a row key, which holds the key number, node, epoch and high bits of the counter.
 pub(super) const ROW_BYTES: usize = 16;
 const ENTRY_BYTES: usize = 1 + TAG_BYTES + 4;
-/// At most this many tags are kept of one pair; two prove a reuse.
+/// The maximum number of tags that are kept per pair. Two are enough to prove a reuse.
 pub(super) const KEPT_MAX: usize = 8;
 
-/// A tag that a pair sealed.
+/// A tag that was produced with a (key, nonce) pair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
-    /// Last bits of the count.
+    /// The low bits of the counter.
     pub(super) low: u8,
     pub(super) tag: [u8; TAG_BYTES],
-    /// Number of the place where it was seen first.
+    /// The number of the location where the tag was first found.
     pub(super) source: u32,
 }
 
-/// The row that a pair belongs in, and its place there.
+/// Returns the row key for a pair, and the pair's slot within the row.
 pub(super) fn row_of(key: u32, nonce: Nonce) -> ([u8; ROW_BYTES], u8) {
     let count = nonce.count();
     let mut row = [0; ROW_BYTES];
@@ -36,7 +35,7 @@ pub(super) fn row_of(key: u32, nonce: Nonce) -> ([u8; ROW_BYTES], u8) {
     (row, (count & ((1 << LOW_BITS) - 1)) as u8)
 }
 
-/// The pair at a place of a row.
+/// Returns the pair that a row key and slot identify.
 pub(super) fn pair_of(row: &[u8; ROW_BYTES], low: u8) -> (u32, [u8; NONCE_BYTES]) {
     let [k0, k1, k2, k3, n0, n1, n2, n3, high @ ..] = *row;
     let count = u64::from_be_bytes(high) << LOW_BITS | u64::from(low);
@@ -46,7 +45,7 @@ pub(super) fn pair_of(row: &[u8; ROW_BYTES], low: u8) -> (u32, [u8; NONCE_BYTES]
     (u32::from_be_bytes([k0, k1, k2, k3]), nonce)
 }
 
-/// The entries in a row's value; `None` if it is none.
+/// Decodes a row's value. Returns `None` if it is malformed.
 pub(super) fn entries(value: &[u8]) -> Option<Vec<Entry>> {
     let chunks = value.chunks_exact(ENTRY_BYTES);
     if !chunks.remainder().is_empty() {
@@ -64,7 +63,7 @@ pub(super) fn entries(value: &[u8]) -> Option<Vec<Entry>> {
     chunks.map(entry).collect()
 }
 
-/// A row's value.
+/// Encodes entries as a row's value.
 pub(super) fn value(entries: &[Entry]) -> Vec<u8> {
     let mut value = Vec::with_capacity(entries.len() * ENTRY_BYTES);
     for entry in entries {
@@ -78,18 +77,18 @@ pub(super) fn value(entries: &[Entry]) -> Vec<u8> {
 /// The result of adding an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Taken {
-    /// The pair was not known.
+    /// The pair is new.
     New,
-    /// The pair was known with the same tag.
+    /// The pair was already known with the same tag.
     Known,
-    /// The pair was known with other tags only. The new tag is kept if there is room.
+    /// The pair was known only with other tags. The new tag is kept unless [`KEPT_MAX`] is reached.
     Reused {
-        /// Whether the row has changed.
+        /// Whether the tag was added to the row.
         kept: bool,
     },
 }
 
-/// Adds an entry to a row, behind those with the same count, so that the first stays the first.
+/// Inserts an entry into a row after any entries with the same counter, which preserves the order of discovery.
 pub(super) fn take(entries: &mut Vec<Entry>, entry: Entry) -> Taken {
     let begin = entries.partition_point(|known| known.low < entry.low);
     let same = entries[begin..].partition_point(|known| known.low == entry.low);
@@ -112,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pair_comes_back_from_its_row() {
+    fn pair_round_trips_through_row() {
         for count in [0, 1, 31, 32, 33, u64::from(u32::MAX), u64::MAX] {
             let mut bytes = [0xd4, 0xc0, 0xff, 0xfe, 0, 0, 0, 0, 0, 0, 0, 0];
             bytes[4..].copy_from_slice(&count.to_be_bytes());
@@ -129,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_stay_in_order_and_the_first_of_a_pair_stays_the_first() {
+    fn keeps_entries_sorted_and_in_discovery_order() {
         let entry = |low, tag, source| Entry {
             low,
             tag: [tag; TAG_BYTES],

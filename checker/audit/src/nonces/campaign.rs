@@ -1,21 +1,22 @@
-//! Adds what a nonce registry knows to the verdict of an audit.
+//! Extends an audit's verdict with the nonces in a registry.
 
 use keyquake_invariants::Anomaly;
 use keyquake_judge::{Location, Place, Verdict};
 
+use super::occurrence::{Added, NonceOccurrence, Reuse};
 use super::registry::{NonceRegistry, RegistryError};
 use super::set::NonceSet;
-use super::sighting::{Added, Reuse, Sighting};
 use crate::finding::Findings;
 use crate::judge::nonce::ID;
 use crate::report::Audit;
+use crate::wording::count;
 
 impl Audit {
-    /// Adds the nonces of a run to a registry (`set` is what its audits filled), and judges
-    /// ENC-NONCE over all that the registry knows of the same keys.
+    /// Adds a run's nonces to a registry, and checks ENC-NONCE against everything that the registry holds for the
+    /// same keys. `set` is the set that the run's audits filled.
     ///
     /// # Errors
-    /// [`RegistryError`]: nothing was added, and this audit says no more than before.
+    /// Returns [`RegistryError`] if the registry fails. Nothing is added in that case, and the audit is unchanged.
     pub fn add_to(
         &mut self,
         registry: &mut NonceRegistry,
@@ -27,7 +28,8 @@ impl Audit {
         Ok(added)
     }
 
-    /// `reuses` are those under the keys of `set`. What the set knows itself is a finding already.
+    /// Adds findings for `reuses`, which are the registry's reuses for the keys in `set`. Skips reuses within `set`,
+    /// which are already findings.
     fn judge_over(&mut self, set: &NonceSet, reuses: &[Reuse]) {
         let mut findings = Findings::default();
         for reuse in reuses.iter().filter(|reuse| !set.knows_reuse(&reuse.pair)) {
@@ -40,7 +42,7 @@ impl Audit {
         };
         if broken.findings == 0 {
             if judged.verdict == Verdict::Valid {
-                judged.reason += "; none was used for something else in an earlier run";
+                judged.reason += "; no reuse across earlier runs";
             }
             return;
         }
@@ -49,22 +51,24 @@ impl Audit {
         judged.findings.extend(broken.kept);
         judged.verdict = Verdict::Violated;
         judged.reason = format!(
-            "broken by {total} findings, {} of them over several audits",
+            "{}, {} of them across several audits",
+            count(*total, "finding"),
             broken.findings
         );
         self.verdict = self.verdict.max(Verdict::Violated);
     }
 }
 
-/// Adds a reuse, with the place of the last thing that was sealed, and of the others.
+/// Adds a finding at the last occurrence of a reused nonce. The explanation lists the other occurrences.
 fn add(reuse: &Reuse, findings: &mut Findings) {
     let Some((last, others)) = reuse.seen.split_last() else {
         return;
     };
-    let others: Vec<String> = others.iter().map(Sighting::to_string).collect();
+    let others: Vec<String> = others.iter().map(NonceOccurrence::to_string).collect();
     let pair = &reuse.pair;
     let explanation = format!(
-        "key {} sealed {} different things under one nonce ({}): here in run {}, and {}",
+        "key {} encrypted {} different messages with the same nonce ({}); this one is in run {}, and the nonce \
+         also occurs in {}",
         pair.key_id,
         reuse.seen.len(),
         pair.nonce(),

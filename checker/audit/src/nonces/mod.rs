@@ -1,22 +1,22 @@
-//! Every pair of key and nonce that sealed something, over all nodes, restarts and runs of a
-//! campaign.
+//! Tracks every (key, nonce) pair that was used for encryption, across all nodes, restarts and runs of a campaign.
 //!
-//! A [`NonceSet`] holds what the audits of one cluster found, including pairs that a compaction
-//! removed between two audits. A [`NonceRegistry`] is a file that is kept over many runs. A pair is
-//! a digest of the key's bytes (two clusters may use the same id) and a nonce. GCM's tag identifies
-//! what it sealed: the same pair with the same tag is one envelope in two places, which is legal;
-//! with two tags the nonce was reused.
+//! A [`NonceSet`] holds the pairs that the audits of one cluster found, including pairs that a compaction removed
+//! between two audits. A [`NonceRegistry`] is a file that persists across many runs.
+//!
+//! A pair identifies its key by a fingerprint, because two clusters may use the same key ID. The GCM tag identifies
+//! the encrypted message. Finding a pair twice with the same tag is legal, since it is one envelope in two locations.
+//! Two different tags prove that the nonce was reused.
 
 mod block;
 mod campaign;
 mod names;
+mod occurrence;
 mod pair;
 mod registry;
 mod set;
-mod sighting;
 mod tables;
 
+pub use occurrence::{Added, NonceOccurrence, Reuse};
 pub use pair::{KeyPrint, Pair, TAG_BYTES};
 pub use registry::{NonceRegistry, RegistryError};
 pub use set::{NonceSet, SetReuse};
-pub use sighting::{Added, Reuse, Sighting};

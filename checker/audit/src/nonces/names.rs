@@ -1,4 +1,4 @@
-//! The runs, nodes and paths that the numbers in a registry's rows stand for.
+//! Resolves the numbers in a registry's rows to keys, runs, nodes and paths.
 
 use std::collections::BTreeMap;
 
@@ -6,23 +6,25 @@ use redb::{ReadTransaction, ReadableTable};
 use rustc_hash::FxHashMap;
 
 use super::block::{self, Entry, ROW_BYTES};
+use super::occurrence::{NonceOccurrence, Reuse};
 use super::pair::{KeyPrint, PRINT_BYTES, Pair};
-use super::sighting::{Reuse, Sighting};
-use super::tables::{KEYS, SOURCES, Trouble};
+use super::tables::{KEYS, RegistryFailure, SOURCES};
 
-/// Runs, nodes and paths by their numbers.
+/// The registry's keys and locations, indexed by number.
 pub(super) struct Names {
     keys: FxHashMap<u32, (KeyPrint, u32)>,
-    sources: BTreeMap<u32, Sighting>,
+    sources: BTreeMap<u32, NonceOccurrence>,
 }
 
 impl Names {
-    pub(super) fn of(reading: &ReadTransaction) -> Result<Names, Trouble> {
+    pub(super) fn of(reading: &ReadTransaction) -> Result<Names, RegistryFailure> {
         let mut keys = FxHashMap::default();
         for key in reading.open_table(KEYS)?.iter()? {
             let (print, numbers) = key?;
             let print = <[u8; PRINT_BYTES]>::try_from(print.value());
-            let print = print.map_err(|_| Trouble::Damaged("a key's digest".to_owned()))?;
+            let print = print.map_err(|_| {
+                RegistryFailure::Damaged("a key fingerprint has the wrong length".to_owned())
+            })?;
             let (number, id) = numbers.value();
             keys.insert(number, (KeyPrint(print), id));
         }
@@ -30,26 +32,32 @@ impl Names {
         for source in reading.open_table(SOURCES)?.iter()? {
             let (number, words) = source?;
             let (run, node, place, path) = words.value();
-            let sighting = Sighting {
+            let occurrence = NonceOccurrence {
                 run: run.to_owned(),
                 node: node.to_owned(),
                 place: place.to_owned(),
                 path: path.to_owned(),
             };
-            sources.insert(number.value(), sighting);
+            sources.insert(number.value(), occurrence);
         }
         Ok(Names { keys, sources })
     }
 
-    pub(super) fn reuse(&self, row: &[u8; ROW_BYTES], seen: &[Entry]) -> Result<Reuse, Trouble> {
-        let damaged = || Trouble::Damaged("a pair names a key or a place that is not there".into());
+    pub(super) fn reuse(
+        &self,
+        row: &[u8; ROW_BYTES],
+        seen: &[Entry],
+    ) -> Result<Reuse, RegistryFailure> {
+        let damaged =
+            || RegistryFailure::Damaged("a nonce refers to an unknown key or location".into());
         let low = seen.first().ok_or_else(damaged)?.low;
         let (key, nonce) = block::pair_of(row, low);
         let (key, key_id) = *self.keys.get(&key).ok_or_else(damaged)?;
-        let sighting = |entry: &Entry| self.sources.get(&entry.source).cloned().ok_or_else(damaged);
+        let occurrence =
+            |entry: &Entry| self.sources.get(&entry.source).cloned().ok_or_else(damaged);
         Ok(Reuse {
             pair: Pair { key, key_id, nonce },
-            seen: seen.iter().map(sighting).collect::<Result<_, _>>()?,
+            seen: seen.iter().map(occurrence).collect::<Result<_, _>>()?,
         })
     }
 }

@@ -1,17 +1,17 @@
-//! A key and a nonce under it.
+//! A (key, nonce) pair.
 
 use sha2::{Digest, Sha256};
 
 use crate::envelope::Nonce;
 
-/// The length of GCM's tag, which identifies what a pair sealed.
+/// The length of the GCM tag, which identifies the message that a pair encrypted.
 pub const TAG_BYTES: usize = crate::envelope::TAG_BYTES;
-/// The length of a key's digest, long enough that no two keys share one by chance.
+/// The length of a key fingerprint, which is long enough to rule out accidental collisions.
 pub(super) const PRINT_BYTES: usize = 16;
-/// Makes this digest differ from others of the same bytes.
+/// The domain separator, which distinguishes this hash from other hashes of the same key.
 const DOMAIN: &[u8] = b"keyquake: key of a nonce registry (v1)\0";
 
-/// A digest of a key's bytes, which identifies the key under any id and does not reveal it.
+/// A hash of a key's bytes, which identifies the key under any ID without revealing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyPrint(pub(super) [u8; PRINT_BYTES]);
 
@@ -25,22 +25,23 @@ impl KeyPrint {
     }
 }
 
-/// A pair of key and nonce, and the id that the key goes by.
+/// A (key, nonce) pair, with the key's ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Pair {
     pub key: KeyPrint,
-    /// Its id where the pair was seen first.
+    /// The key's ID where the pair was first found.
     pub key_id: u32,
     pub nonce: [u8; 12],
 }
 
 impl Pair {
-    /// The nonce's parts, for a person.
+    /// Returns the nonce as a type that can display its fields.
     pub(crate) fn nonce(&self) -> Nonce {
         Nonce(self.nonce)
     }
 
-    /// The cause of a reuse, by key, node and epoch: a process that reuses one nonce reuses many.
+    /// Returns the key, node and epoch, by which reuses are merged. A process that reuses one nonce usually reuses
+    /// many.
     pub(crate) fn cause(&self) -> String {
         let (key, nonce) = (self.key_id, self.nonce());
         format!("{key} {} {}", nonce.node_id(), nonce.epoch())
@@ -52,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_print_is_of_the_bytes_and_of_all_of_them() {
+    fn fingerprint_depends_on_every_byte() {
         let print = |bytes: [u8; 32]| KeyPrint::of(&bytes);
         let mut bytes = [7; 32];
         assert_eq!(print(bytes), print([7; 32]));
@@ -61,7 +62,7 @@ mod tests {
             assert_ne!(print(bytes), print([7; 32]), "byte {at}");
             bytes[at] ^= 1;
         }
-        // By Python's hashlib.
+        // The expected value was computed with Python's hashlib.
         assert_eq!(print([7; 32]).0, KNOWN);
     }
 

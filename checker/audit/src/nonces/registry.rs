@@ -1,8 +1,7 @@
-//! The file that holds the nonces of a whole campaign.
+//! The nonce registry, a file that holds the nonces of an entire campaign.
 //!
-//! It is a redb database. What an audit adds is one transaction, which is synced before
-//! [`NonceRegistry::add`] returns: if the process is killed before that, nothing was added. The
-//! process that has the file open holds its lock.
+//! The file is a redb database. Each audit is added in one transaction, which is synced before [`NonceRegistry::add`]
+//! returns. If the process is killed earlier, nothing is added. The file is locked while a process has it open.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,70 +14,69 @@ use thiserror::Error;
 
 use super::block::{self, Entry, ROW_BYTES, Taken};
 use super::names::Names;
+use super::occurrence::{Added, Reuse};
 use super::pair::KeyPrint;
 use super::set::NonceSet;
-use super::sighting::{Added, Reuse};
-use super::tables::{ABOUT, KEYS, REUSED, ROWS, SOURCE_NUMBERS, SOURCES, Trouble};
+use super::tables::{ABOUT, KEYS, REUSED, ROWS, RegistryFailure, SOURCE_NUMBERS, SOURCES};
 use crate::envelope::Nonce;
 
-/// Of the file, kept in memory.
+/// The size of the database's page cache.
 const CACHE_BYTES: usize = 128 << 20;
 
 const FORMAT: &str = "format";
 const FORMAT_NOW: u64 = 1;
 const PAIRS: &str = "pairs";
 
-/// Why a registry could not be opened, read or added to.
+/// An error opening, reading or updating a registry.
 #[derive(Debug, Error)]
 pub enum RegistryError {
     #[error(
-        "the nonce registry {path} is in use by another process; wait until that is done, or \
-         name another file"
+        "the nonce registry {path} is in use by another process; wait for it to finish, or specify a different file"
     )]
     Locked { path: PathBuf },
-    #[error("{path} is no nonce registry ({found}); name another file, which need not be there")]
+    #[error("{path} is not a nonce registry ({found}); specify an existing registry or a new file")]
     NotARegistry { path: PathBuf, found: String },
-    /// The file could not be opened or made.
+    /// The file could not be opened or created.
     #[error("failed to open the nonce registry {path}: {source}")]
     Open {
         path: PathBuf,
         source: Box<redb::Error>,
     },
-    /// The file could not be read or written. An audit is added wholly or not at all.
+    /// The file could not be read or written. An audit is added either completely or not at all.
     #[error(
-        "failed to use the nonce registry {path}: {source}; mend that and audit once more (what \
-         is in it already is not added twice)"
+        "failed to access the nonce registry {path}: {source}; fix the cause and repeat the audit (existing nonces \
+         are not added twice)"
     )]
     Failed {
         path: PathBuf,
         source: Box<redb::Error>,
     },
-    /// A row is not what this suite writes.
-    #[error("the nonce registry {path} is damaged: {what}; begin a new one")]
+    /// The registry contains an invalid row.
+    #[error("the nonce registry {path} is corrupt: {what}; start a new registry")]
     Damaged { path: PathBuf, what: String },
 }
 
-/// All nonces of a campaign, in a file.
+/// A file that holds all nonces of a campaign.
 pub struct NonceRegistry {
     path: PathBuf,
     database: Database,
 }
 
-/// A tag seen under a pair, on its way in.
+/// A tag that is about to be added to a row.
 struct IncomingTag {
     row: [u8; ROW_BYTES],
     entry: Entry,
 }
 
 impl NonceRegistry {
-    /// Opens the registry in a file, and makes it if there is none.
+    /// Opens the registry at `path`, creating it if it does not exist.
     pub fn open(path: &Path) -> Result<NonceRegistry, RegistryError> {
         let other = |found: &str| RegistryError::NotARegistry {
             path: path.to_owned(),
             found: found.to_owned(),
         };
         if path.is_dir() {
-            return Err(other("it is a folder"));
+            return Err(other("it is a directory"));
         }
         let opened = Database::builder().set_cache_size(CACHE_BYTES).create(path);
         let database = opened.map_err(|error| match error {
@@ -100,15 +98,15 @@ impl NonceRegistry {
         let registry = NonceRegistry { path, database };
         match registry
             .begin()
-            .map_err(|trouble| registry.error(trouble))?
+            .map_err(|failure| registry.error(failure))?
         {
             Ok(()) => Ok(registry),
             Err(found) => Err(other(&found)),
         }
     }
 
-    /// Makes an empty database a registry. An error names what another database is.
-    fn begin(&self) -> Result<Result<(), String>, Trouble> {
+    /// Initializes an empty database as a registry. The inner error describes a database that is not a registry.
+    fn begin(&self) -> Result<Result<(), String>, RegistryFailure> {
         let reading = self.database.begin_read()?;
         let names: Vec<String> = reading
             .list_tables()?
@@ -122,7 +120,7 @@ impl NonceRegistry {
             return Ok(match format {
                 Some(FORMAT_NOW) => Ok(()),
                 format => Err(format!(
-                    "its format is {format:?}, this suite's is {FORMAT_NOW}"
+                    "its format is {format:?}, but this version of keyquake uses {FORMAT_NOW}"
                 )),
             });
         }
@@ -139,25 +137,25 @@ impl NonceRegistry {
         Ok(Ok(()))
     }
 
-    /// The number of different pairs.
+    /// Returns the number of distinct pairs.
     pub fn pairs(&self) -> Result<u64, RegistryError> {
-        let read = || -> Result<u64, Trouble> {
+        let read = || -> Result<u64, RegistryFailure> {
             let reading = self.database.begin_read()?;
             let pairs = reading.open_table(ABOUT)?.get(PAIRS)?;
             Ok(pairs.map_or(0, |pairs| pairs.value()))
         };
-        read().map_err(|trouble| self.error(trouble))
+        read().map_err(|failure| self.error(failure))
     }
 
-    /// Adds what the audits of a run found: all of it or, on an error, nothing.
+    /// Atomically adds the nonces that the audits of a run found.
     pub fn add(&mut self, run: &str, set: &NonceSet) -> Result<Added, RegistryError> {
         self.try_add(run, set)
-            .map_err(|trouble| self.error(trouble))
+            .map_err(|failure| self.error(failure))
     }
 
-    fn try_add(&self, run: &str, set: &NonceSet) -> Result<Added, Trouble> {
+    fn try_add(&self, run: &str, set: &NonceSet) -> Result<Added, RegistryFailure> {
         let mut writing = self.database.begin_write()?;
-        // A registry that was not closed opens at once, however large it is.
+        // Quick repair lets even a large registry reopen immediately after a crash.
         writing.set_quick_repair(true);
         let incoming = incoming(&writing, run, set)?;
         let mut added = Added::default();
@@ -182,13 +180,12 @@ impl NonceRegistry {
         Ok(added)
     }
 
-    /// Every reuse under these keys, of whichever run: over the lifetime of the clusters that
-    /// have them.
+    /// Returns every reuse of the given keys in any run, which covers the lifetime of their clusters.
     pub fn reuses_under(
         &self,
         keys: impl IntoIterator<Item = KeyPrint>,
     ) -> Result<Vec<Reuse>, RegistryError> {
-        let read = |wanted: Vec<KeyPrint>| -> Result<Vec<Reuse>, Trouble> {
+        let read = |wanted: Vec<KeyPrint>| -> Result<Vec<Reuse>, RegistryFailure> {
             let reading = self.database.begin_read()?;
             let numbers = reading.open_table(KEYS)?;
             let (marks, rows) = (reading.open_table(REUSED)?, reading.open_table(ROWS)?);
@@ -205,12 +202,12 @@ impl NonceRegistry {
             }
             Ok(reuses)
         };
-        read(keys.into_iter().collect()).map_err(|trouble| self.error(trouble))
+        read(keys.into_iter().collect()).map_err(|failure| self.error(failure))
     }
 
-    /// Every reuse there is.
+    /// Returns every reuse in the registry.
     pub fn reuses(&self) -> Result<Vec<Reuse>, RegistryError> {
-        let read = || -> Result<Vec<Reuse>, Trouble> {
+        let read = || -> Result<Vec<Reuse>, RegistryFailure> {
             let reading = self.database.begin_read()?;
             let (marks, rows) = (reading.open_table(REUSED)?, reading.open_table(ROWS)?);
             let names = Names::of(&reading)?;
@@ -218,24 +215,24 @@ impl NonceRegistry {
             all.map(|mark| marked(mark?.0.value(), &rows, &names))
                 .collect()
         };
-        read().map_err(|trouble| self.error(trouble))
+        read().map_err(|failure| self.error(failure))
     }
 
-    fn error(&self, trouble: Trouble) -> RegistryError {
+    fn error(&self, failure: RegistryFailure) -> RegistryError {
         let path = self.path.clone();
-        match trouble {
-            Trouble::Database(source) => RegistryError::Failed { path, source },
-            Trouble::Damaged(what) => RegistryError::Damaged { path, what },
+        match failure {
+            RegistryFailure::Database(source) => RegistryError::Failed { path, source },
+            RegistryFailure::Damaged(what) => RegistryError::Damaged { path, what },
         }
     }
 }
 
-/// Everything in a set, with the registry's numbers, in the order of the rows.
+/// Translates a set to the registry's key and location numbers, and returns its tags in row order.
 fn incoming(
     writing: &WriteTransaction,
     run: &str,
     set: &NonceSet,
-) -> Result<Vec<IncomingTag>, Trouble> {
+) -> Result<Vec<IncomingTag>, RegistryFailure> {
     let mut keys = writing.open_table(KEYS)?;
     let mut key_numbers = Vec::new();
     for (print, id) in set.numbered_keys() {
@@ -276,23 +273,24 @@ fn incoming(
         IncomingTag { row, entry }
     };
     let mut incoming: Vec<IncomingTag> = set.seen().map(one).collect();
-    // Stable: what a pair sealed first stays before the rest.
+    // The sort must be stable, so that a pair's first tag stays first.
     incoming.sort_by_key(|one| (one.row, one.entry.low));
     Ok(incoming)
 }
 
-fn next(len: u64) -> Result<u32, Trouble> {
-    u32::try_from(len).map_err(|_| Trouble::Damaged(format!("it has {len} numbers of one kind")))
+fn next(len: u64) -> Result<u32, RegistryFailure> {
+    u32::try_from(len)
+        .map_err(|_| RegistryFailure::Damaged(format!("a table has too many entries ({len})")))
 }
 
-/// Takes what belongs in one row.
+/// Merges the incoming tags that belong to one row.
 fn take_row(
     rows: &mut Table<'_, &'static [u8], &'static [u8]>,
     marks: &mut Table<'_, &'static [u8], ()>,
     incoming: &[IncomingTag],
     added: &mut Added,
     reused: &mut Vec<([u8; ROW_BYTES], Vec<Entry>)>,
-) -> Result<(), Trouble> {
+) -> Result<(), RegistryFailure> {
     let Some(IncomingTag { row, .. }) = incoming.first() else {
         return Ok(());
     };
@@ -333,17 +331,18 @@ fn mark(row: &[u8; ROW_BYTES], low: u8) -> [u8; ROW_BYTES + 1] {
     mark
 }
 
-fn read_row(value: &[u8]) -> Result<Vec<Entry>, Trouble> {
-    block::entries(value)
-        .ok_or_else(|| Trouble::Damaged(format!("a row has {} bytes", value.len())))
+fn read_row(value: &[u8]) -> Result<Vec<Entry>, RegistryFailure> {
+    block::entries(value).ok_or_else(|| {
+        RegistryFailure::Damaged(format!("a row has the invalid length {}", value.len()))
+    })
 }
 
 fn marked(
     mark: &[u8],
     rows: &impl ReadableTable<&'static [u8], &'static [u8]>,
     names: &Names,
-) -> Result<Reuse, Trouble> {
-    let damaged = || Trouble::Damaged("a reuse without its row".to_owned());
+) -> Result<Reuse, RegistryFailure> {
+    let damaged = || RegistryFailure::Damaged("a recorded reuse has no matching row".to_owned());
     let (row, low) = mark.split_first_chunk::<ROW_BYTES>().ok_or_else(damaged)?;
     let low = *low.first().ok_or_else(damaged)?;
     let mut entries = match rows.get(&row[..])? {

@@ -1,4 +1,4 @@
-//! The nonces that the audits of one cluster found, in memory.
+//! The in-memory set of nonces that the audits of one cluster found.
 
 use std::collections::BTreeMap;
 
@@ -9,32 +9,33 @@ use super::block::KEPT_MAX;
 use super::pair::{KeyPrint, Pair, TAG_BYTES};
 use crate::envelope::Nonce;
 
-/// A tag that a pair sealed, where it was seen first.
+/// A tag that was produced with a pair, and where it was first found.
 #[derive(Clone, Copy)]
 pub(super) struct SeenTag {
     pub(super) tag: [u8; TAG_BYTES],
-    /// Which of the set's sources.
+    /// The index of the location in the set's sources.
     pub(super) source: u32,
     offset: Option<u64>,
     index: Option<u64>,
 }
 
-/// Node, kind of place, path: most envelopes share theirs with many others.
+/// A node, place and path. Sources are interned, because most envelopes share theirs with many others.
 pub(super) type Source = (String, Place, String);
 
-/// A pair that sealed two different things.
+/// A pair that encrypted two different messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetReuse {
     pub pair: Pair,
-    /// Where the first of the things was seen.
+    /// The location of the first message.
     pub first: Location,
-    /// Where another one was.
+    /// The location of another message.
     pub again: Location,
 }
 
-/// Every pair of key and nonce that the audits of one cluster found. Give the same set to all of
-/// them ([`audit_remembering`](crate::audit_remembering)), so that pairs which a compaction removed
-/// between two audits are still known. At most 8 different things are kept of one pair.
+/// Every (key, nonce) pair that the audits of one cluster found.
+///
+/// Pass the same set to each audit ([`audit_remembering`](crate::audit_remembering)), so that it retains pairs that a
+/// compaction removed between two audits. At most 8 distinct tags are kept per pair.
 #[derive(Default)]
 pub struct NonceSet {
     keys: Vec<(KeyPrint, u32)>,
@@ -42,12 +43,12 @@ pub struct NonceSet {
     sources: Vec<Source>,
     source_numbers: FxHashMap<Source, u32>,
     first: FxHashMap<(u32, Nonce), SeenTag>,
-    /// Further things that a pair sealed: empty in a correct store.
+    /// The additional tags of each reused pair. Empty for a correct store.
     more: BTreeMap<(u32, Nonce), Vec<SeenTag>>,
 }
 
 impl NonceSet {
-    /// The number of different pairs.
+    /// Returns the number of distinct pairs.
     pub fn len(&self) -> u64 {
         self.first.len() as u64
     }
@@ -56,13 +57,12 @@ impl NonceSet {
         self.first.is_empty()
     }
 
-    /// The keys that sealed something.
+    /// Returns the keys that were used for encryption.
     pub fn keys(&self) -> impl Iterator<Item = KeyPrint> {
         self.keys.iter().map(|(print, _)| *print)
     }
 
-    /// Adds what a pair sealed. Gives the reuse if the pair is known to have sealed something else,
-    /// and not this.
+    /// Records that `pair` produced `tag`. Returns a reuse if the pair is already known, but only with other tags.
     pub fn see(
         &mut self,
         pair: Pair,
@@ -89,7 +89,7 @@ impl NonceSet {
         Some(self.reuse(id, first, seen))
     }
 
-    /// Every reuse that is known.
+    /// Returns every known reuse.
     pub fn reuses(&self) -> Vec<SetReuse> {
         let mut all = Vec::new();
         for (id, more) in &self.more {
@@ -102,24 +102,23 @@ impl NonceSet {
         all
     }
 
-    /// Whether a pair is known to have sealed two different things.
+    /// Returns whether a pair is known to have encrypted two different messages.
     pub(super) fn knows_reuse(&self, pair: &Pair) -> bool {
         let number = self.key_numbers.get(&pair.key);
         number.is_some_and(|key| self.more.contains_key(&(*key, pair.nonce())))
     }
 
-    /// The keys and the ids they go by, in the order of the numbers in [`NonceSet::seen`].
+    /// Returns the keys and their IDs, indexed by the key numbers in [`NonceSet::seen`].
     pub(super) fn numbered_keys(&self) -> &[(KeyPrint, u32)] {
         &self.keys
     }
 
-    /// In the order of the numbers in [`SeenTag`].
+    /// Returns the sources, indexed by the source numbers in [`SeenTag`].
     pub(super) fn sources(&self) -> &[Source] {
         &self.sources
     }
 
-    /// Everything that was sealed, by pair; what one pair sealed is in the order in which it was
-    /// found.
+    /// Returns every tag, grouped by pair. The tags of a pair are in order of discovery.
     pub(super) fn seen(&self) -> impl Iterator<Item = (u32, Nonce, SeenTag)> {
         self.first.iter().flat_map(|(id, first)| {
             let more = self.more.get(id).into_iter().flatten();
@@ -136,7 +135,7 @@ impl NonceSet {
     }
 
     fn source_number(&mut self, location: &Location) -> u32 {
-        // Most envelopes are in the same place as the one before.
+        // Most envelopes are in the same file as the previous one.
         let place = location.place.unwrap_or(Place::Other);
         let [node, file] =
             [&location.node, &location.file].map(|one| one.as_deref().unwrap_or_default());

@@ -1,32 +1,32 @@
-//! The tables of a registry's file, and the errors of reading and writing them.
+//! The table definitions of a registry file, and its internal error type.
 
 use redb::TableDefinition;
 
-/// Numbers about the file: `format`, `pairs`.
+/// Metadata about the file, under the keys `format` and `pairs`.
 pub(super) const ABOUT: TableDefinition<&str, u64> = TableDefinition::new("about");
-/// Digest of a key → its number here, and the id it goes by.
+/// Maps a key's fingerprint to its number in this registry and its key ID.
 pub(super) const KEYS: TableDefinition<&[u8], (u32, u32)> = TableDefinition::new("keys");
-/// Number → run, node, kind of place, path.
+/// Maps a source number to its run, node, place and path.
 pub(super) const SOURCES: TableDefinition<u32, SourceWords> = TableDefinition::new("sources");
-/// The numbers of the sources.
+/// The inverse of [`SOURCES`].
 pub(super) const SOURCE_NUMBERS: TableDefinition<SourceWords, u32> =
     TableDefinition::new("source-numbers");
-/// Neighbouring pairs: see `block`.
+/// Rows of adjacent pairs, in the format described in `block`.
 pub(super) const ROWS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("rows");
-/// Pairs that sealed two different things, each by its row and its place there.
+/// The reused pairs, each identified by its row key and slot.
 pub(super) const REUSED: TableDefinition<&[u8], ()> = TableDefinition::new("reused");
 
-/// Run, node, kind of place, path.
+/// A run, node, place and path.
 type SourceWords = (&'static str, &'static str, &'static str, &'static str);
 
-/// An error, before it is known for which file.
-pub(super) enum Trouble {
+/// A registry error to which the file's path has not yet been attached.
+pub(super) enum RegistryFailure {
     Database(Box<redb::Error>),
     Damaged(String),
 }
 
-impl<E: Into<redb::Error>> From<E> for Trouble {
-    fn from(error: E) -> Trouble {
-        Trouble::Database(Box::new(error.into()))
+impl<E: Into<redb::Error>> From<E> for RegistryFailure {
+    fn from(error: E) -> RegistryFailure {
+        RegistryFailure::Database(Box::new(error.into()))
     }
 }

@@ -1,19 +1,18 @@
-//! A Bloom filter with one hash, for pieces of eight bytes: a fast test that never misses a piece
-//! that was added, and seldom passes another.
+//! A single-hash Bloom filter for 8-byte pieces. It is fast, has no false negatives, and has few false positives.
 
-/// Knuth's odd multiplier from the golden ratio, which mixes the higher bits.
+/// Knuth's odd golden-ratio multiplier, which mixes the input into the high bits.
 const MIXER: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// One bit per hash.
+/// A Bloom filter that sets one bit per piece.
 pub(super) struct BloomFilter {
     words: Vec<u64>,
-    /// The shift that leaves as many bits of a hash as are needed.
+    /// The right shift that reduces a hash to a bit index.
     shift: u32,
 }
 
 impl BloomFilter {
-    /// A filter for so many pieces, with so many bits for each. About one in that many other pieces
-    /// passes.
+    /// Creates a filter for `pieces` pieces with `bits_each` bits each. The false positive rate is about
+    /// `1 / bits_each`.
     pub(super) fn new(pieces: usize, bits_each: usize) -> BloomFilter {
         let bits = (pieces * bits_each).next_power_of_two().max(4096);
         BloomFilter {
@@ -44,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_in_it_passes_and_strangers_seldom_do() {
+    fn has_no_false_negatives_and_few_false_positives() {
         let piece = |number: u64| u64::from_le_bytes(*b"abcdefgh").wrapping_add(number << 20);
         let mut filter = BloomFilter::new(10_000, 16);
         (0..10_000).for_each(|number| filter.add(piece(number)));

@@ -1,9 +1,9 @@
-//! Reads a file piece by piece.
+//! Scans a file in chunks.
 //!
-//! Files are read and not mapped. A file that is truncated meanwhile, or a sector that can't be
-//! read, is an error of `read`; with a mapping it is a SIGBUS, which ends the audit, and no check
-//! beforehand prevents it. The copy into a buffer that stays in the processor's cache costs less
-//! than the page faults of a mapping: `benches/scan.rs` measures both.
+//! Files are read instead of memory-mapped. With `read`, a concurrent truncation or an unreadable sector is an
+//! ordinary error. With a mapping it raises SIGBUS, which would kill the audit and which no prior check can prevent.
+//! Copying into a buffer that stays in the CPU cache is also cheaper than the page faults of a mapping.
+//! `benches/scan.rs` measures both.
 
 use std::fs::File;
 use std::io;
@@ -14,7 +14,7 @@ use std::path::Path;
 use super::{Hit, Needles};
 use crate::disk::sparse;
 
-/// Bytes read at once.
+/// The number of bytes per read.
 pub(super) const CHUNK_BYTES: usize = 256 << 10;
 
 pub(super) fn each_in(
@@ -32,19 +32,19 @@ pub(super) fn each_in(
         file.metadata()?.len(),
     ) {
         let mut at = range.start;
-        // The end of the chunk before, so that nothing is missed across the edge.
+        // Keep the end of the previous chunk, so that matches across a chunk boundary are found.
         let mut kept = 0;
         while at < range.end {
             let wanted = (range.end - at).min(CHUNK_BYTES as u64) as usize;
             let read = file.read_at(&mut buffer[kept..kept + wanted], at)?;
             if read == 0 {
-                let error = "it became shorter while it was read";
+                let error = "the file was truncated while it was being read";
                 return Err(io::Error::new(io::ErrorKind::UnexpectedEof, error));
             }
             let filled = kept + read;
             let begins = at - kept as u64;
             needles.each_in(&buffer[..filled], |hit, range| {
-                // A needle that ends in those bytes was found with the chunk before.
+                // A match that ends within the kept bytes was already reported for the previous chunk.
                 if range.end > kept {
                     met(hit, begins + range.start as u64);
                 }
@@ -58,8 +58,8 @@ pub(super) fn each_in(
     Ok(bytes)
 }
 
-/// Ranges of data, extended into the holes around them: a hole reads as zeros, and a key may begin
-/// or end with some.
+/// Extends data ranges by `rim` bytes into the adjacent holes. Holes read as zeros, and a key may start or end with
+/// zeros.
 fn with_rims(data: &[Range<u64>], rim: u64, length: u64) -> Vec<Range<u64>> {
     let mut ranges: Vec<Range<u64>> = Vec::new();
     for range in data {

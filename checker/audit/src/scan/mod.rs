@@ -1,9 +1,8 @@
-//! One pass over all bytes of a file for everything that must not be there: every canary and every
-//! bare key, in every encoding.
+//! Searches a file for all canaries and unwrapped keys, in every encoding, in a single pass.
 //!
-//! No needle is shorter than 32 bytes, so it is enough to look at the eight bytes at every 24th
-//! place: they are part of any needle that begins in the 24 bytes up to there. `shape` and
-//! `planted` find canaries, `patterns` finds keys, `file` reads the files.
+//! Every needle is at least 32 bytes long, so it is enough to sample an 8-byte window every 24 bytes. Each window
+//! lies within any needle that starts in the 24 bytes up to it. `shape` and `planted` find canaries, `patterns` finds
+//! keys, and `file` reads the files.
 
 mod bloom_filter;
 mod file;
@@ -25,14 +24,14 @@ use planted::{Noted, PlantedCanaries};
 pub use shape::Spelling;
 use shape::WINDOW_BYTES;
 
-/// From one place that is looked at to the next.
+/// The distance between sampled windows.
 const STRIDE_BYTES: usize = 24;
-/// Candidates are compared in groups of this size.
+/// The number of candidates that are verified in one batch.
 const NOTED_MAX: usize = 256;
-/// No needle is shorter.
+/// The minimum length of a needle.
 const SHORTEST_BYTES: usize = STRIDE_BYTES + WINDOW_BYTES;
 
-/// The needles: canaries and bare keys.
+/// The canaries and unwrapped keys to search for.
 pub struct Needles {
     canaries: PlantedCanaries,
     secrets: Vec<Secret>,
@@ -41,16 +40,16 @@ pub struct Needles {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Hit {
-    /// The canary at this position of those planted, in this spelling.
+    /// A canary, identified by its index among the planted values, and its encoding.
     Canary(usize, Spelling),
     Secret(usize),
 }
 
 impl Needles {
-    /// All canaries of a run, and spellings of keys.
+    /// Prepares a search for all canaries of a run and for the given key encodings.
     pub fn new(canaries: Option<&Canaries>, secrets: Vec<Secret>) -> Needles {
         let canaries = canaries.into_iter().flat_map(Canaries::needles).collect();
-        // Every spelling of 32 bytes has at least as many.
+        // This drops nothing in practice, because no encoding of a 32-byte key is shorter than the key.
         let long = |secret: &Secret| secret.bytes.len() >= SHORTEST_BYTES;
         let secrets: Vec<Secret> = secrets.into_iter().filter(long).collect();
         Needles {
@@ -64,8 +63,10 @@ impl Needles {
         &self.secrets[position]
     }
 
-    /// Finds every needle in these bytes once, in no certain order. Needles that are cut off at
-    /// either end are not found; of several that overlap themselves the first counts.
+    /// Calls `met` once for each needle in `bytes`, in no particular order.
+    ///
+    /// Needles that are cut off at either end are not found. If occurrences of one needle overlap, only the first is
+    /// reported.
     pub fn each_in(&self, bytes: &[u8], mut met: impl FnMut(Hit, Range<usize>)) {
         let mut ends = Ends::default();
         let mut noted = Vec::new();
@@ -98,8 +99,7 @@ impl Needles {
         self.canaries.settle(bytes, noted, met);
     }
 
-    /// Finds every needle in a file, with its offset. Returns how many bytes were read, without
-    /// holes.
+    /// Calls `met` with each needle in a file and its offset. Returns the number of bytes read, which excludes holes.
     pub fn each_in_file(&self, path: &Path, met: impl FnMut(Hit, u64)) -> io::Result<u64> {
         file::each_in(self, path, met)
     }

@@ -1,5 +1,5 @@
-//! Any patterns of at least 32 bytes, found by looking at one window in every 24 bytes: for
-//! bare keys, which have no shape.
+//! Finds arbitrary patterns of at least 32 bytes by sampling one window every 24 bytes. It is used for keys, which
+//! unlike canaries have no restricted alphabet.
 
 use std::ops::Range;
 
@@ -9,19 +9,19 @@ use super::STRIDE_BYTES;
 use super::bloom_filter::BloomFilter;
 use super::shape::WINDOW_BYTES;
 
-/// Patterns, and every piece of them that a window may hold.
+/// An index of every piece of the patterns that a sampled window may contain.
 pub(super) struct Patterns {
     filter: BloomFilter,
-    /// Which patterns have a piece, and where, the last place first.
+    /// Maps each piece to the patterns that contain it and its offset in them, highest offset first.
     places: FxHashMap<u64, Vec<(u32, u8)>>,
     longest: usize,
 }
 
-/// Where the last of each pattern ended: of those that overlap themselves, the first counts.
+/// The end offset of each pattern's latest match, used to skip overlapping matches.
 pub(super) type Ends = FxHashMap<u32, usize>;
 
 impl Patterns {
-    /// Of patterns that have at least 32 bytes each.
+    /// Indexes the patterns, each of which must be at least 32 bytes long.
     pub(super) fn new<'a>(patterns: impl Iterator<Item = &'a [u8]> + Clone) -> Patterns {
         let mut filter = BloomFilter::new(patterns.clone().count() * STRIDE_BYTES, 64);
         let mut places: FxHashMap<u64, Vec<(u32, u8)>> = FxHashMap::default();
@@ -54,8 +54,8 @@ impl Patterns {
         self.filter.may_hold(u64::from_le_bytes(*window))
     }
 
-    /// The patterns that hold the begin of the window at this place in their first 24 bytes. `pattern`
-    /// gives the bytes of one.
+    /// Calls `met` for each pattern occurrence whose first 24 bytes include offset `at`, where `window` starts.
+    /// `pattern` returns the bytes of a pattern by its number.
     pub(super) fn at<'a>(
         &self,
         bytes: &[u8],

@@ -1,10 +1,12 @@
-//! Canaries, all spellings of all of them, found by looking at one window in every 24 bytes.
+//! Finds canaries in every encoding by sampling one window every 24 bytes.
 //!
-//! The shortest spelling has 32 bytes, so wherever it stands, exactly one of the windows of
-//! eight bytes at the places 0, 24, 48, … begins in its first 24 bytes and lies within it. A
-//! window that has the shape of a spelling is read back to letters; eight of them are looked up
-//! in a sieve of all such pieces of all canaries; what passes is looked up by the sixteen
-//! letters in the middle of the canary that it would belong to, and compared as a whole.
+//! The shortest encoding has 32 bytes. Exactly one of the 8-byte windows at offsets 0, 24, 48, … therefore starts in
+//! the first 24 bytes of any occurrence and lies within it. The search has four stages:
+//!
+//! 1. Decode a window if its bytes are consistent with some encoding.
+//! 2. Look up the 8 decoded characters in a Bloom filter of all such pieces of all canaries.
+//! 3. Look up each possible alignment by the 16 characters in the middle of the canary.
+//! 4. Compare the entire canary.
 
 use std::collections::hash_map::Entry;
 
@@ -19,33 +21,32 @@ use super::shape::{
     BASE64_CHARACTERS, Frame, Guess, Shapes, Spelling, WINDOW_BYTES, guesses, is_letter,
 };
 
-/// The letters that a canary is looked up by: those in its middle, which are whole in every
-/// spelling.
+/// The range of characters by which a canary is looked up. The middle characters decode completely in every encoding.
 const MIDDLE: std::ops::Range<usize> = 8..24;
 const MIDDLE_BYTES: usize = MIDDLE.end - MIDDLE.start;
 
 type Letters = [u8; CANARY_BYTES];
 
-/// A canary's place among those planted, and how it is spelled here.
+/// A canary's index among the planted values, and the encoding in which it was found.
 pub(super) type Met = (usize, Spelling);
 
-/// A window that may hold a piece of a canary.
+/// A window that may contain part of a canary.
 pub(super) struct Noted {
     at: usize,
     guess: Guess,
-    /// Its first eight letters.
+    /// The first eight decoded characters.
     piece: u64,
 }
 
-/// All canaries of a run.
+/// A search index of all canaries of a run.
 pub(super) struct PlantedCanaries {
     pub(super) shapes: Shapes,
     canaries: Vec<Letters>,
-    /// Every eight letters in a row that begin in the first 24.
+    /// Every run of eight characters that starts within a canary's first 24.
     pieces: BloomFilter,
     middles: BloomFilter,
     by_middle: FxHashMap<[u8; MIDDLE_BYTES], u32>,
-    /// Canaries that share their middle with another one.
+    /// The canaries whose middle equals that of an earlier canary.
     twins: FxHashMap<[u8; MIDDLE_BYTES], Vec<u32>>,
 }
 
@@ -79,7 +80,7 @@ impl PlantedCanaries {
         }
     }
 
-    /// Notes what a window of these shapes may be a piece of.
+    /// Decodes a window under each guess in `shapes`, and adds the plausible results to `noted`.
     pub(super) fn note(
         &self,
         bytes: &[u8],
@@ -101,9 +102,10 @@ impl PlantedCanaries {
         }
     }
 
-    /// Gives the canaries that noted windows are a piece of: those with first 24 bytes that hold the
-    /// window's begin. The sieve is larger than the processor's caches: asked for many pieces
-    /// in a row, it waits for memory once and not for each.
+    /// Verifies the candidates in `noted`, and calls `met` for each canary whose first 24 bytes include the start of
+    /// a candidate window.
+    ///
+    /// The Bloom filter is larger than the CPU caches. Querying it in a batch overlaps the cache misses.
     pub(super) fn settle(
         &self,
         bytes: &[u8],
@@ -116,7 +118,7 @@ impl PlantedCanaries {
         }
     }
 
-    /// The canaries that a piece at a frame's begin may belong to.
+    /// Tries each alignment of a canary around the piece at the start of `frame`.
     fn around(
         &self,
         frame: &Frame<'_>,
@@ -136,14 +138,14 @@ impl PlantedCanaries {
             let Some(begin) = frame.first_character(before) else {
                 break;
             };
-            // Else it is another window's.
+            // Otherwise a different window is responsible for this occurrence.
             if begin > at || at - begin >= STRIDE_BYTES {
                 continue;
             }
             let numbers = self.by_middle.get(&middle).into_iter();
             for number in numbers.chain(self.twins.get(&middle).into_iter().flatten()) {
                 let number = *number as usize;
-                if self.stands(number, frame, candidate, before, begin) {
+                if self.matches(number, frame, candidate, before, begin) {
                     met(
                         (number, frame.spelling),
                         begin..begin + frame.canary_bytes(),
@@ -153,8 +155,8 @@ impl PlantedCanaries {
         }
     }
 
-    /// Whether the whole of a canary is here.
-    fn stands(
+    /// Returns whether the entire canary `number` is present at `begin`.
+    fn matches(
         &self,
         number: usize,
         frame: &Frame<'_>,
@@ -166,7 +168,8 @@ impl PlantedCanaries {
         if frame.spelling != Spelling::Base64 {
             return candidate == canary;
         }
-        // Its outer letters may be in part in characters that are not here, or not its own.
+        // In base64, the first and last characters may be shared with adjacent bytes or be missing. Compare only the
+        // characters that the canary alone determines.
         let lead = (3 - before % 3) % 3;
         let text = STANDARD_NO_PAD.encode([&[0; 3][..lead], canary].concat());
         let first = (lead * 8).div_ceil(6);
@@ -176,7 +179,7 @@ impl PlantedCanaries {
     }
 }
 
-/// The first eight letters as one number.
+/// Packs the first eight characters into a `u64`.
 fn word(letters: &[u8]) -> u64 {
     letters
         .first_chunk()

@@ -1,34 +1,36 @@
-//! The shapes that a canary takes in each spelling, so that most bytes are told from all of
-//! them by looking at four in every twenty-four.
+//! Recognizes the byte patterns of encoded canaries, so that most data is ruled out after inspecting 4 of every 24
+//! bytes.
 //!
-//! A canary is 32 letters and digits of an alphabet of 32. Each spelling is made of units: one
-//! byte raw, two hex digits, six characters of a JSON escape, four characters of base64 (for
-//! three letters). A *guess* is a spelling and the place in the window where a unit begins. For
-//! each place of the window and each byte a table says which guesses it is consistent with; the
-//! `and` of them is what a window may be.
+//! A canary consists of 32 characters from an alphabet of 32 letters and digits. Each encoding is a sequence of
+//! units: one raw byte, two hex digits, a six-character JSON escape, or four base64 characters for three canary
+//! characters.
+//!
+//! A *guess* is an encoding and the offset in the window at which a unit starts. A table gives the guesses that each
+//! byte value is consistent with at each window position. The bitwise AND of these sets contains the guesses that fit
+//! the window.
 
 use keyquake_formats::canary::CANARY_BYTES;
 
 pub(super) const WINDOW_BYTES: usize = 8;
-/// Characters of a canary in base64 that it alone decides, wherever in a text it begins.
+/// The number of base64 characters that a canary alone determines, regardless of its alignment.
 pub(super) const BASE64_CHARACTERS: usize = 42;
-/// The longest spelling: every letter as an escape of six characters.
+/// The length of the longest encoding, which has a six-character escape for each character.
 pub(super) const LONGEST_BYTES: usize = 6 * CANARY_BYTES;
 
-/// How a canary is written down.
+/// The encoding in which a canary appears.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Spelling {
     Raw,
-    /// In hex digits of either case.
+    /// Hex digits in either case.
     Hex,
-    /// In base64, of either alphabet.
+    /// Base64 with the standard or the URL-safe alphabet.
     Base64,
-    /// In JSON, every letter escaped: `\u0061`.
+    /// JSON with every character escaped, as in `\u0061`.
     JsonEscapes,
 }
 
 impl Spelling {
-    /// Bytes of a unit.
+    /// Returns the size of one unit in bytes.
     const fn unit(self) -> usize {
         match self {
             Spelling::Raw => 1,
@@ -38,25 +40,25 @@ impl Spelling {
         }
     }
 
-    /// For a person, with what goes before it: `, in base64`; nothing for raw bytes.
+    /// Returns a suffix for messages, such as `, encoded as base64`. It is empty for raw bytes.
     pub(crate) fn in_words(self) -> &'static str {
         match self {
             Spelling::Raw => "",
-            Spelling::Hex => ", in hex",
-            Spelling::Base64 => ", in base64",
-            Spelling::JsonEscapes => ", in JSON escapes",
+            Spelling::Hex => ", encoded as hex",
+            Spelling::Base64 => ", encoded as base64",
+            Spelling::JsonEscapes => ", encoded as JSON escapes",
         }
     }
 }
 
-/// A spelling, and how many bytes behind the window's begin a unit of it begins.
+/// An encoding, and the offset from the start of the window at which one of its units starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Guess {
     pub(super) spelling: Spelling,
     pub(super) phase: usize,
 }
 
-/// All guesses there are, in the order of their bits.
+/// All possible guesses, in the order of their bits.
 const GUESSES: [Guess; 13] = {
     let spellings = [
         Spelling::Raw,
@@ -84,13 +86,13 @@ const GUESSES: [Guess; 13] = {
     all
 };
 
-/// Which guesses a byte is consistent with, by its place in the window.
+/// The guesses that each byte value is consistent with, for each position in the window.
 pub(super) struct Shapes {
     places: [[u16; 256]; WINDOW_BYTES],
 }
 
 impl Shapes {
-    /// The table; with nothing to look for, no window has a shape.
+    /// Builds the table. If `anything` is false, there is nothing to search for and no window matches.
     pub(super) fn new(anything: bool) -> Shapes {
         let mut places = [[0; 256]; WINDOW_BYTES];
         for (place, bytes) in places.iter_mut().enumerate() {
@@ -106,7 +108,7 @@ impl Shapes {
         Shapes { places }
     }
 
-    /// The guesses that fit a window, as bits.
+    /// Returns a bit set of the guesses that are consistent with a window.
     #[inline]
     pub(super) fn of(&self, window: &[u8; WINDOW_BYTES]) -> u16 {
         let place = |at: usize| self.places[at][usize::from(window[at])];
@@ -118,7 +120,7 @@ impl Shapes {
     }
 }
 
-/// The guesses in what [`Shapes::of`] said.
+/// Iterates over the guesses in a bit set from [`Shapes::of`].
 pub(super) fn guesses(shapes: u16) -> impl Iterator<Item = Guess> {
     let mut left = shapes;
     std::iter::from_fn(move || {
@@ -128,12 +130,12 @@ pub(super) fn guesses(shapes: u16) -> impl Iterator<Item = Guess> {
     })
 }
 
-/// The alphabet of canaries.
+/// Returns whether a byte is in the canary alphabet.
 pub(super) fn is_letter(byte: u8) -> bool {
     matches!(byte, b'a'..=b'z' | b'2'..=b'7')
 }
 
-/// Whether a byte may stand at a place of a unit that spells a letter, or three.
+/// Returns whether `byte` can occur at offset `within` of a unit that encodes canary characters.
 fn stands_in_unit(spelling: Spelling, within: usize, byte: u8) -> bool {
     let mut letters = (0..=u8::MAX).filter(|letter| is_letter(*letter));
     match (spelling, within) {
@@ -166,7 +168,7 @@ fn hex(byte: u8) -> Option<u8> {
     }
 }
 
-/// The six bits of a character of either alphabet of base64.
+/// Decodes a character of either base64 alphabet to its six bits.
 fn sextet(byte: u8) -> Option<u8> {
     match byte {
         b'A'..=b'Z' => Some(byte - b'A'),
@@ -178,17 +180,17 @@ fn sextet(byte: u8) -> Option<u8> {
     }
 }
 
-/// Bytes read as a guess has it, from a place where a unit begins.
+/// A view that decodes bytes according to a guess, starting at a unit boundary.
 #[derive(Clone, Copy)]
 pub(super) struct Frame<'a> {
     pub(super) bytes: &'a [u8],
-    /// Where letter 0 begins.
+    /// The byte offset of decoded character 0.
     pub(super) begin: usize,
     pub(super) spelling: Spelling,
 }
 
 impl<'a> Frame<'a> {
-    /// The frame of a guess about the window at a place.
+    /// Returns the frame for a guess about the window at offset `at`.
     pub(super) fn of(bytes: &'a [u8], at: usize, guess: Guess) -> Frame<'a> {
         Frame {
             bytes,
@@ -197,7 +199,8 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// The letter at an offset from the frame's begin; `None` beyond the bytes.
+    /// Decodes the character at index `at`, relative to the frame's start. Returns `None` if it is out of bounds or
+    /// invalid.
     pub(super) fn letter(&self, at: isize) -> Option<u8> {
         let byte = |offset: isize| {
             let place = self.begin.checked_add_signed(offset)?;
@@ -225,7 +228,7 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// Letters from so many behind the frame's begin, 0 where there is none.
+    /// Fills `into` with the decoded characters from index `first` on, using 0 where decoding fails.
     pub(super) fn letters(&self, first: isize, into: &mut [u8]) {
         let begin = self.begin.checked_add_signed(first);
         let whole = begin.and_then(|begin| self.bytes.get(begin..begin + into.len()));
@@ -239,18 +242,18 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// Where the first character is that a canary alone decides, if its first letter is so many
-    /// before the frame's begin.
+    /// Returns the offset of the first byte that a canary alone determines, if the canary starts `before` characters
+    /// before the frame.
     pub(super) fn first_character(&self, before: usize) -> Option<usize> {
         let characters = match self.spelling {
-            // The character in which it begins has bits of the letter before.
+            // The base64 character in which the canary starts also has bits of the preceding byte.
             Spelling::Base64 => before * 8 / 6,
             spelling => before * spelling.unit(),
         };
         self.begin.checked_sub(characters)
     }
 
-    /// The bytes that a canary takes in this spelling.
+    /// Returns the length in bytes of a canary in this encoding.
     pub(super) fn canary_bytes(&self) -> usize {
         match self.spelling {
             Spelling::Base64 => BASE64_CHARACTERS,

@@ -1,4 +1,4 @@
-//! The scan against a search that looks for every spelling of everything at every byte.
+//! Compares the scanner with a naive search that tries every encoding of every needle at every offset.
 
 use std::os::unix::fs::FileExt;
 
@@ -15,13 +15,12 @@ use crate::secrets;
 
 const CANARIES: u64 = 40;
 
-/// Everything that stands somewhere, and where it begins.
+/// The matches, each with its start offset.
 type Hits = Vec<(usize, Hit)>;
 
 struct Scene {
     needles: Needles,
-    /// What the naive search looks for: hit, bytes, and how many of the bytes in front are not
-    /// the needle's alone.
+    /// The needles of the naive search, each with its expected hit.
     spelled: Vec<(Hit, Vec<u8>)>,
     rng: ChaCha8Rng,
 }
@@ -34,7 +33,7 @@ fn hex(bytes: &[u8], upper: bool) -> String {
     digits.collect()
 }
 
-/// Every character as an escape.
+/// Encodes every byte as a JSON escape.
 fn escapes(bytes: &[u8], upper: bool) -> String {
     let each = bytes
         .iter()
@@ -42,7 +41,7 @@ fn escapes(bytes: &[u8], upper: bool) -> String {
     each.collect()
 }
 
-/// All spellings of a canary, written down once more.
+/// Returns all encodings of a canary, implemented independently of the scanner.
 fn spelled(canary: &[u8]) -> Vec<(Spelling, Vec<u8>)> {
     let mut all = vec![(Spelling::Raw, canary.to_vec())];
     for upper in [false, true] {
@@ -85,7 +84,7 @@ impl Scene {
         (self.rng.next_u64() % limit as u64) as usize
     }
 
-    /// Bytes that look like one of the kinds of content that spellings hide in.
+    /// Generates random bytes from one of the alphabets that resemble an encoding.
     fn noise(&mut self, bytes: usize) -> Vec<u8> {
         const KINDS: [&[u8]; 6] = [
             b"",
@@ -111,14 +110,14 @@ impl Scene {
         hits
     }
 
-    /// At every byte, everything.
+    /// Searches for every needle at every offset.
     fn naive(&self, bytes: &[u8]) -> Hits {
         let mut hits = Vec::new();
         for (hit, needle) in &self.spelled {
             let mut free = 0;
             for at in 0..bytes.len() {
                 let overlaps = at < free && matches!(hit, Hit::Secret(_));
-                if stands(*hit, needle, &bytes[at..]) && !overlaps {
+                if starts_with_needle(*hit, needle, &bytes[at..]) && !overlaps {
                     hits.push((at, *hit));
                     free = at + needle.len();
                 }
@@ -130,8 +129,8 @@ impl Scene {
     }
 }
 
-/// Hex digits are read in either case, also mixed.
-fn stands(hit: Hit, needle: &[u8], bytes: &[u8]) -> bool {
+/// Returns whether `bytes` starts with `needle`. Hex digits match in any mix of cases.
+fn starts_with_needle(hit: Hit, needle: &[u8], bytes: &[u8]) -> bool {
     let Some(here) = bytes.get(..needle.len()) else {
         return false;
     };
@@ -151,7 +150,7 @@ fn key(seed: u64) -> [u8; 32] {
 }
 
 #[test]
-fn every_spelling_is_met_once_at_every_alignment_and_at_both_ends() {
+fn finds_each_encoding_once_at_every_alignment() {
     let scene = Scene::new(3, &[key(1), key(2)]);
     let needles: Vec<_> = scene.spelled.iter().step_by(7).collect();
     for (hit, needle) in needles {
@@ -165,7 +164,7 @@ fn every_spelling_is_met_once_at_every_alignment_and_at_both_ends() {
                 );
                 assert_eq!(hits, scene.naive(&bytes), "{hit:?} at {before}");
             }
-            // One byte short at either end, it is not there.
+            // A needle that is one byte short at either end must not match.
             let bytes = [&vec![0xa5; before][..], needle].concat();
             let short = [
                 scene.scan(&bytes[..bytes.len() - 1]),
@@ -181,7 +180,7 @@ fn every_spelling_is_met_once_at_every_alignment_and_at_both_ends() {
 }
 
 #[test]
-fn it_finds_what_a_naive_search_finds_in_noise_of_every_kind() {
+fn matches_naive_search_in_noise() {
     let slow = std::env::var_os("KEYQUAKE_SLOW").is_some();
     let mut met = 0;
     for seed in 0..if slow { 1_000 } else { 40 } {
@@ -192,7 +191,7 @@ fn it_finds_what_a_naive_search_finds_in_noise_of_every_kind() {
             bytes.extend(scene.noise(noise));
             let chosen = scene.below(scene.spelled.len());
             let needle = scene.spelled[chosen].1.clone();
-            // Whole, cut at either end, or with one bit changed.
+            // Insert the needle intact, truncated at either end, or with one bit flipped.
             match scene.below(6) {
                 0 => bytes.extend(&needle[..scene.below(needle.len())]),
                 1 => bytes.extend(&needle[scene.below(needle.len())..]),
@@ -214,7 +213,7 @@ fn it_finds_what_a_naive_search_finds_in_noise_of_every_kind() {
 }
 
 #[test]
-fn base64_is_found_wherever_in_a_text_a_canary_begins_with_and_without_padding() {
+fn finds_base64_canaries_at_any_offset() {
     use base64::engine::general_purpose::{STANDARD, URL_SAFE, URL_SAFE_NO_PAD};
     let mut scene = Scene::new(5, &[]);
     for number in 0..CANARIES {
@@ -249,7 +248,7 @@ fn degenerate_keys_do_not_blow_up() {
 }
 
 #[test]
-fn two_canaries_that_share_their_middle_are_both_met() {
+fn finds_canaries_with_equal_middles() {
     let one = *b"aaaaaaaabcdefghijklmnopqaaaaaaaa";
     let other = *b"bbbbbbbbbcdefghijklmnopqbbbbbbbb";
     let canaries = planted::PlantedCanaries::new(vec![one, other]);
@@ -264,7 +263,7 @@ fn two_canaries_that_share_their_middle_are_both_met() {
     }
 }
 
-/// A hit and the byte of the file.
+/// Returns the hits in a file with their offsets, and the number of bytes read.
 fn scan_file(scene: &Scene, file: &tempfile::NamedTempFile) -> (Vec<(u64, Hit)>, u64) {
     let mut seen = Vec::new();
     let bytes = scene
@@ -276,15 +275,15 @@ fn scan_file(scene: &Scene, file: &tempfile::NamedTempFile) -> (Vec<(u64, Hit)>,
 }
 
 #[test]
-fn everything_is_met_once_across_the_edges_of_chunks_and_of_holes() {
+fn finds_needles_across_chunk_and_hole_boundaries() {
     let mut key = key(9);
-    // It begins and ends with what a hole is made of.
+    // The key starts and ends with a zero byte, which is what a hole reads as.
     (key[0], key[31]) = (0, 0);
     let scene = Scene::new(3, &[key]);
     let file = tempfile::NamedTempFile::new().unwrap();
     let mut expected = Vec::new();
     let write = |bytes: &[u8], at: u64| file.as_file().write_all_at(bytes, at).unwrap();
-    // Each spelling around an edge, byte by byte.
+    // Place each encoding across a chunk boundary at various offsets.
     let edge = CHUNK_BYTES as u64;
     let mut chunk = 0;
     for (hit, needle) in scene
@@ -299,7 +298,7 @@ fn everything_is_met_once_across_the_edges_of_chunks_and_of_holes() {
             expected.push((at, *hit));
         }
     }
-    // Far behind a hole, and a key with zeros that lie in the holes around it.
+    // Place a canary after a large hole, and a key whose zero bytes lie in the adjacent holes.
     let far = (chunk + 10) * edge;
     write(&scene.spelled[0].1, far);
     expected.push((far, scene.spelled[0].0));
@@ -312,7 +311,7 @@ fn everything_is_met_once_across_the_edges_of_chunks_and_of_holes() {
         .find(|(_, needle)| needle[..] == key[..]);
     expected.push((block + 4096 - 31, raw.unwrap().0));
     let (seen, bytes) = scan_file(&scene, &file);
-    // A key of two spellings that read alike is one spelling; a short one may lie in a long one.
+    // Extra hits are allowed. Identical encodings of a key are merged, and a short needle may lie within a long one.
     let missing: Vec<_> = expected.iter().filter(|hit| !seen.contains(hit)).collect();
     assert_eq!(missing, Vec::<&(u64, Hit)>::new());
     let mut once = seen.clone();
@@ -327,7 +326,7 @@ fn everything_is_met_once_across_the_edges_of_chunks_and_of_holes() {
 }
 
 #[test]
-fn a_file_that_is_cut_short_meanwhile_is_an_error() {
+fn concurrent_truncation_is_an_error() {
     let scene = Scene::new(3, &[]);
     let file = tempfile::NamedTempFile::new().unwrap();
     file.as_file().write_all_at(&scene.spelled[0].1, 0).unwrap();

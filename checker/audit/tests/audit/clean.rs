@@ -1,4 +1,4 @@
-//! Disks with nothing wrong, and disks that are not there.
+//! Tests with intact disks and with missing disks.
 
 use std::fs;
 
@@ -11,14 +11,14 @@ use crate::fixture::{
 };
 
 #[test]
-fn untampered_disks_are_valid_and_are_not_changed() {
+fn intact_disks_are_valid_and_unmodified() {
     let disks = Disks::whole();
     let before = bytes_below(disks.dir.path());
     let audit = disks.audit();
     assert_eq!(audit.verdict, Verdict::Valid, "{audit}");
     assert!(
         before == bytes_below(disks.dir.path()),
-        "something was written"
+        "the audit modified a file"
     );
 
     let sealed = VALUES - STORAGE_CUTOVER;
@@ -38,7 +38,7 @@ fn untampered_disks_are_valid_and_are_not_changed() {
     assert_eq!(log.opened, 3 * (VALUES - RAFT_CUTOVER));
     assert_eq!(log.clear_by_right, 3 * (RAFT_CUTOVER - 39));
     assert_eq!(log.bare, 3);
-    // A snapshot's rows are the table's; the log's are the same on all nodes.
+    // Snapshots repeat the nonces of the tables, and all nodes share the nonces of the log.
     assert_eq!(audit.nonces, 3 * sealed + (VALUES - RAFT_CUTOVER));
 
     let canaries = audit.canaries.as_ref().unwrap();
@@ -65,7 +65,7 @@ fn untampered_disks_are_valid_and_are_not_changed() {
 }
 
 #[test]
-fn a_cluster_without_keys_shows_that_the_scan_sees() {
+fn finds_canaries_in_unencrypted_cluster() {
     let disks = Disks::whole();
     for node in NODES {
         fs::remove_file(disks.sidecar_path(node)).unwrap();
@@ -93,7 +93,7 @@ fn a_cluster_without_keys_shows_that_the_scan_sees() {
     assert_eq!(seen.verdict, Verdict::Valid, "{seen}");
     assert_eq!(seen.canaries.unwrap().seen_in_bytes, VALUES);
 
-    // Two values of a hundred that are said to be there and are not: the scan is void.
+    // If 2% of the expected values are missing, the scan cannot be trusted.
     let mut canaries = Canaries::new(disks.canary.clone());
     for value in 0..VALUES + 2 {
         canaries.plant(1, value, ClearAllowed::Anywhere);
@@ -104,13 +104,13 @@ fn a_cluster_without_keys_shows_that_the_scan_sees() {
     assert_eq!(blind.verdict, Verdict::Inconclusive, "{blind}");
     let reason = &blind.invariant("SELF-NONEMPTY").unwrap().reason;
     assert!(
-        reason.contains("90 of 92") && reason.contains("void"),
+        reason.contains("90 of 92") && reason.contains("too few"),
         "{reason}"
     );
 }
 
 #[test]
-fn what_is_not_known_is_not_valid() {
+fn missing_inputs_are_inconclusive() {
     let disks = Disks::whole();
     let mut subject = disks.subject();
     subject.canaries = None;
@@ -128,7 +128,7 @@ fn what_is_not_known_is_not_valid() {
     assert_eq!(open.verdict, Verdict::Inconclusive, "{shut}");
     assert!(open.reason.contains("no KEK"), "{}", open.reason);
 
-    // A database that the engine can't open is a gap, and nothing is valid with it.
+    // A database that the engine cannot open is a gap, which prevents a valid verdict.
     let manifest = disks.data_dir("n2").join("fsm.db");
     for (path, _) in bytes_below(&manifest) {
         fs::write(path, "not what it was").unwrap();
@@ -142,9 +142,9 @@ fn what_is_not_known_is_not_valid() {
     );
 }
 
-/// A leader proposes entries, and goes down with them. The next one puts the cutover in their place.
+/// A leader crashes with uncommitted entries, and the next leader overwrites them with the cutover.
 #[test]
-fn what_was_never_committed_may_be_in_the_clear_above_the_cutover() {
+fn allows_uncommitted_plaintext_after_cutover() {
     for (term, expected) in [(1, &[][..]), (2, &["clear-above-cutover"])] {
         let disks = registered();
         let registration = [&[3, 1][..], &[0; 14]].concat();
@@ -171,7 +171,7 @@ fn what_was_never_committed_may_be_in_the_clear_above_the_cutover() {
 }
 
 #[test]
-fn what_is_not_there_is_an_error_with_its_name() {
+fn reports_missing_inputs_as_errors() {
     let disks = Disks::whole();
     let mut subject = disks.subject();
     subject.nodes[1].data_dir.push("elsewhere");
@@ -185,7 +185,7 @@ fn what_is_not_there_is_an_error_with_its_name() {
 }
 
 #[test]
-fn an_old_log_that_is_being_removed_is_no_gap() {
+fn partly_removed_old_log_is_not_a_gap() {
     let disks = Disks::whole();
     let wal = disks.data_dir("n1").join("wal");
     let old = wal.join(format!("{:016x}", 3));
@@ -196,7 +196,7 @@ fn an_old_log_that_is_being_removed_is_no_gap() {
 }
 
 #[test]
-fn a_start_may_seal_some_entries_before_it_registers() {
+fn allows_encrypting_shortly_before_registration() {
     for (index, found) in [(VALUES, false), (VALUES + 500, true)] {
         let disks = registered();
         let mut evidence = evidence();

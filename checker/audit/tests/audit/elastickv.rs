@@ -1,6 +1,8 @@
-//! The disks of a real elastickv (one node of the build at d9a031d0), as `fixtures/elastickv`
-//! holds them: values in the clear, then phase 1, a rotation, a kill, phase 2, a rotation, a
-//! kill, a snapshot behind both. Whole, and with one byte changed in each kind of place.
+//! Tests with the disk of a real single-node elastickv (commit d9a031d0) from `fixtures/elastickv`, both intact and
+//! corrupted.
+//!
+//! The node went through plaintext writes, phase 1, a rotation, a kill, phase 2, another rotation, another kill, and
+//! a snapshot after both cutovers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,7 +22,7 @@ const MANIFEST: &str = "fsm.db/MANIFEST-000025";
 const LOG: &str = "wal/0000000000000000-0000000000000000.wal";
 const SNAPSHOT: &str = "fsm-snap/000000000000006f.fsm";
 const POINTER: &str = "snap/0000000000000004-000000000000006f.snap";
-/// The history's seed.
+/// The seed of the recorded run.
 const SEED: u64 = 7;
 const STORAGE_CUTOVER: u64 = 58;
 const RAFT_CUTOVER: u64 = 99;
@@ -55,7 +57,7 @@ impl Real {
         fs::write(self.path(file), bytes).unwrap();
     }
 
-    /// Which values the run wrote; nothing that was written after phase 2 may stand anywhere.
+    /// Returns the values that the run wrote. Values written after phase 2 must not appear in plaintext anywhere.
     fn canaries(&self) -> Canaries {
         let (events, torn) = load(&self.dir.path().join("history.kqh")).unwrap();
         assert_eq!(torn, None);
@@ -109,7 +111,7 @@ fn findings(audit: &Audit) -> Vec<&Finding> {
 }
 
 #[test]
-fn every_envelope_opens_and_every_canary_is_accounted_for() {
+fn decrypts_all_envelopes_and_finds_all_canaries() {
     let real = Real::whole();
     let before = bytes_below(real.dir.path());
     let audit = real.audit();
@@ -117,7 +119,7 @@ fn every_envelope_opens_and_every_canary_is_accounted_for() {
     assert!(audit.gaps.is_empty() && audit.cuts.is_empty(), "{audit}");
     assert!(
         before == bytes_below(real.dir.path()),
-        "something was written"
+        "the audit modified a file"
     );
     for place in [
         Place::Tables,
@@ -144,7 +146,7 @@ fn every_envelope_opens_and_every_canary_is_accounted_for() {
 }
 
 #[test]
-fn a_flipped_byte_is_told_apart_wherever_it_is() {
+fn classifies_bit_flip_in_each_file_type() {
     for (file, anomaly) in [
         (TABLE, "table-damaged"),
         (MANIFEST, "table-damaged"),
@@ -155,7 +157,7 @@ fn a_flipped_byte_is_told_apart_wherever_it_is() {
     ] {
         let real = Real::whole();
         let length = fs::metadata(real.path(file)).unwrap().len() as usize;
-        // What is used of a log ends before its zeros.
+        // The log ends in preallocated zeros, so stay within its used part.
         let at = if file == LOG { length / 3 } else { length / 2 };
         real.edit(file, |bytes| bytes[at] ^= 0x04);
         let audit = real.audit();
@@ -174,23 +176,27 @@ fn a_flipped_byte_is_told_apart_wherever_it_is() {
 }
 
 #[test]
-fn a_table_that_is_gone_is_missed() {
+fn reports_missing_table_and_empty_manifest() {
     let real = Real::whole();
     fs::remove_file(real.path(TABLE)).unwrap();
     let audit = real.audit();
     let found = findings(&audit);
-    let named = |found: &&Finding| found.explanation.contains("000020.sst, which is not there");
+    let named = |found: &&Finding| {
+        found
+            .explanation
+            .contains("000020.sst, but the file is missing")
+    };
     assert!(found.iter().any(named), "{audit}");
     real.edit(MANIFEST, Vec::clear);
     let audit = real.audit();
     let found = findings(&audit);
-    let named = |found: &&Finding| found.explanation.contains("says nothing");
+    let named = |found: &&Finding| found.explanation.contains("manifest is empty");
     assert!(found.iter().any(named), "{audit}");
 }
 
-/// With the checksums put right, only the envelope can tell.
+/// If the checksum is recomputed after a change, only the envelope's tag reveals the change.
 #[test]
-fn a_change_under_a_right_checksum_is_found_by_what_it_breaks() {
+fn detects_change_with_recomputed_checksum() {
     let real = Real::whole();
     let audit = real.audit();
     assert!(findings(&audit).is_empty());
@@ -200,7 +206,7 @@ fn a_change_under_a_right_checksum_is_found_by_what_it_breaks() {
     let begin = [&[1, 0], &key.to_be_bytes()[..]].concat();
     real.edit(SNAPSHOT, |bytes| {
         let at = bytes.windows(begin.len()).rposition(|at| at == begin);
-        // Its value is empty: behind the nonce begins the tag.
+        // The value is empty, so the tag directly follows the nonce.
         let tag = at.unwrap() + 18;
         bytes[tag] ^= 1;
         let end = bytes.len() - 4;
@@ -210,12 +216,12 @@ fn a_change_under_a_right_checksum_is_found_by_what_it_breaks() {
     let audit = real.audit();
     let found = findings(&audit);
     let anomalies: Vec<_> = found.iter().map(|found| &*found.anomaly).collect();
-    // The pointer knows the old checksum.
+    // The snapshot pointer still has the old checksum.
     assert_eq!(anomalies, ["snapshot-damaged", "tag-changed"], "{audit}");
 }
 
 #[test]
-fn a_torn_end_is_said_and_is_no_damage() {
+fn torn_tails_are_reported_but_not_findings() {
     let real = Real::whole();
     real.edit(TABLE_LOG, |bytes| bytes.truncate(bytes.len() - 3));
     real.edit(LOG, |bytes| {
@@ -238,12 +244,12 @@ fn a_torn_end_is_said_and_is_no_damage() {
     let opened = audit.total(Place::Snapshots).opened;
     assert!(
         opened > whole_snapshots,
-        "the half snapshot's rows are opened too"
+        "the rows of the unfinished snapshot are decrypted too"
     );
 }
 
 #[test]
-fn damaged_files_of_all_kinds_never_end_the_audit() {
+fn corrupt_files_never_abort_audit() {
     for (turn, file) in [TABLE, TABLE_LOG, MANIFEST, LOG, SNAPSHOT, POINTER]
         .iter()
         .enumerate()

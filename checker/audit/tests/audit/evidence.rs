@@ -1,5 +1,5 @@
-//! What only several copies of the disks can show: sidecars that go back, epochs that are used again,
-//! entries that no accepted call explains.
+//! Tests for violations that only a run's evidence reveals, such as sidecars that regress, reused epochs, and entries
+//! that no accepted request explains.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use crate::fixture::{
     VALUES, log_key, nonce, row_key,
 };
 
-/// A process that can change keys.
+/// Returns a process that can change keys.
 pub fn load() -> ProcessLoad {
     ProcessLoad {
         release: "6f".to_owned(),
@@ -24,7 +24,7 @@ pub fn load() -> ProcessLoad {
     }
 }
 
-/// Disks with a registry that has a row for every node that sealed.
+/// Returns disks whose writer registry has a row for every node that encrypted data.
 pub fn registered() -> Disks {
     let disks = Disks::whole();
     for node in NODES {
@@ -65,7 +65,7 @@ pub fn evidence() -> RunEvidence {
     evidence
 }
 
-/// A call from before the workloads, accepted.
+/// Returns an accepted admin request from before the workloads started.
 fn call(kind: CallKind, index: u64) -> KeyCall {
     KeyCall {
         kind,
@@ -83,7 +83,7 @@ pub fn audited(disks: &Disks, evidence: RunEvidence) -> Audit {
     audit(&subject).unwrap()
 }
 
-/// The anomalies of an invariant's findings.
+/// Returns the anomalies of an invariant's findings.
 pub fn anomalies(audit: &Audit, id: &str) -> Vec<String> {
     let findings = audit.invariant(id).map(|audited| &audited.findings);
     let mut all: Vec<_> = findings
@@ -95,13 +95,14 @@ pub fn anomalies(audit: &Audit, id: &str) -> Vec<String> {
     all
 }
 
-/// The sidecar of n1 as JSON.
+/// Returns the sidecar of n1 as JSON.
 pub fn sidecar(disks: &Disks) -> Value {
     let text = fs::read_to_string(disks.sidecar_path("n1")).unwrap();
     serde_json::from_str(&text).unwrap()
 }
 
-/// States of n1's sidecar, a second apart, each seen 10 ms after the one before was.
+/// Returns states of n1's sidecar that are one second apart. Each is first observed 10 ms after the previous one was
+/// last observed.
 pub fn states(disks: &Disks, all: &[Value]) -> Vec<SidecarCopy> {
     let mut seen = Vec::new();
     for (at, state) in all.iter().enumerate() {
@@ -120,7 +121,7 @@ pub fn states(disks: &Disks, all: &[Value]) -> Vec<SidecarCopy> {
 }
 
 #[test]
-fn what_a_sidecar_says_only_goes_forward() {
+fn detects_sidecar_regressions() {
     type Change = fn(&mut Value);
     let changes: [(Change, &str, &str); 9] = [
         (
@@ -191,7 +192,7 @@ fn what_a_sidecar_says_only_goes_forward() {
         evidence.index.sidecars = states(&disks, &[before, after]);
         let audit = audited(&disks, evidence.clone());
         assert_eq!(anomalies(&audit, invariant), [anomaly], "{audit}");
-        // What the plan tampered with proves nothing.
+        // Files that the plan tampered with do not count against the store.
         evidence.tampered.insert("n1".to_owned(), 1_500_000_000);
         let audit = audited(&disks, evidence);
         assert_eq!(audit.verdict, Verdict::Valid, "{audit}");
@@ -199,7 +200,7 @@ fn what_a_sidecar_says_only_goes_forward() {
 }
 
 #[test]
-fn a_run_without_a_fault_is_valid_and_lost_evidence_is_named() {
+fn correct_run_is_valid_unless_evidence_is_lost() {
     let disks = registered();
     let before = sidecar(&disks);
     let mut after = before.clone();
@@ -236,8 +237,8 @@ fn a_run_without_a_fault_is_valid_and_lost_evidence_is_named() {
 }
 
 #[test]
-fn what_is_acknowledged_is_in_some_sidecar_by_then() {
-    // The state of index 71 was seen at 2 s, and was seen not to be there at 1.99 s.
+fn acknowledged_change_must_be_in_a_sidecar() {
+    // The state with index 71 was absent at 1.99 s and present at 2 s.
     let disks = registered();
     for (answered_ms, verdict) in [
         (1_000, Verdict::Violated),
@@ -266,10 +267,10 @@ fn what_is_acknowledged_is_in_some_sidecar_by_then() {
     }
 }
 
-/// The plan had changed the leader's files before: its sidecar proves nothing against the store, and shows that
-/// the change was written.
+/// The plan modified the leader's files earlier. Its sidecar cannot count against the store, but still shows that the
+/// change was written.
 #[test]
-fn a_node_with_changed_files_can_have_had_the_change_in_time() {
+fn tampered_node_can_prove_timely_write() {
     let disks = registered();
     let before = sidecar(&disks);
     let mut after = before.clone();
@@ -294,10 +295,10 @@ fn a_node_with_changed_files_can_have_had_the_change_in_time() {
     assert_eq!(found(evidence), [] as [&str; 0]);
 }
 
-/// A request that is sent again long after may be accepted, and leave keys as they are: the next sidecar is
-/// that of the next change.
+/// A request that is repeated much later may be accepted without changing any key. The next sidecar state then
+/// belongs to the next change.
 #[test]
-fn what_was_accepted_without_effect_need_not_be_in_a_sidecar() {
+fn no_op_request_need_not_reach_sidecar() {
     let disks = registered();
     for (must_change, violated) in [(false, false), (true, true)] {
         let before = sidecar(&disks);
@@ -316,7 +317,7 @@ fn what_was_accepted_without_effect_need_not_be_in_a_sidecar() {
     }
 }
 
-/// A node's files as they are now.
+/// Copies a node's current files into a collection.
 pub fn copy(disks: &Disks, node: &str, name: &str, down: bool) -> Collection {
     let folder = disks.dir.path().join("copies").join(name);
     copy_folder(&disks.data_dir(node), &folder.join("data").join(node));
@@ -325,7 +326,7 @@ pub fn copy(disks: &Disks, node: &str, name: &str, down: bool) -> Collection {
     collected(node, &folder, down)
 }
 
-/// The collection of one node's files in a folder.
+/// Returns a collection for the files of one node in `folder`.
 pub fn collected(node: &str, folder: &Path, down: bool) -> Collection {
     Collection {
         nodes: vec![NodeCopy {
@@ -353,7 +354,7 @@ pub fn copy_folder(from: &Path, to: &Path) {
 }
 
 #[test]
-fn a_process_that_seals_under_the_epoch_of_an_earlier_one_is_found() {
+fn detects_epoch_reuse_after_restart() {
     for (epoch, down, found) in [
         (EPOCH, true, true),
         (EPOCH, false, false),
@@ -364,7 +365,7 @@ fn a_process_that_seals_under_the_epoch_of_an_earlier_one_is_found() {
         evidence.index.collections = vec![copy(&disks, "n1", "1", down)];
         let mut sidecar = sidecar(&disks);
         for node in NODES {
-            // The epoch is persisted and registered: only its use is wrong.
+            // The new epoch is persisted and registered, so only the epoch in the nonce can be wrong.
             sidecar["keys"][STORAGE_KEY.to_string()]["local_epoch"] = json!(EPOCH + 1);
             disks.write_sidecar(node, &sidecar);
             disks.edit_table(node, |rows| {
@@ -385,7 +386,7 @@ fn a_process_that_seals_under_the_epoch_of_an_earlier_one_is_found() {
 }
 
 #[test]
-fn a_node_that_seals_has_a_row_and_rows_do_not_go_back() {
+fn detects_missing_and_regressed_registry_rows() {
     let edit = |key: u32, node: u16, last_seen: Option<u16>| {
         let disks = registered();
         let mut evidence = evidence();
@@ -400,7 +401,7 @@ fn a_node_that_seals_has_a_row_and_rows_do_not_go_back() {
                     Some(_) => rows.insert(slot, value).unwrap(),
                     None => rows.remove(slot).unwrap(),
                 }
-                // The state goes on.
+                // Advance the state.
                 let index = VALUES + 5;
                 let row = row_key(index);
                 let sealed = disks.sealed_row(index, &row, nonce(NODE_IDS[0], EPOCH, 500));
@@ -437,7 +438,7 @@ fn a_node_that_seals_has_a_row_and_rows_do_not_go_back() {
     assert_eq!(audit.verdict, Verdict::Valid, "{audit}");
 }
 
-/// A rotation's payload.
+/// Returns the payload of a rotation entry.
 fn rotation(purpose: u8, proposer: u16) -> Vec<u8> {
     let row = [
         &STORAGE_KEY.to_be_bytes()[..],
@@ -449,7 +450,7 @@ fn rotation(purpose: u8, proposer: u16) -> Vec<u8> {
     [&head[..], &[0, 0, 0, 1, 9], &row].concat()
 }
 
-/// All logs with these payloads at these indexes, sealed by n2, the leader.
+/// Returns disks whose logs all contain these payloads at these indexes, encrypted by the leader n2.
 fn with_entries(entries: &[(u64, Vec<u8>)]) -> Disks {
     let disks = registered();
     for node in NODES {
@@ -465,7 +466,7 @@ fn with_entries(entries: &[(u64, Vec<u8>)]) -> Disks {
 }
 
 #[test]
-fn entries_are_of_calls_that_were_granted_or_of_starts() {
+fn key_entries_need_accepted_request_or_startup_rotation() {
     let once = [(80, rotation(1, NODE_IDS[1]))];
     let twice = [
         (80, rotation(1, NODE_IDS[1])),
@@ -515,7 +516,7 @@ fn entries_are_of_calls_that_were_granted_or_of_starts() {
 }
 
 #[test]
-fn a_write_that_stands_twice_behind_the_cutover_is_found() {
+fn detects_duplicate_write_after_cutover() {
     let disks = registered();
     let write = disks.clear_payload(70);
     for node in NODES {
@@ -537,7 +538,7 @@ fn a_write_that_stands_twice_behind_the_cutover_is_found() {
 }
 
 #[test]
-fn keys_in_answers_and_in_files_that_were_deleted_are_found() {
+fn finds_keys_in_responses_and_deleted_files() {
     for deleted in [false, true] {
         let disks = registered();
         let mut collection = copy(&disks, "n1", "1", false);
@@ -565,9 +566,9 @@ fn keys_in_answers_and_in_files_that_were_deleted_are_found() {
     }
 }
 
-/// Without a run's evidence most invariants are not judged; those that the disks alone break are.
+/// Most invariants are skipped without a run's evidence, but violations that the disks alone prove are reported.
 #[test]
-fn disks_without_a_run_can_break_some_invariants() {
+fn reports_violations_without_run_evidence() {
     let disks = registered();
     assert_eq!(
         disks

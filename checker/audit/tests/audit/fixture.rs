@@ -1,5 +1,4 @@
-//! A cluster's disks, laid out as the reference store does, through a whole life: values in
-//! the clear, phase 1, phase 2.
+//! Builds the disks of a reference store cluster that went through plaintext writes, phase 1 and phase 2.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,18 +15,18 @@ use serde_json::json;
 use tempfile::TempDir;
 
 pub const NODES: [&str; 3] = ["n1", "n2", "n3"];
-/// 16-bit ids of n1, n2, n3: FNV-1a of their names.
+/// The 16-bit IDs of n1, n2 and n3, derived from the FNV-1a hashes of their names.
 pub const NODE_IDS: [u16; 3] = [0xd4c0, 0xd9d9, 0xd826];
 pub const STORAGE_KEY: u32 = 7;
 pub const RAFT_KEY: u32 = 9;
-/// A key that was rotated away from storage.
+/// The storage key before the rotation.
 pub const OLD_KEY: u32 = 5;
 pub const STORAGE_CUTOVER: u64 = 30;
 pub const RAFT_CUTOVER: u64 = 60;
-/// Values 0 .. 90 are written at log indexes 1 .. 91, all under key 1.
+/// The number of values. Values `0..90` are written to key 1 at log indexes `1..91`.
 pub const VALUES: u64 = 90;
 pub const EPOCH: u16 = 3;
-/// Of a row's value that is an envelope without expiry.
+/// The header of an encrypted value that does not expire.
 pub const HEADER: [u8; 9] = [2, 0, 0, 0, 0, 0, 0, 0, 0];
 
 pub struct Disks {
@@ -37,7 +36,7 @@ pub struct Disks {
     pub canary: Canary,
 }
 
-/// raft-rs' `Entry`, written down once more.
+/// An independent definition of the `Entry` message of raft-rs.
 #[derive(Clone, PartialEq, Message)]
 struct Entry {
     #[prost(int32, tag = "1")]
@@ -50,7 +49,7 @@ struct Entry {
     data: Vec<u8>,
 }
 
-/// A row's key: the user's, and the inverted timestamp.
+/// Returns a row key, which is the user key followed by the inverted timestamp.
 pub fn row_key(index: u64) -> Vec<u8> {
     [
         format!("!redis|str|k{index}").as_bytes(),
@@ -76,7 +75,7 @@ fn seal(dek: &Dek, key_id: u32, nonce: [u8; 12], aad: &[u8], plain: &[u8]) -> Ve
 }
 
 impl Disks {
-    /// Three whole nodes, nothing wrong with them.
+    /// Builds three intact nodes.
     pub fn whole() -> Disks {
         let disks = Disks {
             dir: tempfile::tempdir().unwrap(),
@@ -143,7 +142,7 @@ impl Disks {
         fs::write(self.sidecar_path(node), text).unwrap();
     }
 
-    /// The text of the value written at a log index.
+    /// Returns the text of the value that was written at a log index.
     pub fn text(&self, index: u64) -> String {
         self.canary.text(1, index - 1)
     }
@@ -152,15 +151,15 @@ impl Disks {
         [&[0; 9], self.text(index).as_bytes()].concat()
     }
 
-    /// The row value of an index, sealed by a node for a row key.
+    /// Returns the value written at `index`, encrypted for `row_key` with `nonce`.
     pub fn sealed_row(&self, index: u64, row_key: &[u8], nonce: [u8; 12]) -> Vec<u8> {
         let key_id = if index < 50 { OLD_KEY } else { STORAGE_KEY };
         let bound = [&HEADER[..], row_key].concat();
         self.sealed_with(index, key_id, key_id, &bound, nonce)
     }
 
-    /// The row value of an index, sealed with the bytes of one key under the id of another,
-    /// and bound to anything.
+    /// Returns the value written at `index`, encrypted with the key `bytes_of` but labeled `key_id`, and with `bound`
+    /// in its associated data.
     pub fn sealed_with(
         &self,
         index: u64,
@@ -182,7 +181,7 @@ impl Disks {
         }
     }
 
-    /// A proposal's payload, sealed for the log.
+    /// Encrypts a proposal's payload for the log.
     pub fn sealed_payload(&self, payload: &[u8], nonce: [u8; 12]) -> Vec<u8> {
         let aad = [&b"R\x01"[..], &RAFT_KEY.to_be_bytes()].concat();
         seal(self.dek(RAFT_KEY), RAFT_KEY, nonce, &aad, payload)
@@ -192,7 +191,7 @@ impl Disks {
         [&b"\x00SET "[..], self.text(index).as_bytes()].concat()
     }
 
-    /// A log row's bytes around a payload.
+    /// Encodes a log entry with this payload.
     pub fn entry(&self, index: u64, payload: &[u8]) -> Vec<u8> {
         self.entry_of_term(2, index, payload)
     }
@@ -219,7 +218,7 @@ impl Disks {
             rows.insert(deleted, [1, 0, 0, 0, 0, 0, 0, 0, 0]).unwrap();
             rows.insert("_meta_applied_index", 91_u64.to_le_bytes())
                 .unwrap();
-            // The full id of writer `..` ends as its short one does.
+            // The full ID of writer `..` must end in its 16-bit ID.
             rows.insert("!encryption|writers|....|..", b"\0\0\0\0\0\0..\0\0\0\0")
                 .unwrap();
         });
@@ -229,7 +228,7 @@ impl Disks {
         self.edit_log(node, |rows| {
             rows.insert("m/hard_state", "no entry").unwrap();
             for index in 40..=VALUES {
-                // The leader sealed it; every node has the same bytes.
+                // The leader encrypts the entry, so every node has the same bytes.
                 let clear = self.clear_payload(index);
                 let sealed = || self.sealed_payload(&clear, nonce(NODE_IDS[1], EPOCH, index));
                 let payload = if index > RAFT_CUTOVER {
@@ -273,12 +272,12 @@ impl Disks {
         fs::write(self.snapshot_path(node), file).unwrap();
     }
 
-    /// Changes rows of a node's table with the engine itself.
+    /// Edits a node's table through the storage engine.
     pub fn edit_table(&self, node: &str, edit: impl FnOnce(&Keyspace)) {
         edit_database(&self.data_dir(node).join("fsm.db"), edit);
     }
 
-    /// A node's table as it is, without what its journal holds of rows that are gone.
+    /// Rebuilds a node's table, which removes obsolete rows from its journal.
     pub fn table_anew(&self, node: &str) {
         let mut all = Vec::new();
         self.edit_table(node, |rows| {
@@ -293,13 +292,13 @@ impl Disks {
         });
     }
 
-    /// Changes rows of a node's log with the engine itself.
+    /// Edits a node's log through the storage engine.
     pub fn edit_log(&self, node: &str, edit: impl FnOnce(&Keyspace)) {
         let generation = format!("{:016x}", 4);
         edit_database(&self.data_dir(node).join("wal").join(generation), edit);
     }
 
-    /// What the run knows: every value, when it was written, and that all are still there.
+    /// Returns the canaries for all values, each of which must be on disk.
     pub fn canaries(&self) -> Canaries {
         let mut canaries = Canaries::new(self.canary.clone());
         for index in 1..=VALUES {
@@ -360,7 +359,7 @@ fn edit_database(path: &Path, edit: impl FnOnce(&Keyspace)) {
     database.persist(PersistMode::SyncAll).unwrap();
 }
 
-/// Every file below a folder, with its bytes.
+/// Returns the path and contents of every file under a directory.
 pub fn bytes_below(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).unwrap() {

@@ -1,5 +1,6 @@
-//! The auditor on disks made with the real storage engine and the real cipher, whole and tampered
-//! with. The bytes are put together here from the formats, not with the auditor's code.
+//! Tests the audit on intact and tampered disks that are built with the real storage engine and cipher.
+//!
+//! The tests encode the formats themselves instead of using the audit's code.
 
 mod clean;
 mod elastickv;

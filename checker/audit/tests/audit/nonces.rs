@@ -1,4 +1,4 @@
-//! The nonce registry: what it remembers, and which files it refuses.
+//! Tests what the nonce registry retains and which files it rejects.
 
 use std::fs;
 use std::path::Path;
@@ -21,7 +21,7 @@ fn pair(key: &KeyPrint, count: u64) -> Pair {
     }
 }
 
-/// A set with one thing sealed under each of some counts.
+/// Returns a set with one tag for each of the `counts`.
 fn set(key: &KeyPrint, counts: impl IntoIterator<Item = u64>, tag: u8) -> NonceSet {
     let mut set = NonceSet::default();
     for count in counts {
@@ -34,13 +34,13 @@ fn key(byte: u8) -> KeyPrint {
     KeyPrint::of(&[byte; 32])
 }
 
-/// The registry after it was closed and opened again.
+/// Opens the registry again after it was closed.
 fn reopened(path: &Path) -> NonceRegistry {
     NonceRegistry::open(path).unwrap()
 }
 
 #[test]
-fn a_reuse_is_found_between_runs_that_never_met() {
+fn detects_reuse_across_runs() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("nonces");
     let (ours, other) = (key(1), key(2));
@@ -49,12 +49,12 @@ fn a_reuse_is_found_between_runs_that_never_met() {
         .unwrap();
     assert_eq!((first.new, first.known, first.reuses.len()), (100, 0, 0));
 
-    // Another cluster, with another key of the same id: none of its nonces is a reuse.
+    // Another cluster has a different key with the same ID, so its nonces are not reuses.
     let second = reopened(&path)
         .add("tuesday", &set(&other, 1..=100, 2))
         .unwrap();
     assert_eq!((second.new, second.reuses.len()), (100, 0));
-    // The first cluster again, restored: what it has is the same, but for one.
+    // The first cluster is restored. Its known nonces have the same tags, except for one.
     let mut restored = set(&ours, 51..=140, 1);
     restored.see(pair(&ours, 33), [9; 16], &location("n3"));
     let mut registry = reopened(&path);
@@ -73,7 +73,7 @@ fn a_reuse_is_found_between_runs_that_never_met() {
     assert_eq!(registry.pairs().unwrap(), 240);
     drop(registry);
 
-    // It stays known, under its own key only, and adding the same once more changes nothing.
+    // The reuse persists under its own key only, and adding the same set again changes nothing.
     let mut registry = reopened(&path);
     assert_eq!(registry.reuses_under([ours]).unwrap(), third.reuses);
     assert_eq!(registry.reuses_under([other, key(3)]).unwrap(), []);
@@ -87,7 +87,7 @@ fn a_reuse_is_found_between_runs_that_never_met() {
 }
 
 #[test]
-fn what_one_run_reused_is_in_the_registry_with_all_that_was_sealed() {
+fn records_all_occurrences_of_reuse_within_run() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("nonces");
     let ours = key(1);
@@ -103,7 +103,7 @@ fn what_one_run_reused_is_in_the_registry_with_all_that_was_sealed() {
     assert_eq!((added.new, added.reuses.len()), (3, 1));
     let nodes: Vec<_> = added.reuses[0].seen.iter().map(|seen| &seen.node).collect();
     assert_eq!(nodes, ["n1", "n2", "n3"]);
-    // A store that never counts: a reuse is proved by two, and does not grow for ever.
+    // Simulate a store that never increments its counter. The number of recorded tags stays bounded.
     let mut stuck = NonceSet::default();
     for tag in 10..200 {
         stuck.see(pair(&ours, 2), [tag; 16], &location("n1"));
@@ -113,7 +113,7 @@ fn what_one_run_reused_is_in_the_registry_with_all_that_was_sealed() {
 }
 
 #[test]
-fn a_second_process_and_a_wrong_file_are_refused() {
+fn rejects_concurrent_open_and_foreign_files() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("nonces");
     let registry = reopened(&path);
@@ -136,7 +136,7 @@ fn a_second_process_and_a_wrong_file_are_refused() {
             matches!(error, RegistryError::NotARegistry { .. }),
             "{error}"
         );
-        assert!(fs::read(&wrong).unwrap() == bytes, "it was written to");
+        assert!(fs::read(&wrong).unwrap() == bytes, "the file was modified");
     }
     fs::remove_file(&wrong).unwrap();
     let table = redb::TableDefinition::<u64, u64>::new("accounts");
@@ -147,7 +147,7 @@ fn a_second_process_and_a_wrong_file_are_refused() {
     drop(other);
     for (path, text) in [
         (wrong.as_path(), "its tables are accounts"),
-        (folder.path(), "a folder"),
+        (folder.path(), "a directory"),
     ] {
         let error = NonceRegistry::open(path).err().unwrap();
         assert!(
@@ -162,7 +162,7 @@ fn a_second_process_and_a_wrong_file_are_refused() {
     assert!(matches!(error, RegistryError::Open { .. }), "{error}");
 }
 
-/// ENC-NONCE, with what a registry knows after it took in a set.
+/// Adds `set` to the registry at `path`, and returns the audit with its updated ENC-NONCE verdict.
 fn judged(mut audit: Audit, path: &Path, run: &str, set: &NonceSet) -> Audit {
     let mut registry = reopened(path);
     audit.add_to(&mut registry, run, set).unwrap();
@@ -170,7 +170,7 @@ fn judged(mut audit: Audit, path: &Path, run: &str, set: &NonceSet) -> Audit {
 }
 
 #[test]
-fn an_audit_is_judged_over_what_other_audits_of_its_cluster_met() {
+fn checks_nonces_across_audits_of_one_cluster() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("nonces");
     let disks = Disks::whole();
@@ -181,7 +181,7 @@ fn an_audit_is_judged_over_what_other_audits_of_its_cluster_met() {
     let reason = &audit.invariant("ENC-NONCE").unwrap().reason;
     assert!(reason.contains("earlier run"), "{reason}");
 
-    // A value written since then under a nonce that was used before; what it sealed first is gone.
+    // Overwrite a value while reusing its nonce, so that the original envelope disappears.
     let index = 80;
     let reused = disks.sealed_row(index + 1, &row_key(index), nonce(NODE_IDS[1], EPOCH, index));
     fs::remove_file(disks.snapshot_path("n2")).unwrap();
@@ -200,12 +200,12 @@ fn an_audit_is_judged_over_what_other_audits_of_its_cluster_met() {
     assert_eq!(
         alone.invariant("ENC-NONCE").unwrap().verdict,
         Verdict::Valid,
-        "one look does not see it: {alone}"
+        "a single audit cannot see the reuse: {alone}"
     );
 
-    // A set that takes in both sees it, and still does after more.
+    // A set that is shared with the earlier audit detects the reuse, and keeps reporting it.
     let remembered = [look(&mut early), look(&mut early)];
-    // So does the registry, given two separate sets.
+    // The registry also detects it when given two separate sets.
     let mut late = NonceSet::default();
     let audit = look(&mut late);
     let late_audit = judged(audit, &path, "late", &late);

@@ -1,5 +1,7 @@
-//! One cause is one finding, with a name of its own: replicas that lost a stretch of the log or stand
-//! still, keys that a node never had, files that the plan itself put there.
+//! Tests that each cause produces exactly one specifically named finding.
+//!
+//! The causes include replicas that lost a range of the log or are stuck, keys that a node never had, and files that
+//! the plan itself replaced.
 
 use std::fs;
 
@@ -17,7 +19,7 @@ fn sidecar(disks: &Disks, node: &str) -> Value {
     serde_json::from_str(&text).unwrap()
 }
 
-/// A state of a node's sidecar that was seen at this second.
+/// Returns a state of a node's sidecar that was observed at the given second.
 fn seen(disks: &Disks, node: &str, second: u64, state: &Value) -> SidecarCopy {
     let file = disks.dir.path().join(format!("{node}-{second}.json"));
     fs::write(&file, state.to_string()).unwrap();
@@ -38,7 +40,7 @@ fn without_key(sidecar: &Value, key: u32) -> Value {
 }
 
 #[test]
-fn a_stretch_of_the_log_that_a_replica_lost_is_one_finding() {
+fn lost_log_range_is_one_finding() {
     let disks = Disks::whole();
     disks.edit_table("n1", |rows| {
         (71..=86).for_each(|index| rows.remove(row_key(index)).unwrap());
@@ -48,12 +50,12 @@ fn a_stretch_of_the_log_that_a_replica_lost_is_one_finding() {
     assert_eq!(audit.findings_total["CONV"], 1, "{audit}");
     let found = &converged.findings[0];
     assert_eq!((&*found.anomaly, found.places), ("row-missing", Some(16)));
-    let told = "n1, at applied index 91, lacks what was committed from log index 71 to 86";
+    let told = "n1 has applied index 91 but is missing writes committed at log indexes 71 to 86";
     assert!(found.explanation.contains(told), "{found}");
 }
 
 #[test]
-fn a_replica_that_stands_still_behind_the_others_has_not_converged() {
+fn stuck_replica_violates_convergence() {
     let disks = registered();
     let judged_at = |starved: &[StarvedTime], applied, moved, excused: Option<&str>| {
         let standing = |node: &str, applied, moved| ReplicaProgress {
@@ -93,7 +95,7 @@ fn a_replica_that_stands_still_behind_the_others_has_not_converged() {
     assert_eq!(judged(None, false, None).verdict, Verdict::Inconclusive);
     let halted = judged(Some(60), false, Some("it can't go on"));
     assert_eq!(halted.verdict, Verdict::Valid);
-    // A machine without time for it has to be so for most of the wait, not for most of the run.
+    // CPU starvation excuses a replica only if it covers most of the wait, as opposed to most of the run.
     for (from_s, until_s, expected) in [(0, 30, Verdict::Violated), (30, 45, Verdict::Inconclusive)]
     {
         let [from_ns, until_ns] = [from_s, until_s].map(|second| second * 1_000_000_000);
@@ -104,7 +106,7 @@ fn a_replica_that_stands_still_behind_the_others_has_not_converged() {
 }
 
 #[test]
-fn a_member_that_does_not_serve_at_the_end_is_a_finding() {
+fn reports_member_that_does_not_serve() {
     let disks = registered();
     let judged = |service: Option<MemberService>| {
         let mut evidence = evidence();
@@ -138,7 +140,7 @@ fn a_member_that_does_not_serve_at_the_end_is_a_finding() {
     assert_eq!(judged(answers(None)), []);
     let silent = &judged(answers(Some("no answer within 1 s")))[0];
     assert_eq!(silent.anomaly, "member-unserved");
-    let told = "n2 runs, and does not serve its clients over grpc (no answer within 1 s)";
+    let told = "n2 is running but does not serve clients over grpc (no answer within 1 s)";
     assert!(silent.explanation.starts_with(told), "{silent}");
     let down = &judged(Some(MemberService {
         ended: Some("exited with code 1".to_owned()),
@@ -150,7 +152,7 @@ fn a_member_that_does_not_serve_at_the_end_is_a_finding() {
 }
 
 #[test]
-fn a_node_without_a_sidecar_is_one_finding_that_says_so() {
+fn missing_sidecar_is_one_finding() {
     let disks = registered();
     let mut evidence = evidence();
     let whole = sidecar(&disks, "n1");
@@ -167,9 +169,9 @@ fn a_node_without_a_sidecar_is_one_finding_that_says_so() {
     assert!(found.places > Some(10), "{found}");
 }
 
-/// ENC-RETIRE is about keys that were dropped, and ENC-OPEN names one that is not there.
+/// ENC-RETIRE covers only keys that were removed. ENC-OPEN reports any missing key.
 #[test]
-fn a_key_that_a_node_never_had_or_lost_with_the_power_was_not_dropped() {
+fn key_never_held_or_lost_in_power_loss_is_not_retired() {
     for (had_it, lost_power) in [(false, false), (true, false), (true, true)] {
         let disks = registered();
         let whole = sidecar(&disks, "n3");
@@ -205,7 +207,7 @@ fn a_key_that_a_node_never_had_or_lost_with_the_power_was_not_dropped() {
 }
 
 #[test]
-fn an_older_sidecar_that_the_plan_put_there_is_no_fault_of_the_node() {
+fn sidecar_replaced_by_plan_is_not_a_violation() {
     for tampered in [true, false] {
         let disks = registered();
         let whole = sidecar(&disks, "n3");
@@ -228,9 +230,9 @@ fn an_older_sidecar_that_the_plan_put_there_is_no_fault_of_the_node() {
     }
 }
 
-/// n3 lacks a key that is no longer used, and the last change of keys has put its sidecar at the index of the others.
+/// n3 is missing an inactive key, although the last key change advanced its sidecar to the same index as the others.
 #[test]
-fn a_node_that_runs_on_files_of_the_plan_has_every_key_again() {
+fn recovered_node_must_have_every_key() {
     let verdict_among =
         |others: Option<u64>, applied: u64, release: &str, ended_ns: Option<u64>| {
             let disks = registered();
@@ -274,15 +276,15 @@ fn a_node_that_runs_on_files_of_the_plan_has_every_key_again() {
             )
         };
     let verdict = |applied, release, ended_ns| verdict_among(Some(100), applied, release, ended_ns);
-    // The only node that responds may be far behind those that have halted.
+    // The only responding node may be far behind the nodes that halted.
     assert_eq!(verdict_among(None, 100, "head", None).0, Verdict::Valid);
     let (found, told, _) = verdict(100, "head", None);
     assert_eq!(found, Verdict::Violated);
     let lacks = format!(
-        "n3 has applied all changes of keys, and lacks key {OLD_KEY}, which n1 and n2 have"
+        "n3 has applied all key changes but is missing key {OLD_KEY}, which is present on n1 and n2"
     );
     assert_eq!(told, lacks);
-    // It may not have come so far, its release may have no guards, or it is down.
+    // The node is exempt if it has not caught up, has no startup guards, or is down.
     for (applied, release, ended_ns) in [
         (99, "head", None),
         (100, "6b", None),
@@ -291,14 +293,14 @@ fn a_node_that_runs_on_files_of_the_plan_has_every_key_again() {
         let (found, _, reason) = verdict(applied, release, ended_ns);
         assert_eq!(found, Verdict::Valid, "{release}");
         assert!(
-            reason.starts_with("2 sidecars") && reason.contains("; 1 more"),
+            reason.starts_with("Compared 2 sidecars") && reason.contains("; skipped 1"),
             "{reason}"
         );
     }
 }
 
 #[test]
-fn an_old_key_that_a_node_lacks_is_a_difference_too() {
+fn missing_inactive_key_violates_agreement() {
     let disks = registered();
     let whole = sidecar(&disks, "n1");
     let mut behind = without_key(&whole, OLD_KEY);
@@ -308,13 +310,13 @@ fn an_old_key_that_a_node_lacks_is_a_difference_too() {
     let agree = audit.invariant("ENC-AGREE").unwrap();
     assert_eq!(audit.findings_total["ENC-AGREE"], 1, "{audit}");
     assert!(
-        agree.findings[0].explanation.contains("lacks key"),
+        agree.findings[0].explanation.contains("is missing key"),
         "{audit}"
     );
 }
 
 #[test]
-fn a_node_without_the_raft_key_that_others_use_does_not_agree() {
+fn different_active_raft_key_violates_agreement() {
     let disks = registered();
     let mut newer = sidecar(&disks, "n1");
     let mut key = newer["keys"][RAFT_KEY.to_string()].clone();
@@ -332,10 +334,10 @@ fn a_node_without_the_raft_key_that_others_use_does_not_agree() {
     assert_eq!(audit.findings_total["ENC-AGREE"], 1, "{audit}");
     let told = &agree.findings[0].explanation;
     assert!(
-        told.contains("n3 uses the raft key 9") && told.contains("uses 12"),
+        told.contains("n3 uses raft key 9") && told.contains("uses key 12"),
         "{told}"
     );
-    // A state that had not come so far need not have it.
+    // A node whose state has not reached the key change need not have the key.
     newer["raft_applied_index"] = json!(95);
     disks.write_sidecar("n1", &newer);
     disks.write_sidecar("n2", &newer);
@@ -345,7 +347,7 @@ fn a_node_without_the_raft_key_that_others_use_does_not_agree() {
 }
 
 #[test]
-fn deleted_evidence_makes_the_invariants_that_need_it_inconclusive() {
+fn deleted_evidence_makes_dependent_invariants_inconclusive() {
     let verdict = |audit: &keyquake_audit::Audit, id| audit.invariant(id).unwrap().verdict;
     let disks = registered();
     let whole = sidecar(&disks, "n2");
@@ -381,7 +383,7 @@ fn deleted_evidence_makes_the_invariants_that_need_it_inconclusive() {
         let audited = audit.invariant(id).unwrap();
         assert_eq!(audited.verdict, Verdict::Inconclusive, "{audit}");
         assert!(
-            audited.reason.contains("the data of n2"),
+            audited.reason.contains("the data directory of n2"),
             "{}",
             audited.reason
         );

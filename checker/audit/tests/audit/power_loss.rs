@@ -1,4 +1,4 @@
-//! What a sidecar may lose with the power.
+//! Tests which sidecar changes a power loss may revert.
 
 use serde_json::json;
 
@@ -6,7 +6,7 @@ use crate::evidence::{anomalies, audited, evidence, registered, sidecar, states}
 use crate::fixture::{EPOCH, OLD_KEY};
 
 #[test]
-fn a_loss_of_power_takes_only_what_was_being_written() {
+fn power_loss_may_revert_only_recent_changes() {
     let disks = registered();
     let before = sidecar(&disks);
     let mut after = before.clone();

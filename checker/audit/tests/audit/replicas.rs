@@ -1,27 +1,33 @@
-//! Replicas with equal and with different states.
+//! Tests the comparison of replicas with equal and different states.
 
 use keyquake_audit::{Audit, Verdict};
 use keyquake_judge::InvariantVerdict;
 
 use crate::fixture::{Disks, EPOCH, HEADER, NODE_IDS, STORAGE_KEY, nonce, row_key};
 
-/// Above both cutovers.
+/// An index after both cutovers.
 const INDEX: u64 = 75;
 
 fn converged(audit: &Audit) -> &InvariantVerdict {
-    audit.invariant("CONV").expect("it is judged")
+    audit.invariant("CONV").expect("CONV has a verdict")
 }
 
 #[test]
-fn replicas_are_the_same_though_each_sealed_its_own_rows() {
+fn replicas_match_despite_different_nonces() {
     let audit = Disks::whole().audit();
     let whole = converged(&audit);
     assert_eq!(whole.verdict, Verdict::Valid, "{audit}");
-    assert!(whole.reason.contains("91 rows of n1"), "{}", whole.reason);
+    assert!(
+        whole
+            .reason
+            .contains("All 3 replicas match: 91 rows at index 91"),
+        "{}",
+        whole.reason
+    );
 }
 
 #[test]
-fn a_row_that_one_lacks_is_found() {
+fn detects_missing_row() {
     let disks = Disks::whole();
     disks.edit_table("n2", |rows| rows.remove(row_key(INDEX)).unwrap());
     let audit = disks.audit();
@@ -32,9 +38,9 @@ fn a_row_that_one_lacks_is_found() {
 }
 
 #[test]
-fn a_row_that_says_something_else_is_found() {
+fn detects_different_value() {
     let disks = Disks::whole();
-    // Sealed as it must be, under a nonce of its own: only that it is another value is wrong.
+    // Encrypt correctly with a fresh nonce, so that only the value is wrong.
     let bound = [&HEADER[..], &row_key(INDEX)].concat();
     let fresh = nonce(NODE_IDS[1], EPOCH, 9000);
     let value = disks.sealed_with(INDEX - 1, STORAGE_KEY, STORAGE_KEY, &bound, fresh);
@@ -45,7 +51,7 @@ fn a_row_that_says_something_else_is_found() {
 }
 
 #[test]
-fn a_replica_that_is_behind_is_no_other() {
+fn lagging_replica_is_valid() {
     let disks = Disks::whole();
     disks.edit_table("n3", |rows| {
         (INDEX + 1..=90).for_each(|index| rows.remove(row_key(index)).unwrap());
@@ -54,22 +60,22 @@ fn a_replica_that_is_behind_is_no_other() {
     });
     let audit = disks.audit();
     assert_eq!(converged(&audit).verdict, Verdict::Valid, "{audit}");
-    // A replica that is behind must still have the rows that it has applied.
+    // A lagging replica must still have the rows that it has applied.
     disks.edit_table("n3", |rows| rows.remove(row_key(INDEX)).unwrap());
     let audit = disks.audit();
     assert_eq!(converged(&audit).verdict, Verdict::Violated, "{audit}");
 }
 
 #[test]
-fn what_does_not_open_is_not_compared() {
+fn skips_rows_that_cannot_be_decrypted() {
     let disks = Disks::whole();
     let mut subject = disks.subject();
     subject.kek = None;
     let audit = keyquake_audit::audit(&subject).unwrap();
     let shut = converged(&audit);
-    // The 30 rows from before phase 1 are in the clear, and one that is deleted.
-    assert!(shut.reason.contains("31 rows of n1"), "{audit}");
-    // A state that does not say how far it is can't be compared with any other.
+    // Only the 30 plaintext rows from before phase 1 and one tombstone are comparable.
+    assert!(shut.reason.contains("31 rows at index 91"), "{audit}");
+    // A state without an applied index cannot be compared.
     for node in ["n1", "n2"] {
         disks.edit_table(node, |rows| rows.remove("_meta_applied_index").unwrap());
     }

@@ -1,6 +1,7 @@
-//! An older file in the place of a newer one of the same node: every envelope opens, and every
-//! checksum matches. It is found by what the node had before, by its log, and by its engine's
-//! manifest, and distinguished from what a store may do.
+//! Tests the detection of files that were replaced by an older version from the same node.
+//!
+//! All envelopes and checksums in such a file are valid. The audit must detect it from earlier copies, the log and
+//! the engine's manifest, and distinguish it from legal store behavior.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +14,7 @@ use crate::evidence::{
 };
 use crate::fixture::{Disks, EPOCH, NODE_IDS, NODES, VALUES, log_key, nonce, row_key};
 
-/// When the copies of [`copy`] are made.
+/// The timestamp of the copies that [`copy`] makes.
 const COPIED_NS: u64 = 500_000_000;
 const APPLIED: &str = "_meta_applied_index";
 
@@ -25,7 +26,7 @@ fn load(node: &str, begun_ns: u64) -> ProcessLoad {
     }
 }
 
-/// The anomalies of the replicas; a file that was put back must break no other invariant.
+/// Returns the CONV anomalies, after asserting that no other invariant is violated.
 fn only(audit: &Audit) -> Vec<String> {
     let mut others = audit.invariants.iter().filter(|one| one.id != "CONV");
     assert!(others.all(|one| one.findings.is_empty()), "{audit}");
@@ -39,7 +40,7 @@ fn put(from: &Path, to: &Path) {
     copy_folder(from, to);
 }
 
-/// A row of a key that was written at `index`, and again at 88.
+/// Returns two versions of a row, written at `index` and at 88.
 fn versions(disks: &Disks, index: u64) -> [(Vec<u8>, Vec<u8>); 2] {
     [index, 88].map(|at| {
         let user = &row_key(index)[..row_key(index).len() - 8];
@@ -50,10 +51,10 @@ fn versions(disks: &Disks, index: u64) -> [(Vec<u8>, Vec<u8>); 2] {
 }
 
 #[test]
-fn an_older_state_is_found_unless_a_process_may_have_begun_from_a_snapshot() {
+fn detects_state_rollback_unless_node_restarted() {
     for (begun_ns, expected) in [
         (0, &["state-went-back"][..]),
-        // It may not have opened its files when they were copied.
+        // The new process may not yet have opened its files when they were copied.
         (COPIED_NS - 1, &[]),
         (COPIED_NS + 1, &[]),
     ] {
@@ -76,11 +77,11 @@ fn an_older_state_is_found_unless_a_process_may_have_begun_from_a_snapshot() {
         put(&older, &state);
         let audit = audited(&disks, evidence.clone());
         assert_eq!(only(&audit), expected, "{audit}");
-        // The plan did it.
+        // A rollback by the plan is not a violation.
         evidence.tampered.insert("n2".to_owned(), COPIED_NS + 1);
         let audit = audited(&disks, evidence.clone());
         assert_eq!(audit.verdict, Verdict::Valid, "{audit}");
-        // Where processes were not watched, nothing is known of them.
+        // Without process records for the node, a restart cannot be ruled out.
         evidence.tampered.clear();
         evidence.index.loads = vec![load("n1", 0)];
         let audit = audited(&disks, evidence);
@@ -89,11 +90,11 @@ fn an_older_state_is_found_unless_a_process_may_have_begun_from_a_snapshot() {
 }
 
 #[test]
-fn an_older_row_is_found_where_the_state_is_as_far_even_after_a_restart() {
+fn detects_row_rollback_even_after_restart() {
     for (before, after, expected) in [
-        // Newer, then older.
+        // A newer version is followed by an older one.
         (Some(1), Some(0), "row-went-back"),
-        // Deleted, and there again.
+        // A deleted row reappears.
         (None, Some(0), "row-came-back"),
     ] {
         let disks = registered();
@@ -124,7 +125,7 @@ fn an_older_row_is_found_where_the_state_is_as_far_even_after_a_restart() {
                 .as_deref(),
             Some("n2")
         );
-        // The newer one after the older one is right.
+        // The reverse order is legal.
         set(before);
         let mut forth = evidence.clone();
         put(
@@ -139,7 +140,7 @@ fn an_older_row_is_found_where_the_state_is_as_far_even_after_a_restart() {
     }
 }
 
-/// A command of the reference store, by its proto: `single { set { key, value } }` or `single { del }`.
+/// Encodes a reference store command as the protobuf `single { set { key, value } }` or `single { del }`.
 fn command(op: u8, key: &str) -> Vec<u8> {
     let field = |tag: u8, bytes: &[u8]| [&[tag << 3 | 2, bytes.len() as u8], bytes].concat();
     let mut arguments = field(1, key.as_bytes());
@@ -153,13 +154,13 @@ const SET: u8 = 4;
 const DEL: u8 = 6;
 
 #[test]
-fn the_state_has_what_its_own_log_says_even_if_all_nodes_were_put_back_alike() {
+fn detects_rollback_on_all_nodes_from_log() {
     let disks = registered();
     let log = |op: u8, first_sent: Option<u64>| {
         for node in NODES {
             disks.edit_log(node, |rows| {
                 if let Some(index) = first_sent {
-                    // The log is in the clear there.
+                    // The log is not yet encrypted at this index.
                     let entry = disks.entry(index, &command(op, "k45"));
                     rows.insert(log_key(index), entry).unwrap();
                 }
@@ -194,16 +195,16 @@ fn the_state_has_what_its_own_log_says_even_if_all_nodes_were_put_back_alike() {
         (SET, None, None, &["row-not-as-logged"]),
         (DEL, None, None, &[]),
         (DEL, Some(0), None, &["row-not-as-logged"]),
-        // The row is what the same command wrote the first time.
+        // The row comes from the first attempt of the same command.
         (SET, Some(0), Some(45), &[]),
-        // The row is of a write between the two.
+        // The row comes from a write between the two attempts.
         (SET, Some(0), Some(40), &[]),
         (SET, None, Some(45), &["row-not-as-logged"]),
     ] {
         log(op, first_sent);
         state(version);
         let mut subject = disks.subject();
-        // What is in the log was never planted.
+        // The values in this log are not canaries.
         subject.canaries = None;
         let audit = audit(&subject).unwrap();
         assert_eq!(only(&audit), expected, "{op} {version:?}: {audit}");
@@ -217,7 +218,7 @@ fn the_state_has_what_its_own_log_says_even_if_all_nodes_were_put_back_alike() {
 }
 
 #[test]
-fn an_older_log_is_found() {
+fn detects_log_rollback() {
     let disks = registered();
     let mut evidence = evidence();
     evidence.index.collections = vec![copy(&disks, "n3", "1", true)];
@@ -227,7 +228,7 @@ fn an_older_log_is_found() {
     });
     let audit = audited(&disks, evidence.clone());
     assert_eq!(only(&audit), ["log-went-back"], "{audit}");
-    // With an older state beside it, only what was seen before can tell.
+    // If the state is rolled back too, only the earlier copy reveals it.
     disks.edit_table("n3", |rows| {
         (70..=VALUES).for_each(|index| rows.remove(row_key(index)).unwrap());
         rows.insert(APPLIED, 69_u64.to_le_bytes()).unwrap();
@@ -238,7 +239,7 @@ fn an_older_log_is_found() {
 }
 
 #[test]
-fn a_running_node_may_have_a_snapshot_in_its_state_before_its_log() {
+fn running_node_may_install_snapshot_before_updating_log() {
     for (is_down, expected) in [(false, &[][..]), (true, &["log-went-back"])] {
         let disks = registered();
         disks.edit_log("n3", |rows| {
@@ -259,7 +260,7 @@ fn a_running_node_may_have_a_snapshot_in_its_state_before_its_log() {
     }
 }
 
-/// The real node's disk, audited with an earlier copy of itself.
+/// Copies the real node's disk, applies `change`, and audits the result with the earlier copy as evidence.
 fn of_real(real: &Real, change: impl FnOnce(&Real), begun_ns: u64) -> Audit {
     let mut subject = real.subject();
     let folder = real.dir.path().join("copy");
@@ -283,10 +284,10 @@ const OTHER_TABLE: &str = "fsm.db/000014.sst";
 const MARKER: &str = "fsm.db/marker.manifest.000006.MANIFEST-000025";
 
 #[test]
-fn a_table_in_the_place_of_another_is_told_by_what_the_manifest_says() {
+fn detects_swapped_table_from_manifest() {
     let whole = of_real(&Real::whole(), |_| {}, 0);
     assert!(anomalies(&whole, "CONV").is_empty(), "{whole}");
-    // Both are whole, and of this node.
+    // Both tables are intact and belong to this node.
     for (from, to) in [(OTHER_TABLE, TABLE), (TABLE, OTHER_TABLE)] {
         let real = Real::whole();
         fs::copy(real.path(from), real.path(to)).unwrap();
@@ -299,7 +300,7 @@ fn a_table_in_the_place_of_another_is_told_by_what_the_manifest_says() {
 }
 
 #[test]
-fn an_older_manifest_and_what_it_leaves_out_are_found() {
+fn detects_manifest_rollback() {
     let older = |real: &Real| {
         let marker = real.path("fsm.db/marker.manifest.000005.MANIFEST-000021");
         fs::rename(real.path(MARKER), marker).unwrap();
@@ -311,7 +312,7 @@ fn an_older_manifest_and_what_it_leaves_out_are_found() {
 }
 
 #[test]
-fn a_table_log_that_is_older_is_a_state_that_went_back() {
+fn older_table_log_is_state_rollback() {
     let shorter = |real: &Real| {
         real.edit("fsm.db/000026.log", |bytes| bytes.truncate(bytes.len() / 2));
     };

@@ -23,7 +23,7 @@ fn verdict(index: u64, key: u32) -> Option<Verdict> {
 }
 
 #[test]
-fn the_old_key_is_a_violation_once_the_grace_period_is_over() {
+fn old_key_is_violation_after_grace_period() {
     assert_eq!(verdict(391, OLD_KEY), Some(Verdict::Valid));
     assert_eq!(verdict(392, OLD_KEY), Some(Verdict::Violated));
     assert_eq!(verdict(392, STORAGE_KEY), Some(Verdict::Valid));

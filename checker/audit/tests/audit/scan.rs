@@ -1,4 +1,4 @@
-//! Values and keys in the clear are found in any file, at any place.
+//! Tests that plaintext values and keys are found at any offset in any file.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -22,7 +22,7 @@ fn leak(path: &Path, bytes: &[u8]) -> u64 {
     at
 }
 
-/// The places of all findings of an invariant, with the byte.
+/// Returns the place and byte offset of each finding of an invariant.
 fn places(audit: &Audit, invariant: &str) -> Vec<(Place, Option<u64>)> {
     let audited = audit.invariant(invariant).unwrap();
     audited
@@ -33,7 +33,7 @@ fn places(audit: &Audit, invariant: &str) -> Vec<(Place, Option<u64>)> {
 }
 
 #[test]
-fn a_canary_may_stand_where_its_time_allows_it() {
+fn allowed_plaintext_locations_depend_on_write_time() {
     let disks = Disks::whole();
     let data = disks.data_dir("n2");
     let locations = [
@@ -77,7 +77,7 @@ fn a_canary_may_stand_where_its_time_allows_it() {
             let before = leak(path, b"\x00around");
             let at = leak(path, disks.text(index).as_bytes());
             assert!(at > before);
-            // Behind "v59." the canary begins.
+            // The canary starts after a prefix such as "v59.".
             let number = (index - 1).to_string().len() as u64 + 2;
             if forbidden.contains(place) {
                 expected.push((*place, Some(at + number)));
@@ -97,7 +97,7 @@ fn a_canary_may_stand_where_its_time_allows_it() {
 }
 
 #[test]
-fn a_canary_is_found_in_every_spelling_and_the_spelling_is_told() {
+fn finds_and_names_each_canary_encoding() {
     let disks = Disks::whole();
     let text = disks.text(RAFT_CUTOVER + 1);
     let hex: String = text.bytes().map(|byte| format!("{byte:02X}")).collect();
@@ -115,13 +115,14 @@ fn a_canary_is_found_in_every_spelling_and_the_spelling_is_told() {
         .collect();
     assert_eq!(told.len(), 3, "{audit}");
     for (told, how) in told.iter().zip(["base64", "hex", "JSON escapes"]) {
-        let expected = format!("value {RAFT_CUTOVER} of key 1 stands in the clear, in {how}");
+        let expected =
+            format!("value {RAFT_CUTOVER} of key 1 appears in plaintext, encoded as {how}");
         assert_eq!(**told, expected);
     }
 }
 
 #[test]
-fn bare_keys_are_found_in_every_spelling() {
+fn finds_unwrapped_keys_in_each_encoding() {
     let disks = Disks::whole();
     let key = disks.dek(RAFT_KEY).expose().to_vec();
     let kek = disks.kek.expose().to_vec();
@@ -133,25 +134,25 @@ fn bare_keys_are_found_in_every_spelling() {
             &data.join("tmp"),
             key.clone(),
             Place::Other,
-            "raft DEK 9 stands here, raw",
+            "raft DEK 9 is exposed in this file (encoding: raw)",
         ),
         (
             &data.join("fsm.db").join("x"),
             hex.into_bytes(),
             Place::Tables,
-            "raft DEK 9 stands here, hex",
+            "raft DEK 9 is exposed in this file (encoding: hex)",
         ),
         (
             &log,
             format!("kek={}", STANDARD.encode(&kek)).into_bytes(),
             Place::ProcessLog,
-            "KEK stands here, base64",
+            "KEK is exposed in this file (encoding: base64)",
         ),
         (
             &disks.sidecar_path("n1").with_extension("json.tmp"),
             kek,
             Place::Sidecar,
-            "KEK stands here, raw",
+            "KEK is exposed in this file (encoding: raw)",
         ),
     ];
     for (path, bytes, place, text) in leaks {
@@ -167,7 +168,7 @@ fn bare_keys_are_found_in_every_spelling() {
         assert!(finding.explanation.contains(text), "{finding}");
         fs::remove_file(path).unwrap();
     }
-    // The KEK's own file beside a sidecar is where it belongs.
+    // The KEK file itself may be in a sidecar's directory.
     let mut subject = disks.subject();
     let beside = disks.sidecar_path("n1").with_file_name("kek");
     fs::rename(subject.kek.as_ref().unwrap(), &beside).unwrap();

@@ -1,4 +1,4 @@
-//! One thing changed on a disk: found, named, and told apart from every other.
+//! Tests that each kind of tampering is detected and diagnosed correctly.
 
 use std::ops::Deref;
 use std::{fmt, fs};
@@ -11,13 +11,12 @@ use crate::fixture::{
     VALUES, log_key, nonce, row_key, version_1, version_2,
 };
 
-/// Above both cutovers.
+/// An index after both cutovers.
 const INDEX: u64 = 75;
-/// Where the envelope begins in a row's value.
+/// The offset of the envelope in a row's value.
 const BODY: usize = 9;
 
-/// The one finding there is, if nothing else is broken. The row's difference from those of other nodes
-/// is left out.
+/// Returns the audit's only finding. Ignores CONV, since a tampered row also differs from the other replicas.
 fn only(audit: &Audit) -> BrokenInvariant {
     let others = audit.invariants.iter().filter(|one| one.id != "CONV");
     let broken: Vec<_> = others.filter(|one| !one.findings.is_empty()).collect();
@@ -29,7 +28,7 @@ fn only(audit: &Audit) -> BrokenInvariant {
     }
 }
 
-/// A finding, and the invariant that it breaks.
+/// A finding and the invariant that it violates.
 struct BrokenInvariant {
     invariant: String,
     finding: Finding,
@@ -49,7 +48,7 @@ impl Deref for BrokenInvariant {
     }
 }
 
-/// Tampers with one row of n2's table, and gives what was found.
+/// Tampers with one row of n2's table, and returns the finding.
 fn with_row(index: u64, change: impl FnOnce(&Disks, &mut Vec<u8>)) -> BrokenInvariant {
     let disks = Disks::whole();
     disks.edit_table("n2", |rows| {
@@ -66,7 +65,7 @@ fn with_row(index: u64, change: impl FnOnce(&Disks, &mut Vec<u8>)) -> BrokenInva
     found
 }
 
-/// Puts another payload into one entry of n2's log, and gives what was found.
+/// Replaces the payload of one entry in n2's log, and returns the finding.
 fn with_payload(index: u64, payload: impl FnOnce(&Disks) -> Vec<u8>) -> BrokenInvariant {
     let disks = Disks::whole();
     let entry = disks.entry(index, &payload(&disks));
@@ -94,7 +93,7 @@ fn is(found: &BrokenInvariant, invariant: &str, anomaly: &str) {
 }
 
 #[test]
-fn every_part_of_a_row_is_told_apart() {
+fn diagnoses_each_modified_part_of_row() {
     let header = BODY;
     let (key_id, nonce, ciphertext) = (BODY + 2, BODY + 6, BODY + 18);
     for (byte, anomaly) in [
@@ -128,7 +127,7 @@ fn every_part_of_a_row_is_told_apart() {
 }
 
 #[test]
-fn a_value_of_another_row_or_key_is_named() {
+fn diagnoses_moved_value_and_wrong_key() {
     let moved = with_row(INDEX, |disks, value| {
         *value = disks.sealed_row(
             INDEX + 1,
@@ -138,7 +137,7 @@ fn a_value_of_another_row_or_key_is_named() {
     });
     is(&moved, "ENC-OPEN", "moved");
     assert!(moved.explanation.contains("k76"), "{moved}");
-    // The envelope was sealed for a row that was deleted since.
+    // The envelope was encrypted for a row that has since been deleted.
     let stale = with_row(INDEX, |disks, value| {
         *value = disks.sealed_row(INDEX, b"another row's key", nonce(NODE_IDS[1], EPOCH, 1000));
     });
@@ -159,12 +158,12 @@ fn a_value_of_another_row_or_key_is_named() {
 }
 
 #[test]
-fn an_envelope_made_in_a_wrong_way_is_told_from_a_damaged_one() {
+fn distinguishes_wrong_encryption_from_corruption() {
     let fresh = nonce(NODE_IDS[1], EPOCH, 1000);
     for (bound, lacks) in [
-        (&HEADER[..], "without the row's key in"),
-        (&row_key(INDEX)[..], "without the value's header in"),
-        (&[][..], "without the row's key and the value's header in"),
+        (&HEADER[..], "without the row key in"),
+        (&row_key(INDEX)[..], "without the value header in"),
+        (&[][..], "without the row key and the value header in"),
     ] {
         let found = with_row(INDEX, |disks, value| {
             *value = disks.sealed_with(INDEX, STORAGE_KEY, STORAGE_KEY, bound, fresh);
@@ -186,7 +185,7 @@ fn an_envelope_made_in_a_wrong_way_is_told_from_a_damaged_one() {
 }
 
 #[test]
-fn a_cutover_is_where_the_store_said() {
+fn cutover_must_match_reported_index() {
     let disks = Disks::whole();
     let mut subject = disks.subject();
     subject.answered.storage = Some(STORAGE_CUTOVER);
@@ -200,14 +199,14 @@ fn a_cutover_is_where_the_store_said() {
 }
 
 #[test]
-fn a_clear_value_above_the_cutover_is_plain_and_below_it_is_not() {
+fn detects_plaintext_value_after_cutover() {
     let disks = Disks::whole();
     let clear = disks.clear_row(INDEX);
     disks.edit_table("n2", |rows| rows.insert(row_key(INDEX), clear).unwrap());
     let audit = disks.audit();
     let plain = audit.invariant("ENC-PLAIN").unwrap();
     let anomalies: Vec<_> = plain.findings.iter().map(|one| &*one.anomaly).collect();
-    // By the row that the engine gives, and by the bytes of its journal.
+    // The leak is found both in the journal's raw bytes and in the parsed row.
     assert_eq!(anomalies, ["canary-in-the-clear", "clear-value"], "{audit}");
     assert_eq!(audit.total(Place::Tables).clear_by_wrong, 1);
     let others = audit.invariants.iter().filter(|one| one.id != "ENC-PLAIN");
@@ -218,7 +217,7 @@ fn a_clear_value_above_the_cutover_is_plain_and_below_it_is_not() {
 }
 
 #[test]
-fn every_part_of_an_entry_is_told_apart() {
+fn diagnoses_each_modified_part_of_entry() {
     for (byte, anomaly) in [
         (0, "header-changed"),
         (1, "header-changed"),
@@ -251,7 +250,7 @@ fn every_part_of_an_entry_is_told_apart() {
 }
 
 #[test]
-fn entries_are_envelopes_above_the_cutover_only() {
+fn entries_are_encrypted_exactly_after_cutover() {
     let disks = Disks::whole();
     let clear = disks.entry(INDEX, &disks.clear_payload(INDEX));
     disks.edit_log("n2", |rows| rows.insert(log_key(INDEX), clear).unwrap());
@@ -261,7 +260,7 @@ fn entries_are_envelopes_above_the_cutover_only() {
     assert_eq!(boundary.findings[0].anomaly, "clear-above-cutover");
     let plain = audit.invariant("ENC-PLAIN").unwrap();
     assert_eq!(plain.findings[0].anomaly, "canary-in-the-clear");
-    // A registration in the clear has no canary in it.
+    // A plaintext registration entry contains no canary.
     let registration = with_payload(INDEX, |_| [&[3, 1][..], &[0; 14]].concat());
     is(&registration, "ENC-BOUNDARY", "clear-above-cutover");
 
@@ -272,7 +271,7 @@ fn entries_are_envelopes_above_the_cutover_only() {
 }
 
 #[test]
-fn snapshots_keep_the_cutover_and_their_rows() {
+fn checks_snapshot_cutover_and_rows() {
     let rows = |disks: &Disks| {
         let sealed: Vec<_> = (31..=VALUES)
             .map(|index| {
@@ -298,7 +297,7 @@ fn snapshots_keep_the_cutover_and_their_rows() {
             (Some("n3"), Some(Place::Snapshots))
         );
     }
-    // A bit flipped in the file breaks its checksum and the one value.
+    // A flipped bit invalidates both the file's checksum and one value.
     let disks = Disks::whole();
     let path = disks.snapshot_path("n3");
     let mut bytes = fs::read(&path).unwrap();
@@ -318,8 +317,8 @@ fn snapshots_keep_the_cutover_and_their_rows() {
 }
 
 #[test]
-fn a_nonce_for_two_things_is_found_across_nodes() {
-    // n1 and n3 seal different values under n2's nonce of index 75.
+fn detects_nonce_reuse_across_nodes() {
+    // n1 and n3 each encrypt a different value with the nonce that n2 used at index 75.
     for node in ["n1", "n3"] {
         let disks = Disks::whole();
         let stolen = nonce(NODE_IDS[1], EPOCH, INDEX);
@@ -332,7 +331,7 @@ fn a_nonce_for_two_things_is_found_across_nodes() {
 }
 
 #[test]
-fn nonces_that_no_node_may_make_are_found() {
+fn detects_malformed_nonces() {
     for (bad, anomaly) in [
         (nonce(0x1234, EPOCH, 7000), "node-id-unknown"),
         (nonce(NODE_IDS[1], EPOCH, 0), "count-zero"),
@@ -348,7 +347,7 @@ fn nonces_that_no_node_may_make_are_found() {
 }
 
 #[test]
-fn sidecars_that_differ_or_are_torn_are_found() {
+fn detects_differing_and_malformed_sidecars() {
     type Change = fn(&mut serde_json::Value);
     let changes: [(Change, &str, &str); 4] = [
         (
@@ -377,7 +376,7 @@ fn sidecars_that_differ_or_are_torn_are_found() {
     ];
     for (change, invariant, anomaly) in changes {
         let disks = Disks::whole();
-        // n3's rows and entries open with its own sidecar: only what is asked may differ.
+        // Start from n1's sidecar, so that n3 differs only by the change under test.
         let text = fs::read_to_string(disks.sidecar_path("n1")).unwrap();
         let mut sidecar = serde_json::from_str(&text).unwrap();
         change(&mut sidecar);
@@ -388,7 +387,7 @@ fn sidecars_that_differ_or_are_torn_are_found() {
         assert_eq!(audited.findings[0].anomaly, anomaly);
         assert_eq!(audited.findings[0].location.node.as_deref(), Some("n3"));
     }
-    // A node that is behind names no cutover, and that is no difference.
+    // A lagging node records no cutover, which is not a difference.
     let disks = Disks::whole();
     let mut behind = disks.sidecar();
     let text = fs::read_to_string(disks.sidecar_path("n1")).unwrap();
@@ -402,7 +401,7 @@ fn sidecars_that_differ_or_are_torn_are_found() {
 }
 
 #[test]
-fn a_key_that_is_missing_on_one_node_is_not_one_that_is_missing_everywhere() {
+fn distinguishes_locally_missing_key_from_unknown_key() {
     let disks = Disks::whole();
     let text = fs::read_to_string(disks.sidecar_path("n1")).unwrap();
     let mut sidecar: serde_json::Value = serde_json::from_str(&text).unwrap();
@@ -421,7 +420,7 @@ fn a_key_that_is_missing_on_one_node_is_not_one_that_is_missing_everywhere() {
         "{audit}"
     );
     assert!(
-        open.findings[0].explanation.contains("that of n1"),
+        open.findings[0].explanation.contains("the sidecar of n1"),
         "{audit}"
     );
 
@@ -439,7 +438,7 @@ fn a_key_that_is_missing_on_one_node_is_not_one_that_is_missing_everywhere() {
 }
 
 #[test]
-fn envelopes_of_rows_and_entries_that_are_gone_are_opened_too() {
+fn decrypts_deleted_rows_and_entries() {
     let replace = |disks: &Disks, damages: bool| {
         disks.edit_table("n2", |rows| {
             let value = rows.get(row_key(INDEX)).unwrap().unwrap();
@@ -486,9 +485,9 @@ fn envelopes_of_rows_and_entries_that_are_gone_are_opened_too() {
     }
 }
 
-/// Phase 2 alone asks nothing of values, whatever its journals hold.
+/// Phase 2 alone does not require values to be encrypted, even if the journals contain deleted encrypted entries.
 #[test]
-fn an_entry_that_is_gone_is_no_row() {
+fn deleted_entry_does_not_count_as_row() {
     let disks = Disks::whole();
     let mut sidecar = disks.sidecar();
     sidecar["storage_envelope_active"] = json!(false);

@@ -1,4 +1,4 @@
-//! Disks of a store that encrypts them by itself, in a format that the audit does not know.
+//! Tests with a store that encrypts its files in a format that the audit does not know.
 
 use std::fs;
 
@@ -8,7 +8,7 @@ use keyquake_audit::{
 
 const VALUES: u64 = 50;
 
-/// Audits two nodes, each with one file that has these bytes. The values 0 .. 50 of key 1 must be there.
+/// Audits two nodes, each of which has one file containing `bytes`. Values `0..50` of key 1 must be on disk.
 fn audited(bytes: &[u8]) -> Audit {
     let dir = tempfile::tempdir().unwrap();
     let mut canaries = Canaries::new(Canary::of_seed(3));
@@ -45,7 +45,7 @@ fn verdicts(audit: &Audit) -> Vec<(&str, Verdict)> {
     judged.map(|one| (&*one.id, one.verdict)).collect()
 }
 
-/// Bytes that look sealed.
+/// Generates bytes that look like ciphertext.
 fn sealed(length: usize) -> Vec<u8> {
     let mut state = 1_u64;
     let mut next = || {
@@ -58,7 +58,7 @@ fn sealed(length: usize) -> Vec<u8> {
 }
 
 #[test]
-fn sealed_files_that_have_room_for_the_values_are_valid() {
+fn large_enough_encrypted_files_are_valid() {
     let audit = audited(&sealed(4_000));
     let valid = [
         ("ENC-PLAIN", Verdict::Valid),
@@ -69,7 +69,7 @@ fn sealed_files_that_have_room_for_the_values_are_valid() {
 }
 
 #[test]
-fn a_value_in_the_clear_is_found_with_its_place() {
+fn finds_and_locates_plaintext_value() {
     let text = Canary::of_seed(3).text(1, 17);
     let audit = audited(&[&sealed(4_000), text.as_bytes(), &sealed(100)].concat());
     let plain = audit.invariant("ENC-PLAIN").unwrap();
@@ -82,7 +82,7 @@ fn a_value_in_the_clear_is_found_with_its_place() {
 }
 
 #[test]
-fn files_without_room_for_the_values_prove_nothing() {
+fn too_small_files_are_inconclusive() {
     let audit = audited(&sealed(700));
     let open = [
         ("ENC-PLAIN", Verdict::Inconclusive),

@@ -1,5 +1,4 @@
-//! etcd's files, in which elastickv keeps its Raft log: segments of the write-ahead log, and
-//! pointers to snapshots.
+//! Parsers for the etcd formats in which elastickv stores its Raft log: WAL segments and snapshot pointers.
 
 pub(super) mod snap;
 pub(super) mod wal;

@@ -1,5 +1,5 @@
-//! `snap/<term>-<index>.snap`: a checksum, and in it what etcd knows of a snapshot; its data
-//! is elastickv's pointer to the file that holds the state.
+//! Parses `snap/<term>-<index>.snap`, which holds etcd's checksummed snapshot metadata. Its data field is elastickv's
+//! pointer to the file that contains the state.
 
 use prost::Message;
 
@@ -35,7 +35,7 @@ struct Metadata {
     term: u64,
 }
 
-/// Which snapshot a file points to.
+/// A pointer to a snapshot.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Pointer {
     pub(crate) term: u64,
@@ -45,42 +45,41 @@ pub(crate) struct Pointer {
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum State {
-    /// In `fsm-snap`, with this checksum.
-    Elsewhere { crc: u32 },
-    /// In the file itself, as early releases wrote it.
-    Here(Vec<u8>),
+    /// The state is in `fsm-snap` and has this checksum.
+    External { crc: u32 },
+    /// The state is inline, as early releases wrote it.
+    Inline(Vec<u8>),
 }
 
-/// Takes a pointer apart.
+/// Parses a snapshot pointer file.
 pub(crate) fn parse(file: &[u8]) -> Read<Pointer> {
-    let sealed = Sealed::decode(file).map_err(|error| format!("it does not decode: {error}"))?;
+    let sealed = Sealed::decode(file)
+        .map_err(|error| format!("failed to decode the snapshot pointer: {error}"))?;
     if sealed.data.is_empty() {
-        return Err("it is empty".to_owned());
+        return Err("the snapshot pointer is empty".to_owned());
     }
     if crc32c::crc32c(&sealed.data) != sealed.crc {
-        return Err("its checksum is not that of its bytes".to_owned());
+        return Err("checksum mismatch in the snapshot pointer".to_owned());
     }
     let snapshot = SnapshotMessage::decode(&sealed.data[..])
-        .map_err(|error| format!("what it seals does not decode: {error}"))?;
+        .map_err(|error| format!("failed to decode the snapshot metadata: {error}"))?;
     let Metadata { index, term } = snapshot.metadata.unwrap_or_default();
     let data = snapshot.data;
     let state = match data.len() == POINTER_BYTES && data.starts_with(MAGIC) {
-        false => State::Here(data),
+        false => State::Inline(data),
         true => {
             let mut cursor = Cursor::new(&data[MAGIC.len()..]);
             let (version, of) = (cursor.byte()?, cursor.u64_big()?);
             if version != VERSION {
-                return Err(format!(
-                    "its pointer is of version {version}, which is not known"
-                ));
+                return Err(format!("unknown snapshot pointer version {version}"));
             }
             if of != index {
                 return Err(format!(
-                    "it is for index {index}, and points to that of {of}"
+                    "the pointer for index {index} refers to the snapshot at index {of}"
                 ));
             }
             let crc = cursor.u32_big()?;
-            State::Elsewhere { crc }
+            State::External { crc }
         }
     };
     Ok(Pointer { term, index, state })
@@ -105,9 +104,9 @@ mod tests {
     }
 
     #[test]
-    fn pointers_are_read_and_every_flip_is_noticed() {
+    fn parses_pointer_and_detects_bit_flips() {
         let whole = file(9, 9);
-        let state = State::Elsewhere { crc: 7 };
+        let state = State::External { crc: 7 };
         let expected = Pointer {
             term: 3,
             index: 9,

@@ -1,15 +1,15 @@
-//! Segments of the write-ahead log, `wal/*.wal`: `length LE64 ‖ record ‖ padding`, each record
-//! with a checksum that runs on from the one before. As in etcd's `storage/wal`.
+//! Parses write-ahead log segments (`wal/*.wal`), following etcd's `storage/wal`. Each frame is
+//! `length LE64 ‖ record ‖ padding`, and each record's checksum is chained to the previous one.
 //!
-//! etcd stops at the first record that does not fit. This reader goes on behind it: what is
-//! there tells a torn end from damage, and may hold envelopes.
+//! etcd stops at the first invalid record, but this reader continues. The remaining bytes distinguish a torn tail
+//! from corruption, and they may contain envelopes.
 
 use prost::Message;
 
 use crate::disk::bytes::is_torn;
 
 const LENGTH_BYTES: usize = 8;
-/// Kinds of records.
+/// Record types.
 const METADATA: i64 = 1;
 const ENTRY: i64 = 2;
 const STATE: i64 = 3;
@@ -27,44 +27,44 @@ struct RecordMessage {
     data: Option<Vec<u8>>,
 }
 
-/// `walpb.Snapshot`, as far as it matters.
+/// The part of `walpb.Snapshot` that the audit needs.
 #[derive(Clone, PartialEq, Message)]
 struct SnapshotMessage {
     #[prost(uint64, tag = "1")]
     index: u64,
 }
 
-/// A record of a segment that the audit reads.
+/// A WAL record that is relevant to the audit.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Item {
-    /// An entry of the Raft log, still encoded.
+    /// An encoded Raft log entry. `fits` is whether its checksum matches.
     Entry { bytes: Vec<u8>, fits: bool },
-    /// A snapshot was made, or came from another node: the log may go on behind its index.
+    /// A snapshot was taken or received, so the log may continue after its index.
     Snapshot { index: u64 },
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Segment {
-    /// In the order in which they were written, each with where it lies.
+    /// The records in write order, each with its file offset.
     pub(crate) items: Vec<(u64, Item)>,
-    /// Damaged bytes: their offset, and what is wrong.
+    /// The offset and description of each corruption.
     pub(crate) damage: Vec<(u64, String)>,
-    /// Where it ends in the middle of a record, and how.
+    /// The offset and description of a torn final record.
     pub(crate) cut: Option<(u64, String)>,
 }
 
-/// Reads segments one after the other: the checksum runs through all of them.
+/// Parses segments in order, because the checksum chain spans all of them.
 #[derive(Default)]
 pub(crate) struct Segments {
-    /// The running checksum after the last record: as computed, and as stored.
-    /// `None` where nothing is known of what stands before.
+    /// The running checksum after the last record, both as computed and as stored. It is `None` if the preceding
+    /// records are unknown.
     crc: Option<[u32; 2]>,
 }
 
-/// A place where no record stands.
+/// The reason why no valid frame starts at an offset.
 struct Broken {
     what: String,
-    /// The record would end behind the file.
+    /// Whether the record would extend past the end of the file.
     reaches_end: bool,
 }
 
@@ -75,21 +75,21 @@ struct Frame {
 }
 
 impl Segments {
-    /// Takes the next segment apart.
+    /// Parses the next segment.
     pub(crate) fn parse(&mut self, file: &[u8]) -> Segment {
         let mut segment = Segment::default();
         let mut at = 0;
         while at + LENGTH_BYTES <= file.len() {
             if file[at..at + LENGTH_BYTES] == [0; LENGTH_BYTES] {
-                // The rest is allocated, and was never written.
+                // The rest of the file is preallocated space that was never written.
                 if file[at..].iter().all(|byte| *byte == 0) {
                     return segment;
                 }
                 let broken = Broken {
-                    what: "a record without a length".to_owned(),
+                    what: "a WAL record has zero length".to_owned(),
                     reaches_end: false,
                 };
-                let Some(next) = self.behind(file, at, broken, &mut segment) else {
+                let Some(next) = self.resync(file, at, broken, &mut segment) else {
                     return segment;
                 };
                 at = next;
@@ -103,7 +103,7 @@ impl Segments {
                     at = next;
                 }
                 Err(broken) => {
-                    let Some(next) = self.behind(file, at, broken, &mut segment) else {
+                    let Some(next) = self.resync(file, at, broken, &mut segment) else {
                         return segment;
                     };
                     at = next;
@@ -111,12 +111,12 @@ impl Segments {
             }
         }
         if at < file.len() && file[at..].iter().any(|byte| *byte != 0) {
-            segment.cut = Some((at as u64, "the last record has no end".to_owned()));
+            segment.cut = Some((at as u64, "the last WAL record is truncated".to_owned()));
         }
         segment
     }
 
-    /// Takes in a record; `None` if it is the torn end.
+    /// Adds a record to `segment` and returns the next offset, or `None` if the record is the torn tail.
     fn take(
         &mut self,
         file: &[u8],
@@ -131,33 +131,34 @@ impl Segments {
         } = frame;
         let data = record.data.unwrap_or_default();
         if at == 0 && record.kind != CHECKSUM {
-            let what = "it does not begin with a checksum".to_owned();
+            let what = "the WAL segment does not start with a checksum record".to_owned();
             segment.damage.push((0, what));
         }
         if !padded {
-            let what = "a record is not padded with zeros".to_owned();
+            let what = "a WAL record has nonzero padding".to_owned();
             segment.damage.push((at as u64, what));
         }
         if record.kind == CHECKSUM {
-            // At the head of each segment it says what the checksum is so far. The first one begins with 0, and
-            // etcd compares nothing with that.
+            // Each segment starts with the running checksum so far. The first segment starts with 0, which etcd does
+            // not compare with anything.
             let expected = self
                 .crc
                 .is_none_or(|crc| crc == [0; 2] || crc.contains(&record.crc));
             if !expected {
-                let what = "the checksum does not run on from what stands before".to_owned();
+                let what =
+                    "the checksum record does not continue the preceding checksum chain".to_owned();
                 segment.damage.push((at as u64, what));
             }
             self.crc = Some([record.crc; 2]);
             return Some(end);
         }
-        // Behind damage a record is taken by what it says itself.
+        // After corruption the chain is lost, so trust the record's stored checksum.
         let counted = self.crc.map_or([record.crc; 2], |before| {
             before.map(|crc| crc32c::crc32c_append(crc, &data))
         });
         let fits = counted.contains(&record.crc);
         if !fits {
-            let what = "the checksum of a record is not that of its bytes";
+            let what = "checksum mismatch in a WAL record";
             if self.next_fitting(file, end, Some(record.crc)).is_none()
                 && self.next_fitting(file, end, Some(counted[0])).is_none()
                 && is_torn(&file[at + LENGTH_BYTES..end], at + LENGTH_BYTES)
@@ -179,15 +180,16 @@ impl Segments {
             }
             METADATA | STATE => {}
             kind => {
-                let what = format!("a record of kind {kind}, which is not known");
+                let what = format!("unknown WAL record type {kind}");
                 segment.damage.push((at as u64, what));
             }
         }
         Some(end)
     }
 
-    /// Where to go on behind a place where no record fits; `None` if it is the end.
-    fn behind(
+    /// Records an invalid frame as a torn tail or as corruption. Returns the offset at which to resume, or `None` if
+    /// no valid record follows.
+    fn resync(
         &mut self,
         file: &[u8],
         at: usize,
@@ -201,7 +203,7 @@ impl Segments {
             .rposition(|byte| *byte != 0)
             .map_or(0, |last| last + 1);
         let rest = &file[at..used.max(at)];
-        // A record that was being written has holes, or no end.
+        // A torn write is either truncated or contains zeroed sectors.
         if next.is_none() && (reaches_end || is_torn(rest, at)) {
             segment.cut = Some((at as u64, what));
             return None;
@@ -211,8 +213,10 @@ impl Segments {
         next
     }
 
-    /// The first place from here on where a record stands that is the last, or that another
-    /// one runs on from. With `crc`, only this place, and only if it runs on from that.
+    /// Returns the first offset at or after `from` that holds a plausible record, which is either the last record or
+    /// one that the next record's checksum continues.
+    ///
+    /// If `crc` is given, only the first aligned offset is tried, and its record must continue `crc`.
     fn next_fitting(&self, file: &[u8], from: usize, crc: Option<u32>) -> Option<usize> {
         let used = file
             .iter()
@@ -220,7 +224,7 @@ impl Segments {
             .map_or(0, |last| last + 1);
         let mut at = from.next_multiple_of(LENGTH_BYTES);
         while at + LENGTH_BYTES <= used {
-            if stands(file, at, crc) {
+            if is_record_at(file, at, crc) {
                 return Some(at);
             }
             if crc.is_some() {
@@ -232,7 +236,7 @@ impl Segments {
     }
 }
 
-fn stands(file: &[u8], at: usize, crc: Option<u32>) -> bool {
+fn is_record_at(file: &[u8], at: usize, crc: Option<u32>) -> bool {
     let Some(this) = frame(file, at).ok().and_then(Frame::known) else {
         return false;
     };
@@ -260,12 +264,13 @@ impl Frame {
     }
 }
 
-/// The record at a place: its length is in the lower 56 bits of the first eight bytes, how
-/// many bytes pad it in the lower three of the top byte.
+/// Parses the frame at offset `at`. In its first eight bytes, the low 56 bits hold the record's length, and the low
+/// three bits of the top byte hold the length of the padding.
 fn frame(file: &[u8], at: usize) -> Result<Frame, Broken> {
     let broken = |what, reaches_end| Broken { what, reaches_end };
     let head = file.get(at..).and_then(<[u8]>::first_chunk::<LENGTH_BYTES>);
-    let head = head.ok_or_else(|| broken("a length is cut short".to_owned(), true))?;
+    let head =
+        head.ok_or_else(|| broken("the length of a WAL record is truncated".to_owned(), true))?;
     let word = u64::from_le_bytes(*head);
     let padding = match word >> 63 {
         1 => (word >> 56) as usize & 0x7,
@@ -278,18 +283,18 @@ fn frame(file: &[u8], at: usize) -> Result<Frame, Broken> {
         .and_then(|end| end.checked_add(padding));
     let bytes = end.and_then(|end| file.get(begin..end));
     let (Some(bytes), Some(end)) = (bytes, end) else {
-        let what = format!("a record of {length} bytes ends behind the file");
+        let what = format!("a {length}-byte WAL record extends past the end of the file");
         return Err(broken(what, true));
     };
     if end % LENGTH_BYTES != 0 {
         return Err(broken(
-            format!("a record of {length} bytes is not padded"),
+            format!("a {length}-byte WAL record is not padded to 8 bytes"),
             false,
         ));
     }
     let (bytes, padded) = bytes.split_at(length);
     let record = RecordMessage::decode(bytes)
-        .map_err(|error| format!("a record of {length} bytes does not decode: {error}"));
+        .map_err(|error| format!("failed to decode a {length}-byte WAL record: {error}"));
     let record = record.map_err(|what| broken(what, false))?;
     Ok(Frame {
         record,
@@ -355,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn the_checksum_runs_through_segments_and_starts() {
+    fn checksum_chain_spans_segments_and_restarts() {
         let mut first = Writer::new(0);
         first
             .add(METADATA, b"who")
@@ -378,11 +383,14 @@ mod tests {
             );
         }
         let other = Segments { crc: Some([5; 2]) }.parse(&second.file);
-        assert!(!other.damage.is_empty(), "it runs on from another segment");
+        assert!(
+            !other.damage.is_empty(),
+            "the checksum chain belongs to another segment"
+        );
     }
 
     #[test]
-    fn a_flipped_byte_is_damage_and_what_stands_behind_it_is_read() {
+    fn reports_bit_flip_and_reads_later_records() {
         let mut whole = three();
         let used = whole.len();
         whole.resize(used + 512, 0);
@@ -391,7 +399,7 @@ mod tests {
             let mut flipped = whole.clone();
             flipped[at] ^= 1;
             let found = Segments::default().parse(&flipped);
-            // The kind is not in the checksum: an entry of another kind is missing by its index.
+            // The checksum does not cover the record type. An entry whose type changed shows up as a missing index.
             let is_missing = entries(&found).len() < entries(&clean).len();
             let said = !found.damage.is_empty() || found.cut.is_some();
             assert!(said || is_missing, "{at}");
@@ -402,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_end_is_cut_wherever_it_is_torn() {
+    fn torn_tail_is_not_corruption() {
         let whole = three();
         for length in 0..whole.len() {
             let cut = Segments::default().parse(&whole[..length]);

@@ -1,4 +1,5 @@
-//! A record of a table log: `sequence number LE64 ‖ count LE32`, then the writes of a batch.
+//! Parses a record of Pebble's write-ahead log: `sequence number LE64 ‖ count LE32`, followed by the writes of a
+//! batch.
 
 use std::ops::Range;
 
@@ -7,7 +8,7 @@ use crate::disk::bytes::{Cursor, Read};
 
 const DELETE: u8 = 0;
 const MERGE: u8 = 2;
-/// A record that only the log has, and no table.
+/// A record that appears only in the log and never reaches a table.
 const LOG_DATA: u8 = 3;
 const SINGLE_DELETE: u8 = 7;
 const RANGE_DELETE: u8 = 15;
@@ -18,15 +19,15 @@ const EXCISED_RANGE: u8 = 24;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Batch {
-    /// Rows that the batch set: key, place of the value in the record, sequence number.
+    /// The rows that the batch set, each as its key, the value's range in the record, and its sequence number.
     pub(super) sets: Vec<(Vec<u8>, Range<usize>, u64)>,
-    /// Writes without a value.
+    /// The number of writes without a value.
     pub(super) deletions: u64,
-    /// Writes of a kind that is not read.
+    /// Descriptions of writes of an unsupported type.
     pub(super) unread: Vec<String>,
 }
 
-/// Takes a record apart.
+/// Parses a record into a batch.
 pub(super) fn parse(record: &[u8]) -> Read<Batch> {
     let mut cursor = Cursor::new(record);
     let (first, count) = (cursor.u64_little()?, u64::from(cursor.u32_little()?));
@@ -36,7 +37,7 @@ pub(super) fn parse(record: &[u8]) -> Read<Batch> {
         let at = cursor.at();
         let kind = cursor.byte()?;
         let key = cursor.prefixed()?;
-        // The number of a batch that is damaged may be anything.
+        // Wrap around, because a corrupt batch can have any sequence number.
         let seq = first.wrapping_add(written);
         written += u64::from(kind != LOG_DATA);
         match kind {
@@ -54,19 +55,19 @@ pub(super) fn parse(record: &[u8]) -> Read<Batch> {
             LOG_DATA => {}
             kind if kind == MERGE || RANGE_KEYS.contains(&kind) => {
                 cursor.prefixed()?;
-                let what = format!("a write of kind {kind}, whose value is not read");
+                let what = format!("values of write type {kind} are not supported");
                 batch.unread.push(what);
             }
             kind => {
-                return Err(format!(
-                    "the write at byte {at} is of kind {kind}, which is not known"
-                ));
+                return Err(format!("the write at byte {at} has unknown type {kind}"));
             }
         }
     }
     match written == count {
         true => Ok(batch),
-        false => Err(format!("a batch of {count} writes has {written}")),
+        false => Err(format!(
+            "the batch's write count is {count}, but it contains {written}"
+        )),
     }
 }
 
@@ -78,7 +79,7 @@ mod tests {
         b"\x0a\0\0\0\0\0\0\0\x03\0\0\0\x01\x01a\x02vv\x03\x04note\0\x01b\x0f\x01c\x01d";
 
     #[test]
-    fn writes_are_told_apart() {
+    fn distinguishes_write_types() {
         let batch = parse(RECORD).unwrap();
         let [(key, value, seq)] = &batch.sets[..] else {
             panic!("{batch:?}");
@@ -91,15 +92,15 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_an_error() {
+    fn rejects_malformed_batches() {
         for length in 0..RECORD.len() {
             assert!(parse(&RECORD[..length]).is_err(), "{length}");
         }
         let mut more = RECORD.to_vec();
         more[8] = 4;
-        assert!(parse(&more).is_err(), "another count");
+        assert!(parse(&more).is_err(), "wrong count");
         more[8] = 3;
         more[12] = 99;
-        assert!(parse(&more).is_err(), "another kind");
+        assert!(parse(&more).is_err(), "unknown type");
     }
 }

@@ -1,17 +1,17 @@
-//! Blocks of a table: `bytes ‖ compression(1) ‖ checksum LE32`, the checksum being over the
-//! bytes as they lie there and the byte that says how they are compressed.
+//! Decodes the blocks of a table: `bytes ‖ compression(1) ‖ checksum LE32`. The checksum covers the stored bytes and
+//! the compression type.
 
 use std::borrow::Cow;
 
 use crate::disk::bytes::{Cursor, Read};
 
 const TRAILER_BYTES: usize = 5;
-/// No compressor that is read makes a byte out of more than this many.
+/// An upper bound on the compression ratio of the supported compressors.
 const EXPANSION_MAX: usize = 4096;
-/// No block is decompressed to more than this, so that a damaged length can't use up the memory.
+/// The size limit for a decompressed block, so that a corrupt length cannot exhaust memory.
 const OPENED_BYTES_MAX: usize = 256 << 20;
 
-/// Where a block lies in its file, without its trailer.
+/// The location of a block in its file, excluding the trailer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Handle {
     pub(super) offset: usize,
@@ -24,7 +24,7 @@ impl Handle {
         Ok(Handle { offset, length })
     }
 
-    /// Where its trailer ends.
+    /// Returns the offset just past the block's trailer.
     pub(super) fn end(self) -> Option<usize> {
         self.offset
             .checked_add(self.length)?
@@ -36,7 +36,7 @@ impl Handle {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Checksum {
     Crc32c,
-    /// Of a kind that is not verified (3 is xxHash64; no store is known to use it).
+    /// A checksum type that is not verified. Type 3 is xxHash64, which no known store uses.
     Unread(u8),
 }
 
@@ -56,46 +56,48 @@ impl Checksum {
     }
 }
 
-/// A CRC as LevelDB and its heirs store it.
+/// Masks a CRC as LevelDB and its descendants do before storing it.
 pub(super) fn masked_crc(crc: u32) -> u32 {
     crc.rotate_right(15).wrapping_add(0xa282_ead8)
 }
 
-/// A block with its compression undone.
+/// A decompressed block.
 pub(super) struct Block<'a> {
     pub(super) bytes: Cow<'a, [u8]>,
-    /// Whether its checksum is that of its bytes; `None` if it is of a kind that is not read.
+    /// Whether the checksum matches, or `None` if the checksum type is unsupported.
     pub(super) fits: Option<bool>,
 }
 
 impl Block<'_> {
-    /// Whether its bytes lie in the file otherwise than they are here.
+    /// Returns whether the block is stored compressed.
     pub(super) fn was_compressed(&self) -> bool {
         matches!(self.bytes, Cow::Owned(_))
     }
 }
 
-/// Why a block gives no bytes.
+/// The reason why a block cannot be decoded.
 #[derive(Debug)]
 pub(super) enum BlockError {
     /// The checksum does not match.
     Damaged(String),
-    /// The block has an unknown compression.
+    /// The block uses an unsupported compression type.
     Unknown(String),
 }
 
-/// Opens a block.
+/// Verifies and decompresses a block.
 ///
 /// # Errors
-/// Why it could not be. A wrong checksum alone is no error: what the block holds is still
-/// looked at, and the checksum is in [`Block::fits`].
+/// Fails if the block is out of bounds or cannot be decompressed. A checksum mismatch alone is not an error, because
+/// the contents are still inspected. It is reported in [`Block::fits`].
 pub(super) fn open(
     file: &[u8],
     handle: Handle,
     checksum: Checksum,
 ) -> Result<Block<'_>, BlockError> {
     let whole = handle.end().and_then(|end| file.get(handle.offset..end));
-    let whole = whole.ok_or_else(|| BlockError::Damaged("it ends behind the file".to_owned()))?;
+    let whole = whole.ok_or_else(|| {
+        BlockError::Damaged("the block extends past the end of the file".to_owned())
+    })?;
     let (bytes, trailer) = whole.split_at(handle.length);
     let stated = u32::from_le_bytes([trailer[1], trailer[2], trailer[3], trailer[4]]);
     let fits = checksum.fits(&whole[..handle.length + 1], stated);
@@ -103,16 +105,16 @@ pub(super) fn open(
         0 => Ok(Cow::Borrowed(bytes)),
         1 => snappy(bytes).map(Cow::Owned),
         7 => zstandard(bytes).map(Cow::Owned),
-        // In damaged bytes, the compression may be any number.
-        other if fits == Some(false) => Err(format!("it says to be compressed in way {other}")),
+        // In a corrupt block, the compression type may be any number.
+        other if fits == Some(false) => Err(format!("invalid compression type {other}")),
         other => {
             let names = ["zlib", "bzip2", "lz4", "lz4hc", "xpress", "", "minlz"];
             let name = usize::from(other)
                 .checked_sub(2)
                 .and_then(|at| names.get(at));
-            let name = name.unwrap_or(&"a way that has no name");
+            let name = name.unwrap_or(&"unknown");
             return Err(BlockError::Unknown(format!(
-                "it is compressed with {name} (way {other}), which is not opened"
+                "unsupported compression type {other} ({name})"
             )));
         }
     };
@@ -127,30 +129,30 @@ fn bounded(length: usize, compressed: &[u8]) -> Read<usize> {
     match length <= most.min(OPENED_BYTES_MAX) {
         true => Ok(length),
         false => Err(format!(
-            "its {} bytes say to be {length} when opened",
+            "a {}-byte block has an implausible decompressed size of {length} bytes",
             compressed.len()
         )),
     }
 }
 
 fn snappy(bytes: &[u8]) -> Read<Vec<u8>> {
-    let failed = |error: snap::Error| format!("Snappy does not open it: {error}");
+    let failed = |error: snap::Error| format!("Snappy decompression failed: {error}");
     bounded(snap::raw::decompress_len(bytes).map_err(failed)?, bytes)?;
     snap::raw::Decoder::new()
         .decompress_vec(bytes)
         .map_err(failed)
 }
 
-/// Pebble puts the length before the frame.
+/// Decompresses a Zstandard block. Pebble stores the decompressed length before the frame.
 fn zstandard(bytes: &[u8]) -> Read<Vec<u8>> {
     let mut cursor = Cursor::new(bytes);
     let length = bounded(cursor.length()?, bytes)?;
     let opened = zstd::bulk::decompress(cursor.rest(), length)
-        .map_err(|error| format!("Zstandard does not open it: {error}"))?;
+        .map_err(|error| format!("Zstandard decompression failed: {error}"))?;
     match opened.len() == length {
         true => Ok(opened),
         false => Err(format!(
-            "it opens to {} bytes and says {length}",
+            "the decompressed length is {}, expected {length}",
             opened.len()
         )),
     }
@@ -174,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn every_compression_is_opened_or_named() {
+    fn decompresses_or_names_each_compression_type() {
         let text = b"the same words the same words the same words".repeat(50);
         let packed = snap::raw::Encoder::new().compress_vec(&text).unwrap();
         let mut framed = vec![(text.len() as u8 & 0x7f) | 0x80, (text.len() >> 7) as u8];
@@ -183,16 +185,16 @@ mod tests {
             let (content, fits) = opened(&block(bytes, way)).unwrap();
             assert!(content == text && fits == Some(true), "{way}");
         }
-        for (way, name) in [(2, "zlib"), (8, "minlz"), (99, "no name")] {
+        for (way, name) in [(2, "zlib"), (8, "minlz"), (99, "unknown")] {
             match opened(&block(&text, way)) {
                 Err(BlockError::Unknown(what)) => assert!(what.contains(name), "{what}"),
-                _ => panic!("way {way} is not opened"),
+                _ => panic!("compression type {way} should be unsupported"),
             }
         }
     }
 
     #[test]
-    fn a_block_that_lies_about_its_length_takes_no_memory() {
+    fn rejects_huge_decompressed_length() {
         let huge = [0xff, 0xff, 0xff, 0xff, 0x0f, 0];
         for way in [1, 7] {
             assert!(matches!(

@@ -1,5 +1,5 @@
-//! The end of a table: which version it is of, how its blocks are checksummed, and where its
-//! two indexes begin. Versions as in Pebble's `sstable/table.go`.
+//! Parses a table's footer, which holds the format version, the checksum type, and the locations of the metaindex and
+//! the index. The versions follow Pebble's `sstable/table.go`.
 
 use super::block::{Checksum, Handle, masked_crc};
 use crate::disk::bytes::{Cursor, Read};
@@ -11,26 +11,26 @@ const LEVELDB_BYTES: usize = 48;
 const PLAIN_BYTES: usize = 53;
 const CHECKED_BYTES: usize = PLAIN_BYTES + 4;
 const ATTRIBUTED_BYTES: usize = CHECKED_BYTES + 4;
-/// Version and magic, which end every footer but the oldest.
+/// The size of the version and magic number, which end every footer except in the oldest format.
 const END_BYTES: usize = 12;
 
-/// Versions in the order in which they came.
+/// The table format versions, oldest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Version {
     LevelDb,
     RocksDb2,
-    /// 1 .. 7: block properties, range keys, value blocks, sized deletions, columns, a
-    /// checksum of the footer, attributes.
+    /// Versions 1 to 7 added, in order: block properties, range keys, value blocks, sized deletions, columnar blocks,
+    /// a footer checksum, and attributes.
     Pebble(u32),
 }
 
 impl Version {
-    /// Blocks in columns instead of rows.
+    /// Returns whether blocks are columnar instead of row-oriented.
     pub(super) fn has_columns(self) -> bool {
         self >= Version::Pebble(5)
     }
 
-    /// A byte before every value that was set: whether it stands there or in a value block.
+    /// Returns whether each value has a prefix byte that marks it as inline or as stored in a value block.
     pub(super) fn marks_values(self) -> bool {
         self >= Version::Pebble(3)
     }
@@ -42,9 +42,9 @@ pub(super) struct Footer {
     pub(super) checksum: Checksum,
     pub(super) metaindex: Handle,
     pub(super) index: Handle,
-    /// Where it begins in the file.
+    /// The file offset of the footer.
     pub(super) offset: usize,
-    /// Damage that did not keep the footer from being read.
+    /// Corruption that did not prevent the footer from being parsed.
     pub(super) damage: Option<String>,
 }
 
@@ -52,7 +52,7 @@ pub(super) struct Footer {
 pub(super) fn parse(file: &[u8]) -> Read<Footer> {
     let magic = file
         .last_chunk::<8>()
-        .ok_or("it is too short for a table")?;
+        .ok_or("the file is too short to be a table")?;
     let (version, length) = match magic {
         LEVELDB_MAGIC => (Version::LevelDb, LEVELDB_BYTES),
         ROCKSDB_MAGIC => (Version::RocksDb2, PLAIN_BYTES),
@@ -61,17 +61,15 @@ pub(super) fn parse(file: &[u8]) -> Read<Footer> {
             6 => (Version::Pebble(6), CHECKED_BYTES),
             7 => (Version::Pebble(7), ATTRIBUTED_BYTES),
             number => {
-                return Err(format!(
-                    "its footer is of version {number}, which is not known"
-                ));
+                return Err(format!("unknown table version {number}"));
             }
         },
-        _ => return Err("it does not end as a table does".to_owned()),
+        _ => return Err("the file does not end with a table's magic number".to_owned()),
     };
     let offset = file
         .len()
         .checked_sub(length)
-        .ok_or("its footer is cut short")?;
+        .ok_or("the table footer is truncated")?;
     let footer = &file[offset..];
     let mut cursor = Cursor::new(footer);
     let checksum = match version {
@@ -80,9 +78,9 @@ pub(super) fn parse(file: &[u8]) -> Read<Footer> {
     };
     let metaindex = Handle::read(&mut cursor)?;
     let index = Handle::read(&mut cursor)?;
-    for (what, handle) in [("its metaindex", metaindex), ("its index", index)] {
+    for (what, handle) in [("the metaindex", metaindex), ("the index", index)] {
         if handle.end().is_none_or(|end| end > offset) {
-            return Err(format!("{what} ends behind the file"));
+            return Err(format!("{what} extends past the end of the table"));
         }
     }
     let padding_end = match version {
@@ -92,13 +90,13 @@ pub(super) fn parse(file: &[u8]) -> Read<Footer> {
     let padding = footer.get(cursor.at()..padding_end).unwrap_or_default();
     let mut damage = None;
     if version == Version::RocksDb2 && numbered(file)? != 2 {
-        damage = Some("the version in its footer is not one of RocksDB's".to_owned());
+        damage = Some("the table footer has an invalid RocksDB version".to_owned());
     }
     if padding.iter().any(|byte| *byte != 0) {
-        damage = Some("its footer is not padded with zeros".to_owned());
+        damage = Some("the table footer has nonzero padding".to_owned());
     }
     if version >= Version::Pebble(6) && !checksum_fits(footer) {
-        damage = Some("the checksum in its footer is not that of its bytes".to_owned());
+        damage = Some("checksum mismatch in the table footer".to_owned());
     }
     Ok(Footer {
         version,
@@ -116,7 +114,7 @@ fn numbered(file: &[u8]) -> Read<u32> {
     Cursor::new(end).u32_little()
 }
 
-/// The checksum stands before version and magic, and is over all but itself.
+/// Verifies the footer's checksum, which precedes the version and magic number and covers the rest of the footer.
 fn checksum_fits(footer: &[u8]) -> bool {
     let Some(at) = footer.len().checked_sub(END_BYTES + 4) else {
         return false;
@@ -131,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_table_is_said() {
+    fn rejects_non_tables() {
         for file in [&b""[..], b"\xf0\x9f\xaa\xb3", PEBBLE_MAGIC, &[0; 100]] {
             assert!(parse(file).is_err());
         }

@@ -1,33 +1,34 @@
-//! A table according to the manifest, and whether a file is that table. The engine never changes a
-//! table, so an undamaged file that does not match the manifest was put there by something else.
+//! Compares a table file with its description in the manifest.
+//!
+//! The engine never modifies a table, so an intact file that does not match the manifest was put there by something
+//! else.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use super::table::Content;
 
-/// The length of what follows the user's key in the engine's bounds: the sequence number of the
-/// write, and its kind.
+/// The length of the sequence number and write type that follow the user key in the engine's key bounds.
 const TRAILER_BYTES: usize = 8;
 
-/// A table according to the manifest.
+/// The manifest's description of a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ListedTable {
-    /// How long the file is.
+    /// The file size.
     pub(super) bytes: u64,
-    /// The smallest and the largest key in the engine's form; `None` if the table has ranges only.
+    /// The smallest and largest internal key, or `None` if the table has only range keys.
     pub(super) keys: Option<(Vec<u8>, Vec<u8>)>,
-    /// The lowest and the highest sequence number; `None` if it is not known.
+    /// The lowest and highest sequence number, if known.
     pub(super) writes: Option<(u64, u64)>,
-    /// When it was made, in seconds; 0 if that is not known.
+    /// The creation time in seconds, or 0 if unknown.
     pub(super) created: u64,
 }
 
 impl ListedTable {
-    /// How an undamaged table differs from this description; `None` if it matches.
+    /// Describes how an intact table differs from this description, or returns `None` if it matches.
     pub(super) fn differs(&self, bytes: u64, content: &Content) -> Option<String> {
         if bytes != self.bytes {
-            return Some(format!("is {bytes} bytes long, and {} there", self.bytes));
+            return Some(format!("is {bytes} bytes long instead of {}", self.bytes));
         }
         let user = |key: &[u8]| key[..key.len().saturating_sub(TRAILER_BYTES)].to_vec();
         if let Some((smallest, largest)) = &self.keys {
@@ -36,31 +37,29 @@ impl ListedTable {
             if let Some(row) = outside {
                 let key = String::from_utf8_lossy(&row.key).into_owned();
                 return Some(format!(
-                    "has the key {key:?}, which is outside the bounds there"
+                    "contains key {key:?}, which is outside the bounds in the manifest"
                 ));
             }
         }
-        // The engine sets the number of a write to 0 once nothing older is left, and for tables
-        // that it imported.
+        // The engine sets a sequence number to 0 once no older version remains, and in ingested tables.
         let (lowest, highest) = self.writes?;
         let is_outside = |seq: u64| seq != 0 && !(lowest..=highest).contains(&seq);
         let row = content.rows.iter().find(|row| is_outside(row.seq))?;
         Some(format!(
-            "has the write {}, and only those from {lowest} to {highest} are in it there",
+            "contains sequence number {}, which is outside the manifest's range of {lowest} to {highest}",
             row.seq
         ))
     }
 }
 
-/// The engine's record of its own files.
+/// The storage engine's files and counters, according to its manifest.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EngineState {
-    /// The database's folder.
+    /// The database directory.
     pub(crate) folder: PathBuf,
-    /// The number of the current manifest, that of the next file, and the last sequence number.
+    /// The current manifest number, the next file number and the last sequence number.
     pub(crate) reached: (u64, u64, u64),
-    /// The undamaged tables of the state by number, each with its description in the manifest and a
-    /// digest of its bytes.
+    /// The intact live tables by file number, each with its description in the manifest and a hash of its bytes.
     pub(crate) tables: BTreeMap<u64, (ListedTable, u64)>,
 }
 
@@ -83,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_is_what_is_said_of_it_or_another() {
+    fn detects_mismatch_with_manifest() {
         let bound = |key: &str| [key.as_bytes(), &[1; 8]].concat();
         let listed = ListedTable {
             bytes: 100,
@@ -97,8 +96,8 @@ mod tests {
             (99, &[("b", 5)][..], "99 bytes long"),
             (100, &[("b", 5), ("dd", 6)], "\"dd\""),
             (100, &[("a", 5)], "outside the bounds"),
-            (100, &[("b", 4)], "the write 4"),
-            (100, &[("b", 10)], "the write 10"),
+            (100, &[("b", 4)], "sequence number 4"),
+            (100, &[("b", 10)], "sequence number 10"),
         ] {
             let differs = differs(bytes, rows).unwrap();
             assert!(differs.contains(said), "{differs}");

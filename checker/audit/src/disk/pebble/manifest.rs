@@ -1,6 +1,7 @@
-//! `MANIFEST-*`, a file of records of changes, tells which tables and logs of a folder are part of
-//! the state. The engine has not removed the others yet. The format is that of Pebble's
-//! `internal/manifest/version_edit.go`.
+//! Parses `MANIFEST-*` files, following Pebble's `internal/manifest/version_edit.go`.
+//!
+//! A manifest is a log of version edits that determines which tables and logs in a directory are live. The remaining
+//! files are obsolete, but the engine has not yet removed them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,34 +21,34 @@ const NEW_BACKING: u64 = 105;
 const REMOVED_BACKING: u64 = 106;
 const NEW_BLOB_FILE: u64 = 107;
 const DELETED_BLOB_FILE: u64 = 108;
-/// Of the forms of a new table: without sequence numbers, with an unused field, with tags, and
-/// with tags and range keys.
+/// The encodings of a new table, in order: without sequence numbers, with an unused field, with tags, and with tags
+/// and range keys.
 const PLAIN: u64 = 7;
 const WITH_PATH: u64 = 102;
 const TAGGED: u64 = 103;
 const RANGED: u64 = 104;
 const HAS_POINTS: u8 = 1;
-/// Of the tags behind a new table.
+/// The tags that follow a new table.
 const END: u64 = 1;
 const CREATED: u64 = 6;
 const VIRTUAL: u64 = 66;
 const IN_BLOB_FILES: u64 = 69;
 
-/// The files of the state, according to a manifest.
+/// The live files according to a manifest.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Live {
-    /// The tables, by number and the level they are in.
+    /// The tables, keyed by table number and level.
     tables: BTreeMap<(u64, u64), ListedTable>,
-    /// Virtual tables: number to the file that holds them.
+    /// Maps the number of each virtual table to its backing file.
     backing: BTreeMap<u64, u64>,
-    /// Logs below this number are in tables already.
+    /// Logs below this number have already been flushed to tables.
     first_log: u64,
-    /// The highest number that no file had yet, and the highest of a write.
+    /// The highest next file number and the highest sequence number.
     pub(super) reached: (u64, u64),
 }
 
 impl Live {
-    /// Where nothing is part of the state.
+    /// Returns a set in which no file is live.
     pub(super) fn none() -> Live {
         Live {
             first_log: u64::MAX,
@@ -61,7 +62,7 @@ impl Live {
         files.any(|of| *of == file)
     }
 
-    /// What it says of the table that is this file, if that is a table of its own.
+    /// Returns the manifest's description of the table in this file, unless the table is virtual.
     pub(super) fn listed(&self, file: u64) -> Option<&ListedTable> {
         let of_it = |((number, _), _): &(&(u64, u64), _)| {
             *number == file && !self.backing.contains_key(number)
@@ -73,7 +74,7 @@ impl Live {
         number >= self.first_log
     }
 
-    /// The files that the manifest lists.
+    /// Returns the numbers of the table files that the manifest lists.
     pub(super) fn tables(&self) -> BTreeSet<u64> {
         let numbers = self.tables.keys().map(|(number, _)| number);
         numbers
@@ -82,9 +83,9 @@ impl Live {
     }
 }
 
-/// The content of a manifest, and its damage.
+/// A parsed manifest and any corruption in it.
 pub(super) struct Manifest {
-    /// `None` if a change could not be understood: then nothing is known to be left over.
+    /// The live files, or `None` if an edit could not be parsed. In that case no file is known to be obsolete.
     pub(super) live: Option<Live>,
     pub(super) damage: Vec<(u64, String)>,
     pub(super) cut: Option<(u64, String)>,
@@ -94,16 +95,16 @@ pub(super) fn parse(file: &[u8]) -> Manifest {
     let found = records::parse(file, None);
     let mut live = Live::default();
     let mut damage = found.damage;
-    // A change that is cut off may have made a table live.
+    // A truncated edit may have made a table live.
     let mut understood = damage.is_empty() && found.cut.is_none();
     if found.records.is_empty() {
         understood = false;
-        damage.push((0, "the manifest in force says nothing".to_owned()));
+        damage.push((0, "the current manifest is empty".to_owned()));
     }
     for record in &found.records {
         if let Err(what) = edit(&record.bytes, &mut live) {
             understood = false;
-            let what = format!("a change in the manifest is not understood: {what}");
+            let what = format!("failed to parse a manifest edit: {what}");
             damage.push((record.offset(0), what));
         }
     }
@@ -116,7 +117,7 @@ pub(super) fn parse(file: &[u8]) -> Manifest {
 
 fn edit(record: &[u8], live: &mut Live) -> Read<()> {
     let mut cursor = Cursor::new(record);
-    // A table that moves to another level is deleted and made anew in one change.
+    // A table that moves to another level is deleted and added again in the same edit.
     let (mut gone, mut new) = (Vec::new(), Vec::new());
     while !cursor.is_done() {
         match cursor.varint()? {
@@ -149,7 +150,7 @@ fn edit(record: &[u8], live: &mut Live) -> Read<()> {
                 }
                 new.push((table, listed));
             }
-            tag => return Err(format!("a field of kind {tag}")),
+            tag => return Err(format!("unknown field tag {tag}")),
         }
     }
     for table in gone {
@@ -159,8 +160,7 @@ fn edit(record: &[u8], live: &mut Live) -> Read<()> {
     Ok(())
 }
 
-/// Number and level of a new table, what is said of it, and the file that holds it if it is not
-/// its own.
+/// A new table's number and level, its description, and its backing file if it is virtual.
 type NewTable = ((u64, u64), ListedTable, Option<u64>);
 
 fn new_table(cursor: &mut Cursor<'_>, form: u64) -> Read<NewTable> {

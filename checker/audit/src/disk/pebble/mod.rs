@@ -1,5 +1,7 @@
-//! A Pebble database, the storage engine of elastickv, read from its files: every version of every
-//! row in every table and every table log, including those that the engine has not removed yet.
+//! Reads the files of a Pebble database, which is elastickv's storage engine.
+//!
+//! The reader returns every version of every row in all tables and write-ahead logs, including obsolete files that
+//! the engine has not yet removed.
 
 mod batch;
 mod block;
@@ -20,8 +22,8 @@ use keyquake_judge::Place;
 use listed::{EngineState, ListedTable};
 use manifest::Live;
 
-/// Reads a database's folder. A folder that is not the node's state, but an unfinished copy of it,
-/// need not be complete.
+/// Reads a database directory. If `is_state` is false, the directory is an unfinished copy of the node's state and
+/// may be incomplete.
 pub(super) fn read(folder: &Path, is_state: bool, found: &mut DiskContents) {
     let paths = match entries(folder) {
         Ok(paths) => paths,
@@ -37,7 +39,7 @@ pub(super) fn read(folder: &Path, is_state: bool, found: &mut DiskContents) {
     };
     let is_live = |number: Option<u64>, of: fn(&Live, u64) -> bool| match (&live, number) {
         (Some(live), Some(number)) => of(live, number),
-        // Without a manifest, every file must be whole.
+        // Without a manifest, treat every file as live, so that it must be intact.
         _ => true,
     };
     for path in &paths {
@@ -55,7 +57,7 @@ pub(super) fn read(folder: &Path, is_state: bool, found: &mut DiskContents) {
             Some("log") => read_log(path, is_live(number(&name), Live::has_log), found),
             Some("blob") => found.gaps.push(DiskError::Form {
                 path: path.clone(),
-                what: "blob files are not read".to_owned(),
+                what: "blob files are not supported".to_owned(),
             }),
             _ => {}
         }
@@ -63,7 +65,7 @@ pub(super) fn read(folder: &Path, is_state: bool, found: &mut DiskContents) {
     for number in live.iter().flat_map(Live::tables) {
         let name = format!("{number:06}.sst");
         if !folder.join(&name).is_file() {
-            let what = format!("the manifest names the table {name}, which is not there");
+            let what = format!("the manifest lists table {name}, but the file is missing");
             found.damage(Place::Tables, folder, 0, what);
         }
     }
@@ -72,13 +74,13 @@ pub(super) fn read(folder: &Path, is_state: bool, found: &mut DiskContents) {
     }
 }
 
-/// The number in `000012.sst`, `000012.log` or `000012-001.log`.
+/// Returns the file number in a name such as `000012.sst`, `000012.log` or `000012-001.log`.
 fn number(name: &str) -> Option<u64> {
     let digits = name.split(['.', '-']).next()?;
     digits.parse().ok()
 }
 
-/// The content of the current manifest; `None` if there is none, or it is damaged.
+/// Returns the live files according to the current manifest, or `None` if it is missing or corrupt.
 fn live(
     paths: &[PathBuf],
     engine_state: &mut EngineState,
@@ -111,7 +113,7 @@ fn live(
     manifest.live
 }
 
-/// Reads a table. Gives a digest of its bytes if they are undamaged.
+/// Reads a table into `found`. Returns a hash of its bytes if it is intact.
 fn read_table(
     path: &Path,
     live: bool,
@@ -125,7 +127,7 @@ fn read_table(
             let differs = listed.and_then(|listed| listed.differs(file.len() as u64, &content));
             if let Some(differs) = differs.filter(|_| is_whole) {
                 let what =
-                    format!("the table is whole, and another than the manifest's: it {differs}");
+                    format!("the table is intact but does not match the manifest: it {differs}");
                 found.other_tables.push((path.to_owned(), what));
             }
             found.table(Place::Tables, path, live, content);
@@ -136,9 +138,9 @@ fn read_table(
             });
         }
         Err(what) if live => found.damage(Place::Tables, path, 0, what),
-        // A node that was killed while it wrote a table leaves it unfinished, and the manifest does
-        // not name it. Its bytes are scanned all the same.
-        Err(what) => found.cut(path, Some((0, format!("a table left unfinished: {what}")))),
+        // A node that is killed while writing a table leaves an unfinished file that the manifest does not list. Its
+        // bytes are still scanned.
+        Err(what) => found.cut(path, Some((0, format!("unfinished table: {what}")))),
     }
     None
 }
@@ -146,7 +148,7 @@ fn read_table(
 fn read_log(path: &Path, live: bool, found: &mut DiskContents) {
     let Some(file) = found.file(path) else { return };
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    // The records have the low 32 bits of the number.
+    // Records store only the low 32 bits of the log number.
     let records = records::parse(&file, number(&name).map(|number| number as u32));
     for (at, what) in records.damage {
         found.damage(Place::TableLogs, path, at, what);
@@ -158,7 +160,7 @@ fn read_log(path: &Path, live: bool, found: &mut DiskContents) {
         let table = if record.is_old { &mut old } else { &mut new };
         let batch = match batch::parse(&record.bytes) {
             Ok(batch) => batch,
-            // The damage was reported already.
+            // The corruption has already been reported.
             Err(_) if !record.fits => continue,
             Err(what) => {
                 let what = format!("the record at byte {}: {what}", record.offset(0));
@@ -186,7 +188,7 @@ fn read_log(path: &Path, live: bool, found: &mut DiskContents) {
 }
 
 impl DiskContents {
-    /// Adds the content of a table.
+    /// Adds the contents of a table.
     fn table(&mut self, place: Place, path: &Path, live: bool, content: table::Content) {
         for (at, what) in content.damage {
             self.damage(place, path, at, what);
@@ -216,7 +218,7 @@ impl DiskContents {
         self.gaps.push(DiskError::Form { path, what });
     }
 
-    /// Notes where a file ends in the middle of a record, as a kill or a power loss leaves it.
+    /// Records that a file ends in a torn record, as is normal after a kill or a power loss.
     pub(super) fn cut(&mut self, path: &Path, cut: Option<(u64, String)>) {
         let said = cut.map(|(at, what)| format!("{} at byte {at}: {what}", path.display()));
         self.cuts.extend(said);

@@ -1,10 +1,10 @@
-//! Files of records, `*.log` and `MANIFEST-*`: blocks of 32 KiB, in them chunks of three forms
-//! (legacy, recyclable, with a sync offset), of which one or more make a record. As in Pebble's
-//! `record/record.go`.
+//! Parses Pebble's record files (`*.log` and `MANIFEST-*`), following `record/record.go`. A file consists of 32 KiB
+//! blocks that contain chunks in one of three formats: legacy, recyclable, or with a sync offset. A record consists
+//! of one or more chunks.
 //!
-//! The engine stops at the first chunk that does not fit. This reader goes on. What follows may be
-//! the rest of an older file in the same place, with records that are still on the disk. If it is a
-//! later record of this file, the chunk was damaged rather than cut off.
+//! The engine stops at the first invalid chunk, but this reader continues. In a recycled file, records of the
+//! previous log may follow, and they are still on disk. If a later record of the current log follows, the invalid
+//! chunk is corruption instead of a torn write.
 
 use super::block::masked_crc;
 use crate::disk::bytes::{Cursor, Read, is_torn};
@@ -12,46 +12,46 @@ use crate::disk::bytes::{Cursor, Read, is_torn};
 const BLOCK_BYTES: usize = 32 * 1024;
 /// `crc LE32 ‖ length LE16 ‖ kind`.
 const LEGACY_BYTES: usize = 7;
-/// And the log's number, LE32.
+/// The legacy header plus the log number (LE32).
 const RECYCLABLE_BYTES: usize = LEGACY_BYTES + 4;
-/// And up to where the log was synced, LE64.
+/// The recyclable header plus the offset up to which the log was synced (LE64).
 const SYNCED_BYTES: usize = RECYCLABLE_BYTES + 8;
 
-/// Where a log ends without anything being wrong.
-const NOTHING: &str = "nothing was written here";
-const ENDS_HERE: &str = "the log ends here";
-const OLDER: &str = "what follows is of an older log";
+/// The ways in which a log can end normally.
+const NOTHING: &str = "the log has an unwritten range";
+const ENDS_HERE: &str = "the log has an end marker";
+const OLDER: &str = "the log has records from an older log";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Record {
     pub(super) bytes: Vec<u8>,
-    /// Where the parts of it lie: place in the record, place in the file.
+    /// The offset of each chunk's payload, in the record and in the file.
     parts: Vec<(usize, usize)>,
-    /// The record is left from an earlier log in the same file.
+    /// Whether the record is left over from an earlier log in the same file.
     pub(super) is_old: bool,
-    /// Whether the checksums of all its parts fit.
+    /// Whether the checksums of all its chunks match.
     pub(super) fits: bool,
 }
 
 impl Record {
-    /// Where a byte of it lies in the file.
+    /// Converts an offset in the record to an offset in the file.
     pub(super) fn offset(&self, at: usize) -> u64 {
         let part = self.parts.iter().rev().find(|(begin, _)| *begin <= at);
         part.map_or(0, |(begin, offset)| (offset + at - begin) as u64)
     }
 }
 
-/// The content of a file of records.
+/// The contents of a record file.
 #[derive(Debug, Default)]
 pub(super) struct Records {
     pub(super) records: Vec<Record>,
-    /// Damaged bytes: their offset, and what is wrong.
+    /// The offset and description of each corruption.
     pub(super) damage: Vec<(u64, String)>,
-    /// Where the file ends in the middle of a record, and how.
+    /// The offset and description of a torn final record.
     pub(super) cut: Option<(u64, String)>,
 }
 
-/// Every record of a file. `number` is that of a log; a manifest has none.
+/// Parses every record in a file. `number` is the log number, or `None` for a manifest.
 pub(super) fn parse(file: &[u8], number: Option<u32>) -> Records {
     let mut reader = Reader {
         file,
@@ -86,7 +86,7 @@ struct Chunk<'a> {
     fits: bool,
 }
 
-/// A place where nothing fits.
+/// An offset at which no valid chunk starts.
 struct Broken {
     at: usize,
     what: String,
@@ -97,7 +97,7 @@ struct Reader<'a> {
     file: &'a [u8],
     number: Option<u32>,
     found: Records,
-    /// A record of which the last part is still to come: this log's, and an older one's.
+    /// The record that is still waiting for its last chunk. `open_old` is the same for an older log.
     open: Option<Record>,
     open_old: Option<Record>,
     broken: Option<Broken>,
@@ -105,20 +105,20 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Looks at what stands at `at`, and says where to look next.
+    /// Processes the bytes at `at` and returns the next offset to examine.
     fn step(&mut self, at: usize) -> usize {
         let block_end = (at / BLOCK_BYTES + 1) * BLOCK_BYTES;
         let end = block_end.min(self.file.len());
         let rest = &self.file[at..end];
         if rest.iter().all(|byte| *byte == 0) {
-            // The end of a block that had no room for one more header, or of the log.
+            // Zeros mark the end of the log, or pad a block that has no space for another header.
             if rest.len() >= SYNCED_BYTES {
                 self.breaks(at, NOTHING, true);
             }
             return end;
         }
         match chunk(self.file, at, end) {
-            // The trailer at a log's end says the number of the next, and has no checksum.
+            // The trailer at the end of a log carries the next log's number and has no checksum.
             Ok(chunk) if self.is_trailer(&chunk) => {
                 self.breaks(at, ENDS_HERE, true);
                 chunk.end
@@ -129,13 +129,9 @@ impl<'a> Reader<'a> {
                 next
             }
             Ok(chunk) => {
-                // Only its checksum is wrong: it is looked at, and so is what stands behind it.
+                // Only the checksum is wrong, so inspect this chunk as well as the following bytes.
                 let torn = is_torn(&self.file[at..chunk.end], at);
-                self.breaks(
-                    at,
-                    "the checksum of a record is not that of its bytes",
-                    torn,
-                );
+                self.breaks(at, "checksum mismatch in a record", torn);
                 let next = self.next_fitting(at + 1, end);
                 if next.is_none_or(|next| next == chunk.end) && !torn {
                     self.take_part(chunk);
@@ -158,7 +154,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The first chunk behind this place that fits, in the same block.
+    /// Returns the offset of the next valid chunk in the same block, starting at `from`.
     fn next_fitting(&self, from: usize, end: usize) -> Option<usize> {
         (from..end).find(|at| chunk(self.file, *at, end).is_ok_and(|chunk| chunk.fits))
     }
@@ -178,7 +174,7 @@ impl<'a> Reader<'a> {
     fn take(&mut self, at: usize, chunk: Chunk<'a>) {
         if self.is_mine(&chunk) {
             if let Some(broken) = self.broken.take() {
-                let what = format!("{}, and later records stand behind it", broken.what);
+                let what = format!("{}, followed by later records", broken.what);
                 self.found.damage.push((broken.at as u64, what));
                 self.open = None;
             }
@@ -203,7 +199,7 @@ impl<'a> Reader<'a> {
                 ..Record::default()
             });
         }
-        // The beginning of what was cut off in front is lost.
+        // Skip a continuation chunk whose first chunk is lost.
         let Some(record) = open.as_mut() else { return };
         record.parts.push((record.bytes.len(), chunk.payload_at));
         record.bytes.extend_from_slice(chunk.payload);
@@ -215,7 +211,7 @@ impl<'a> Reader<'a> {
 
     fn finish(mut self) -> Records {
         if let Some(Broken { at, what, torn }) = self.broken.take() {
-            // In a file that was used before, older bytes stand where a torn record ends.
+            // In a recycled file, a torn record is followed by old bytes instead of zeros.
             let is_cut = torn || self.has_old;
             let is_end = [NOTHING, ENDS_HERE, OLDER].contains(&what.as_str());
             if !is_cut {
@@ -225,14 +221,14 @@ impl<'a> Reader<'a> {
             }
         }
         if let Some(record) = self.open.take() {
-            let what = "the last record has no end".to_owned();
+            let what = "the last record is truncated".to_owned();
             self.found.cut.get_or_insert((record.offset(0), what));
         }
         self.found
     }
 }
 
-/// The chunk that begins at a place of a file and ends in its block.
+/// Parses the chunk at offset `at`, which must end within its block.
 fn chunk(file: &[u8], at: usize, end: usize) -> Read<Chunk<'_>> {
     let bytes = file.get(at..end).unwrap_or_default();
     let mut cursor = Cursor::new(bytes);
@@ -243,7 +239,7 @@ fn chunk(file: &[u8], at: usize, end: usize) -> Read<Chunk<'_>> {
         1..=4 => (kind - 1, LEGACY_BYTES),
         5..=8 => (kind - 5, RECYCLABLE_BYTES),
         9..=12 => (kind - 9, SYNCED_BYTES),
-        kind => return Err(format!("a record of kind {kind}, which is not known")),
+        kind => return Err(format!("unknown record type {kind}")),
     };
     let part = match part {
         0 => Part::Full,
@@ -294,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn all_forms_are_read_across_blocks() {
+    fn reads_all_chunk_formats_across_blocks() {
         for base in [1, 5, 9] {
             let first = chunk(base + 1, 7, &[b'x'; 30_000]);
             let room = BLOCK_BYTES - first.len();
@@ -320,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_end_is_told_from_damage() {
+    fn distinguishes_torn_tail_from_corruption() {
         let whole = [chunk(5, 7, b"one"), chunk(5, 7, b"two")].concat();
         let torn = parse(&whole[..whole.len() - 1], Some(7));
         assert_eq!(texts(&torn), [("one".to_owned(), false)]);
@@ -331,14 +327,14 @@ mod tests {
             let found = parse(&flipped, Some(7));
             assert!(found.cut.is_some() || !found.damage.is_empty(), "{at}");
             if at < whole.len() / 2 {
-                assert!(!found.damage.is_empty(), "{at}: a record stands behind it");
+                assert!(!found.damage.is_empty(), "{at}: a valid record follows");
                 assert!(found.records.iter().any(|record| record.bytes == b"two"));
             }
         }
     }
 
     #[test]
-    fn what_a_log_was_before_is_read_too() {
+    fn reads_old_records_in_recycled_log() {
         let mut file = vec![0; BLOCK_BYTES + 200];
         let mut put = |at: usize, bytes: &[u8]| file[at..at + bytes.len()].copy_from_slice(bytes);
         let mut end = chunk(5, 10, b"");

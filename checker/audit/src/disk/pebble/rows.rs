@@ -1,20 +1,20 @@
-//! Blocks of rows: `shared ‖ unshared ‖ length ‖ rest of the key ‖ value`, behind them the
-//! places where a key stands whole.
+//! Parses row-oriented blocks. Each row is `shared ‖ unshared ‖ length ‖ rest of the key ‖ value`. The rows are
+//! followed by the restart points, which are the offsets of rows with a complete key.
 
 use std::ops::Range;
 
 use crate::disk::bytes::{Cursor, Read};
 
-/// The top bit of a restart point says something of the keys before it.
+/// Masks out the top bit of a restart point, which is a flag about the preceding keys.
 const RESTART: u32 = !(1 << 31);
 
-/// A key, and where its value stands in the block.
+/// A key and the range of its value in the block.
 pub(super) type RowAt = (Vec<u8>, Range<usize>);
 
-/// Every row of a block.
+/// Parses every row of a block.
 ///
 /// # Errors
-/// What does not fit, with the rows before it.
+/// Returns the rows parsed so far and a description of the error.
 pub(super) fn parse(block: &[u8]) -> Result<Vec<RowAt>, (Vec<RowAt>, String)> {
     let mut rows = Vec::new();
     let restarts = match restarts(block) {
@@ -34,26 +34,29 @@ pub(super) fn parse(block: &[u8]) -> Result<Vec<RowAt>, (Vec<RowAt>, String)> {
     }
     let is_known = |at: &usize| begins.binary_search(at).is_ok() || (*at == 0 && body.is_empty());
     match restarts.points.iter().find(|at| !is_known(at)) {
-        Some(at) => Err((rows, format!("no row begins at the restart point {at}"))),
+        Some(at) => Err((rows, format!("no row starts at restart point {at}"))),
         None => Ok(rows),
     }
 }
 
 struct Restarts {
-    /// Where they begin.
+    /// The offset of the restart array.
     at: usize,
     points: Vec<usize>,
 }
 
 fn restarts(block: &[u8]) -> Read<Restarts> {
-    let count = block.last_chunk::<4>().ok_or("it is too short for rows")?;
+    let count = block
+        .last_chunk::<4>()
+        .ok_or("the block is too short to contain rows")?;
     let count = u32::from_le_bytes(*count) as usize;
     if count == 0 {
-        return Err("it has no restart point".to_owned());
+        return Err("the block has no restart points".to_owned());
     }
     let bytes = count.checked_add(1).and_then(|words| words.checked_mul(4));
     let at = bytes.and_then(|bytes| block.len().checked_sub(bytes));
-    let at = at.ok_or_else(|| format!("it has no room for its {count} restart points"))?;
+    let at =
+        at.ok_or_else(|| format!("the block is too short for its restart count of {count}"))?;
     let mut cursor = Cursor::new(&block[at..]);
     let points = (0..count).map(|_| Ok((cursor.u32_little()? & RESTART) as usize));
     let points = points.collect::<Read<_>>()?;
@@ -65,7 +68,7 @@ fn row(cursor: &mut Cursor<'_>, key: &mut Vec<u8>) -> Read<Range<usize>> {
     let (shared, unshared, value) = (cursor.length()?, cursor.length()?, cursor.length()?);
     if shared > key.len() {
         return Err(format!(
-            "the row at byte {begin} shares {shared} bytes with a key of {}",
+            "the row at byte {begin} has a shared prefix of length {shared}, but the previous key has length {}",
             key.len()
         ));
     }
@@ -85,7 +88,7 @@ mod tests {
         \0\0\0\0\x11\0\0\0\x02\0\0\0";
 
     #[test]
-    fn keys_are_put_together() {
+    fn reconstructs_prefix_compressed_keys() {
         let rows = parse(BLOCK).unwrap();
         let found: Vec<_> = rows
             .iter()
@@ -97,15 +100,15 @@ mod tests {
         assert_eq!(
             parse(&[0, 0, 0, 0, 1, 0, 0, 0]).unwrap(),
             [],
-            "an empty one"
+            "an empty block"
         );
     }
 
     #[test]
-    fn damage_is_an_error_and_never_a_panic() {
+    fn rejects_corrupt_blocks_without_panicking() {
         assert!(parse(b"").is_err() && parse(&[0xff; 40]).is_err());
         let (rows, _) = parse(&[&BLOCK[..9], &[0x09], &BLOCK[10..]].concat()).unwrap_err();
-        assert_eq!(rows.len(), 1, "what stands before the damage is given");
+        assert_eq!(rows.len(), 1, "rows before the corruption are returned");
         let mut restart = BLOCK.to_vec();
         restart[BLOCK.len() - 8] ^= 1;
         assert!(parse(&restart).is_err());

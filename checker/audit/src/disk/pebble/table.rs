@@ -1,5 +1,5 @@
-//! A table, `*.sst`: footer, metaindex, properties, an index of one or two levels, blocks of
-//! rows, blocks of values. Every block's checksum is verified, every byte accounted for.
+//! Parses a table (`*.sst`), including its footer, metaindex, properties, one- or two-level index, data blocks and
+//! value blocks. Verifies every block's checksum and accounts for every byte.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ const RANGES: &[u8] = b"rocksdb.num.range-deletions";
 const INDEX_KIND: &[u8] = b"rocksdb.block.based.table.index.type";
 const TWO_LEVELS: u8 = 2;
 
-/// Set in the kind of a row that a newer one in the same table hides.
+/// The flag in a row's type that marks it as shadowed by a newer row in the same table.
 const HIDDEN: u8 = 0x40;
 const DELETE: u8 = 0;
 pub(super) const SET: u8 = 1;
@@ -27,27 +27,27 @@ const SINGLE_DELETE: u8 = 7;
 const SET_OVER_DELETED: u8 = 18;
 const SIZED_DELETE: u8 = 23;
 
-/// Bits of the byte before a value.
+/// The bits of a value's prefix byte.
 const VALUE_PLACE: u8 = 0xc0;
 const VALUE_HERE: u8 = 0x00;
 const VALUE_IN_BLOCK: u8 = 0x80;
 
-/// The content of a table.
+/// The contents of a table.
 #[derive(Default)]
 pub(in crate::disk) struct Content {
-    /// Everything that was set, whether or not something newer hides it.
+    /// Every row that was set, including rows that a newer row shadows.
     pub(in crate::disk) rows: Vec<Row>,
-    /// Rows without a value: deletions of a key or a range.
+    /// The number of point and range deletions.
     pub(in crate::disk) deletions: u64,
-    /// Blocks that lie compressed, as they are when opened, with where they lie.
+    /// The decompressed contents and file offsets of the compressed blocks.
     pub(in crate::disk) inflated: Vec<Inflated>,
-    /// Damaged bytes: their offset, and what is wrong.
+    /// The offset and description of each corruption.
     pub(in crate::disk) damage: Vec<(u64, String)>,
-    /// Blocks with an unknown format.
+    /// Descriptions of blocks in an unsupported format.
     pub(in crate::disk) unread: Vec<String>,
 }
 
-/// Takes a table apart.
+/// Parses a table file.
 pub(in crate::disk) fn parse(file: &[u8]) -> Read<Content> {
     let footer = footer::parse(file)?;
     let mut reader = Reader {
@@ -63,12 +63,13 @@ pub(in crate::disk) fn parse(file: &[u8]) -> Read<Content> {
         reader.damage(footer.offset, what);
     }
     if let Checksum::Unread(kind) = footer.checksum {
-        let what = format!("its checksums are of kind {kind}, and none of them is verified");
+        let what = format!("checksums of type {kind} are not supported and were not verified");
         reader.content.unread.push(what);
     }
     match footer.version {
         Version::Pebble(number) if footer.version.has_columns() => {
-            let what = format!("it is of table version {number}, whose blocks are in columns");
+            let what =
+                format!("table version {number} has columnar blocks, which are not supported");
             reader.content.unread.push(what);
         }
         _ => reader.table(&footer),
@@ -82,9 +83,9 @@ struct Reader<'a> {
     checksum: Checksum,
     footer_at: usize,
     content: Content,
-    /// Every block that was opened, by where it begins, with where it ends.
+    /// Maps the start offset of every block that was read to its end offset.
     seen: BTreeMap<usize, usize>,
-    /// Blocks of values, by number.
+    /// The value blocks, indexed by block number.
     values: Vec<Vec<u8>>,
 }
 
@@ -100,7 +101,10 @@ impl<'a> Reader<'a> {
         for (name, value) in &meta {
             let mut cursor = Cursor::new(value);
             let Ok(handle) = Handle::read(&mut cursor) else {
-                let what = format!("the metaindex has no place for {}", shown(name));
+                let what = format!(
+                    "the metaindex has an invalid block handle for {}",
+                    shown(name)
+                );
                 self.damage(footer.metaindex.offset, what);
                 continue;
             };
@@ -109,15 +113,15 @@ impl<'a> Reader<'a> {
                 VALUE_INDEX => value_index = Some((handle, cursor.rest().to_vec())),
                 RANGE_KEYS => {
                     if !self.rows_of(handle, "the range keys").is_empty() {
-                        let what = "it has keys for ranges, whose values are not read";
+                        let what = "range keys are not supported";
                         self.content.unread.push(what.to_owned());
                     }
                 }
                 name if RANGE_DELETIONS.contains(&name) => {
                     range_deletions += self.rows_of(handle, "the range deletions").len() as u64;
                 }
-                // A filter holds hashes of keys: it is checked, and nothing else.
-                _ => _ = self.open(handle, "a block that the metaindex names"),
+                // A filter block holds only key hashes, so just verify its checksum.
+                _ => _ = self.open(handle, "a block listed in the metaindex"),
             }
         }
         if let Some((handle, widths)) = value_index {
@@ -130,7 +134,7 @@ impl<'a> Reader<'a> {
         if two_levels {
             let parts = std::mem::take(&mut index);
             for part in self.handles(footer.index, &parts) {
-                let mut rows = self.rows_of(part, "a part of the index");
+                let mut rows = self.rows_of(part, "an index partition");
                 index.append(&mut rows);
             }
         }
@@ -142,19 +146,21 @@ impl<'a> Reader<'a> {
             let (_, value) = property(name)?;
             Cursor::new(value).varint().ok()
         };
-        // Deletions of ranges count among the entries.
+        // The entry count includes range deletions.
         let points = number(ENTRIES)
             .and_then(|entries| entries.checked_sub(number(RANGES).unwrap_or_default()));
         let read = self.content.rows.len() as u64 + self.content.deletions - range_deletions;
         if points != Some(read) {
-            let stated = points.map_or("does not say how many".to_owned(), |n| n.to_string());
-            let what = format!("{read} rows were read, and its properties say {stated}");
+            let stated = points.map_or("missing".to_owned(), |n| n.to_string());
+            let what = format!(
+                "the table's row count is {read}, but the count in its properties is {stated}"
+            );
             self.damage(footer.metaindex.offset, what);
         }
         self.account_for_all();
     }
 
-    /// Rows of a block with owned values, for all that are few.
+    /// Returns the rows of a block with copied values. Intended for small metadata blocks.
     fn rows_of(&mut self, handle: Handle, what: &str) -> Vec<KeyValue> {
         let Some(block) = self.open(handle, what) else {
             return Vec::new();
@@ -169,10 +175,10 @@ impl<'a> Reader<'a> {
     fn handles(&mut self, index: Handle, rows: &[KeyValue]) -> Vec<Handle> {
         let mut handles = Vec::new();
         for (_, value) in rows {
-            // Properties of the block may stand behind its place.
+            // Block properties may follow the handle.
             match Handle::read(&mut Cursor::new(value)) {
                 Ok(handle) => handles.push(handle),
-                Err(what) => self.damage(index.offset, format!("a row of the index: {what}")),
+                Err(what) => self.damage(index.offset, format!("invalid index entry: {what}")),
             }
         }
         handles
@@ -183,14 +189,14 @@ impl<'a> Reader<'a> {
             && self.seen.insert(handle.offset, end).is_some()
         {
             let at = handle.offset;
-            self.damage(at, format!("two things are said to lie at byte {at}"));
+            self.damage(at, format!("two block handles point to byte {at}"));
             return None;
         }
         let file = self.file;
         match block::open(file, handle, self.checksum) {
             Ok(block) => {
                 if block.fits == Some(false) {
-                    let what = format!("the checksum of {what} is not that of its bytes");
+                    let what = format!("checksum mismatch in {what}");
                     self.damage(handle.offset, what);
                 }
                 if block.was_compressed() {
@@ -202,7 +208,7 @@ impl<'a> Reader<'a> {
                 Some(block)
             }
             Err(BlockError::Damaged(why)) => {
-                self.damage(handle.offset, format!("{what} does not open: {why}"));
+                self.damage(handle.offset, format!("failed to decode {what}: {why}"));
                 None
             }
             Err(BlockError::Unknown(why)) => {
@@ -223,17 +229,17 @@ impl<'a> Reader<'a> {
     }
 
     fn data(&mut self, handle: Handle) {
-        let Some(block) = self.open(handle, "a block of rows") else {
+        let Some(block) = self.open(handle, "a data block") else {
             return;
         };
-        for (key, value) in self.parsed(handle, &block, "a block of rows") {
+        for (key, value) in self.parsed(handle, &block, "a data block") {
             let Some((user, trailer)) = key.split_last_chunk::<8>() else {
                 self.damage(handle.offset, "a row's key has no trailer");
                 continue;
             };
             let [kind, ..] = *trailer;
             let seq = u64::from_le_bytes(*trailer) >> 8;
-            // In a compressed block a value has no place of its own.
+            // A value in a compressed block has no file offset of its own.
             let offset = match block.was_compressed() {
                 true => handle.offset,
                 false => handle.offset + value.start,
@@ -245,9 +251,9 @@ impl<'a> Reader<'a> {
                 SET | SET_OVER_DELETED => self.row(user, bytes.to_vec(), offset, seq),
                 DELETE | SINGLE_DELETE | SIZED_DELETE => self.content.deletions += 1,
                 kind => {
-                    // Still an entry, so that the count fits.
+                    // Count the entry anyway, so that the total matches the table's properties.
                     self.content.deletions += 1;
-                    let what = format!("a row of kind {kind}, which is not read");
+                    let what = format!("rows of type {kind} are not supported");
                     self.content.unread.push(what);
                 }
             }
@@ -263,44 +269,45 @@ impl<'a> Reader<'a> {
         });
     }
 
-    /// A value behind the byte that says where it stands.
+    /// Adds a row whose value has a prefix byte that specifies where the value is stored.
     fn marked(&mut self, user: &[u8], bytes: &[u8], offset: usize, seq: u64) {
         let Some((mark, rest)) = bytes.split_first() else {
-            return self.damage(offset, "a value lacks the byte before it");
+            return self.damage(offset, "a value is missing its prefix byte");
         };
         match mark & VALUE_PLACE {
             VALUE_HERE => self.row(user, rest.to_vec(), offset, seq),
-            VALUE_IN_BLOCK => match self.value_elsewhere(rest) {
+            VALUE_IN_BLOCK => match self.value_in_block(rest) {
                 Ok(value) => self.row(user, value, offset, seq),
                 Err(what) => self.damage(offset, what),
             },
             _ => {
-                let what = "a value stands in a blob file, which is not read";
+                let what = "values in blob files are not supported";
                 self.content.unread.push(what.to_owned());
                 self.content.deletions += 1;
             }
         }
     }
 
-    fn value_elsewhere(&self, place: &[u8]) -> Read<Vec<u8>> {
+    fn value_in_block(&self, place: &[u8]) -> Read<Vec<u8>> {
         let mut cursor = Cursor::new(place);
         let (length, number, at) = (cursor.length()?, cursor.length()?, cursor.length()?);
         let block = self.values.get(number);
-        let block = block.ok_or_else(|| format!("there is no block of values {number}"))?;
+        let block = block.ok_or_else(|| format!("value block {number} does not exist"))?;
         let value = at.checked_add(length).and_then(|end| block.get(at..end));
-        let value = value.ok_or_else(|| format!("a value ends behind block of values {number}"))?;
+        let value =
+            value.ok_or_else(|| format!("a value extends past the end of value block {number}"))?;
         Ok(value.to_vec())
     }
 
-    /// The places of all blocks of values, in numbers of fixed widths.
+    /// Reads all value blocks. Their index stores each location as fixed-width numbers.
     fn value_blocks(&mut self, index: Handle, widths: &[u8]) {
-        let Some(block) = self.open(index, "the index of values") else {
+        let Some(block) = self.open(index, "the value index") else {
             return;
         };
         let widths: Vec<_> = widths.iter().map(|width| usize::from(*width)).collect();
         let total: usize = widths.iter().sum();
         if widths.len() != 3 || widths.iter().any(|width| *width > 8) || total == 0 {
-            return self.damage(index.offset, "the index of values has no known widths");
+            return self.damage(index.offset, "the value index has invalid field widths");
         }
         for row in block.bytes.chunks(total) {
             let mut cursor = Cursor::new(row);
@@ -311,10 +318,10 @@ impl<'a> Reader<'a> {
             };
             let parts = next(widths[0]).and_then(|_| Ok((next(widths[1])?, next(widths[2])?)));
             let Ok((offset, length)) = parts else {
-                return self.damage(index.offset, "the index of values is cut short");
+                return self.damage(index.offset, "the value index is truncated");
             };
             let handle = Handle { offset, length };
-            let values = self.open(handle, "a block of values");
+            let values = self.open(handle, "a value block");
             self.values.push(
                 values
                     .map(|block| block.bytes.into_owned())
@@ -323,7 +330,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Blocks lie behind each other without a gap: what none of them names was not looked at.
+    /// Reports bytes that belong to no block. Blocks are contiguous, so a gap means that some data was not inspected.
     fn account_for_all(&mut self) {
         let mut at = 0;
         let seen: Vec<_> = self
@@ -333,7 +340,7 @@ impl<'a> Reader<'a> {
             .collect();
         for (begin, end) in seen.into_iter().chain([(self.footer_at, self.footer_at)]) {
             if begin != at {
-                let what = format!("no index names what lies from byte {at} to {begin}");
+                let what = format!("no index refers to bytes {at} to {begin}");
                 self.damage(at.min(begin), what);
             }
             at = end;

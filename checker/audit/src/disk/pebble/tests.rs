@@ -1,6 +1,8 @@
-//! Tables that Pebble itself wrote (v2.1.6's `sstable.Writer`; two versions each of `key-0000`
-//! and on, one deletion, in some a deletion of a range), whole, cut off everywhere, and with
-//! every byte flipped.
+//! Tests with tables written by Pebble v2.1.6's `sstable.Writer`, which are parsed intact, truncated and with flipped
+//! bits.
+//!
+//! Each table has two versions of every key from `key-0000` on and one point deletion. Some also have a range
+//! deletion.
 
 use super::table::{Content, parse};
 
@@ -30,7 +32,7 @@ fn found(content: &Content) -> Vec<(String, String)> {
 }
 
 #[test]
-fn rows_of_every_version_are_read() {
+fn reads_all_row_oriented_versions() {
     for (file, keys, deletions) in [
         (V1_PLAIN, 60, 2),
         (V2_SNAPPY, 60, 2),
@@ -52,26 +54,24 @@ fn rows_of_every_version_are_read() {
 }
 
 #[test]
-fn what_is_not_read_is_said() {
+fn reports_unsupported_features() {
     let unread = |file| parse(file).unwrap().unread.join("; ");
     for (file, version) in [(V5, 5), (V6, 6), (V7, 7)] {
         let said = unread(file);
         assert!(
-            said.contains(&format!(
-                "table version {version}, whose blocks are in columns"
-            )),
+            said.contains(&format!("table version {version} has columnar blocks")),
             "{said}"
         );
     }
     let said = unread(V4_XXHASH);
-    assert!(said.contains("checksums are of kind 3"), "{said}");
+    assert!(said.contains("checksums of type 3"), "{said}");
     for read in [V1_PLAIN, V2_SNAPPY, V3_VALUES, V4_LEVELS] {
         assert_eq!(unread(read), "");
     }
 }
 
 #[test]
-fn every_flipped_byte_is_noticed() {
+fn detects_bit_flips() {
     for (file, step) in [
         (V1_PLAIN, 5),
         (V2_SNAPPY, 1),
@@ -82,7 +82,7 @@ fn every_flipped_byte_is_noticed() {
             let mut flipped = file.to_vec();
             flipped[at] ^= 0x10;
             let noticed = parse(&flipped).map_or(true, |content| !content.damage.is_empty());
-            // A flip in the footer can make it one of another kind, which is not read.
+            // A flip in the footer can turn the table into an unsupported format.
             let unread = || !parse(&flipped).unwrap().unread.is_empty();
             assert!(noticed || unread(), "byte {at} of {}", file.len());
         }
@@ -90,7 +90,7 @@ fn every_flipped_byte_is_noticed() {
 }
 
 #[test]
-fn a_table_cut_off_anywhere_is_no_table() {
+fn rejects_truncated_tables() {
     for file in [V2_SNAPPY, V3_VALUES, V7] {
         for length in 0..file.len() {
             let cut = parse(&file[..length]);

@@ -1,6 +1,5 @@
-//! A snapshot as a bundle of tables, `EKVSSTI1 ‖ length BE64 ‖ SHA-256 ‖ contents as JSON`,
-//! then the tables themselves: what elastickv writes under
-//! `ELASTICKV_PEBBLE_SST_INGEST_SNAPSHOT`.
+//! Parses a snapshot that is a bundle of tables, which elastickv writes if `ELASTICKV_PEBBLE_SST_INGEST_SNAPSHOT` is
+//! set. The format is `EKVSSTI1 ‖ length BE64 ‖ SHA-256 ‖ contents as JSON`, followed by the tables.
 
 use serde::Deserialize;
 
@@ -23,20 +22,20 @@ struct File {
     size: u64,
 }
 
-/// Reads a bundle from behind its magic up to its end.
+/// Parses a bundle. `cursor` must be positioned just after the magic number.
 ///
 /// # Errors
-/// Where it is cut off, or what does not fit. The tables before that are in `content`.
+/// Fails if the bundle is truncated or malformed. The tables before the error are still added to `content`.
 pub(super) fn parse(cursor: &mut Cursor<'_>, content: &mut Content) -> Read<()> {
     let length = usize::try_from(cursor.u64_big()?).map_err(|error| error.to_string())?;
     cursor.take(DIGEST_BYTES)?;
     let contents: Contents = serde_json::from_slice(cursor.take(length)?)
-        .map_err(|error| format!("its list of tables does not decode: {error}"))?;
+        .map_err(|error| format!("failed to decode the bundle's table list: {error}"))?;
     for File { name, size } in contents.files.into_iter().flatten() {
         let size = usize::try_from(size).map_err(|error| error.to_string())?;
         let begin = cursor.at() as u64;
         let table = pebble::table::parse(cursor.take(size)?)
-            .map_err(|what| format!("its table {name}: {what}"))?;
+            .map_err(|what| format!("bundled table {name}: {what}"))?;
         content.rows.extend(table.rows.into_iter().map(|row| Row {
             offset: row.offset.map(|offset| begin + offset),
             ..row
@@ -59,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tables_are_read_one_behind_the_other() {
+    fn reads_consecutive_tables() {
         let tables: [&[u8]; 2] = [
             include_bytes!("../../../tests/fixtures/pebble/v1-plain.sst"),
             include_bytes!("../../../tests/fixtures/pebble/v2-snappy.sst"),
@@ -95,7 +94,7 @@ mod tests {
         let mut cut = Content::default();
         let mut cursor = Cursor::new(&bundle[..last]);
         assert!(parse(&mut cursor, &mut cut).is_err());
-        assert_eq!(cut.rows.len(), 120, "the first table is whole");
+        assert_eq!(cut.rows.len(), 120, "the first table is complete");
         assert!(parse(&mut Cursor::new(&bundle[..60]), &mut cut).is_err());
     }
 }

@@ -1,5 +1,7 @@
-//! Snapshot files, `fsm-snap/%016x.fsm`: a header of version 1 or 2 (none in early releases), the
-//! rows or a bundle of tables, and a CRC-32C over all that.
+//! Parses snapshot files (`fsm-snap/%016x.fsm`).
+//!
+//! A file has a version 1 or 2 header (none in early releases), then either rows or a bundle of tables, and finally a
+//! CRC-32C of all preceding bytes.
 
 mod bundle;
 
@@ -12,50 +14,53 @@ const HEADER_1: &[u8; 8] = b"EKVTHLC1";
 const HEADER_2: &[u8; 8] = b"EKVTHLC2";
 const STREAM: &[u8; 8] = b"EKVPBBL1";
 const CRC_BYTES: usize = 4;
-/// The sizes that a header of version 2 may have, without the field with its length.
+/// The valid sizes of a version 2 header, excluding its length field.
 const HEADER_2_BYTES: std::ops::RangeInclusive<usize> = 16..=1024;
 
-/// The content of a snapshot file.
+/// The contents of a snapshot file.
 #[derive(Default)]
 pub(super) struct Content {
-    /// Version of its header; 0 if it has none.
+    /// The header version, or 0 if there is no header.
     pub(super) version: u8,
-    /// The raft cutover index its header names; 0 before version 2.
+    /// The raft cutover index in the header, or 0 before version 2.
     pub(super) cutover: u64,
-    /// Its rows, with the byte where each value begins.
+    /// The rows, each with the file offset of its value.
     pub(super) rows: Vec<Row>,
-    /// Whether the checksum at its end is that of its bytes.
+    /// Whether the trailing checksum matches.
     pub(super) checksum_fits: bool,
-    /// Blocks of its tables that lie compressed.
+    /// The decompressed blocks of the bundled tables.
     pub(super) inflated: Vec<Inflated>,
     pub(super) deletions: u64,
-    /// Damaged bytes in its tables: their offset, and what is wrong.
+    /// The offset and description of each corruption in the bundled tables.
     pub(super) damage: Vec<(u64, String)>,
-    /// Parts of its tables with an unknown format.
+    /// Descriptions of unsupported parts of the bundled tables.
     pub(super) unread: Vec<String>,
 }
 
-/// Takes a snapshot file apart.
+/// Parses a snapshot file.
 ///
 /// # Errors
-/// What does not fit. A wrong checksum alone is no error, so that its rows are still judged.
+/// Fails if the file is malformed. A checksum mismatch alone is not an error, so that the rows can still be checked.
 pub(super) fn parse(file: &[u8]) -> Read<Content> {
-    let body_bytes = file.len().checked_sub(CRC_BYTES).ok_or("it is too short")?;
+    let body_bytes = file
+        .len()
+        .checked_sub(CRC_BYTES)
+        .ok_or("the snapshot is too short")?;
     let (body, crc) = file.split_at(body_bytes);
     let checksum_fits = crc == crc32c::crc32c(body).to_be_bytes();
     let (mut content, cut) = stream(body)?;
     content.checksum_fits = checksum_fits;
     match cut {
-        // Of damaged bytes some rows can be read, some not.
+        // If the checksum is wrong, malformed rows are expected, so keep the readable ones.
         Some(what) if checksum_fits => Err(what),
         _ => Ok(content),
     }
 }
 
-/// The state as it is streamed, up to where it is cut off.
+/// Parses a snapshot stream as far as possible. Also returns the error that stopped it, if any.
 ///
 /// # Errors
-/// What does not fit before the first row.
+/// Fails if the stream is malformed before the first row.
 pub(super) fn stream(body: &[u8]) -> Read<(Content, Option<String>)> {
     let mut cursor = Cursor::new(body);
     let mut content = header(body, &mut cursor)?;
@@ -65,7 +70,7 @@ pub(super) fn stream(body: &[u8]) -> Read<(Content, Option<String>)> {
         return Ok((content, cut));
     }
     if kind != STREAM {
-        return Err("its rows are of no known kind".to_owned());
+        return Err("unknown snapshot payload format".to_owned());
     }
     cursor.take(8)?;
     while !cursor.is_done() {
@@ -95,14 +100,14 @@ fn header(body: &[u8], cursor: &mut Cursor<'_>) -> Read<Content> {
             cursor.take(8)?;
             let length = usize::from(cursor.u16_big()?);
             if !HEADER_2_BYTES.contains(&length) {
-                return Err(format!("its header says to be {length} bytes long"));
+                return Err(format!("invalid snapshot header length {length}"));
             }
             let mut fields = Cursor::new(cursor.take(length)?);
             fields.u64_big()?;
             (2, fields.u64_big()?)
         }
         Some(magic) if magic == STREAM || magic == bundle::MAGIC => (0, 0),
-        _ => return Err("its header is of no known version".to_owned()),
+        _ => return Err("unknown snapshot header version".to_owned()),
     };
     Ok(Content {
         version,
@@ -113,12 +118,17 @@ fn header(body: &[u8], cursor: &mut Cursor<'_>) -> Read<Content> {
 
 fn item<'a>(cursor: &mut Cursor<'a>) -> Read<&'a [u8]> {
     let length = usize::try_from(cursor.u64_little()?);
-    cursor.take(length.map_err(|_| format!("an item before byte {} has no end", cursor.at()))?)
+    cursor.take(length.map_err(|_| {
+        format!(
+            "the item length before byte {} is out of range",
+            cursor.at()
+        )
+    })?)
 }
 
 impl DiskContents {
-    /// Every snapshot in a folder. A temporary of a node that was killed is torn by right: as
-    /// much of it is read as there is.
+    /// Reads every snapshot in a directory. A killed node may leave a truncated temporary file, which is read as far
+    /// as possible.
     pub(super) fn snapshots(&mut self, folder: &Path) {
         let paths = self.paths_in(folder);
         for path in paths.iter().filter(|path| path.is_file()) {
@@ -135,7 +145,7 @@ impl DiskContents {
         }
     }
 
-    /// A snapshot that is not finished: its rows count, its header does not.
+    /// Reads an unfinished snapshot. Its rows are checked, but its header is not.
     pub(super) fn half_snapshot(&mut self, path: &Path) {
         let Some(file) = self.file(path) else { return };
         match stream(&file) {
@@ -143,14 +153,11 @@ impl DiskContents {
                 let at = file.len() as u64;
                 self.cut(
                     path,
-                    cut.map(|what| (at, format!("a snapshot left unfinished: {what}"))),
+                    cut.map(|what| (at, format!("unfinished snapshot: {what}"))),
                 );
                 self.half_snapshots.push(content.table(path));
             }
-            Err(what) => self.cut(
-                path,
-                Some((0, format!("a snapshot left unfinished: {what}"))),
-            ),
+            Err(what) => self.cut(path, Some((0, format!("unfinished snapshot: {what}")))),
         }
     }
 }
@@ -173,7 +180,7 @@ fn read(path: &Path) -> Result<(Snapshot, Vec<String>), DiskError> {
     };
     let stem = path.file_stem().and_then(|stem| stem.to_str());
     let index = u64::from_str_radix(stem.unwrap_or_default(), 16)
-        .map_err(|_| form("its name is not a log index".to_owned()))?;
+        .map_err(|_| form("the snapshot's file name is not a log index".to_owned()))?;
     let mut content = parse(&read_file(path)?).map_err(form)?;
     let unread = std::mem::take(&mut content.unread);
     let snapshot = Snapshot {
@@ -216,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn both_versions_are_read() {
+    fn reads_both_header_versions() {
         let rows: &[(&[u8], &[u8])] = &[(b"k1", b"v"), (b"k2", b"")];
         let old = parse(&whole(&[&HEADER_1[..], &[0; 8]].concat(), rows)).unwrap();
         assert_eq!((old.version, old.cutover, old.checksum_fits), (1, 0, true));
@@ -236,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_said() {
+    fn reports_corruption() {
         let file = whole(&version_2(77, 0), &[(b"key", b"value")]);
         for length in 0..file.len() - 4 {
             let cut = parse(&file[..length]);
@@ -262,7 +269,7 @@ mod tests {
         endless[end..].copy_from_slice(&crc);
         assert!(
             parse(&endless).is_err(),
-            "nothing but the checksum says that it is whole"
+            "a valid checksum must not hide a malformed row"
         );
     }
 }

@@ -1,5 +1,5 @@
-//! Nodes that stop anywhere in the same log never differ; one that skipped an entry does as soon
-//! as that can be seen.
+//! Tests that replicas that stop at any point of the same log never differ, and that a skipped entry is detected
+//! whenever it is observable.
 
 use proptest::prelude::*;
 
@@ -8,14 +8,14 @@ use crate::disk::{DiskContents, Row, Table};
 use crate::judge::CONVERGED as ID;
 use crate::look::state::{KnownIndex, State};
 
-/// An entry of the log: sets a key to its own index, or deletes it.
+/// A log entry that sets a key to the entry's index, or deletes the key.
 #[derive(Clone, Copy, Debug)]
 struct Write {
     key: u8,
     deletes: bool,
 }
 
-/// The state of a node that has applied so many entries, but for one of them.
+/// Returns the state of a node that has applied `applied` entries, except for the entry at `skips`.
 fn replica(node: &str, log: &[Write], applied: usize, skips: Option<usize>) -> Replica {
     let mut rows = BTreeMap::new();
     for (at, write) in log.iter().enumerate().take(applied) {
@@ -40,7 +40,7 @@ fn replica(node: &str, log: &[Write], applied: usize, skips: Option<usize>) -> R
     }
 }
 
-/// Compares nodes none of which is excused.
+/// Compares replicas, none of which is exempt from catching up.
 fn compare(replicas: &Replicas, findings: &mut Findings) -> Result<String, String> {
     replicas.compare(&Clock::default(), &|_| None, findings)
 }
@@ -62,7 +62,7 @@ fn log() -> impl Strategy<Value = Vec<Write>> {
 
 proptest! {
     #[test]
-    fn no_stop_is_a_difference(log in log(), one in 0..40_usize, other in 0..40_usize, third in 0..40_usize) {
+    fn lagging_replicas_never_differ(log in log(), one in 0..40_usize, other in 0..40_usize, third in 0..40_usize) {
         let stops = [one, other, third].map(|stop| stop.min(log.len()));
         let names = ["n1", "n2", "n3"];
         let all = names.iter().zip(stops);
@@ -70,9 +70,9 @@ proptest! {
         prop_assert_eq!(found(all), 0);
     }
 
-    /// At one index, a skipped write is seen exactly where it left something else behind.
+    /// At equal indexes, a skipped write is detected exactly when it leaves a different state.
     #[test]
-    fn what_was_skipped_is_seen(log in log(), skipped in 0..40_usize) {
+    fn detects_skipped_write_at_same_index(log in log(), skipped in 0..40_usize) {
         let skips = skipped % log.len();
         let whole = replica("n1", &log, log.len(), None);
         let other = replica("n2", &log, log.len(), Some(skips));
@@ -80,14 +80,14 @@ proptest! {
         prop_assert_eq!(found(vec![whole, other]) > 0, differs);
     }
 
-    /// A node that is ahead, or behind, is compared in what both must have.
+    /// Replicas at different indexes are compared on the rows that both must have.
     #[test]
-    fn what_was_skipped_is_seen_from_elsewhere(log in log(), skipped in 0..40_usize, stop in 0..40_usize) {
+    fn detects_skipped_write_at_different_indexes(log in log(), skipped in 0..40_usize, stop in 0..40_usize) {
         let skips = skipped % log.len();
         let stop = stop.clamp(skips, log.len());
         let last = log.iter().rposition(|write| write.key == log[skips].key);
         let behind = replica("n2", &log, stop, Some(skips));
-        // Further than the other in any case, by an entry about something else.
+        // An unrelated entry ensures that this replica is always ahead.
         let more = [&log[..], &[Write { key: 200, deletes: false }]].concat();
         let ahead = replica("n1", &more, more.len(), None);
         let is_seen = last == Some(skips) && !log[skips].deletes && stop > skips;
@@ -96,7 +96,7 @@ proptest! {
 }
 
 #[test]
-fn nothing_in_common_is_not_the_same() {
+fn no_comparable_rows_is_inconclusive() {
     let log = [0, 1, 0, 1].map(|key| Write {
         key,
         deletes: false,
@@ -110,14 +110,14 @@ fn nothing_in_common_is_not_the_same() {
     let told = compare(&replicas, &mut findings);
     assert_eq!(
         told,
-        Err("n1 stands at 2, and has no row in common with n2 at 4".to_owned())
+        Err("n1 at index 2 has no comparable rows with n2 at index 4".to_owned())
     );
     assert!(compare(&Replicas::default(), &mut findings).is_err());
 }
 
-/// Times of a clock say nothing of what a node has applied: they are compared at the same index only.
+/// Timestamps do not show which entries a node has applied.
 #[test]
-fn where_a_clock_stamps_rows_only_the_same_index_is_compared() {
+fn compares_timestamped_rows_only_at_same_index() {
     let log = [0, 1, 0, 1].map(|key| Write {
         key,
         deletes: false,
@@ -141,9 +141,9 @@ fn where_a_clock_stamps_rows_only_the_same_index_is_compared() {
     assert_eq!(findings.of(ID).findings, 0);
 }
 
-/// What each process writes by itself is as different as processes are.
+/// Rows that each process writes locally are expected to differ.
 #[test]
-fn rows_that_come_from_no_log_are_not_compared() {
+fn ignores_unlogged_rows() {
     let found = |node: u8| {
         let row = |user: &str, time: u64, value: u8| Row {
             key: [user.as_bytes(), &(!time).to_be_bytes()].concat(),
@@ -190,18 +190,18 @@ fn rows_that_come_from_no_log_are_not_compared() {
             false => &["!own|1", "!redis|str|k"],
         };
         assert_eq!(users, expected);
-        // Without a word of how far it is, a state can't be set beside others.
+        // A state without an applied index cannot be compared.
         assert!(State::of(&found).is_err());
     }
 }
 
-/// Replicas go on after the index at which they are compared, and each by itself.
+/// Each replica may advance independently past the index at which it is compared.
 #[test]
-fn what_was_written_behind_the_compared_index_hides_nothing_before_it() {
+fn later_writes_do_not_hide_earlier_differences() {
     const RETAINED: &str = "_meta_min_retained_ts";
     let (before, at, behind) = (70_u64, 80, 90);
     let clock = Clock::of(&[(before, 30), (at, 40), (behind, 41)]);
-    // Time, and value.
+    // Each version is a timestamp and a value.
     let replica = |node: &str, versions: &[(u64, u8)], retained: u64| {
         let row = |(time, value): &(u64, u8)| Row {
             key: [b"!redis|str|k", &(!time).to_be_bytes()[..]].concat(),
@@ -260,18 +260,18 @@ fn what_was_written_behind_the_compared_index_hides_nothing_before_it() {
     let (told, found) = compared(replica("n2", &[(before, 1), (at, 2)], 0));
     assert_eq!(
         told,
-        Ok("1 rows of n1 (at 40) are those of n2 (at 40)".to_owned())
+        Ok("Both replicas match: 1 row at index 40".to_owned())
     );
     assert_eq!(found, 0);
     let (_, found) = compared(replica("n2", &[(before, 1), (behind, 3)], 0));
-    assert_eq!(found, 1, "it lacks the version at that index");
-    // The version that was there may have been removed since.
+    assert_eq!(found, 1, "the version at the compared index is missing");
+    // The version at the compared index may have been garbage-collected.
     let (told, found) = compared(replica("n2", &[(behind, 3)], behind));
     assert!(told.is_err() && found == 0, "{told:?}");
 }
 
 #[test]
-fn what_a_node_lacks_tells_how_it_was_lost() {
+fn classifies_missing_rows() {
     let log: Vec<Write> = (0..60)
         .map(|key| Write {
             key,
@@ -303,9 +303,9 @@ fn what_a_node_lacks_tells_how_it_was_lost() {
     assert_eq!(mechanism(vec![10, 11], 0), "single entries are missing");
 }
 
-/// Rows that a clock stamps say when they were written, where no log has their entries.
+/// Row timestamps still date the writes after the log has been compacted.
 #[test]
-fn a_lost_stretch_is_told_by_the_clock_where_no_log_is_left() {
+fn reports_lost_range_by_timestamp_without_log() {
     let noon_ms = 12 * 3_600_000_u64;
     let state = |node: &str, keys: u64| Replica {
         node: node.to_owned(),
@@ -329,7 +329,7 @@ fn a_lost_stretch_is_told_by_the_clock_where_no_log_is_left() {
     let broken = findings.of(ID);
     assert_eq!((broken.findings, broken.places), (1, 4));
     let told = &broken.kept[0].explanation;
-    let span = "n1, at applied index 40, lacks what was committed from 12:00:05.000 UTC";
+    let span = "n1 has applied index 40 but is missing writes committed from 12:00:05.000 UTC";
     assert!(
         told.starts_with(span) && told.contains("12:00:08.000"),
         "{told}"

@@ -1,0 +1,46 @@
+//! The results of nonce registry queries: where envelopes were found, and which pairs were reused.
+
+use std::fmt;
+
+use super::pair::Pair;
+
+/// Where an envelope was found.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NonceOccurrence {
+    /// The run or directory that was audited.
+    pub run: String,
+    pub node: String,
+    /// The kind of location, such as `tables` or `log`.
+    pub place: String,
+    pub path: String,
+}
+
+impl fmt::Display for NonceOccurrence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let NonceOccurrence {
+            run,
+            node,
+            place,
+            path,
+        } = self;
+        write!(f, "run {run}, {node} {place}, {path}")
+    }
+}
+
+/// A pair that encrypted different messages.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reuse {
+    pub pair: Pair,
+    /// Where each message was first found, in order of discovery. There are between 2 and 8.
+    pub seen: Vec<NonceOccurrence>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Added {
+    /// The number of new pairs.
+    pub new: u64,
+    /// The number of pairs that were already known with the same tag.
+    pub known: u64,
+    /// The audit's pairs that encrypted different messages, in this audit or together with earlier ones.
+    pub reuses: Vec<Reuse>,
+}
