@@ -1,10 +1,11 @@
-//! How many operations a second one core records: invocation and completion of each, encoded,
-//! compressed and written to a file.
+//! Measures how many operations per second one core can record, including encoding, compressing and writing each
+//! invocation and completion.
 //!
-//! `recorder` is the recorder alone; `client loop` has the whole workload around it (generator,
-//! arrivals, clients, timeouts) with a store in memory that answers at once, on a runtime with
-//! one thread. Run with `taskset -c 0 cargo bench -p keyquake-workloads` for one core in all,
-//! the writer's thread included.
+//! `recorder` measures only the recorder. `client loop` adds the generator, arrivals, clients and timeouts, using an
+//! in-memory store that responds immediately and a single-threaded runtime.
+//!
+//! Run `taskset -c 0 cargo bench -p keyquake-workloads` to restrict everything, including the writer thread, to one
+//! core.
 
 #[path = "../tests/suite/memory.rs"]
 mod memory;
@@ -21,7 +22,7 @@ use memory::{Fixed, Memory, MemoryConnect};
 use tokio::sync::watch;
 
 fn recorder(criterion: &mut Criterion) {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create a temporary directory");
     let path = folder.path().join("history.kqh");
     let recorder = Recorder::create(&path, Instant::now()).expect("a recorder");
     let mut value = 0;
@@ -41,14 +42,14 @@ fn recorder(criterion: &mut Criterion) {
                     action.clone(),
                     Some((value % 3) as u16),
                 )
-                .expect("room on the disk");
+                .expect("record the invocation");
             recorder
                 .complete(invocation, Completion::Ok(action))
-                .expect("room on the disk")
+                .expect("record the completion")
         });
     });
     group.finish();
-    recorder.close_now().expect("room on the disk");
+    recorder.close_now().expect("close the history");
 }
 
 fn client_loop(criterion: &mut Criterion) {
@@ -70,9 +71,9 @@ fn client_loop(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// How long so many operations take, extrapolated from half a second of them.
+/// Estimates the time for `operations` operations by extrapolating from a half-second run.
 async fn time_of(name: &'static Workload, operations: u64) -> Duration {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("create a temporary directory");
     let start = Instant::now();
     let recorder = Recorder::create(&folder.path().join("history.kqh"), start).expect("a recorder");
     let setup = Setup {
@@ -92,8 +93,8 @@ async fn time_of(name: &'static Workload, operations: u64) -> Duration {
         .await
         .expect("a run");
     let took = began.elapsed();
-    // Waiting for the disk is no work of a core.
-    recorder.close().await.expect("room on the disk");
+    // Exclude the final sync, which waits for the disk instead of using the CPU.
+    recorder.close().await.expect("close the history");
     let done = summary.workloads[0].operations as f64;
     took.mul_f64(operations as f64 / done)
 }

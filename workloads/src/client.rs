@@ -1,4 +1,4 @@
-//! The interface of a store to the client loop: a client per connection, and a way to make one.
+//! The interface between a store and the client loop: a client per connection, and a factory for clients.
 
 use async_trait::async_trait;
 use elle_rs::history::{Action, Kind, Value};
@@ -7,29 +7,30 @@ use serde::{Deserialize, Serialize};
 use crate::client_error::ClientError;
 use crate::object::ObjectAction;
 
-/// In a history, the value for bytes that this suite never writes.
+/// The value that a history records for bytes that keyquake never writes.
 ///
-/// Workloads write small numbers counted from 1, so a checker sees a value from thin air. The bytes
-/// themselves stand in the event's `error`.
+/// Workloads write small numbers starting at 1, so a checker sees this as a value that was never written. The actual
+/// bytes are in the event's `error`.
 pub const CORRUPT_VALUE: Value = Value::MAX;
 
-/// How one operation ended, in the words of a history.
+/// The outcome of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Completion<A = Action> {
-    /// The operation took effect; the action holds the results.
+    /// The operation took effect, and the action holds its results.
     Ok(A),
-    /// The operation took effect, but a result was never written: the action holds
-    /// [`CORRUPT_VALUE`] for a value that could not be understood, and `note` describes it.
-    /// Recorded as `ok`, with the note as its error.
+    /// The operation took effect, but returned a value that was never written.
+    ///
+    /// The action holds [`CORRUPT_VALUE`] instead of the unparsable value, and `note` describes that value. The
+    /// history records `ok`, with the note as the error.
     Corrupt { action: A, note: String },
-    /// The operation certainly took no effect.
+    /// The operation definitely did not take effect.
     Fail(ClientError),
-    /// It is unknown whether the operation took effect.
+    /// The operation is indeterminate, so it may or may not have taken effect.
     Info(ClientError),
 }
 
 impl<A> Completion<A> {
-    /// How the history records it.
+    /// Returns the event type that the history records for this outcome.
     pub(crate) fn kind(&self) -> Kind {
         match self {
             Completion::Ok(_) | Completion::Corrupt { .. } => Kind::Ok,
@@ -52,7 +53,7 @@ impl<A> Completion<A> {
     }
 }
 
-/// How clients talk to a node.
+/// The protocol that clients use to talk to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Protocol {
@@ -63,61 +64,61 @@ pub enum Protocol {
     Sqs,
 }
 
-/// One connection's worth of a store's client.
+/// A client with a single connection to a store.
 ///
-/// It connects when first asked, reconnects by itself after an error, and never sends an operation
-/// twice. A caller that gives up on [`invoke`](Client::invoke) drops the client too.
+/// It connects on first use, reconnects after an error, and never sends an operation twice. A caller that cancels
+/// [`invoke`](Client::invoke) also drops the client.
 #[async_trait]
 pub trait Client: Send {
-    /// Does one operation. An error that may have had an effect is `Info`, never `Fail`.
+    /// Performs an operation. If a failed operation may have taken effect, it must return `Info`, never `Fail`.
     async fn invoke(&mut self, action: &Action) -> Completion;
 
-    /// Does one operation on an object that is neither a register nor a list.
+    /// Performs an operation on an object that is neither a register nor a list.
     async fn invoke_object(&mut self, _action: &ObjectAction) -> Completion<ObjectAction> {
         Completion::Fail(ClientError::unsupported())
     }
 
-    /// The store's command for the action, if it has several for one purpose.
+    /// Returns the name of the store command that the action uses, if several commands are equivalent.
     fn command_name(&self, _action: &ObjectAction) -> Option<String> {
         None
     }
 }
 
-/// The operations that a store offers over one protocol.
+/// The operations that a store supports over one protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capabilities {
-    /// Read and write of single keys: whether the store speaks the protocol at all.
+    /// Reads and writes of single keys. It is `false` if the store does not support the protocol at all.
     pub registers: bool,
-    /// Write and get the old value in one step.
+    /// Atomic writes that return the old value.
     pub swap: bool,
     pub compare_and_set: bool,
-    /// Appends to lists and reads of whole lists, each in a transaction of its own.
+    /// List appends and reads of entire lists, each in its own transaction.
     pub lists: bool,
-    /// Several appends and list reads in one atomic step.
+    /// Transactions of several appends and list reads.
     pub transactions: bool,
-    /// Counters, collections, strings that expire, and transactions on several kinds of objects.
+    /// Counters, collections, expiring strings, and transactions across several kinds of objects.
     pub objects: bool,
-    /// Reads of several keys in one atomic step, and transfers between two.
+    /// Atomic reads of several keys, and transfers between two keys.
     pub multi_key: bool,
     pub streams: bool,
-    /// Items that are added and removed by name, and listed by a prefix or partition.
+    /// Items that are added and removed by name, and listed by prefix or partition.
     pub listings: bool,
     /// Queues with visibility timeouts.
     pub queues: bool,
     /// Whether one transaction may both append and read.
     pub mixed_transactions: bool,
-    /// Reads that may give an older value.
+    /// Eventually consistent reads, which may return a stale value.
     pub late_reads: bool,
-    /// Adding a key in a transaction that compares a hundred others.
+    /// Inserting a key in a transaction that compares a hundred other keys.
     pub inserts: bool,
-    /// Watching keys, so that a client is told of each change.
+    /// Watches, which notify a client of each change to a key.
     pub watches: bool,
-    /// Whether what expires may stay for longer than it was given.
+    /// Whether an expiring value may outlive its TTL.
     pub late_expiry: bool,
 }
 
 impl Capabilities {
-    /// Those of a protocol that the store does not speak.
+    /// The capabilities of a protocol that the store does not support.
     pub const NONE: Capabilities = Capabilities {
         registers: false,
         swap: false,
@@ -137,15 +138,15 @@ impl Capabilities {
     };
 }
 
-/// Makes clients of one running store.
+/// A factory for the clients of one running store.
 pub trait Connect: Send + Sync {
-    /// A client of the node at this position, which connects with its first operation.
+    /// Returns a client for the node with index `node`. The client connects on its first operation.
     fn connect(&self, protocol: Protocol, node: u16) -> Box<dyn Client>;
 
     fn capabilities(&self, protocol: Protocol) -> Capabilities;
 }
 
 pub trait LeaderHint: Send + Sync {
-    /// Position of the leader, if one is known. Cheap: asked before every operation.
+    /// Returns the index of the leader, if known. It must be cheap, because it is called before every operation.
     fn leader(&self) -> Option<u16>;
 }

@@ -1,6 +1,6 @@
-//! Why a request to a store failed.
+//! The error type of failed requests to a store.
 
-/// An error of a client. It is displayed, and stored in histories, as `class: text`.
+/// A client error. It is displayed, and stored in histories, as `class: text`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {text}", kind.class())]
 pub struct ClientError {
@@ -14,7 +14,7 @@ pub struct ClientError {
 pub enum ClientErrorKind {
     /// The operating system refused the connection, because the port is closed.
     ConnectionRefused,
-    /// Connecting timed out, or failed for another reason than a closed port.
+    /// Connecting timed out, or failed for a reason other than a closed port.
     ConnectFailed,
     /// An open connection broke.
     ConnectionLost,
@@ -24,7 +24,7 @@ pub enum ClientErrorKind {
     Timeout,
     /// The server responded with an error. A write may still have taken effect.
     Rejected(&'static str),
-    /// The response does not fit the request.
+    /// The response does not match the request.
     MalformedResponse,
     /// The client abandoned the operation, because a step that it depends on failed.
     Aborted(&'static str),

@@ -1,4 +1,4 @@
-//! Empties a queue once all faults are healed, so that a message that does not come is known to be lost.
+//! Drains a queue after all faults have healed, so that any message that is not delivered is known to be lost.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,14 +10,14 @@ use crate::generator::{VISIBILITY_S, receive};
 use crate::logical_client::{ClientContext, LogicalClient};
 use crate::runner::RunError;
 
-/// The most messages that one receive may ask for.
+/// The maximum number of messages that one receive may request.
 const BATCH: u64 = 10;
-/// Between two receives of a queue that seems empty.
+/// The delay between receives from a queue that appears empty.
 const PAUSE: Duration = Duration::from_millis(100);
-/// By then each hidden message has become visible, and was asked for several times.
+/// How long a queue must appear empty. By then every hidden message has become visible and been polled several times.
 const EMPTY_FOR: Duration = Duration::from_secs(VISIBILITY_S + 1);
 
-/// Receives and acknowledges through each node in turn, until the queue stays empty or the time is up.
+/// Receives and acknowledges messages through each node in turn, until the queue stays empty or the deadline passes.
 pub(crate) async fn drain(
     context: Arc<ClientContext>,
     queue: Key,
@@ -31,7 +31,7 @@ pub(crate) async fn drain(
     {
         let asking = receive(queue, BATCH, VISIBILITY_S, true);
         if !client.perform(asking, node).await? {
-            // A node that is down for good must not keep the others from emptying the queue.
+            // A node that is permanently down must not prevent draining through the other nodes.
             continue;
         }
         while let Some(acknowledgement) = client.seen.next_acknowledgement() {

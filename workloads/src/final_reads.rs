@@ -1,4 +1,4 @@
-//! Reads every key of every workload back, once all faults are healed.
+//! Reads back every key of every workload after all faults have healed.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -15,25 +15,26 @@ use crate::logical_client::{ClientContext, LogicalClient};
 use crate::runner::{RunError, RunSummary, Setup};
 use crate::workload::WorkloadOptions;
 
-/// Between two attempts to read a key that no node has given yet.
+/// The delay before retrying a key that has not yet been read successfully.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Counts of the final reads.
+/// Statistics of the final reads.
 #[derive(Clone, Debug, Default)]
 pub struct FinalSummary {
-    /// Reads sent, each an operation of its own.
+    /// The number of reads sent. Each is a separate operation.
     pub reads: u64,
-    /// Keys with at least one `ok` read.
+    /// The number of keys with at least one `ok` read.
     pub keys_read: u64,
-    /// Keys without an `ok` read, by the position of their workload.
+    /// The keys without an `ok` read, each with the index of its workload.
     pub keys_unread: Vec<(u16, Key)>,
 }
 
 /// Reads every key of every workload through every node, for at most `limit`.
 ///
-/// First each key through one node, then through the others; then keys that no node has given
-/// are asked for again, as new operations, until each was read once or the time is up. Queues are
-/// drained. Records operations only: the caller records the phase, before.
+/// Each key is read through one node first, and then through the others. Keys without a successful read are then
+/// retried as new operations, until each has been read once or the time limit is reached. Queues are drained.
+///
+/// This function records only operations. The caller must record the phase change first.
 pub async fn final_reads(
     setup: &Setup,
     summary: &RunSummary,
@@ -74,7 +75,7 @@ pub async fn final_reads(
     Ok(total)
 }
 
-/// One reader: takes reads from the queue until none is left or the time is up.
+/// Performs reads from the queue until it is empty or the deadline passes.
 async fn read(
     queue: Arc<ReadQueue>,
     context: Arc<ClientContext>,
@@ -106,7 +107,7 @@ async fn read(
     Ok(())
 }
 
-/// The keys that are still to be read, and the results so far.
+/// The keys that remain to be read, and the results so far.
 struct ReadQueue {
     keys: Range<Key>,
     nodes: u16,
@@ -114,8 +115,8 @@ struct ReadQueue {
 }
 
 struct State {
-    /// Place in the first walk: every key through its first node, then every key through its
-    /// second, and so on.
+    /// The progress of the first pass, which reads every key through its first node, then every key through its
+    /// second node, and so on.
     walked: u64,
     again: VecDeque<(Key, u16)>,
     under_way: u64,
@@ -129,7 +130,7 @@ enum Next {
         key: Key,
         node: u16,
         again: bool,
-        /// How many reads were begun before this one.
+        /// The number of reads that started before this one.
         turn: u64,
     },
     Wait,

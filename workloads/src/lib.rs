@@ -1,9 +1,8 @@
-//! Seeded generators, the client loop and the recorder of histories.
+//! Seeded operation generators, the client loop, and the history recorder.
 //!
-//! A [`Setup`] says which workloads run against which store. [`run`] drives them at an
-//! open-loop rate, [`final_reads`] reads every key back afterwards, and the [`Recorder`] puts
-//! every event of the run (faults included) into one order and onto the disk. Stores plug in
-//! through [`Connect`] and [`Client`].
+//! A [`Setup`] specifies which workloads run against which store. [`run`] drives them at an open-loop rate, and
+//! [`final_reads`] reads back every key afterwards. The [`Recorder`] puts all events of the run, including faults,
+//! into a total order and writes them to disk. Stores plug in through [`Connect`] and [`Client`].
 
 mod client;
 mod client_error;

@@ -1,7 +1,8 @@
-//! Writers that wait long for an answer, as the [readers](crate::readers) do.
+//! Listeners are writing clients with a long timeout, like the [readers](crate::readers).
 //!
-//! A node that was cut off or paused may answer a write after seconds. While a listener waits for that, another
-//! client takes its place, so that the node is asked as often as by clients that give up.
+//! A partitioned or paused node may respond to a write only after several seconds. While a listener waits for such a
+//! response, another client replaces it, so that the node receives as many requests as it would from clients that
+//! time out.
 
 use std::time::Duration;
 
@@ -12,27 +13,27 @@ use crate::logical_client::LogicalClient;
 use crate::recorder::RecordError;
 use crate::workload::WorkloadOptions;
 
-/// For each client of a workload, at most this many listeners wait beside it.
+/// The maximum number of replaced listeners that may be waiting, per client of the workload.
 const WAITING_PER_CLIENT: u32 = 8;
 
-/// A client with its operation.
+/// A client's operation in flight.
 pub(crate) type Performing = BoxFuture<'static, Progress>;
 
 pub(crate) enum Progress {
     Done(LogicalClient, Result<bool, RecordError>),
-    /// The operation of a client that was replaced has ended.
+    /// The operation of a replaced client has completed.
     Late(LogicalClient, Result<bool, RecordError>),
-    /// The client in this place still waits for its answer.
+    /// The client with this index is still waiting for its response.
     Waits(u32, Performing),
 }
 
-/// The listeners of one workload: every second client of each node.
+/// The listeners of one workload, which are every second client of each node.
 pub(crate) struct Listeners {
     op_timeout: Duration,
-    /// How long a listener waits; `None` if no client does.
+    /// The timeout of a listener, or `None` if there are no listeners.
     patience: Option<Duration>,
     nodes: u32,
-    /// The number of replaced clients with an open operation, and its limit.
+    /// The number of replaced clients with an operation in flight, limited by `waiting_max`.
     waiting: u32,
     waiting_max: u32,
 }
@@ -54,13 +55,13 @@ impl Listeners {
         self.patience.filter(|_| is_listener)
     }
 
-    /// How long the client in this place waits for an answer, when the workload ends after `left`.
+    /// Returns the timeout for the client at index `position`, given that the workload ends after `left`.
     pub(crate) fn timeout(&self, position: u32, left: Duration) -> Duration {
         let patience = self.patience(position).unwrap_or(self.op_timeout);
         patience.min(left + self.op_timeout)
     }
 
-    /// Tells when a listener has waited for as long as other clients do.
+    /// Wraps a listener's operation so that it yields [`Progress::Waits`] once the regular timeout has passed.
     pub(crate) fn watch(&self, position: u32, mut performing: Performing) -> Performing {
         if self.patience(position).is_none() {
             return performing;
@@ -75,7 +76,7 @@ impl Listeners {
         .boxed()
     }
 
-    /// Goes on waiting; also returns whether another client may take the place.
+    /// Continues waiting for a listener's operation. Also returns whether another client may replace the listener.
     pub(crate) fn wait_on(&mut self, performing: Performing) -> (Performing, bool) {
         if self.waiting == self.waiting_max {
             return (performing, false);
@@ -88,7 +89,7 @@ impl Listeners {
         (late.boxed(), true)
     }
 
-    /// Notes the end of a replaced client's operation.
+    /// Records that a replaced client's operation has completed.
     pub(crate) fn ended(&mut self) {
         self.waiting -= 1;
     }

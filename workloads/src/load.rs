@@ -1,5 +1,6 @@
-//! How the rate of a workload changes while it runs. On average it is about the rate of the plan,
-//! except for the quiet phases, in which no operation is sent at all.
+//! Load profiles, which vary a workload's rate over time.
+//!
+//! The average is about the rate in the plan, except during pauses, when no operations are sent.
 
 use std::time::Duration;
 
@@ -9,11 +10,11 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "kebab-case")]
 pub enum Load {
     Steady,
-    /// A second of much load, three of little.
+    /// Alternates one second of high load with three seconds of low load.
     Bursts,
-    /// From a fifth of the rate to nearly twice of it.
+    /// Increases from 0.2 to 1.8 times the rate.
     Ramp,
-    /// Five seconds of load, three without any operation.
+    /// Alternates five seconds of load with three seconds without operations.
     Pauses,
 }
 
@@ -21,7 +22,7 @@ const BURSTS_S: (f64, f64) = (1.0, 3.0);
 const PAUSES_S: (f64, f64) = (5.0, 3.0);
 
 impl Load {
-    /// The share of the rate that is due when so much of the whole time has passed; above 0.
+    /// Returns the positive factor to apply to the rate after `passed` of the total duration `whole`.
     pub(crate) fn share(self, passed: Duration, whole: Duration) -> f64 {
         let passed_s = passed.as_secs_f64();
         match self {
@@ -32,7 +33,7 @@ impl Load {
         }
     }
 
-    /// How long no operation may be sent from this moment on.
+    /// Returns the remaining length of the current pause, or zero outside of a pause.
     pub(crate) fn quiet_for(self, passed: Duration) -> Duration {
         let (busy_s, quiet_s) = PAUSES_S;
         let at_s = passed.as_secs_f64() % (busy_s + quiet_s);
@@ -48,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn on_average_it_is_the_rate_of_the_plan() {
+    fn average_rate_matches_plan() {
         let whole = Duration::from_secs(40);
         for load in [Load::Steady, Load::Bursts, Load::Ramp] {
             let shares = (0..4_000).map(|n| load.share(Duration::from_millis(n * 10), whole));
@@ -58,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn pauses_are_quiet_until_they_are_over() {
+    fn reports_remaining_pause() {
         let at = |ms| {
             Load::Pauses
                 .quiet_for(Duration::from_millis(ms))

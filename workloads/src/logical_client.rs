@@ -1,4 +1,4 @@
-//! One logical client: a process of the history, with a connection to each node it talks to.
+//! A logical client, which is a process in the history and has a connection to each node that it uses.
 
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
@@ -18,34 +18,35 @@ use crate::recorder::{ObjectRecord, RecordError, Recorder};
 use crate::validated::Validated;
 use crate::workload::KnownValues;
 
-/// A client rests this long after an operation that did not end `ok`. Else clients of a node that
-/// is dead or has no leader, which fail at once, would take the arrivals away from the others.
+/// The backoff after an operation that was not `ok`. Clients of a dead or leaderless node fail immediately, and
+/// without a backoff they would take most arrivals from the other clients.
 const REST: Duration = Duration::from_millis(50);
 
-/// A value may expire this much later than it should: nodes look at clocks of their own, which have
-/// milliseconds, and may be busy.
+/// How late a value may expire. Nodes use their own clocks with millisecond resolution, and may be busy.
 const EXPIRY_SLACK: Duration = Duration::from_millis(250);
 
-/// The common part of all clients of one workload.
+/// The state that all clients of one workload share.
 pub(crate) struct ClientContext {
     pub(crate) connect: Arc<dyn Connect>,
     pub(crate) recorder: Recorder,
     pub(crate) protocol: Protocol,
     pub(crate) op_timeout: Duration,
-    /// Whether elements may outlive their time.
+    /// Whether elements may outlive their TTL.
     pub(crate) late_expiry: bool,
-    /// Position of the workload in the plan.
+    /// The index of the workload in the plan.
     pub(crate) workload: u16,
     pub(crate) nodes: u16,
 }
 
 impl ClientContext {
-    /// The store itself removes an element that expires, unless a client was first. The history has
-    /// that as a removal without an answer; and once it must be over, as a look that finds nothing. A store
-    /// that lets elements outlive their time promises only that none goes too early.
+    /// Records the expiry of an element with a TTL, which the store removes unless a client does so first.
     ///
-    /// Called before the request is sent, since its answer may come later than the element expires. The result takes the
-    /// outcome of the request, and its time.
+    /// The history models expiry as a removal that never completes. Once the TTL must have elapsed, it also gets a
+    /// synthetic read that finds nothing. That read is omitted for a store that lets elements outlive their TTL,
+    /// which only guarantees that none expires early.
+    ///
+    /// Call this before sending the request, because the response may arrive after the element expires. Send the
+    /// request's outcome and completion time to the returned channel.
     fn expect_expiry(
         self: &Arc<Self>,
         action: &ObjectAction,
@@ -86,8 +87,8 @@ impl ClientContext {
                     error: None,
                 })
             };
-            // The removal has to be written before any client finds the element gone, and a busy
-            // machine wakes this task late.
+            // The removal must be recorded before any client sees the element disappear. Record it after half of the
+            // TTL, because a busy host may wake this task late.
             tokio::time::sleep_until(sent + lifetime / 2).await;
             let mut answer = answered.try_recv().ok();
             if matches!(answer, Some((Kind::Fail, _))) {
@@ -105,26 +106,26 @@ impl ClientContext {
                 record(process, Kind::Invoke, nothing.clone())?;
                 record(process, Kind::Ok, nothing)?;
             }
-            // Recording fails once the history is closed: the run is over.
+            // Recording fails once the history is closed, which only means that the run is over.
             Ok::<_, RecordError>(())
         });
         Some(outcome)
     }
 }
 
-/// A client that does one operation after the other.
+/// A client that performs one operation at a time.
 pub(crate) struct LogicalClient {
     context: Arc<ClientContext>,
-    /// Position among the workload's clients.
+    /// The index among the workload's clients.
     pub(crate) position: u32,
     process: u32,
     connections: Vec<Option<Validated<Box<dyn Client>>>>,
-    /// How long the client waits for an answer.
+    /// How long the client waits for a response.
     pub(crate) op_timeout: Duration,
-    /// How many operations the client sent since this was last taken.
+    /// The number of operations sent since the driver last reset this counter.
     pub(crate) sent: u64,
     pub(crate) seen: KnownValues,
-    /// The first bug of a client implementation since this was last taken.
+    /// The first bug in the client implementation since the driver last took this value.
     pub(crate) bug: Option<String>,
 }
 
@@ -142,11 +143,10 @@ impl LogicalClient {
         }
     }
 
-    /// Does one operation and records it. Returns whether it came back `ok`.
+    /// Performs and records one operation. Returns whether it completed as `ok`.
     ///
-    /// The invocation stands in the history before the request is sent, the completion after the
-    /// answer is in hand. After `info` the old process is over: its request may still take effect,
-    /// so a fresh process on a fresh connection goes on.
+    /// The invocation is recorded before the request is sent, and the completion after the response arrives. After
+    /// `info`, the request may still take effect, so the client continues as a new process with a new connection.
     pub(crate) async fn perform(
         &mut self,
         operation: impl Into<Operation>,
@@ -186,7 +186,7 @@ impl LogicalClient {
                 Completion::Info(ClientBug.with(format!("panicked: {}", panic_message(&*panic))))
             }
             Err(_) => Completion::Info(Timeout.with(format!(
-                "no answer within {}",
+                "no response within {}",
                 humantime::format_duration(self.op_timeout)
             ))),
         };
@@ -207,8 +207,8 @@ impl LogicalClient {
         Ok(ok)
     }
 
-    /// Does one operation at `node`, and reads the changed key at once through `next`: that shows a
-    /// node that is behind, which many clients at the same time may hide.
+    /// Performs an operation on `node`, and then immediately reads the written key through `next`. This exposes a
+    /// lagging node, which many concurrent clients could mask.
     pub(crate) async fn relay(
         &mut self,
         operation: Operation,
@@ -224,7 +224,7 @@ impl LogicalClient {
         }
     }
 
-    /// Draws the consequences of a completion. Returns whether it was `ok`.
+    /// Updates the client's state after a completion. Returns whether it was `ok`.
     fn learn_from(&mut self, outcome: &Completion<Operation>, node: u16) -> bool {
         match outcome {
             Completion::Ok(Operation::Action(action)) => {
@@ -252,7 +252,7 @@ impl LogicalClient {
     }
 }
 
-/// The message of a panic.
+/// Extracts the message from a panic payload.
 fn panic_message(panic: &(dyn Any + Send)) -> String {
     panic
         .downcast_ref::<&str>()

@@ -1,5 +1,7 @@
-//! Operations on objects that are neither registers nor lists: counters, collections, accounts, groups of
-//! registers. Their histories are written in Jepsen's terms, for the models of the checker.
+//! Operations on objects other than registers and lists, such as counters, collections, accounts and groups of
+//! registers.
+//!
+//! Their histories use Jepsen's format, which the checker's models read.
 
 use elle_rs::history::{Key, Step, Value};
 use serde_json::{Value as Json, json};
@@ -7,23 +9,23 @@ use serde_json::{Value as Json, json};
 /// The balance of an account that was never written.
 pub const OPENING_BALANCE: i64 = 100;
 
-/// The kinds of collections. Strings that expire count as one: an element is there, or it is not.
+/// The kinds of collections. Expiring strings count as a collection, in which each string is present or absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CollectionKind {
     Set,
-    /// A hash; its elements are fields.
+    /// A hash whose fields are the elements.
     Hash,
-    /// A sorted set; the score of an element is the element.
+    /// A sorted set in which each element is its own score.
     SortedSet,
     List,
     Stream,
-    /// Strings, one for each element.
+    /// One string key per element.
     Strings,
-    /// One string: it holds the element that was put into it last.
+    /// A single string, which holds the most recently written element.
     String,
 }
 
-/// What a string must be for a new element to be put into it.
+/// The precondition for writing a string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PutIf {
     Always,
@@ -42,7 +44,7 @@ pub struct Collection {
 pub enum RegisterStep {
     Read {
         key: Key,
-        /// `None` if the register was never written.
+        /// The value read, or `None` if the register was never written.
         value: Option<Value>,
     },
     Write {
@@ -51,19 +53,19 @@ pub enum RegisterStep {
     },
 }
 
-/// A message that a queue has given to a client.
+/// A message that a queue delivered to a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delivery {
     pub message: Value,
-    /// The store's name for the message.
+    /// The store's ID for the message.
     pub id: String,
-    /// The store's name for this delivery, by which the client acknowledges it.
+    /// The receipt handle, with which the client acknowledges this delivery.
     pub receipt: String,
 }
 
-/// An operation on an object, with its results once it is done.
+/// An operation on an object. Its result fields are filled in on completion.
 ///
-/// Stores have several commands for one purpose: `way` picks among them.
+/// If a store has several equivalent commands, `way` selects one of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ObjectAction {
     /// Adds 1 to a counter.
@@ -76,15 +78,15 @@ pub enum ObjectAction {
         key: Key,
         count: Option<i64>,
     },
-    /// Puts an element into a collection, for ever or for some milliseconds.
+    /// Adds an element to a collection, optionally with a TTL in milliseconds.
     Add {
         to: Collection,
         element: Value,
         lifetime_ms: Option<u64>,
-        /// Whether the element was new, if the store says so.
+        /// Whether the element was new, if the store reports it.
         added: Option<bool>,
     },
-    /// Adds a string, one element of several, in a transaction that also compares a hundred others.
+    /// Inserts an element as a string key, in a transaction that also compares a hundred other keys.
     Insert {
         to: Collection,
         element: Value,
@@ -92,20 +94,20 @@ pub enum ObjectAction {
     Remove {
         from: Collection,
         element: Value,
-        /// Whether the element was there, if the store says so.
+        /// Whether the element was present, if the store reports it.
         removed: Option<bool>,
     },
-    /// Asks for one element.
+    /// Tests whether an element is present.
     Contains {
         of: Collection,
         element: Value,
-        /// Picks the command.
+        /// Selects the command.
         way: u64,
         present: Option<bool>,
     },
     Elements {
         of: Collection,
-        /// Picks the command.
+        /// Selects the command.
         way: u64,
         elements: Option<Vec<Value>>,
     },
@@ -113,20 +115,20 @@ pub enum ObjectAction {
         of: Collection,
         size: Option<u64>,
     },
-    /// Deletes a whole collection.
+    /// Deletes an entire collection.
     Delete {
         of: Collection,
-        /// Picks the command.
+        /// Selects the command.
         way: u64,
-        /// Whether there was one.
+        /// Whether the collection existed.
         existed: Option<bool>,
     },
-    /// Deletes a whole collection and makes it anew with one element, in one atomic step.
+    /// Atomically deletes a collection and recreates it with one element.
     Renew {
         of: Collection,
         element: Value,
     },
-    /// Replaces the element of a string.
+    /// Replaces the element that a string holds.
     Put {
         to: Collection,
         element: Value,
@@ -134,16 +136,16 @@ pub enum ObjectAction {
         /// Whether the condition held.
         done: Option<bool>,
     },
-    /// Reads and writes registers in one atomic step.
+    /// Atomically reads and writes registers.
     Txn {
         steps: Vec<RegisterStep>,
     },
-    /// Writes several keys in one atomic step, or reads all values that a watcher at the node was told of. A key is
-    /// the list of its values: each write appends one.
+    /// Atomically writes several keys, or reads all values that the node's watcher has received. Each key is modeled
+    /// as a list to which every write appends its value.
     Watched {
         steps: Vec<Step>,
     },
-    /// Moves money between accounts by a script.
+    /// Transfers money between accounts with a script.
     Transfer {
         from: Key,
         to: Key,
@@ -153,30 +155,30 @@ pub enum ObjectAction {
         key: Key,
         value: Value,
     },
-    /// Reads a register; an older value is correct too.
+    /// Reads a register, allowing a stale value.
     LateRead {
         key: Key,
-        /// `None` if the register was never written.
+        /// The value read, or `None` if the register was never written.
         value: Option<Value>,
     },
-    /// Reads all accounts in one atomic step.
+    /// Atomically reads all accounts.
     Balances {
         /// Each account with its balance.
         accounts: Vec<(Key, Option<i64>)>,
     },
-    /// Puts a message into a queue.
+    /// Sends a message to a queue.
     Send {
         queue: Key,
         message: Value,
-        /// The messages of a FIFO queue keep their order within their group.
+        /// The message group, within which a FIFO queue preserves order.
         group: Option<u64>,
     },
-    /// Takes up to `most` messages of a queue, and hides them from others for some seconds.
+    /// Receives up to `most` messages, and hides them from other clients for `visibility_s` seconds.
     Receive {
         queue: Key,
         most: u64,
         visibility_s: u64,
-        /// Whether the client goes on to acknowledge them.
+        /// Whether the client will acknowledge the messages.
         acknowledges: bool,
         deliveries: Option<Vec<Delivery>>,
     },
@@ -188,7 +190,7 @@ pub enum ObjectAction {
 }
 
 impl ObjectAction {
-    /// A receive of one message that leaves it visible.
+    /// Returns a receive of one message that leaves the message visible.
     pub fn peek(queue: Key) -> Self {
         Self::Receive {
             queue,
@@ -199,7 +201,7 @@ impl ObjectAction {
         }
     }
 
-    /// The name in histories.
+    /// Returns the operation's name in histories.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Increment { .. } => "add-and-get",
@@ -258,7 +260,7 @@ impl ObjectAction {
         }
     }
 
-    /// The object's key, in a history that is judged key by key.
+    /// Returns the object's key, for histories that are checked key by key.
     pub fn key(&self) -> Option<Key> {
         match self {
             Self::Increment { key, .. }
@@ -296,8 +298,8 @@ impl ObjectAction {
         }
     }
 
-    /// The value in the invocation.
-    pub(crate) fn asked(&self) -> Json {
+    /// Returns the `value` field of the invocation.
+    pub(crate) fn invocation_value(&self) -> Json {
         match self {
             Self::Increment { .. } => json!(1),
             Self::Count { .. }
@@ -324,8 +326,8 @@ impl ObjectAction {
         }
     }
 
-    /// The value in the completion.
-    pub(crate) fn answered(&self) -> Json {
+    /// Returns the `value` field of the completion.
+    pub(crate) fn completion_value(&self) -> Json {
         match self {
             Self::Increment { count, .. } | Self::Count { count, .. } => json!(count),
             Self::Add { added: said, .. }
@@ -343,7 +345,7 @@ impl ObjectAction {
             | Self::Renew { .. }
             | Self::Transfer { .. }
             | Self::Send { .. }
-            | Self::Acknowledge { .. } => self.asked(),
+            | Self::Acknowledge { .. } => self.invocation_value(),
             Self::Receive { deliveries, .. } => deliveries
                 .iter()
                 .flatten()
@@ -357,7 +359,7 @@ impl ObjectAction {
     }
 }
 
-/// A step as Jepsen writes it. The value of a read is not known when it is sent.
+/// Formats a register step as Jepsen does. A read has no value until it completes.
 fn spell(step: &RegisterStep, is_done: bool) -> Json {
     match step {
         RegisterStep::Read { key, value } => json!(["r", key, value.filter(|_| is_done)]),
@@ -365,7 +367,7 @@ fn spell(step: &RegisterStep, is_done: bool) -> Json {
     }
 }
 
-/// The same for lists.
+/// Formats a list step as Jepsen does.
 fn spell_list(step: &Step, is_done: bool) -> Json {
     match step {
         Step::Read { key, list } => json!(["r", key, list.as_ref().filter(|_| is_done)]),
@@ -378,7 +380,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_read_has_its_value_only_in_the_completion() {
+    fn read_value_appears_only_in_completion() {
         let read = ObjectAction::Txn {
             steps: vec![
                 RegisterStep::Read {
@@ -388,7 +390,13 @@ mod tests {
                 RegisterStep::Write { key: 1, value: 9 },
             ],
         };
-        assert_eq!(read.asked().to_string(), r#"[["r",1,null],["w",1,9]]"#);
-        assert_eq!(read.answered().to_string(), r#"[["r",1,4],["w",1,9]]"#);
+        assert_eq!(
+            read.invocation_value().to_string(),
+            r#"[["r",1,null],["w",1,9]]"#
+        );
+        assert_eq!(
+            read.completion_value().to_string(),
+            r#"[["r",1,4],["w",1,9]]"#
+        );
     }
 }

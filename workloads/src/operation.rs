@@ -1,10 +1,10 @@
-//! An operation of any workload.
+//! The operation type that all workloads share.
 
 use elle_rs::history::{Action, Key, Step, Value};
 
 use crate::object::{ObjectAction, RegisterStep};
 
-/// An operation of a workload: on registers and lists, or on another object.
+/// An operation on registers or lists, or on another kind of object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// Recorded in `history.kqh`.
@@ -26,7 +26,7 @@ impl From<ObjectAction> for Operation {
 }
 
 impl Operation {
-    /// The changed key, with the new value or element.
+    /// Returns the key that the operation writes, with the new value or element.
     pub(crate) fn changed(&self) -> Option<(Key, Value)> {
         match self {
             Operation::Action(action) => match action {
@@ -52,7 +52,7 @@ impl Operation {
     }
 }
 
-/// The first element that is appended.
+/// Returns the key and value of the first append.
 fn appended(steps: &[Step]) -> Option<(Key, Value)> {
     steps.iter().find_map(|step| match step {
         Step::Append { key, value } => Some((*key, *value)),

@@ -1,6 +1,6 @@
-//! The options of a workload, read from a plan and written into one.
+//! Parses, validates and serializes the workload options in a plan.
 //!
-//! TOML with kebab-case names; an option that is left out has the workload's own default:
+//! Options are TOML keys in kebab case. An omitted option takes the workload's default:
 //!
 //! ```toml
 //! [[workloads]]
@@ -35,10 +35,10 @@ pub enum OptionsError {
         /// The option's name in plans.
         option: &'static str,
         found: String,
-        /// The valid range.
+        /// A description of the valid range.
         range: &'static str,
     },
-    #[error("workload {workload} has no option {option:?}: it belongs to workload {owner}")]
+    #[error("workload {workload} has no option {option:?}; it belongs to workload {owner}")]
     NotItsOption {
         workload: &'static Workload,
         /// The option's name in plans.
@@ -46,22 +46,22 @@ pub enum OptionsError {
         /// The workload that the option belongs to.
         owner: &'static Workload,
     },
-    /// The store lacks a call over this protocol.
+    /// The store does not support a required operation over this protocol.
     #[error(
-        "workload {workload} cannot run over {protocol}: there is no {missing} call; {}{hint}",
+        "workload {workload} cannot run over {protocol}: the store supports no {missing} operation; {}{hint}",
         remedy(workload, *protocol)
     )]
     NotOverProtocol {
         workload: &'static Workload,
         protocol: Protocol,
-        /// The missing call.
+        /// The unsupported operation.
         missing: &'static str,
-        /// Another choice that would help.
+        /// An alternative fix, which is appended to the message.
         hint: &'static str,
     },
-    #[error("unknown {what} {found:?}: there are {known}")]
+    #[error("unknown {what} {found:?}; expected one of: {known}")]
     Unknown {
-        /// The kind of name: `workload`, `protocol`, ….
+        /// The kind of name, such as `workload` or `protocol`.
         what: &'static str,
         found: String,
         /// The valid names.
@@ -69,16 +69,19 @@ pub enum OptionsError {
     },
 }
 
-/// What to change if a store lacks a call of a workload over this protocol.
+/// Suggests a fix for a workload that the store does not support over this protocol.
 fn remedy(workload: &Workload, protocol: Protocol) -> String {
     match protocol == workload.protocol {
         true => "choose another workload for this store".to_owned(),
-        false => format!("choose another protocol ({} has it)", workload.protocol),
+        false => format!(
+            "choose another protocol (the default is {})",
+            workload.protocol
+        ),
     }
 }
 
 impl WorkloadOptions {
-    /// Refuses numbers that make no sense.
+    /// Rejects options that are out of range.
     pub fn check(&self) -> Result<(), OptionsError> {
         let bad = |option, found: String, range| {
             Err(OptionsError::OutOfRange {
@@ -109,7 +112,7 @@ impl WorkloadOptions {
             return bad(
                 "relays",
                 self.relays.to_string(),
-                "at most as many as clients",
+                "at most the number of clients",
             );
         }
         if self.readers > 100 {
@@ -132,10 +135,11 @@ impl WorkloadOptions {
         Ok(())
     }
 
-    /// Refuses operations that the store lacks over the chosen protocol.
+    /// Rejects options that are out of range, or that need an operation that the store does not support over the
+    /// chosen protocol.
     pub fn check_against(&self, capabilities: Capabilities) -> Result<(), OptionsError> {
         self.check()?;
-        match (self.name.lacks)(self, capabilities) {
+        match (self.name.missing_operation)(self, capabilities) {
             Some((missing, hint)) => Err(OptionsError::NotOverProtocol {
                 workload: self.name,
                 protocol: self.protocol,
@@ -147,7 +151,7 @@ impl WorkloadOptions {
     }
 }
 
-/// The options in a plan: all but the name are optional.
+/// The options as written in a plan, where everything except the name is optional.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 struct OptionsText {
@@ -256,7 +260,7 @@ impl From<WorkloadOptions> for OptionsText {
     }
 }
 
-/// Durations as `"3s"`, `"250ms"`.
+/// Serializes durations as strings such as `"3s"` or `"250ms"`.
 mod optional_duration {
     use std::time::Duration;
 
@@ -278,7 +282,7 @@ mod optional_duration {
         let text = String::deserialize(deserializer)?;
         humantime::parse_duration(&text).map(Some).map_err(|error| {
             D::Error::custom(format!(
-                "{text:?} is no duration ({error}); write for example \"3s\" or \"250ms\""
+                "{text:?} is not a valid duration ({error}); use a value such as \"3s\" or \"250ms\""
             ))
         })
     }
@@ -306,7 +310,7 @@ impl FromStr for &'static Workload {
     }
 }
 
-/// `Display` and `FromStr` by the names that stand in plans.
+/// Implements `Display` and `FromStr` with the names used in plans.
 macro_rules! named {
     ($type:ty, $what:literal, $known:literal, $($variant:ident => $name:literal),+) => {
         impl $type {
@@ -356,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_out_takes_the_workloads_default() {
+    fn omitted_options_use_workload_defaults() {
         assert_eq!(
             parse("name = \"append\"").unwrap(),
             WorkloadOptions::of(&APPEND)
@@ -371,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_reads_back() {
+    fn options_round_trip() {
         for name in WORKLOADS {
             let mut options = WorkloadOptions::of(name);
             let text = toml::to_string(&options).unwrap();
@@ -389,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused_by_name() {
+    fn rejects_invalid_options_by_name() {
         for (text, expected) in [
             ("name = \"ledger\"", "unknown variant `ledger`"),
             ("name = \"register\"\nratio = 3", "unknown field `ratio`"),
@@ -400,7 +404,7 @@ mod tests {
             ("name = \"append\"\nkeys = 0", "keys is 0"),
             (
                 "name = \"append\"\nop-timeout = \"soon\"",
-                "\"soon\" is no duration",
+                "\"soon\" is not a valid duration",
             ),
             ("name = \"append\"\nop-timeout = \"0s\"", "op-timeout is 0s"),
             ("name = \"append\"\npatience = \"0s\"", "patience is 0s"),
@@ -428,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn a_protocol_that_lacks_a_call_is_refused() {
+    fn rejects_unsupported_operations() {
         let plain = Capabilities {
             registers: true,
             ..Capabilities::NONE
@@ -437,7 +441,7 @@ mod tests {
         options.protocol = Protocol::Grpc;
         let error = options.check_against(plain).unwrap_err().to_string();
         assert!(error.contains("append cannot run over grpc"), "{error}");
-        assert!(error.contains("no list call"), "{error}");
+        assert!(error.contains("no list operation"), "{error}");
 
         let mut options = WorkloadOptions::of(&REGISTER);
         assert!(options.check_against(plain).is_ok());
@@ -449,7 +453,7 @@ mod tests {
             ..plain
         };
         let error = options.check_against(none).unwrap_err().to_string();
-        assert!(error.contains("no read or write call"), "{error}");
+        assert!(error.contains("no read or write operation"), "{error}");
         assert!(error.contains("choose another workload"), "{error}");
     }
 }

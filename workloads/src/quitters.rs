@@ -1,6 +1,7 @@
-//! Clients that open a connection, send a read and hang up before the answer. A node must go on serving the others.
+//! Quitters are clients that connect, send a read and disconnect before the response. The node must keep serving
+//! other clients.
 //!
-//! Their reads don't stand in the history, as the answers are not looked at.
+//! Their reads are not recorded in the history, because the responses are ignored.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,15 +16,15 @@ use crate::logical_client::ClientContext;
 use crate::operation::Operation;
 use crate::workload::WorkloadOptions;
 
-/// At most this many connections are open at once.
+/// The maximum number of concurrent quitter connections.
 pub(crate) const QUITTERS_MAX: u32 = 300;
 const WAVES: u32 = 3;
 const BETWEEN_WAVES: Duration = Duration::from_secs(1);
-/// Quitters hang up after this range of milliseconds: some of them while they connect.
+/// The range of delays in milliseconds after which quitters disconnect. Some disconnect while still connecting.
 const HANG_UP_MS: Range<u32> = 5..25;
 
-/// Starts the quitters of a workload, which come in waves after a third of its time. They end when the result is
-/// dropped.
+/// Starts a workload's quitters, which arrive in waves after a third of its duration. Dropping the result cancels
+/// them.
 pub(crate) fn start(
     options: &WorkloadOptions,
     context: &Arc<ClientContext>,
@@ -49,7 +50,7 @@ pub(crate) fn start(
     tasks
 }
 
-/// Sends a read over a connection of its own, which is dropped soon.
+/// Sends a read on a new connection, and drops the connection shortly afterwards.
 async fn quit(context: &ClientContext, quitter: u32, read: Operation) {
     let node = (quitter % u32::from(context.nodes)) as u16;
     let mut client = context.connect.connect(context.protocol, node);

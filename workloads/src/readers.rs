@@ -1,7 +1,7 @@
-//! Clients that only read, each at one node, and wait long for an answer.
+//! Readers are read-only clients with a long timeout, each bound to one node.
 //!
-//! A client that writes to a leader that was cut off hangs there, and gives up before a late answer
-//! comes. Only these clients receive the answers that such a node gives to readers.
+//! A regular client blocks when it writes to a partitioned leader, and times out before a late response arrives. Only
+//! readers observe how such a node responds to reads.
 
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -22,18 +22,18 @@ use crate::recorder::RecordError;
 use crate::stop::stopped;
 use crate::workload::WorkloadOptions;
 
-/// The readers of a workload send this share of its rate: enough to see a stale value, and too few
-/// to change the load.
+/// The readers' total rate as a fraction of the workload's rate. It is enough to observe stale values without
+/// noticeably changing the load.
 const SHARE: f64 = 0.1;
 
 pub(crate) struct Readers {
     tasks: JoinSet<Result<u64, RecordError>>,
-    /// The end of the keys that the workload has used.
+    /// The exclusive upper bound of the keys that the workload has used.
     keys_end: Arc<AtomicU64>,
 }
 
 impl Readers {
-    /// Starts the readers; they end by themselves at `end`, or when `stop` turns true.
+    /// Starts the readers. They stop at `end`, or when `stop` becomes true.
     pub(crate) fn start(
         options: &WorkloadOptions,
         context: &Arc<ClientContext>,
@@ -48,7 +48,7 @@ impl Readers {
         let pace = Duration::from_secs_f64(f64::from(readers) / (options.rate * SHARE));
         for reader in 0..readers {
             let mut random = stream(seed, context.workload, Purpose::Readers);
-            // Each reader has a separate part of the random numbers.
+            // Give each reader a separate range of the RNG stream.
             random.set_word_pos(u128::from(reader) << 40);
             let reader = Reader {
                 client: LogicalClient::new(context.clone(), options.clients + reader),
@@ -65,16 +65,16 @@ impl Readers {
         Readers { tasks, keys_end }
     }
 
-    /// Lets the readers read keys up to this one.
+    /// Lets the readers read the keys below `keys_end`.
     pub(crate) fn may_read_up_to(&self, keys_end: Key) {
         self.keys_end.store(keys_end, Ordering::Relaxed);
     }
 
-    /// Waits for the readers' end; returns how many operations they sent.
+    /// Waits for the readers to stop, and returns the number of operations that they sent.
     pub(crate) async fn finish(mut self) -> Result<u64, RecordError> {
         let mut operations = 0;
         while let Some(joined) = self.tasks.join_next().await {
-            // The workload's own task ends by the panic too, and the run reports it.
+            // Propagate a reader's panic to the workload's task, so that the run reports it.
             operations += joined.unwrap_or_else(|error| resume_unwind(error.into_panic()))?;
         }
         Ok(operations)
@@ -96,7 +96,7 @@ struct Reader {
     random: ChaCha8Rng,
     start: Instant,
     end: Instant,
-    /// How long the reader rests between two reads.
+    /// The delay between two reads.
     pace: Duration,
 }
 
@@ -113,7 +113,7 @@ impl Reader {
                 rest(quiet.min(left), &mut stop).await;
                 continue;
             }
-            // A reader must not outlast the other clients.
+            // Cap the timeout, so that a reader does not outlast the other clients.
             self.client.op_timeout = self.options.patience.min(left + self.options.op_timeout);
             let action = self.next_read();
             self.client.perform(action, self.node).await?;
@@ -121,7 +121,7 @@ impl Reader {
         }
     }
 
-    /// Reads one of the keys that are in use.
+    /// Returns a read of a random active key.
     fn next_read(&mut self) -> Operation {
         let back = below(&mut self.random, u64::from(self.options.keys));
         let key = self.keys_end.load(Ordering::Relaxed) - 1 - back;

@@ -1,9 +1,10 @@
-//! The client loop: open-loop arrivals, spread over logical clients.
+//! The client loop, which distributes open-loop arrivals across logical clients.
 //!
-//! Operations arrive at moments drawn from the seed, whether or not earlier ones are done. An
-//! operation that finds every client busy waits for one, and its delay is measured. Each workload
-//! is one task; answers are served before new operations are sent, as an answer that waits makes
-//! its operation look longer, and so more concurrent, than it was.
+//! Operations arrive at times generated from the seed, regardless of whether earlier ones have completed. If all
+//! clients are busy, an operation waits for one, and the delay is measured.
+//!
+//! Each workload runs in one task, which handles responses before it sends new operations. A response that is handled
+//! late would make its operation appear longer, and therefore more concurrent, than it was.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -32,21 +33,21 @@ use crate::stop::stopped;
 use crate::target::{Target, node_for};
 use crate::workload::{Generator, Workload, WorkloadOptions};
 
-/// The workloads of a run, with their store and their history.
+/// The workloads of a run, with the store to test and the recorder.
 #[derive(Clone)]
 pub struct Setup {
-    /// An operation names its workload by the position in this list.
+    /// The options of each workload. Operations identify their workload by its index in this list.
     pub options: Vec<WorkloadOptions>,
     /// The seed of all random choices.
     pub seed: u64,
     pub connect: Arc<dyn Connect>,
     pub leader: Arc<dyn LeaderHint>,
-    /// At least 1.
+    /// The number of nodes, which must be at least 1.
     pub nodes: u16,
     pub recorder: Recorder,
 }
 
-/// Why a workload could not be run to its end.
+/// An error that prevents a workload from running to completion.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     #[error(transparent)]
@@ -56,40 +57,41 @@ pub enum RunError {
     #[error("a workload needs at least one node and at least one client")]
     NoNodes,
     #[error(
-        "workload {0} has used up its {count} keys: run shorter, slower, or with more appends-per-key",
+        "workload {0} has used all of its {count} keys; shorten the run, lower the rate, or increase \
+         appends-per-key",
         count = crate::generator::KEYS_PER_WORKLOAD
     )]
     OutOfKeys(&'static Workload),
-    /// A task panicked: a bug of the suite.
-    #[error("a workload ended by a bug of the suite: {0}")]
+    /// A task panicked, which is a bug in keyquake.
+    #[error("a workload failed because of a bug in keyquake: {0}")]
     Bug(String),
 }
 
 #[derive(Clone, Debug)]
 pub struct RunSummary {
-    /// By the workloads' positions.
+    /// The summary of each workload, in plan order.
     pub workloads: Vec<WorkloadSummary>,
 }
 
 #[derive(Clone, Debug)]
 pub struct WorkloadSummary {
     pub name: &'static Workload,
-    /// The keys that operations can have touched.
+    /// The range of keys that operations may have accessed.
     pub keys: Range<Key>,
-    /// Operations sent.
+    /// The number of operations sent.
     pub operations: u64,
-    /// About how many operations arrived and found no idle client before the end.
+    /// The estimated number of arrivals that were never sent because no client became idle.
     pub unserved: u64,
-    /// How late operations were sent.
+    /// How far behind schedule operations were sent.
     pub lag: Latency,
-    /// Times that a client implementation panicked or answered another question. Those operations
-    /// stand as `info` in the history.
+    /// How often a client implementation panicked or returned the result of a different operation. The history
+    /// records these operations as `info`.
     pub client_bugs: u64,
     pub first_client_bug: Option<String>,
 }
 
 impl Setup {
-    /// Refuses options that the store can't run.
+    /// Rejects workloads that the store cannot run.
     pub fn check(&self) -> Result<(), RunError> {
         if self.nodes == 0 {
             return Err(RunError::NoNodes);
@@ -100,7 +102,7 @@ impl Setup {
         Ok(())
     }
 
-    /// The common part of the clients of the workload at `position`.
+    /// Returns the shared state for the clients of the workload at index `position`.
     pub(crate) fn context(&self, position: u16) -> Arc<ClientContext> {
         let options = &self.options[usize::from(position)];
         Arc::new(ClientContext {
@@ -119,11 +121,10 @@ impl Setup {
     }
 }
 
-/// Runs all workloads for the time `until`, counted from now, or until `stop` turns true.
+/// Runs all workloads for the duration `until`, or until `stop` becomes true.
 ///
-/// Returns when every operation that was sent has completed, which is at most `op_timeout`
-/// later. Records operations only: phases are the caller's to record. Ends early with an error
-/// when the history can't be written.
+/// Returns once every operation that was sent has completed, which takes at most `op_timeout` longer. Fails early if
+/// the history cannot be written. This function records only operations, so the caller must record the phases.
 pub async fn run(
     setup: &Setup,
     stop: watch::Receiver<bool>,
@@ -151,7 +152,7 @@ pub async fn run(
 struct Driver {
     options: WorkloadOptions,
     leader: Arc<dyn LeaderHint>,
-    /// The first leader that was known.
+    /// The first leader that was observed.
     first_leader: Option<u16>,
     context: Arc<ClientContext>,
     generator: Box<dyn Generator>,
@@ -209,7 +210,7 @@ impl Driver {
             (self.arrivals.start, self.end),
             &stop,
         );
-        // They hang up at the latest when this workload ends.
+        // Dropping this handle at the end of the workload disconnects any remaining quitters.
         let _quitters = quitters::start(
             &self.options,
             &context,
@@ -228,7 +229,7 @@ impl Driver {
             if due <= now && !self.idle.is_empty() {
                 self.send(now)?;
                 readers.may_read_up_to(self.generator.keys().end);
-                // An in-process client may never wait: other tasks have to run too.
+                // An in-process client may never yield, so give other tasks a chance to run.
                 tokio::task::coop::consume_budget().await;
                 continue;
             }
@@ -293,7 +294,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Takes back a client after its operation, or replaces one that goes on waiting.
+    /// Returns a client to the idle pool after its operation, or replaces a listener that is still waiting.
     fn take_back(&mut self, progress: Progress) -> Result<(), RunError> {
         let (mut client, result, is_replaced) = match progress {
             Progress::Done(client, result) => (client, result, false),
@@ -323,7 +324,7 @@ impl Driver {
     }
 
     fn summary(self, over: Instant) -> WorkloadSummary {
-        // By the rate: to draw each arrival could take longer than the run.
+        // Estimate the backlog from the rate. Generating each arrival could take longer than the run itself.
         let backlog = over
             .min(self.end)
             .saturating_duration_since(self.arrivals.due);
@@ -345,7 +346,7 @@ impl Driver {
     }
 }
 
-/// The moments at which operations are due: a Poisson process, as of many independent users.
+/// The times at which operations are due. They follow a Poisson process, which models many independent users.
 struct Arrivals {
     start: Instant,
     whole: Duration,
@@ -368,7 +369,7 @@ impl Arrivals {
     }
 
     fn advance(&mut self) {
-        // In (0, 1]: the logarithm is finite.
+        // Sample from (0, 1], so that the logarithm is finite.
         let uniform = ((self.rng.next_u64() >> 11) + 1) as f64 / (1u64 << 53) as f64;
         let share = self.load.share(self.due - self.start, self.whole);
         self.due += Duration::from_secs_f64(-uniform.ln() * self.mean_s / share);
@@ -382,7 +383,7 @@ mod tests {
     use crate::generator::REGISTER;
 
     #[test]
-    fn arrivals_come_at_the_rate_asked_for() {
+    fn arrivals_match_requested_rate() {
         let start = Instant::now();
         let options = WorkloadOptions::of(&REGISTER);
         let rng = stream(3, 0, Purpose::Arrivals);

@@ -1,16 +1,18 @@
-//! The lengths of values. Most are a few letters; some are empty, and some are as long as a store
-//! must support. A value's number tells its length, so that every byte can be checked when it is
-//! read back.
+//! The sizes of written values.
+//!
+//! Most values are a few characters long, some are empty, and some are as large as a store must support. A value's
+//! number determines its size, so that every byte can be verified when it is read back.
 
 use elle_rs::history::Value;
 
-/// Numbers below this are values of the usual length; each further range has a length of its own.
+/// The width of each range of value numbers. The first range has the default size, and each later range has its own
+/// size.
 const RANGE: Value = 1_000_000_000;
-/// The length of the longest values, unless a plan allows longer ones.
+/// The default limit on the size of a value.
 pub(crate) const LENGTH_USUAL_MAX: u64 = 12 << 20;
-/// The length of the longest values that a plan may allow.
+/// The highest limit on the size of a value that a plan may set.
 pub const LENGTH_MAX: u64 = 20 << 20;
-/// The ranges behind the first, with their lengths in bytes. The one of [`EMPTY_VALUE`] is left out.
+/// The ranges after the first, each with its value size in bytes. The range of [`EMPTY_VALUE`] is omitted.
 const LENGTHS: [(Value, u64); 5] = [
     (1, 1 << 10),
     (2, 64 << 10),
@@ -18,20 +20,20 @@ const LENGTHS: [(Value, u64); 5] = [
     (4, LENGTH_USUAL_MAX),
     (6, LENGTH_MAX),
 ];
-/// A value of each length is written about once in so many seconds, whatever the rate: until it is
-/// replaced, each read of its key carries it.
+/// The approximate interval in seconds between values of each size, regardless of the rate. Large values must be
+/// rare, because every read of the key transfers the value until it is overwritten.
 const EVERY_S: [f64; 5] = [0.5, 2.0, 10.0, 25.0, 35.0];
-/// The approximate share of writes among the operations.
+/// The approximate fraction of operations that are writes.
 const WRITES: f64 = 0.55;
 
-/// The empty value. It is written to a key at most once, as each value is.
+/// The empty value. Like any other value, it is written at most once per key.
 pub const EMPTY_VALUE: Value = 5 * RANGE;
 
-/// A value's text with letters behind it, up to the value's length.
+/// Pads a value's text with pseudorandom letters to the size that its number specifies.
 pub fn with_letters(text: String, value: Value) -> Vec<u8> {
     let mut bytes = text.into_bytes();
     if let Some(length) = value_length(value) {
-        // Xorshift: no compressor makes it much shorter, and it costs next to nothing.
+        // Xorshift is very cheap, and its output does not compress well.
         let mut state = value | 1;
         while bytes.len() < length {
             state ^= state << 13;
@@ -44,20 +46,20 @@ pub fn with_letters(text: String, value: Value) -> Vec<u8> {
     bytes
 }
 
-/// The length of a value, unless it is the usual one.
+/// Returns the size of a value, or `None` for the default size.
 fn value_length(value: Value) -> Option<usize> {
     let (_, length) = LENGTHS.iter().find(|(range, _)| *range == value / RANGE)?;
     Some(*length as usize)
 }
 
-/// The value of this number, with the length that its turn gives it at this rate of operations, if that is not
-/// above `longest`.
+/// Returns the value for the write with this `number`. At intervals that depend on `rate`, it is a large value of at
+/// most `longest` bytes.
 pub(crate) fn with_length(number: Value, rate: f64, longest: u64) -> Value {
     let is_turn = |every_s: &f64| {
         let every = ((rate * WRITES * every_s) as Value).max(3);
         number % every == every / 2
     };
-    // The longest first: they are the rarest.
+    // Prefer the largest size, because it is the rarest.
     let allowed = LENGTHS.partition_point(|&(_, length)| length <= longest);
     let range = EVERY_S[..allowed].iter().rposition(is_turn);
     range.map_or(number, |place| LENGTHS[place].0 * RANGE + number)
@@ -68,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_tells_its_length() {
+    fn value_number_determines_length() {
         assert_eq!(value_length(17), None);
         assert_eq!(value_length(RANGE + 17), Some(1 << 10));
         assert_eq!(value_length(4 * RANGE + 17), Some(12 << 20));
@@ -77,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn in_half_a_minute_there_is_every_length_at_any_rate_and_few_are_long() {
+    fn all_sizes_occur_in_30_seconds_at_any_rate() {
         for rate in [10.0, 300.0, 5_000.0] {
             let numbers = 1..=(rate * WRITES * 30.0) as Value;
             let lengths: Vec<_> = numbers

@@ -1,25 +1,25 @@
-//! The choice of a node for each operation.
+//! Chooses the node for each operation.
 
 use serde::{Deserialize, Serialize};
 
-/// Which nodes clients talk to.
+/// The nodes to which clients send their operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Target {
-    /// Any node, drawn from the seed for every operation.
+    /// A random node for each operation, derived from the seed.
     Any,
-    /// The leader if it is known, else any node.
+    /// The leader if it is known, and otherwise a random node.
     Leader,
-    /// Client i always talks to node i modulo the number of nodes.
+    /// Client `i` always uses node `i` modulo the number of nodes.
     Each,
-    /// The first leader that was known, for ever: clients that miss every change of the leader.
+    /// Always the first known leader, which simulates clients that never notice a leader change.
     FirstLeader,
 }
 
-/// The node for an operation of the client at position `client`.
+/// Returns the node for an operation of the client with index `client`.
 ///
-/// `draw` is a number from the seed; `hint` is where the leader was last seen. A hint beyond
-/// the cluster counts as none. For [`Target::FirstLeader`] it is the first one of the run.
+/// `draw` is a random number derived from the seed. `hint` is the last known leader, or the first one for
+/// [`Target::FirstLeader`]. A hint that is out of range is ignored.
 pub(crate) fn node_for(
     target: Target,
     client: u32,

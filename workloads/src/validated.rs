@@ -1,5 +1,4 @@
-//! Checks that a client's answers fit its operations, so that a bug in a client can't pass for a
-//! behaviour of the store.
+//! Checks that a client's results match its operations, so that a client bug cannot be mistaken for store behavior.
 
 use std::fmt::Debug;
 
@@ -10,8 +9,10 @@ use crate::client::{Client, Completion};
 use crate::client_error::ClientErrorKind::ClientBug;
 use crate::object::{ObjectAction, RegisterStep};
 
-/// A client with checked answers: same kind, same keys, same written values, results there. Any
-/// other answer becomes `info`, as it is unknown what happened.
+/// A client whose results are validated.
+///
+/// A result must have the same kind, keys and written values as the request, and all required fields. Any other
+/// result becomes `info`, because its effect is unknown.
 pub struct Validated<C>(pub C);
 
 #[async_trait]
@@ -35,23 +36,23 @@ fn checked<A: Request>(asked: &A, outcome: Completion<A>) -> Completion<A> {
             if !fits(asked, answer) =>
         {
             Completion::Info(ClientBug.with(format!(
-                "asked {asked:?}, and the client answered {answer:?}"
+                "the request was {asked:?}, but the client returned {answer:?}"
             )))
         }
         _ => outcome,
     }
 }
 
-/// Whether `answer` can be the completion of `asked`.
+/// Returns whether `answer` is a possible completion of `asked`.
 fn fits<A: Request>(asked: &A, answer: &A) -> bool {
     let (mut asked, mut answer) = (asked.clone(), answer.clone());
     asked.take_results();
     answer.take_results() && asked == answer
 }
 
-/// An action with room for its results.
+/// An action with fields for its results.
 trait Request: Clone + Debug + PartialEq {
-    /// Removes the results. `false` if one is missing that every store gives.
+    /// Clears the results. Returns `false` if a result that every store provides is missing.
     fn take_results(&mut self) -> bool;
 }
 
@@ -113,7 +114,7 @@ fn take_lists(steps: &mut [Step]) -> bool {
     }))
 }
 
-/// Removes each result; `false` if one is missing.
+/// Clears each result. Returns `false` if any is missing.
 fn take_all<'a, T: 'a>(results: impl Iterator<Item = &'a mut Option<T>>) -> bool {
     let missing = results.map(Option::take).filter(Option::is_none);
     missing.count() == 0
@@ -181,7 +182,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn fitting_answers_pass_unchanged() {
+    async fn matching_results_pass_unchanged() {
         for (asked, answer) in [
             (read(1, None), read(1, Some(4))),
             (read(1, None), read(1, None)),
@@ -205,7 +206,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn answers_to_another_question_become_info() {
+    async fn mismatched_results_become_info() {
         for (asked, answer) in [
             (read(1, None), read(2, Some(4))),
             (read(1, None), Action::Write { key: 1, value: 4 }),
@@ -229,14 +230,14 @@ mod tests {
             ] {
                 match Validated(FixedAnswer(said)).invoke(&asked).await {
                     Completion::Info(error) => assert_eq!(error.kind, ClientBug, "{error}"),
-                    other => panic!("{asked:?} answered {answer:?} became {other:?}"),
+                    other => panic!("request {asked:?} with result {answer:?} became {other:?}"),
                 }
             }
         }
     }
 
     #[test]
-    fn an_answer_about_an_object_fits_its_question_only() {
+    fn object_result_must_match_request() {
         let of = Collection {
             kind: CollectionKind::Hash,
             key: 3,

@@ -1,4 +1,4 @@
-//! A workload: its complete description, in one value beside its generator, and its options.
+//! The definition of a workload, its generator trait, and its options.
 
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
@@ -16,29 +16,31 @@ use crate::operation::Operation;
 use crate::sizes::LENGTH_USUAL_MAX;
 use crate::target::Target;
 
-/// A workload. A new one is a file with such a value in it, and a line in
-/// [`WORKLOADS`](crate::WORKLOADS).
+/// The definition of a workload.
+///
+/// To add a workload, define a static of this type in a new file, and list it in [`WORKLOADS`](crate::WORKLOADS).
 pub struct Workload {
-    /// The name in plans.
+    /// The name used in plans.
     pub name: &'static str,
     /// The default protocol.
     pub protocol: Protocol,
-    /// The default of operations per second.
+    /// The default rate in operations per second.
     pub rate: f64,
     /// The default number of logical clients.
     pub clients: u32,
-    /// The default number of keys in use.
+    /// The default number of active keys.
     pub keys: u32,
-    /// The options that other workloads don't have.
+    /// The options that only this workload accepts.
     pub own_options: &'static [&'static str],
-    /// A call that the workload needs and the store lacks, and another choice that would help.
-    pub lacks: fn(&WorkloadOptions, Capabilities) -> Option<(&'static str, &'static str)>,
-    /// Makes the source of actions, with keys from this one on.
+    /// Returns a required operation that the store does not support, if any, and a hint for the error message.
+    pub missing_operation:
+        fn(&WorkloadOptions, Capabilities) -> Option<(&'static str, &'static str)>,
+    /// Creates the generator, whose keys start at the given key.
     pub generator: fn(&WorkloadOptions, Capabilities, Key, ChaCha8Rng) -> Box<dyn Generator>,
-    /// Reads a key back. For an object that is read in parts, the number picks the part.
+    /// Returns an operation that reads a key. For an object that is read in parts, the number selects the part.
     pub read: fn(&WorkloadOptions, Key, u64) -> Operation,
-    /// The checker's model of the workload's own history; `None` for registers and lists, which
-    /// stand in the history of the run.
+    /// The checker model for the workload's own history. It is `None` for registers and lists, which are recorded in
+    /// the run's main history.
     pub model: Option<&'static str>,
 }
 
@@ -66,29 +68,29 @@ impl Serialize for Workload {
     }
 }
 
-/// A workload's source of actions.
+/// Generates the operations of a workload.
 pub trait Generator: Send {
-    /// The next action, for a client that has seen `seen`; `None` once all keys of the workload are
-    /// used up (after hundreds of millions of appends).
+    /// Returns the next operation for a client that has observed `seen`. Returns `None` once the workload has used
+    /// all of its keys, which takes hundreds of millions of appends.
     fn next(&mut self, seen: &KnownValues) -> Option<Operation>;
 
-    /// All keys that the actions so far can have touched.
+    /// Returns the range of keys that the operations so far may have accessed.
     fn keys(&self) -> Range<Key>;
 }
 
-/// What one client has learned from its operations.
+/// The state that one client has observed through its operations.
 #[derive(Clone, Debug, Default)]
 pub struct KnownValues {
-    /// The last value of each key.
+    /// The last observed value of each key.
     values: HashMap<Key, Value>,
-    /// The element that the client added last to each collection, unless it has tried to remove that.
+    /// The element that the client last added to each collection, unless it has since tried to remove it.
     added: HashMap<Key, Value>,
-    /// The messages that the client is to acknowledge, with their queues.
+    /// The messages that the client has yet to acknowledge, with their queues.
     unacknowledged: VecDeque<(Key, Delivery)>,
 }
 
 impl KnownValues {
-    /// Notes an operation that came back `ok`.
+    /// Records an operation that completed as `ok`.
     pub fn note(&mut self, action: &Action) {
         match action {
             Action::Read {
@@ -105,7 +107,7 @@ impl KnownValues {
             } => {
                 self.values.insert(*key, *value);
             }
-            // Another client wrote since: the known value is out of date.
+            // Another client has written since, so the known value is stale.
             Action::Cas { key, .. } | Action::Read { key, .. } => {
                 self.values.remove(key);
             }
@@ -117,7 +119,7 @@ impl KnownValues {
         self.values.get(&key).copied()
     }
 
-    /// Notes an operation on an object that came back `ok`.
+    /// Records an object operation that completed as `ok`.
     pub(crate) fn note_object(&mut self, action: &ObjectAction) {
         match action {
             ObjectAction::Receive {
@@ -140,7 +142,7 @@ impl KnownValues {
         }
     }
 
-    /// After an error the client leaves its elements and messages alone, as one does that has crashed.
+    /// Forgets the client's elements and messages after an error, as a crashed client would.
     pub(crate) fn forget_objects(&mut self) {
         self.added.clear();
         self.unacknowledged.clear();
@@ -166,30 +168,30 @@ pub struct WorkloadOptions {
     pub name: &'static Workload,
     pub protocol: Protocol,
     pub target: Target,
-    /// Operations that arrive per second, whether or not earlier ones are done.
+    /// The arrival rate in operations per second, regardless of whether earlier operations have completed.
     pub rate: f64,
-    /// Logical clients: at most this many operations are open at once.
+    /// The number of logical clients, which limits the number of concurrent operations.
     pub clients: u32,
-    /// Keys in use at any moment.
+    /// The number of keys that are active at any time.
     pub keys: u32,
-    /// An operation without an answer after this is `info`.
+    /// The timeout after which an operation is recorded as `info`.
     pub op_timeout: Duration,
-    /// Clients at each node that only read, beside the others.
+    /// The number of additional read-only clients per node.
     pub readers: u32,
-    /// How long readers wait for an answer.
+    /// How long readers wait for a response.
     pub patience: Duration,
-    /// Clients that read a key that they have changed at once through the next node.
+    /// The number of clients that immediately read back each key that they write, through the next node.
     pub relays: u32,
     pub load: Load,
-    /// `register` only: also compare-and-set with the last value the client saw.
+    /// Whether to also use compare-and-set with the last value that the client observed. Only for `register`.
     pub cas: bool,
-    /// `register` only: some values are empty, and some have up to 12 MB.
+    /// Whether some values are empty and some are up to 12 MB. Only for `register`.
     pub large_values: bool,
-    /// `register` only: no value has more bytes than this.
+    /// The maximum size of a value in bytes. Only for `register`.
     pub longest_value: u64,
-    /// Connections that are opened at once, send a read and are dropped before the answer.
+    /// The number of concurrent connections that send a read and disconnect before the response.
     pub quitters: u32,
-    /// `append` only: a key with this many appends is replaced by a fresh one.
+    /// The number of appends after which a key is replaced by a new one. Only for `append`.
     pub appends_per_key: u32,
 }
 
@@ -198,8 +200,8 @@ impl WorkloadOptions {
         Self {
             name,
             protocol: name.protocol,
-            // A client of a node that is cut off or paused waits; with `Any`, all clients would
-            // soon wait for that node, and the run would not show what the others do.
+            // Clients block on a partitioned or paused node. With `Any`, all clients would soon be waiting for that
+            // node, and the run would not exercise the other nodes.
             target: Target::Each,
             rate: name.rate,
             clients: name.clients,

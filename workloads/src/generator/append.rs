@@ -1,4 +1,4 @@
-//! Transactions that append to lists and read them whole.
+//! The `append` workload: transactions that append to lists and read entire lists.
 
 use std::ops::Range;
 
@@ -17,7 +17,7 @@ pub static APPEND: Workload = Workload {
     clients: 8,
     keys: 6,
     own_options: &[APPENDS_PER_KEY],
-    lacks: |_, store| (!store.lists).then_some(("list", "")),
+    missing_operation: |_, store| (!store.lists).then_some(("list", "")),
     generator: |options, store, first_key, rng| {
         let mut append = Append::new(options, first_key, rng);
         append.mixes = store.mixed_transactions;
@@ -33,18 +33,18 @@ pub static APPEND: Workload = Workload {
     model: None,
 };
 
-/// Steps in a transaction: 1 to this many.
+/// The maximum number of steps in a transaction.
 const STEPS_MAX: u64 = 4;
 
-/// Generates the `append` workload.
+/// The generator of the `append` workload.
 ///
-/// A few lists are in use at a time. After its share of appends, a fresh list takes its place, as
-/// reads return whole lists and would grow with the run.
+/// Only a few lists are active at a time. Each is replaced by a new list after a fixed number of appends, because
+/// reads return entire lists and would otherwise grow throughout the run.
 pub struct Append {
     rng: ChaCha8Rng,
     /// Whether a transaction may both append and read.
     pub(super) mixes: bool,
-    /// The most steps of a transaction.
+    /// The maximum number of steps in a transaction.
     steps_max: u64,
     active: Vec<List>,
     appends_per_key: u32,
@@ -83,7 +83,7 @@ impl Append {
         }
     }
 
-    /// `reads`: whether the transaction's steps read, if all must do the same.
+    /// Generates one step. If transactions cannot mix reads and appends, `reads` holds the choice of the first step.
     fn next_step(&mut self, reads: &mut Option<bool>) -> Option<Step> {
         let slot = below(&mut self.rng, self.active.len() as u64) as usize;
         let drawn = below(&mut self.rng, 2) == 0;

@@ -1,4 +1,4 @@
-//! `bank`: money that scripts move between accounts; the total stays.
+//! The `bank` workload: scripts transfer money between accounts, and the total must stay constant.
 
 use std::ops::Range;
 
@@ -18,7 +18,7 @@ pub static BANK: Workload = Workload {
     clients: 6,
     keys: 5,
     own_options: &[],
-    lacks: |_, store| (!store.multi_key).then_some(("script", "")),
+    missing_operation: |_, store| (!store.multi_key).then_some(("script", "")),
     generator: |options, _, first_key, rng| {
         let accounts = first_key..first_key + u64::from(options.keys);
         Box::new(Bank { rng, accounts })

@@ -1,5 +1,7 @@
-//! Collections of all kinds. Some only grow, and are read whole; the others are asked for single
-//! elements. So the checker decides both without a search.
+//! Workloads on collections.
+//!
+//! Some collections only grow and are read in full. The others are queried one element at a time. The checker can
+//! verify both kinds without a search.
 
 use std::ops::Range;
 
@@ -13,7 +15,7 @@ use crate::object::{Collection, CollectionKind, ObjectAction};
 use crate::operation::Operation;
 use crate::workload::{Generator, KnownValues, Workload, WorkloadOptions};
 
-/// `collection`: elements of sets, hashes, sorted sets and lists.
+/// The `collection` workload, which operates on sets, hashes, sorted sets and lists.
 pub static COLLECTION: Workload = Workload {
     name: "collection",
     protocol: Protocol::Resp,
@@ -21,7 +23,7 @@ pub static COLLECTION: Workload = Workload {
     clients: 8,
     keys: 8,
     own_options: &[],
-    lacks: |_, store| (!store.objects).then_some(("collection", "")),
+    missing_operation: |_, store| (!store.objects).then_some(("collection", "")),
     generator: |options, _, first_key, rng| {
         Box::new(Elements::new(options, collection, first_key, rng))
     },
@@ -29,7 +31,7 @@ pub static COLLECTION: Workload = Workload {
     model: Some("set"),
 };
 
-/// `stream`: entries of streams.
+/// The `stream` workload, which adds and reads stream entries.
 pub static STREAM: Workload = Workload {
     name: "stream",
     protocol: Protocol::Resp,
@@ -37,7 +39,7 @@ pub static STREAM: Workload = Workload {
     clients: 6,
     keys: 3,
     own_options: &[],
-    lacks: |_, store| (!store.streams).then_some(("stream", "")),
+    missing_operation: |_, store| (!store.streams).then_some(("stream", "")),
     generator: |options, _, first_key, rng| {
         Box::new(Elements::new(options, stream, first_key, rng))
     },
@@ -45,7 +47,7 @@ pub static STREAM: Workload = Workload {
     model: Some("set"),
 };
 
-/// `expiry`: strings that expire, or are deleted before.
+/// The `expiry` workload, which writes strings that expire or are deleted earlier.
 pub static EXPIRY: Workload = Workload {
     name: "expiry",
     protocol: Protocol::Resp,
@@ -53,7 +55,7 @@ pub static EXPIRY: Workload = Workload {
     clients: 6,
     keys: 4,
     own_options: &[],
-    lacks: |_, store| (!store.objects).then_some(("expiring", "")),
+    missing_operation: |_, store| (!store.objects).then_some(("expiring", "")),
     generator: |options, _, first_key, rng| {
         Box::new(Elements::new(options, strings, first_key, rng))
     },
@@ -61,7 +63,7 @@ pub static EXPIRY: Workload = Workload {
     model: Some("set"),
 };
 
-/// `listing`: objects of S3 or items of DynamoDB that are created, deleted and listed.
+/// The `listing` workload, which creates, deletes and lists S3 objects or DynamoDB items.
 pub static LISTING: Workload = Workload {
     name: "listing",
     protocol: Protocol::S3,
@@ -69,7 +71,7 @@ pub static LISTING: Workload = Workload {
     clients: 6,
     keys: 8,
     own_options: &[],
-    lacks: |_, store| (!store.listings).then_some(("listing", "")),
+    missing_operation: |_, store| (!store.listings).then_some(("listing", "")),
     generator: |options, _, first_key, rng| {
         Box::new(Elements {
             is_listing: true,
@@ -80,12 +82,12 @@ pub static LISTING: Workload = Workload {
     model: Some("set"),
 };
 
-/// A collection is replaced by a fresh one after so many elements.
+/// The number of elements after which a collection is replaced by a new one.
 const ELEMENTS: u64 = 32;
-/// Strings expire after this many milliseconds; a run of a few seconds sees it.
+/// The range of string TTLs in milliseconds. It is short enough for a run of a few seconds to observe expiry.
 const LIFETIMES_MS: Range<u64> = 1_000..3_000;
 
-/// Every kind takes its turn; every second time, the collection only grows.
+/// Returns the collection for a key. Consecutive keys cycle through the kinds, and every other cycle is grow-only.
 fn collection(key: Key) -> Collection {
     let kinds = [
         CollectionKind::Set,
@@ -120,7 +122,8 @@ fn only_grows(of: Collection) -> bool {
     }
 }
 
-/// Reads a collection whole or counts it, or asks for the element of that number.
+/// Returns a read of a collection. Depending on `turn`, it lists or counts a grow-only collection, or tests one
+/// element of any other collection.
 fn read(of: Collection, turn: u64) -> ObjectAction {
     match only_grows(of) {
         true if turn.is_multiple_of(3) => ObjectAction::Size { of, size: None },
@@ -144,14 +147,15 @@ struct Elements {
     active: Vec<Active>,
     range: Range<Key>,
     next_key: Key,
-    /// In a listing, some elements are added a second time, which the store must refuse while they are there. A client
-    /// removes only an element that it has added itself, as S3 does not say whether a deleted object was there.
+    /// Whether this is the `listing` workload. It adds some elements twice, which the store must reject while they
+    /// exist. A client removes only elements that it added itself, because S3 does not report whether a deleted
+    /// object existed.
     is_listing: bool,
 }
 
 struct Active {
     key: Key,
-    /// The collection's elements are the numbers up to this.
+    /// The highest element so far. Elements are numbered from 1.
     elements: Value,
 }
 
@@ -174,7 +178,7 @@ impl Elements {
         }
     }
 
-    /// The next element of the collection in this place.
+    /// Adds the next element to the active collection at index `place`, first replacing the collection if it is full.
     fn add(&mut self, place: usize) -> Option<ObjectAction> {
         if self.active[place].elements == ELEMENTS {
             if self.next_key == self.range.end {
@@ -232,7 +236,7 @@ impl Generator for Elements {
                     added: None,
                 }
             }
-            // Mostly asks for elements that may be in the collection.
+            // Mostly query elements that may be in the collection.
             50..90 if !only_grows(of) && active.elements > 0 => {
                 let way = turn / ELEMENTS * ELEMENTS;
                 read(of, way + 1 + turn % active.elements)

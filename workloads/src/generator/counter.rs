@@ -1,4 +1,4 @@
-//! `counter`: increments, each answered with the new value, and reads.
+//! The `counter` workload: reads, and increments that return the new value.
 
 use std::ops::Range;
 
@@ -18,7 +18,7 @@ pub static COUNTER: Workload = Workload {
     clients: 6,
     keys: 3,
     own_options: &[],
-    lacks: |_, store| (!store.objects).then_some(("increment", "")),
+    missing_operation: |_, store| (!store.objects).then_some(("increment", "")),
     generator: |options, _, first_key, rng| {
         let keys = first_key..first_key + u64::from(options.keys);
         Box::new(Counter { rng, keys })

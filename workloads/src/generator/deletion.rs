@@ -1,5 +1,6 @@
-//! `deletion`: keys of every type that are deleted whole and made anew. No element is written twice, so an element
-//! from before a deletion that is read after it is a proof.
+//! The `deletion` workload: keys of every type are deleted and recreated.
+//!
+//! No element is written twice, so reading an element after its key was deleted proves a violation.
 
 use std::ops::Range;
 
@@ -20,7 +21,7 @@ pub static DELETION: Workload = Workload {
     clients: 8,
     keys: 5,
     own_options: &[],
-    lacks: |_, store| (!store.objects).then_some(("collection", "")),
+    missing_operation: |_, store| (!store.objects).then_some(("collection", "")),
     generator: |options, store, first_key, rng| {
         let end = first_key + KEYS_PER_WORKLOAD;
         let first_key = match store.streams {
@@ -39,10 +40,11 @@ pub static DELETION: Workload = Workload {
     model: Some("deletion"),
 };
 
-/// A key is replaced by a fresh one after so many elements.
+/// The number of elements after which a key is replaced by a new one.
 const ELEMENTS: u64 = 64;
 
-/// From this one of the workload's keys on, some are streams. Stores that have none use only the keys before it.
+/// The offset in the workload's key range from which some keys are streams. Stores without streams use only the keys
+/// below it.
 const WITH_STREAMS: Key = KEYS_PER_WORKLOAD / 2;
 
 const KINDS: [CollectionKind; 6] = [
@@ -65,7 +67,7 @@ fn collection(key: Key) -> Collection {
 
 fn read(of: Collection, turn: u64) -> ObjectAction {
     let way = match of.kind {
-        // XREAD may wait for a stream that was deleted.
+        // XREAD may block on a deleted stream.
         CollectionKind::Stream => turn / 4 * 2,
         _ => turn / 4,
     };
@@ -88,14 +90,14 @@ fn read(of: Collection, turn: u64) -> ObjectAction {
 
 struct Deletions {
     rng: ChaCha8Rng,
-    /// Each key in use, with the number of its elements so far.
+    /// The active keys, each with its number of elements so far.
     active: Vec<(Key, Value)>,
     range: Range<Key>,
     next_key: Key,
 }
 
 impl Deletions {
-    /// A new element for the key in this place, or for the key that replaces it.
+    /// Returns a new element for the active key at index `place`, first replacing the key if it is full.
     fn next_element(&mut self, place: usize) -> Option<(Collection, Value)> {
         if self.active[place].1 == ELEMENTS {
             if self.next_key == self.range.end {
@@ -131,7 +133,7 @@ impl Generator for Deletions {
                     done: None,
                 };
                 match (of.kind, percent) {
-                    // Not every store adds to a set or stream within a transaction.
+                    // Some stores cannot add to a set or stream within a transaction.
                     (
                         CollectionKind::String
                         | CollectionKind::Hash

@@ -1,8 +1,9 @@
-//! `inserts`: new keys, each added once in a wide transaction, and read in groups by all nodes.
+//! The `inserts` workload: each new key is inserted once in a wide transaction, and all nodes read the keys in
+//! groups.
 //!
-//! A node that loses an entry hides that at the next write of a register. A key that is written once stays lost
-//! there. Stores save what they have applied beside what they apply, and a transaction that compares many keys takes
-//! long enough for a crash to come between the two.
+//! If a node loses a write to a register, the next write hides the loss. A key that is written only once stays lost
+//! on that node. Stores persist their applied index along with the data, and a transaction that compares many keys
+//! takes long enough for a crash to occur between the two.
 
 use std::ops::Range;
 
@@ -23,7 +24,7 @@ pub static INSERTS: Workload = Workload {
     clients: 30,
     keys: 4,
     own_options: &[],
-    lacks: |_, store| (!store.inserts).then_some(("wide transaction", "")),
+    missing_operation: |_, store| (!store.inserts).then_some(("wide transaction", "")),
     generator: |options, _, first_key, rng| {
         let next_key = first_key + u64::from(options.keys);
         Box::new(Inserts {
@@ -37,7 +38,7 @@ pub static INSERTS: Workload = Workload {
     model: Some("set"),
 };
 
-/// A group is replaced by a fresh one after so many elements, as reads return whole groups.
+/// The number of elements after which a group is replaced by a new one, because reads return entire groups.
 const ELEMENTS: u64 = 100;
 
 fn group(key: Key) -> Collection {
@@ -55,7 +56,7 @@ fn read(key: Key, turn: u64) -> ObjectAction {
 
 struct Inserts {
     rng: ChaCha8Rng,
-    /// Each group in use, with the number of its elements so far.
+    /// The active groups, each with its number of elements so far.
     active: Vec<(Key, Value)>,
     range: Range<Key>,
     next_key: Key,

@@ -1,4 +1,4 @@
-//! `late-reads`: writes of registers, and reads that may give an older value.
+//! The `late-reads` workload: register writes, and eventually consistent reads that may return a stale value.
 
 use std::ops::Range;
 
@@ -18,7 +18,7 @@ pub static LATE_READS: Workload = Workload {
     clients: 6,
     keys: 4,
     own_options: &[],
-    lacks: |_, store| (!store.late_reads).then_some(("eventually consistent read", "")),
+    missing_operation: |_, store| (!store.late_reads).then_some(("eventually consistent read", "")),
     generator: |options, _, first_key, rng| {
         let keys = first_key..first_key + u64::from(options.keys);
         let next_value = 1;

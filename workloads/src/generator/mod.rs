@@ -1,8 +1,7 @@
-//! The clients' operations: a sequence of actions that depends on the seed and the options only.
+//! Generates the clients' operations as a sequence that depends only on the seed and the options.
 //!
-//! Written so that histories are decidable: no value is written twice in a run's workload. Random
-//! numbers are drawn by a few lines over ChaCha8 here, so that a seed means the same under every
-//! release of every library.
+//! No workload writes the same value twice in a run, which keeps histories decidable. Random numbers are derived
+//! directly from ChaCha8 in this module, so that a seed produces the same sequence with any version of any library.
 
 use elle_rs::history::Key;
 use rand_chacha::ChaCha8Rng;
@@ -65,11 +64,11 @@ impl Workload {
     }
 }
 
-/// Keys of the workload at position p of a plan are `p * KEYS_PER_WORKLOAD ..`, so that no two
-/// workloads of a run share one.
+/// The size of each workload's key range. The workload at index `p` of a plan starts at key `p * KEYS_PER_WORKLOAD`,
+/// so workloads never share keys.
 pub const KEYS_PER_WORKLOAD: Key = 10_000_000;
 
-/// The source of actions for the workload at `position` of the plan.
+/// Returns the generator for the workload at index `position` of the plan.
 pub fn generator(
     options: &WorkloadOptions,
     capabilities: Capabilities,
@@ -81,8 +80,7 @@ pub fn generator(
     (options.name.generator)(options, capabilities, first_key, rng)
 }
 
-/// The purpose of a stream of random numbers. Streams are independent, so that drawing more of one
-/// leaves the others as they are.
+/// The purpose of an RNG stream. Streams are independent, so consuming more of one does not affect the others.
 #[derive(Clone, Copy)]
 pub(crate) enum Purpose {
     Actions = 0,
@@ -91,14 +89,14 @@ pub(crate) enum Purpose {
     Readers = 3,
 }
 
-/// The stream of random numbers for one purpose in the workload at `position`.
+/// Returns the RNG stream for one purpose in the workload at index `position`.
 pub(crate) fn stream(seed: u64, position: u16, purpose: Purpose) -> ChaCha8Rng {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     rng.set_stream(u64::from(position) * 8 + purpose as u64 + 1);
     rng
 }
 
-/// A number below `bound`, which is not 0. The bias is under `bound / 2^64`.
+/// Returns a random number below `bound`, which must not be 0. The bias is less than `bound / 2^64`.
 pub(crate) fn below(rng: &mut ChaCha8Rng, bound: u64) -> u64 {
     ((u128::from(rng.next_u64()) * u128::from(bound)) >> 64) as u64
 }
@@ -158,7 +156,7 @@ mod tests {
     fn next(actions: &mut dyn Generator, seen: &KnownValues) -> Action {
         match actions.next(seen).unwrap() {
             Operation::Action(action) => action,
-            other => panic!("{other:?} is neither of a register nor of a list"),
+            other => panic!("{other:?} is not a register or list operation"),
         }
     }
 
@@ -197,7 +195,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..Default::default() })]
 
         #[test]
-        fn the_same_seed_gives_the_same_actions(
+        fn same_seed_generates_same_actions(
             seed: u64, append: bool, cas: bool, keys in 1u32..20, rotate in 1u32..100,
         ) {
             let name = if append { &APPEND } else { &REGISTER };
@@ -222,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_client_saw_changes_only_what_compare_and_set_expects() {
+    fn observed_values_affect_only_cas() {
         let mut options = WorkloadOptions::of(&REGISTER);
         options.cas = true;
         let mut informed = generator(&options, FULL, 5, 0);
@@ -242,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn the_register_mix_is_as_documented() {
+    fn register_mix_matches_documentation() {
         let options = WorkloadOptions::of(&REGISTER);
         let share = |actions: &[Action], is: fn(&Action) -> bool| {
             actions.iter().filter(|action| is(action)).count() * 100 / actions.len()
@@ -274,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_without_transactions_gets_one_step_at_a_time() {
+    fn uses_single_steps_without_transactions() {
         let lists = Capabilities {
             lists: true,
             ..Capabilities::NONE
@@ -286,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_means_the_same_for_ever() {
+    fn seeded_output_is_stable() {
         let (actions, _) = take(&WorkloadOptions::of(&APPEND), FULL, 7, 3);
         let (registers, _) = take(&WorkloadOptions::of(&REGISTER), FULL, 7, 3);
         assert_eq!(
@@ -296,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn workloads_on_other_objects_follow_from_the_seed_too() {
+    fn object_workloads_are_deterministic() {
         let others = WORKLOADS.iter().filter(|workload| workload.model.is_some());
         for name in others {
             let take = |seed| -> Vec<Operation> {
@@ -323,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn running_out_of_keys_is_said() {
+    fn returns_none_when_keys_run_out() {
         let mut options = WorkloadOptions::of(&APPEND);
         options.keys = 1;
         options.appends_per_key = 1;

@@ -1,5 +1,7 @@
-//! `queue`: messages that are sent, received and acknowledged. A received message is hidden from other clients for its
-//! visibility timeout, and comes again unless it is acknowledged.
+//! The `queue` workload: messages are sent, received and acknowledged.
+//!
+//! A received message is hidden from other clients for its visibility timeout, and is redelivered unless it is
+//! acknowledged.
 
 use std::ops::Range;
 
@@ -19,7 +21,7 @@ pub static QUEUE: Workload = Workload {
     clients: 6,
     keys: 3,
     own_options: &[],
-    lacks: |_, store| (!store.queues).then_some(("queue", "")),
+    missing_operation: |_, store| (!store.queues).then_some(("queue", "")),
     generator: |options, _, first_key, rng| {
         let queues = first_key..first_key + u64::from(options.keys);
         let last_sent = vec![0; options.keys as usize];
@@ -33,17 +35,17 @@ pub static QUEUE: Workload = Workload {
     model: Some("visibility-queue"),
 };
 
-/// The visibility timeout of clients that acknowledge what they receive, in seconds. No client has a longer one.
+/// The visibility timeout in seconds of clients that acknowledge their messages. No client uses a longer one.
 pub(crate) const VISIBILITY_S: u64 = 2;
-/// Message groups of a FIFO queue.
+/// The number of message groups in a FIFO queue.
 const GROUPS: u64 = 6;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueueKind {
     Standard,
-    /// Keeps the order within each group of messages, and drops a message that is sent again.
+    /// A queue that preserves the order within each message group and deduplicates messages.
     Fifo,
-    /// The same, with the groups spread over partitions.
+    /// A FIFO queue whose message groups are spread across partitions.
     PartitionedFifo,
 }
 
@@ -67,7 +69,7 @@ pub(crate) fn receive(queue: Key, most: u64, visibility_s: u64, acknowledges: bo
 struct Messages {
     rng: ChaCha8Rng,
     queues: Range<Key>,
-    /// The messages of each queue are the numbers up to this.
+    /// The highest message sent to each queue. Messages are numbered from 1.
     last_sent: Vec<Value>,
 }
 
@@ -88,12 +90,13 @@ impl Generator for Messages {
                 *last_sent += 1;
                 *last_sent
             }
-            // A consumer that dies: its message has to come again.
+            // Simulate a consumer that crashes. Its message must be redelivered.
             35..38 => return Some(receive(queue, 1, 1, false)),
             38..58 => return Some(ObjectAction::peek(queue).into()),
             percent => return Some(receive(queue, 1 + percent % 3, VISIBILITY_S, true)),
         };
-        // Two messages in a row have one group, so that some are sent within a millisecond.
+        // Consecutive messages share a group in pairs, so that some messages of a group are sent within a
+        // millisecond.
         let group = is_fifo.then_some(message / 2 % GROUPS);
         let send = ObjectAction::Send {
             queue,

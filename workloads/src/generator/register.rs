@@ -1,4 +1,4 @@
-//! `register`: reads, writes and swaps of registers; every written value is unique.
+//! The `register` workload: reads, writes and swaps of registers, with unique values.
 
 use std::ops::Range;
 
@@ -20,11 +20,11 @@ pub static REGISTER: Workload = Workload {
     clients: 12,
     keys: 8,
     own_options: &[CAS, LARGE_VALUES, LONGEST_VALUE],
-    lacks: |options, store| {
+    missing_operation: |options, store| {
         let missing = options.cas && !store.compare_and_set;
         match store.registers {
             false => Some(("read or write", "")),
-            true => missing.then_some(("compare-and-set", " or leave out cas")),
+            true => missing.then_some(("compare-and-set", "  or disable cas")),
         }
     },
     generator: |options, capabilities, first_key, rng| {
@@ -43,7 +43,7 @@ pub struct Register {
     large_values: bool,
     longest_value: u64,
     rate: f64,
-    /// Keys that got the empty value.
+    /// The keys to which the empty value has been written.
     emptied: Vec<Key>,
     next_value: Value,
 }
@@ -71,14 +71,14 @@ impl Register {
 }
 
 impl Register {
-    /// A value that was never written to this key.
+    /// Returns a value that has never been written to this key.
     fn next_value(&mut self, key: Key) -> Value {
         let number = self.next_value;
         self.next_value += 1;
         if !self.large_values {
             return number;
         }
-        // Once for each key: no value is written to a key twice.
+        // Write the empty value at most once per key, so that values stay unique.
         if below(&mut self.rng, 20) == 0 && !self.emptied.contains(&key) {
             self.emptied.push(key);
             return EMPTY_VALUE;
@@ -86,12 +86,12 @@ impl Register {
         with_length(number, self.rate, self.longest_value)
     }
 
-    /// 45 % reads, 25 % writes, 30 % swaps; with compare-and-set 40, 15, 20 and 25 %. An action
-    /// that the store can't do becomes a write, and so does a compare-and-set without a value to
-    /// expect.
+    /// Generates 45% reads, 25% writes and 30% swaps. With compare-and-set, the mix is 40% reads, 15% writes, 20%
+    /// swaps and 25% compare-and-sets. An unsupported action becomes a write, as does a compare-and-set without a
+    /// known value to expect.
     ///
-    /// Every action draws the same amount of randomness, so that the sequence does not depend on
-    /// the clients' answers.
+    /// RNG consumption does not depend on the responses that clients received, so neither does the rest of the
+    /// sequence.
     fn next_action(&mut self, seen: &KnownValues) -> Action {
         let key = self.first_key + below(&mut self.rng, u64::from(self.keys));
         let percent = below(&mut self.rng, 100);

@@ -1,4 +1,4 @@
-//! Transactions that read and write registers of several kinds.
+//! Workloads of transactions that read and write registers of several kinds.
 
 use std::ops::Range;
 
@@ -11,8 +11,8 @@ use crate::object::{ObjectAction, RegisterStep};
 use crate::operation::Operation;
 use crate::workload::{Generator, KnownValues, Workload, WorkloadOptions};
 
-/// `transaction`: reads and updates of several registers in one step. A register is read before it is
-/// written, so that the order of its versions is known.
+/// The `transaction` workload, which atomically reads and updates several registers. Each register is read before it
+/// is written, which reveals the order of its versions.
 pub static TRANSACTION: Workload = Workload {
     name: "transaction",
     protocol: Protocol::Resp,
@@ -20,13 +20,13 @@ pub static TRANSACTION: Workload = Workload {
     clients: 8,
     keys: 6,
     own_options: &[],
-    lacks: |_, store| (!store.objects).then_some(("multi-key", "")),
+    missing_operation: |_, store| (!store.objects).then_some(("multi-key", "")),
     generator: |options, _, first_key, rng| Box::new(Updates::new(options, first_key, rng)),
     read: |_, key, _| read(key..key + 1),
     model: Some("rmw"),
 };
 
-/// `long-fork`: registers that are each written once, in groups that are read whole.
+/// The `long-fork` workload, which writes each register once and reads entire groups of registers.
 pub static LONG_FORK: Workload = Workload {
     name: "long-fork",
     protocol: Protocol::Resp,
@@ -34,13 +34,13 @@ pub static LONG_FORK: Workload = Workload {
     clients: 8,
     keys: 6,
     own_options: &[],
-    lacks: |_, store| (!store.multi_key).then_some(("multi-key", "")),
+    missing_operation: |_, store| (!store.multi_key).then_some(("multi-key", "")),
     generator: |options, _, first_key, rng| Box::new(Groups::new(options, first_key, rng)),
     read: |_, key, _| read(group_of(key)),
     model: Some("long-fork"),
 };
 
-/// Registers in one group.
+/// The number of registers in a group.
 const GROUP: u64 = 3;
 
 fn read(keys: Range<Key>) -> Operation {
@@ -88,7 +88,7 @@ impl Generator for Updates {
     }
 }
 
-/// The group that a register belongs to. Workloads begin with a whole group.
+/// Returns the group that contains a register. Groups are aligned to the start of the workload's key range.
 fn group_of(key: Key) -> Range<Key> {
     let within = key % KEYS_PER_WORKLOAD % GROUP;
     key - within..key - within + GROUP
@@ -96,7 +96,7 @@ fn group_of(key: Key) -> Range<Key> {
 
 struct Groups {
     rng: ChaCha8Rng,
-    /// The first register of each group in use, and how many of its registers are written.
+    /// The first register of each active group, and how many of its registers have been written.
     active: Vec<(Key, u64)>,
     range: Range<Key>,
     next_key: Key,

@@ -1,7 +1,7 @@
-//! `watch`: changes of keys, and what watchers at each node were told of them.
+//! The `watch` workload: writes to keys, and the notifications that watchers on each node receive.
 //!
-//! The values of a key are a list, to which each write appends. A watcher that is told of a change twice, too late or
-//! not at all has another list than the store.
+//! The successive values of a key form a list, to which each write appends. If a notification is duplicated, late or
+//! missing, the watcher's list differs from the store's.
 
 use std::ops::Range;
 
@@ -20,7 +20,7 @@ pub static WATCH: Workload = Workload {
     clients: 6,
     keys: 4,
     own_options: &[],
-    lacks: |_, store| (!store.watches).then_some(("watch", "")),
+    missing_operation: |_, store| (!store.watches).then_some(("watch", "")),
     generator: |options, _, first_key, rng| {
         let mut append = Append::new(options, first_key, rng);
         append.mixes = false;
@@ -33,7 +33,8 @@ pub static WATCH: Workload = Workload {
     model: Some("list-append"),
 };
 
-/// Transactions of the `append` workload that name each key once, as stores refuse to write a key twice at once.
+/// Generates `append` transactions that use each key only once, because stores reject two writes to a key in one
+/// transaction.
 struct Changes(Append);
 
 impl Generator for Changes {

@@ -1,4 +1,4 @@
-//! Counters and latencies while a run goes on.
+//! Live operation counters and latencies of a run in progress.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,48 +9,48 @@ use hdrhistogram::Histogram;
 use crate::object::ObjectAction;
 use crate::operation::Operation;
 
-/// Counters and latencies of one moment.
+/// A snapshot of the counters and latencies.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Live {
-    /// By the workload's position in the plan.
+    /// The statistics of each workload, in plan order.
     pub workloads: Vec<WorkloadLive>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct WorkloadLive {
-    /// Operations that took effect.
+    /// The number of operations that took effect.
     pub ok: u64,
-    /// Operations that certainly took no effect.
+    /// The number of operations that definitely did not take effect.
     pub fail: u64,
-    /// Operations with an unknown outcome.
+    /// The number of indeterminate operations.
     pub info: u64,
-    /// Operations under way.
+    /// The number of operations in flight.
     pub open: u64,
-    /// Counters and latencies by kind of operation; kinds that did not occur are left out.
+    /// The statistics of each kind of operation that has occurred.
     pub kinds: Vec<KindLive>,
-    /// How much later than due operations were sent. High values mean that all clients were busy:
-    /// the load was less than planned.
+    /// How far behind schedule operations were sent. High values mean that all clients were busy, so the load was
+    /// lower than planned.
     pub lag: Latency,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct KindLive {
     pub name: OpName,
-    /// Operations that took effect.
+    /// The number of operations that took effect.
     pub ok: u64,
-    /// Operations that certainly took no effect.
+    /// The number of operations that definitely did not take effect.
     pub fail: u64,
-    /// Operations with an unknown outcome.
+    /// The number of indeterminate operations.
     pub info: u64,
-    /// From invocation to completion, of `ok` operations.
+    /// The time from invocation to completion of the `ok` operations.
     pub latency: Latency,
 }
 
-/// Some percentiles. Exact to about 1 %.
+/// Latency percentiles, accurate to about 1%.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Latency {
     pub count: u64,
-    /// Half took at most this long.
+    /// The median.
     pub p50: Duration,
     pub p95: Duration,
     pub p99: Duration,
@@ -59,15 +59,15 @@ pub struct Latency {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum OpName {
-    /// Read of a register, or of another object.
+    /// A read of a register or another object.
     Read,
     Write,
-    /// Write that returns the old value.
+    /// A write that returns the old value.
     Swap,
-    /// Compare-and-set.
+    /// A compare-and-set.
     Cas,
     Txn,
-    /// Change of an object that is neither a register nor a list.
+    /// A write to an object that is neither a register nor a list.
     Change,
 }
 
@@ -100,20 +100,20 @@ impl fmt::Display for OpName {
     }
 }
 
-/// Shorter times count as a microsecond.
+/// The histogram's lower bound. Shorter durations count as one microsecond.
 const LOWEST_NS: u64 = 1_000;
 
-/// Longer times count as an hour.
+/// The histogram's upper bound. Longer durations count as one hour.
 const HIGHEST_NS: u64 = 3_600_000_000_000;
 
-/// Durations in nanoseconds.
+/// A histogram of durations in nanoseconds.
 struct Times(Histogram<u64>);
 
 impl Times {
-    /// Two digits: at most 1 % off, and small.
+    /// Creates a histogram with two significant digits, which keeps it small and the error within 1%.
     fn new() -> Self {
         let histogram = Histogram::new_with_bounds(LOWEST_NS, HIGHEST_NS, 2);
-        Self(histogram.expect("the bounds are constants that the library takes"))
+        Self(histogram.expect("the constant histogram bounds are valid"))
     }
 
     fn add(&mut self, nanoseconds: u64) {
@@ -132,7 +132,7 @@ impl Times {
     }
 }
 
-/// The counters and histograms behind a [`Live`].
+/// The counters and histograms from which a [`Live`] is computed.
 #[derive(Default)]
 pub(super) struct Counters {
     workloads: Vec<Workload>,
@@ -163,7 +163,7 @@ impl Counters {
 
     pub(super) fn completed(&mut self, workload: u16, name: OpName, kind: Kind, latency_ns: u64) {
         let workload = self.workload(workload);
-        // A handful of kinds: looking through them is quicker than hashing.
+        // There are only a few kinds, so a linear search is faster than hashing.
         let place = match workload.kinds.iter().position(|entry| entry.0 == name) {
             Some(place) => place,
             None => {

@@ -1,10 +1,11 @@
-//! Puts every event of a run into one order and onto the disk.
+//! Puts all events of a run into a total order and writes them to disk.
 //!
-//! Index and time are assigned under one short lock at the moment of recording; a separate thread
-//! encodes, compresses and writes. Recorded events reach the kernel within 100 ms, so a `kill -9`
-//! of the suite loses no more than that. Memory is bounded: when the disk can't keep up for 65,536
-//! events, recording waits for it. A disk that fails is reported by every later call, and by
-//! [`Recorder::failed`]: a run must not go on without its history.
+//! Each event gets its index and timestamp under one briefly held lock. A separate thread encodes, compresses and
+//! writes the events. They reach the kernel within 100 ms, so killing keyquake with `kill -9` loses at most the last
+//! 100 ms.
+//!
+//! Memory use is bounded, because recording blocks once 65,536 events are waiting for the disk. A write error is
+//! reported by every later call and by [`Recorder::failed`], since a run must not continue without its history.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -30,26 +31,26 @@ pub use live::{KindLive, Latency, Live, OpName, WorkloadLive};
 use objects::ObjectEntry;
 pub(crate) use objects::ObjectRecord;
 
-/// The folder beside `history.kqh` with the histories of workloads that have their own.
+/// The directory next to `history.kqh` that holds the histories of workloads that have their own.
 pub const HISTORIES: &str = "histories";
 
-/// The file in [`HISTORIES`] of the workload at this position of the plan.
+/// Returns the name of the file in [`HISTORIES`] for the workload at index `position` of the plan.
 pub fn object_history(position: u16) -> String {
     format!("{position}.jsonl")
 }
 
-/// Events that may wait for the disk.
+/// The maximum number of events that may be waiting for the disk.
 const WAITING_MAX: usize = 65_536;
 
-/// The one place where a run's history is made. Clones are handles of the same recorder.
+/// Records the history of a run. Clones are handles to the same recorder.
 #[derive(Clone)]
 pub struct Recorder {
     shared: Arc<Shared>,
 }
 
-/// An operation that was invoked and not yet completed.
+/// An operation that has been invoked but has not completed.
 ///
-/// Completing consumes it, so that no operation completes twice or without an invocation.
+/// Recording the completion consumes it, so an operation cannot complete twice or without an invocation.
 #[must_use = "an operation that is never completed stays open in the history"]
 #[derive(Debug)]
 pub struct Invocation {
@@ -67,7 +68,7 @@ impl Invocation {
         &self.operation
     }
 
-    /// The invocation's position in its history.
+    /// Returns the index of the invocation in its history.
     pub fn index(&self) -> u64 {
         self.index
     }
@@ -76,28 +77,29 @@ impl Invocation {
 #[derive(Clone, Debug)]
 pub struct Summary {
     pub events: u64,
-    /// Bytes of the history on disk.
+    /// The size of the history file in bytes.
     pub bytes: u64,
-    /// Counters and latencies at the end.
+    /// The final counters and latencies.
     pub live: Live,
 }
 
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum RecordError {
-    /// The disk refused; events recorded in the last moments may be lost.
+    /// Writing to disk failed. The most recent events may be lost.
     #[error(
-        "failed to write the history: {0}; the run can't go on without it: free or replace the disk under the run folder and run again"
+        "failed to write the history: {0}; the run cannot continue without it, so free up or replace the disk that \
+         holds the run directory and try again"
     )]
     Write(String),
-    #[error("the history is closed: nothing can be recorded after the end of a run")]
+    #[error("cannot record an event after the run has ended and its history is closed")]
     Closed,
 }
 
 struct Shared {
     queue: Mutex<EventQueue>,
-    /// Signalled when the writer has something urgent to do.
+    /// Signaled when the writer should not wait for its next periodic flush.
     work: Condvar,
-    /// Signalled when the writer has taken the waiting events.
+    /// Signaled when the writer has taken the waiting events.
     room: Condvar,
     live: Mutex<live::Counters>,
     start: Instant,
@@ -113,15 +115,15 @@ enum Entry {
     Event(Event),
     /// Boxed, because it is rare and large.
     WithFacts(Box<(Event, EventFacts)>),
-    /// For the history of the entry's workload.
+    /// An entry for a workload's own history.
     Object(ObjectEntry),
 }
 
-/// The part of the recorder behind the lock.
+/// The part of the recorder that the lock protects.
 #[derive(Default)]
 struct EventQueue {
     next_index: u64,
-    /// The next index of each workload with a history of its own, by its position.
+    /// The next event index of each workload that has its own history, keyed by workload index.
     next_of_objects: BTreeMap<u16, u64>,
     waiting: Vec<Entry>,
     closed: bool,
@@ -138,14 +140,15 @@ impl EventQueue {
     }
 }
 
-/// A panic elsewhere must not lose the history: the guarded data is valid at any moment.
+/// Locks a mutex and ignores poisoning. The guarded data is always valid, and a panic elsewhere must not lose the
+/// history.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Recorder {
-    /// Starts a history in a new file. `start` is the run's time zero. An existing file is an
-    /// error: a history is never overwritten.
+    /// Starts a history in a new file. Timestamps are relative to `start`. Fails if the file exists, so that a
+    /// history is never overwritten.
     pub fn create(path: &Path, start: Instant) -> io::Result<Self> {
         let file = OpenOptions::new()
             .write(true)
@@ -188,13 +191,13 @@ impl Recorder {
         Ok(Self { shared })
     }
 
-    /// A process number that is new in this run.
+    /// Returns a process number that has not been used in this run.
     pub fn fresh_process(&self) -> u32 {
         self.shared.next_process.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Records that `process` is about to do an operation at `node`, for the workload at position
-    /// `workload` of the plan.
+    /// Records that `process` is about to send an operation to `node`. `workload` is the workload's index in the
+    /// plan.
     pub fn invoke(
         &self,
         workload: u16,
@@ -205,7 +208,7 @@ impl Recorder {
         self.invoke_as(workload, process, operation, node, None)
     }
 
-    /// Like [`invoke`](Self::invoke), with the store's name of the command.
+    /// Like [`invoke`](Self::invoke), but also records the name of the store command.
     pub(crate) fn invoke_as(
         &self,
         workload: u16,
@@ -249,8 +252,8 @@ impl Recorder {
         })
     }
 
-    /// Records how an operation ended; to be called with the answer in hand. Returns the position
-    /// of the completion in its history.
+    /// Records the outcome of an operation, and returns the index of the completion in its history. Call this only
+    /// after the response has arrived.
     pub fn complete<A: Into<Operation>>(
         &self,
         invocation: Invocation,
@@ -320,7 +323,7 @@ impl Recorder {
         recorded.map(|(index, _)| index)
     }
 
-    /// Records that the cluster can't serve by design from this moment on, or can again.
+    /// Records the start or end of a period in which the cluster is unavailable by design.
     pub fn record_outage(&self, begins: bool, reason: String) -> Result<u64, RecordError> {
         let recorded = self.shared.record(|index, time_ns| {
             Event::Outage(OutageEvent {
@@ -345,12 +348,12 @@ impl Recorder {
         recorded.map(|(index, _)| index)
     }
 
-    /// Notes how late an operation was sent, beside its due time.
+    /// Records how far behind schedule an operation was sent.
     pub(crate) fn late(&self, workload: u16, lag: Duration) {
         lock(&self.shared.live).late(workload, lag);
     }
 
-    /// How many operations were completed so far, with any outcome. Cheap: may be asked often.
+    /// Returns the number of operations that have completed with any outcome. It is cheap enough to poll.
     pub fn completed(&self) -> u64 {
         self.shared.completed.load(Ordering::Relaxed)
     }
@@ -363,18 +366,17 @@ impl Recorder {
         self.shared.start.elapsed()
     }
 
-    /// Waits until the history can't be written any more, and returns the reason.
+    /// Waits until writing the history fails, and returns the error.
     pub async fn failed(&self) -> RecordError {
         let mut failure = self.shared.failure.subscribe();
         match failure.wait_for(Option::is_some).await {
             Ok(reason) => reason.clone().unwrap_or(RecordError::Closed),
-            // The sender lives in `self.shared`, so this is not reached.
+            // Unreachable, because `self.shared` owns the sender.
             Err(_) => RecordError::Closed,
         }
     }
 
-    /// Writes the waiting events, syncs the file and ends the recorder. Closing again gives the
-    /// same summary.
+    /// Writes the waiting events, syncs the file and stops the recorder. Repeated calls return the same summary.
     pub async fn close(&self) -> io::Result<Summary> {
         let recorder = self.clone();
         tokio::task::spawn_blocking(move || recorder.close_now())
@@ -382,7 +384,7 @@ impl Recorder {
             .map_err(io::Error::other)?
     }
 
-    /// Like [`close`](Self::close), for a thread that may block.
+    /// The blocking version of [`close`](Self::close).
     pub fn close_now(&self) -> io::Result<Summary> {
         let mut thread = lock(&self.shared.thread);
         lock(&self.shared.queue).closed = true;
@@ -390,7 +392,7 @@ impl Recorder {
         if let Some(thread) = thread.take() {
             let bytes = thread
                 .join()
-                .unwrap_or_else(|_| Err(io::Error::other("the thread that writes it panicked")))?;
+                .unwrap_or_else(|_| Err(io::Error::other("the history writer thread panicked")))?;
             *lock(&self.shared.summary) = Some(Summary {
                 events: lock(&self.shared.queue).next_index,
                 bytes,
@@ -405,7 +407,7 @@ impl Recorder {
 }
 
 impl Shared {
-    /// Gives an event its place: position, then time, both growing alike.
+    /// Records an event and returns its index and timestamp, which increase together.
     fn record(&self, event: impl FnOnce(u64, u64) -> Event) -> Result<(u64, u64), RecordError> {
         self.record_as(event, Entry::Event)
     }
@@ -422,7 +424,7 @@ impl Shared {
         })
     }
 
-    /// Hands an entry to the thread that writes; `make` gets the entry's position.
+    /// Queues an entry for the writer thread. `make` receives the timestamp, and returns the entry with its index.
     fn add(
         &self,
         make: impl FnOnce(&mut EventQueue, u64) -> (u64, Entry),

@@ -1,5 +1,6 @@
-//! Histories of objects that are neither registers nor lists: a file of JSON lines for each
-//! workload, in Jepsen's terms, for any checker of such histories.
+//! Writes the histories of objects other than registers and lists.
+//!
+//! Each workload has a JSON Lines file in Jepsen's format, which any checker of such histories can read.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -13,19 +14,19 @@ use serde_json::json;
 use super::object_history;
 use crate::object::ObjectAction;
 
-/// An invocation or a completion, before it has its place in the history.
+/// An invocation or completion that does not yet have an index and timestamp.
 pub(crate) struct ObjectRecord {
     pub workload: u16,
     pub process: u32,
     pub kind: Kind,
     pub action: ObjectAction,
     pub node: Option<u16>,
-    /// The store's name of the command.
+    /// The name of the store command.
     pub command: Option<String>,
     pub error: Option<String>,
 }
 
-/// An invocation or a completion with its place in the history.
+/// An invocation or completion with its index and timestamp.
 pub(super) struct ObjectEntry {
     pub index: u64,
     pub time_ns: u64,
@@ -36,10 +37,10 @@ impl ObjectEntry {
     fn to_line(&self) -> String {
         let record = &self.record;
         let (kind, value) = match record.kind {
-            Kind::Invoke => ("invoke", record.action.asked()),
-            Kind::Ok => ("ok", record.action.answered()),
-            Kind::Fail => ("fail", record.action.asked()),
-            Kind::Info => ("info", record.action.asked()),
+            Kind::Invoke => ("invoke", record.action.invocation_value()),
+            Kind::Ok => ("ok", record.action.completion_value()),
+            Kind::Fail => ("fail", record.action.invocation_value()),
+            Kind::Info => ("info", record.action.invocation_value()),
         };
         let mut line = json!({
             "index": self.index,
@@ -65,7 +66,7 @@ impl ObjectEntry {
     }
 }
 
-/// The files, each made at its first entry.
+/// The history files, each of which is created on its first entry.
 pub(super) struct ObjectFiles {
     folder: Option<PathBuf>,
     files: BTreeMap<u16, BufWriter<fs::File>>,
@@ -83,7 +84,7 @@ impl ObjectFiles {
             Entry::Vacant(place) => {
                 let Some(folder) = &self.folder else {
                     return Err(io::Error::other(
-                        "there is no folder for histories of objects",
+                        "cannot record an object history, because the recorder has no directory",
                     ));
                 };
                 fs::create_dir_all(folder)?;

@@ -12,7 +12,7 @@ use keyquake_record::{facts_line, facts_path};
 use super::objects::ObjectFiles;
 use super::{Entry, HISTORIES, RecordError, Shared, lock};
 
-/// Recorded events reach the kernel after at most this and the time of one write: well under the
+/// The flush interval. An event reaches the kernel within this interval plus one write, which is well under the
 /// promised 100 ms.
 const FLUSH_EVERY: Duration = Duration::from_millis(50);
 
@@ -44,7 +44,7 @@ fn write_all(shared: &Shared, file: File, path: Option<PathBuf>) -> io::Result<u
                     !queue.closed && queue.waiting.len() < super::WAITING_MAX / 2
                 })
                 .unwrap_or_else(PoisonError::into_inner);
-            // The two buffers change places, so that none is ever allocated anew.
+            // Swap the two buffers to reuse their allocations.
             std::mem::swap(&mut taken, &mut queue.waiting);
             queue.closed
         };
@@ -56,7 +56,7 @@ fn write_all(shared: &Shared, file: File, path: Option<PathBuf>) -> io::Result<u
                     Entry::WithFacts(entry) => {
                         let (event, facts) = *entry;
                         let missing = || io::Error::other("this history has no file for facts");
-                        // Unbuffered and first, so that a killed run has the facts of all its events.
+                        // Write the facts first and unbuffered, so that a killed run has the facts of all its events.
                         let file = facts_file.as_mut().ok_or_else(missing)?;
                         file.write_all(facts_line(event.index(), facts)?.as_bytes())?;
                         writer.append(&event)?;
@@ -77,7 +77,7 @@ fn write_all(shared: &Shared, file: File, path: Option<PathBuf>) -> io::Result<u
     }
 }
 
-/// Reports the end of the writer, also by an error or a panic: no caller may wait for it in vain.
+/// A guard that reports a writer error or panic, so that no caller waits for the writer forever.
 struct ReportAtEnd<'a> {
     shared: &'a Shared,
     done: bool,
@@ -104,7 +104,7 @@ impl ReportAtEnd<'_> {
 impl Drop for ReportAtEnd<'_> {
     fn drop(&mut self) {
         if !self.done {
-            self.report("the thread that writes it panicked".to_owned());
+            self.report("the history writer thread panicked".to_owned());
         }
     }
 }

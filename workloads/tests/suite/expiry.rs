@@ -1,4 +1,4 @@
-//! The entries that mark the lifetime of an expiring string in a history.
+//! Tests the history entries that model the lifetime of an expiring string.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,10 +15,10 @@ use tokio::sync::watch;
 
 use super::memory::Fixed;
 
-/// Longer than half of any lifetime, from when on a string may be gone.
+/// A delay longer than half of any TTL, which is when the history allows a string to disappear.
 const LATE: Duration = Duration::from_secs(2);
 
-/// A store that acknowledges expiring strings late, and refuses everything else.
+/// A store that acknowledges expiring strings late, and rejects everything else.
 struct LateStore;
 
 impl Connect for LateStore {
@@ -53,7 +53,7 @@ impl Client for LateStore {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_string_may_expire_before_its_writer_has_the_answer() {
+async fn string_may_expire_before_write_is_acknowledged() {
     let folder = tempfile::tempdir().unwrap();
     let recorder = Recorder::create(&folder.path().join("history.kqh"), Instant::now()).unwrap();
     let setup = Setup {

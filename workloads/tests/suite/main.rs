@@ -1,4 +1,4 @@
-//! The client loop and the recorder together, on real files.
+//! Integration tests of the client loop and the recorder, using real files.
 
 mod expiry;
 mod memory;

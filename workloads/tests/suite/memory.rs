@@ -1,4 +1,4 @@
-//! A register and list store in memory, with clients that fail as a test says.
+//! An in-memory register and list store whose clients fail as a test specifies.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,15 +9,15 @@ use elle_rs::history::{Action, Key, Step, Value};
 use futures_util::future::BoxFuture;
 use keyquake_workloads::{Capabilities, Client, Completion, Connect, LeaderHint, Protocol};
 
-/// A client's answer in place of an operation, by the operation's number and node; `None` lets it
-/// be done.
+/// Overrides the outcome of an operation, given its number and node. Returns `None` to perform the operation
+/// normally.
 pub type Misbehave = fn(u64, u16) -> Option<BoxFuture<'static, Completion>>;
 
-/// The store's values, and the behaviour of its clients.
+/// The store's values, and the behavior of its clients.
 pub struct Memory {
     registers: Mutex<HashMap<Key, Value>>,
     lists: Mutex<HashMap<Key, Vec<Value>>>,
-    /// How many operations were asked for.
+    /// The number of operations that clients have invoked.
     pub operations: AtomicU64,
     misbehave: Misbehave,
 }
@@ -125,7 +125,7 @@ impl Client for MemoryClient {
     }
 }
 
-/// A leader that is always the same, or not known.
+/// A leader hint that never changes.
 pub struct Fixed(pub Option<u16>);
 
 impl LeaderHint for Fixed {

@@ -1,4 +1,4 @@
-//! The recorder against real files: order, bounded memory, a killed suite, a full disk.
+//! Tests the recorder with real files, covering event order, bounded memory, a killed process and a full disk.
 
 use std::fs::OpenOptions;
 use std::path::Path;
@@ -18,7 +18,7 @@ use super::memory::{Fixed, Memory, MemoryConnect};
 const WRITE: Action = Action::Write { key: 1, value: 2 };
 
 #[test]
-fn events_of_many_threads_get_one_order() {
+fn orders_events_from_many_threads() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("history.kqh");
     let recorder = Recorder::create(&path, Instant::now()).unwrap();
@@ -55,7 +55,7 @@ fn events_of_many_threads_get_one_order() {
 }
 
 #[test]
-fn faults_phases_and_corrupt_answers_stand_in_the_history() {
+fn records_faults_phases_and_corrupt_results() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("history.kqh");
     let recorder = Recorder::create(&path, Instant::now()).unwrap();
@@ -98,7 +98,7 @@ fn faults_phases_and_corrupt_answers_stand_in_the_history() {
 }
 
 #[test]
-fn a_history_is_never_written_over_and_a_closed_one_takes_nothing() {
+fn rejects_overwriting_and_recording_after_close() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("history.kqh");
     let recorder = Recorder::create(&path, Instant::now()).unwrap();
@@ -119,10 +119,10 @@ fn a_history_is_never_written_over_and_a_closed_one_takes_nothing() {
     assert!(Recorder::create(&absent, Instant::now()).is_err());
 }
 
-/// Recorded events reach the disk within 100 ms, even if the suite is killed afterwards: another
-/// reader sees them while the recorder is still open.
+/// Events must reach the file within 100 ms to survive a kill, so a reader sees them while the recorder is still
+/// open.
 #[test]
-fn what_was_recorded_can_be_read_while_the_run_goes_on() {
+fn events_are_readable_before_close() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("history.kqh");
     let recorder = Recorder::create(&path, Instant::now()).unwrap();
@@ -140,21 +140,18 @@ fn what_was_recorded_can_be_read_while_the_run_goes_on() {
     recorder.close_now().unwrap();
 }
 
-/// The path of the history in the process that is to be killed.
+/// The environment variable that passes the history's path to the process that will be killed.
 const VICTIM: &str = "KEYQUAKE_TEST_RECORDS_TO";
 
 #[test]
-fn a_killed_suite_leaves_its_history_up_to_the_last_moments() {
+fn history_survives_kill() {
     if let Some(path) = std::env::var_os(VICTIM) {
         record_for_ever(Path::new(&path));
     }
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("history.kqh");
     let mut victim = std::process::Command::new(std::env::current_exe().unwrap())
-        .args([
-            "--exact",
-            "recorder::a_killed_suite_leaves_its_history_up_to_the_last_moments",
-        ])
+        .args(["--exact", "recorder::history_survives_kill"])
         .env(VICTIM, &path)
         .stdout(std::process::Stdio::null())
         .spawn()
@@ -180,7 +177,7 @@ fn a_killed_suite_leaves_its_history_up_to_the_last_moments() {
     );
 }
 
-/// Ends with the test that started it, at the latest after a while.
+/// Records events until the parent test kills this process, or for at most 60 seconds.
 fn record_for_ever(path: &Path) {
     let recorder = Recorder::create(path, Instant::now()).unwrap();
     while recorder.elapsed() < Duration::from_secs(60) {
@@ -189,9 +186,9 @@ fn record_for_ever(path: &Path) {
     }
 }
 
-/// `/dev/full` is a disk without room.
+/// Writes to `/dev/full` fail as they would on a full disk.
 #[tokio::test]
-async fn a_full_disk_is_reported_and_stops_the_run() {
+async fn full_disk_stops_run_with_error() {
     let full = OpenOptions::new().write(true).open("/dev/full").unwrap();
     let recorder = Recorder::to_file(full, Instant::now()).unwrap();
     let setup = Setup {
@@ -226,11 +223,11 @@ async fn a_full_disk_is_reported_and_stops_the_run() {
     );
     assert!(
         recorder.close().await.is_err(),
-        "closing again tells the same"
+        "closing again returns the same error"
     );
 }
 
-/// Resident memory of this process in KiB.
+/// Returns the resident memory of this process in KiB.
 fn resident_kib() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status
@@ -262,7 +259,7 @@ fn memory_stays_flat() {
         "{} events, {} bytes on disk, {before} KiB resident after 600,000 events and {after} KiB at the end",
         summary.events, summary.bytes
     );
-    // The events themselves are some 200 MB; other tests run beside this one.
+    // The events would take about 200 MB in memory. The margin allows for tests that run concurrently.
     assert!(
         after < before + 64 * 1024,
         "{before} KiB grew to {after} KiB"

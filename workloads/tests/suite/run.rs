@@ -1,5 +1,5 @@
-//! The client loop and the recorder together: clients that misbehave still get a well-formed
-//! history, which says what happened.
+//! Tests the client loop together with the recorder. The history must be well-formed and accurate even if clients
+//! misbehave.
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -98,7 +98,7 @@ impl RecordedRun {
     }
 }
 
-/// Runs, reads everything back and returns the contents of the history.
+/// Runs the workloads and the final reads, and returns the recorded history.
 async fn whole_run(misbehave: Misbehave, time_ms: u64) -> RecordedRun {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("history.kqh");
@@ -129,7 +129,8 @@ fn read(path: &Path) -> Vec<Event> {
     events
 }
 
-/// One order, one open operation per process, none after `info`, completions that fit.
+/// Asserts that events are totally ordered, that each process has at most one open operation and none after `info`,
+/// and that completions match their invocations.
 fn assert_well_formed(events: &[Event]) {
     let mut open = HashMap::<u32, &Op>::new();
     let mut over = HashSet::new();
@@ -143,7 +144,7 @@ fn assert_well_formed(events: &[Event]) {
             assert!(!over.contains(&op.process), "{op:?} after an info");
             assert!(
                 open.insert(op.process, op).is_none(),
-                "{op:?} on top of another"
+                "{op:?} overlaps another operation of its process"
             );
             continue;
         }
@@ -178,10 +179,10 @@ async fn misbehaving_clients_make_well_formed_histories() {
             })
             .count()
     };
-    assert!(says(Kind::Info, "timeout: no answer within 50ms") > 0);
+    assert!(says(Kind::Info, "timeout: no response within 50ms") > 0);
     assert!(says(Kind::Info, "lost: ") > 0);
     assert!(says(Kind::Info, "client-bug: panicked: told to panic") > 0);
-    assert!(says(Kind::Info, "client-bug: asked ") > 0);
+    assert!(says(Kind::Info, "client-bug: the request was ") > 0);
     assert_eq!(says(Kind::Fail, "refused: ") as u64, ran.count(Kind::Fail));
     let bugs: u64 = ran
         .summary
@@ -242,20 +243,20 @@ async fn every_key_is_read_back_through_every_node() {
     for (workload, list) in ran.summary.workloads.iter().zip([false, true]) {
         assert!(!workload.keys.is_empty());
         for key in workload.keys.clone() {
-            assert_eq!(read[&(key, list)].len(), 3, "nodes that gave key {key}");
+            assert_eq!(read[&(key, list)].len(), 3, "nodes that returned key {key}");
         }
     }
 }
 
 #[tokio::test]
-async fn keys_that_one_node_does_not_give_are_read_through_another() {
+async fn final_reads_fall_back_to_other_nodes() {
     let ran = whole_run(node_0_is_dead, 100).await;
     assert_well_formed(&ran.events);
     assert!(ran.count(Kind::Fail) > 0);
 }
 
 #[tokio::test]
-async fn final_reads_end_by_their_deadline() {
+async fn final_reads_respect_deadline() {
     let folder = tempfile::tempdir().unwrap();
     let recorder = Recorder::create(&folder.path().join("h"), Instant::now()).unwrap();
     let setup = setup(all_fail, None, &recorder);
@@ -273,7 +274,7 @@ async fn final_reads_end_by_their_deadline() {
 }
 
 #[tokio::test]
-async fn targets_reach_the_nodes_they_name() {
+async fn targets_select_expected_nodes() {
     for (target, hint, expected) in [
         (Target::Leader, Some(1), vec![1]),
         (Target::Leader, None, vec![0, 1, 2]),
@@ -315,7 +316,7 @@ async fn targets_reach_the_nodes_they_name() {
 }
 
 #[tokio::test]
-async fn operations_that_find_no_idle_client_run_late_and_that_is_measured() {
+async fn measures_lag_when_all_clients_are_busy() {
     let folder = tempfile::tempdir().unwrap();
     let recorder = Recorder::create(&folder.path().join("h"), Instant::now()).unwrap();
     let mut setup = setup(all_hang, None, &recorder);
@@ -328,7 +329,7 @@ async fn operations_that_find_no_idle_client_run_late_and_that_is_measured() {
         .unwrap();
     recorder.close().await.unwrap();
     let workload = &summary.workloads[0];
-    // Two clients, 50 ms each: some 16 of about 400 arrivals can be served.
+    // Two clients that take 50 ms per operation can serve about 16 of the 400 arrivals.
     assert!(workload.operations <= 20, "{workload:?}");
     assert!(workload.unserved > 200, "{workload:?}");
     assert!(
@@ -338,7 +339,7 @@ async fn operations_that_find_no_idle_client_run_late_and_that_is_measured() {
 }
 
 #[tokio::test]
-async fn a_stop_ends_the_run_early_with_nothing_open() {
+async fn stop_signal_leaves_no_open_operations() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("history.kqh");
     let recorder = Recorder::create(&path, Instant::now()).unwrap();
@@ -364,7 +365,7 @@ async fn a_stop_ends_the_run_early_with_nothing_open() {
 }
 
 #[tokio::test]
-async fn what_can_not_be_run_is_refused_before_anything_is_sent() {
+async fn rejects_invalid_setup_before_sending() {
     let folder = tempfile::tempdir().unwrap();
     let recorder = Recorder::create(&folder.path().join("h"), Instant::now()).unwrap();
     let (_stop, stopped) = watch::channel(false);
@@ -396,7 +397,7 @@ fn node_0_is_late(_: u64, node: u16) -> Option<BoxFuture<'static, Completion>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn readers_and_every_second_writer_hear_what_comes_late() {
+async fn readers_and_listeners_receive_late_responses() {
     let folder = tempfile::tempdir().unwrap();
     for readers in [0, 2] {
         let path = folder.path().join(format!("{readers}.kqh"));
@@ -433,7 +434,7 @@ async fn readers_and_every_second_writer_hear_what_comes_late() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_listener_that_waits_is_replaced_so_that_its_node_is_asked_as_often() {
+async fn replacing_waiting_listeners_keeps_request_rate() {
     let folder = tempfile::tempdir().unwrap();
     let mut asked = Vec::new();
     for readers in [0, 1] {
@@ -442,7 +443,7 @@ async fn a_listener_that_waits_is_replaced_so_that_its_node_is_asked_as_often() 
         let mut setup = setup(all_hang, None, &recorder);
         setup.options.truncate(1);
         setup.options[0].readers = readers;
-        // The readers themselves ask nothing more in that time.
+        // With this timeout, each reader sends only one request during the run.
         setup.options[0].patience = Duration::from_millis(500 * u64::from(readers) + 50);
         let (_stop, stopped) = watch::channel(false);
         let summary = run(&setup, stopped, Duration::from_millis(500))
@@ -455,7 +456,7 @@ async fn a_listener_that_waits_is_replaced_so_that_its_node_is_asked_as_often() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn quitters_ask_all_at_once_and_leave_no_trace_in_the_history() {
+async fn quitters_are_not_recorded_in_history() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("history.kqh");
     let recorder = Recorder::create(&path, Instant::now()).unwrap();
@@ -465,7 +466,7 @@ async fn quitters_ask_all_at_once_and_leave_no_trace_in_the_history() {
     setup.options.truncate(1);
     setup.options[0].quitters = 300;
     let (_stop, stopped) = watch::channel(false);
-    // Long enough for the first of their waves.
+    // Run long enough for the first wave of quitters.
     run(&setup, stopped, Duration::from_millis(600))
         .await
         .unwrap();
@@ -480,7 +481,7 @@ fn well(_: u64, _: u16) -> Option<BoxFuture<'static, Completion>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn relays_read_what_they_changed_through_the_next_node() {
+async fn relays_read_own_writes_through_next_node() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("history.kqh");
     let recorder = Recorder::create(&path, Instant::now()).unwrap();
