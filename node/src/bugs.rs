@@ -1,5 +1,5 @@
-//! Seeded bugs: each breaks one named invariant, is off by default, and exists
-//! so that the suite can prove it would find it.
+//! Seeded bugs. Each one violates a named invariant and is disabled by default. They exist to prove that the suite
+//! detects such bugs.
 
 use std::str::FromStr;
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -9,11 +9,11 @@ use crate::release::Release;
 /// The description of a [`Bug`].
 #[derive(Clone, Copy, Debug)]
 pub struct BugInfo {
-    /// The bug itself.
+    /// The bug being described.
     pub bug: Bug,
     /// The name used on the command line.
     pub name: &'static str,
-    /// What the store does wrong.
+    /// A description of the incorrect behavior.
     pub does: &'static str,
     /// The invariant a checker must report as violated.
     pub breaks: &'static str,
@@ -21,7 +21,7 @@ pub struct BugInfo {
 
 macro_rules! bugs {
     ($($variant:ident $name:literal breaks $breaks:literal: $does:literal,)*) => {
-        /// A defect that can be switched on with `--bug NAME`.
+        /// A defect that `--bug NAME` enables.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum Bug {
             $(#[doc = $does] $variant,)*
@@ -35,279 +35,299 @@ macro_rules! bugs {
 
 bugs! {
     StaleRead "stale-read" breaks "LIN":
-        "serves reads from the local state of whatever node is asked, without a read index and without forwarding",
+        "any node serves reads from its local state, without a read index and without forwarding them",
     LostWrite "lost-write" breaks "LIN":
-        "a leader acknowledges a write once it is in its own log and ships it to the others up to 100 ms later, so that writes are lost when leadership changes",
+        "the leader acknowledges a write once it is in its own log and replicates it up to 100 ms later, so a \
+         leader change loses writes",
     DoubleApply "double-apply" breaks "SSER":
-        "a freshly elected leader, which learns of commits only from heartbeats, proposes again the RPUSH-carrying entries of its log's tail that it did not know to be committed",
+        "a new leader, which learns of commits only from heartbeats, re-proposes the RPUSH entries at the tail of \
+         its log that it did not know were committed",
     SnapshotDropsRows "snapshot-drops-rows" breaks "DUR":
-        "a snapshot file leaves out every 16th row, unless it is one of the keys",
+        "snapshot files omit every 16th row, except for encryption rows",
     FollowerDropsWrites "follower-drops-writes" breaks "CONV":
-        "a follower skips every 50th command that it applies",
+        "a follower skips every 50th command instead of applying it",
     DropsWritesFrom6d "drops-writes-from-6d" breaks "CONV":
-        "as follower-drops-writes, and only in release 6d and later ones",
+        "same as follower-drops-writes, but only in release 6d and later",
     LeaderHesitates "leader-hesitates" breaks "AVAIL":
-        "a leader elected in any but the first term takes no writes for 60 seconds",
+        "every leader except the cluster's first blocks writes for 60 seconds after its election",
     LateLocalRead "late-local-read" breaks "LIN":
-        "a node that finds no leader for 1.5 seconds answers a read from its own state",
+        "a node that finds no leader for 1.5 seconds serves the read from its local state",
     ForwardsNothing "forwards-nothing" breaks "AVAIL":
-        "a node that has led forwards no command once another leads",
+        "a former leader never forwards commands to the current leader",
     TypeAtLeaderOnly "type-at-leader-only" breaks "AVAIL":
-        "a follower refuses the command TYPE, and answers all others",
+        "a follower rejects the TYPE command but serves all other commands",
     SlowsDown "slows-down" breaks "AVAIL":
-        "each thousand entries that were applied make the next ones take 10 ms longer, up to 50 ms",
+        "applying an entry gets 10 ms slower with every 1,000 applied entries, up to 50 ms",
     GrpcFallsSilent "grpc-falls-silent" breaks "AVAIL":
-        "a node that has applied 500 entries gives clients no answer over gRPC any more",
+        "a node stops responding to gRPC clients after it has applied 500 entries",
     FollowerStandsStill "follower-stands-still" breaks "CONV":
-        "a follower that has applied 500 entries applies nothing more",
+        "a follower stops applying entries after the first 500",
     LostIncrements "lost-increments" breaks "OBJ":
-        "INCR, HINCRBY and ZINCRBY read the number first and then write the next one, whatever came between",
+        "INCR, HINCRBY and ZINCRBY use a non-atomic read-modify-write, which loses concurrent updates",
     SizeNotReloaded "size-not-reloaded" breaks "OBJ":
-        "a node keeps the sizes for HLEN, SCARD and ZCARD in memory, and installing a snapshot leaves them as they were",
+        "a node caches the sizes for HLEN, SCARD and ZCARD in memory and does not invalidate them when it installs \
+         a snapshot",
     ExpiryForgotten "expiry-forgotten" breaks "OBJ":
-        "to the reads of a new leader, keys that were set before its election and run out after it live on",
+        "reads on a new leader still return keys that were set before its election and expired after it",
     IdleLeaderAlone "idle-leader-alone" breaks "LIN":
-        "a leader without a command for a second answers the reads of the next second without asking a majority, also if another leads by then",
+        "a leader that has been idle for a second serves reads for the next second without a quorum check, even if \
+         another node is now the leader",
     ExecInSteps "exec-in-steps" breaks "OBJ":
-        "the commands of an EXEC that writes go into the log one by one",
+        "an EXEC that contains writes appends its commands to the log one by one instead of atomically",
     ReadsInSteps "reads-in-steps" breaks "OBJ":
-        "the reads of an EXEC that only reads see the state one after another",
+        "a read-only EXEC runs its reads one by one instead of against a single state",
     TransferUnchecked "transfer-unchecked" breaks "OBJ":
-        "the transfer script reads both balances first and then writes them, whatever came between",
+        "the transfer script reads both balances and then writes them without checking for concurrent updates",
     RefusedYetApplied "refused-yet-applied" breaks "ERR":
-        "one write in 100 is proposed and yet answered with `invalid request`",
+        "one write in 100 is proposed but rejected with `invalid request`",
     CleartextValues "cleartext-values" breaks "ENC-PLAIN":
-        "after phase 1, one value in 20 is stored in the clear",
+        "after phase 1, one value in 20 is stored unencrypted",
     ValueInTemporary "value-in-temporary" breaks "ENC-PLAIN":
-        "the last written value is kept in a temporary file beside the state",
+        "the most recently written value is kept in a temporary file next to the state database",
     ValueInLog "value-in-log" breaks "ENC-PLAIN":
-        "a node logs one write in 50 with its value",
+        "a node logs one write in 50, including its value",
     NonceCounterRestarts "nonce-counter-restarts" breaks "ENC-NONCE":
-        "the write counter of storage nonces starts again at 1 after 500 values",
+        "the write counter in storage nonces resets to 1 after 500 values",
     EpochRestarts "epoch-restarts" breaks "ENC-NONCE":
-        "a restart seals under the epoch of the process before it",
+        "a restarted node encrypts with the epoch of its previous process",
     NonceRandom "nonce-random" breaks "ENC-NONCE-FORM":
         "storage nonces are random bytes",
     NonceOfLeader "nonce-of-another" breaks "ENC-NONCE-FORM":
-        "storage nonces carry a node id that no member has",
+        "storage nonces contain a node ID that belongs to no member",
     AadWithoutKey "aad-without-key" breaks "ENC-OPEN":
-        "a storage envelope's AAD leaves out the row's key",
+        "the AAD of a storage envelope omits the row key",
     WrongKeyId "wrong-key-id" breaks "ENC-OPEN":
-        "after a rotation, values are sealed under the old key and say that it is the new one",
+        "after a rotation, values are encrypted with the old key but labeled with the new key's ID",
     CleartextAboveCutover "cleartext-above-cutover" breaks "ENC-BOUNDARY":
-        "a leader puts one entry in 20 above the cutover into the log in the clear, and all replicas accept it",
+        "after the cutover, the leader appends one log entry in 20 unencrypted, and all replicas accept it",
     SnapshotLosesCutover "snapshot-loses-cutover" breaks "ENC-BOUNDARY":
-        "snapshot files have no cutover in their header",
+        "snapshot headers omit the cutover index",
     CutoverEntrySealed "cutover-entry-sealed" breaks "ENC-BOUNDARY":
-        "the cutover index that replicas keep is one too low, so that the cutover entry itself is above it",
+        "replicas record a cutover index that is too low by one, so the cutover entry itself falls after the \
+         cutover",
     BootstrapReplacesKeys "bootstrap-replaces-keys" breaks "ENC-ORDER":
-        "a second bootstrap replaces the keys of the first",
+        "a second bootstrap replaces the keys from the first",
     FollowerKeepsOldKey "follower-keeps-old-key" breaks "ENC-AGREE":
-        "nodes whose full id is even go on naming, and using, the old storage key after a rotation",
+        "nodes with an even full node ID keep reporting and using the old storage key after a rotation",
     SidecarNotSynced "sidecar-not-synced" breaks "ENC-SIDECAR-DURABLE":
-        "a sidecar is renamed into place without having been fsynced",
+        "the sidecar is renamed into place without an fsync",
     SidecarDirNotSynced "sidecar-dir-not-synced" breaks "ENC-SIDECAR-DURABLE":
-        "the folder of a sidecar is not fsynced after the rename",
+        "the sidecar's directory is not fsynced after the rename",
     SidecarLate "sidecar-late" breaks "ENC-SIDECAR-DURABLE":
-        "a rotation is acknowledged at once and its sidecar written two seconds later",
+        "a rotation is acknowledged immediately, but the sidecar is written two seconds later",
     SidecarIndexGoesBack "sidecar-index-goes-back" breaks "ENC-SIDECAR-MONO":
-        "a start writes its sidecar with a raft_applied_index one lower than it was",
+        "at startup, a node decrements raft_applied_index in its sidecar",
     EpochNotSynced "epoch-not-synced" breaks "ENC-EPOCH":
-        "the epoch of a start is used at once and written to the sidecar ten seconds later, and used again when the process ends before",
+        "a node uses its new epoch immediately but writes it to the sidecar ten seconds after startup, so an \
+         earlier crash reuses the epoch",
     SealsUnregistered "seals-unregistered" breaks "ENC-EPOCH":
-        "a process seals under its new epoch without registering it",
+        "a process encrypts with its new epoch without registering it",
     LearnerWithoutRows "learner-without-rows" breaks "ENC-REGISTRY":
         "a learner is added without registry rows and never registers",
     RegistryTakesLower "registry-takes-lower" breaks "ENC-REGISTRY":
-        "a registration with a lower epoch is accepted and puts last_seen back",
+        "a registration with a lower epoch is accepted and rolls back last_seen",
     KekInLog "kek-in-log" breaks "ENC-KEYS-SECRET":
-        "a start logs the KEK in hex",
+        "a node logs the KEK in hex at startup",
     DekInTemporary "dek-in-temporary" breaks "ENC-KEYS-SECRET":
-        "an unwrapped DEK is left in a temporary file beside the state",
+        "an unwrapped DEK is left in a temporary file next to the state database",
     DekInAnswer "dek-in-answer" breaks "ENC-KEYS-SECRET":
-        "GetSidecarState answers with unwrapped DEKs",
+        "GetSidecarState returns unwrapped DEKs",
     RotationDropsOldKey "rotation-drops-old-key" breaks "ENC-RETIRE":
-        "a rotation takes the old storage key out of the sidecar at once, while values are still sealed under it",
+        "a rotation immediately removes the old storage key from the sidecar, although values are still encrypted \
+         with it",
     PhaseOneTurnsOff "phase-one-turns-off" breaks "ENC-ONEWAY":
-        "a restart forgets that phase 1 is on: the sidecar says so, and values lie in the clear until the next rotation",
+        "a restart turns phase 1 off in the sidecar, and values are stored unencrypted until the next rotation",
     GateTwoOfThree "gate-two-of-three" breaks "ROL-GATE":
-        "mutators do not look whether --encryption-enabled is set",
+        "mutating calls do not check that --encryption-enabled is set",
     InertProposes "6a-proposes" breaks "ROL-6A-INERT":
-        "a 6A takes RegisterEncryptionWriter and proposes it",
+        "a node on release 6a accepts and proposes RegisterEncryptionWriter",
     HaltSkips "6a-skips" breaks "ROL-HALT":
-        "a member that cannot apply an encryption entry skips it",
+        "a member skips an encryption entry that it cannot apply instead of halting",
     HaltAdvances "halt-advances" breaks "ROL-HALT":
-        "a member that halts has moved its applied index past the entry first",
+        "a member advances its applied index past the failed entry before it halts",
     HaltedServes "halted-serves" breaks "ROL-HALT":
-        "a halted member stays up and answers reads from its own state",
+        "a halted member keeps running and serves reads from its local state",
     RefusesAfterSnapshot "refuses-after-snapshot" breaks "ROL-RESTART":
-        "a start is refused when the log no longer holds the last encryption entry",
+        "a node refuses to start if the last encryption entry has been compacted out of its log",
     ReplayHalts "replay-halts" breaks "ROL-RESTART":
-        "a restart whose log still has the bootstrap entry is refused: the cluster is bootstrapped already",
+        "a node refuses to restart if its log still contains the bootstrap entry, reporting that the cluster is \
+         already bootstrapped",
     StateBeforeSidecar "state-before-sidecar" breaks "ROL-RESTART":
-        "a rotation is in the state 50 ms before it is in the sidecar, so that a node killed in between refuses to start",
+        "a rotation is written to the state 50 ms before the sidecar, so a node killed in between refuses to start",
     HaltLeavesMark "halt-leaves-mark" breaks "ROL-RECOVER":
-        "a halt leaves a mark on disk that no later start gets past",
+        "a halt leaves a marker file that blocks every later startup",
     CapabilityForgetsLearners "capability-forgets-learners" breaks "ROL-CAPABLE":
-        "a cutover asks only voters whether they are capable",
+        "a cutover checks the capability of voters but not of learners",
     CapabilityTrustsSilence "capability-trusts-silence" breaks "ROL-CAPABLE":
-        "a member that cannot be asked counts as capable",
+        "an unreachable member counts as capable",
     CapableWithoutFlag "capable-without-flag" breaks "ROL-CAPABLE":
-        "a member says that it is capable as soon as it has a sidecar path, whatever its flag and KEK",
+        "a member with a sidecar path reports that it is capable, regardless of its flag and KEK",
     GuardRepairs "guard-repairs" breaks "ROL-REFUSE":
-        "a start whose sidecar is behind the log writes a new one instead of refusing",
+        "a node whose sidecar is behind the log writes a new sidecar instead of refusing to start",
     GuardConsumesEpoch "guard-consumes-epoch" breaks "ROL-REFUSE":
-        "a refused start has raised the sidecar's epoch first",
+        "a node increments the epoch in its sidecar before it refuses to start",
     GuardSkipsKek "guard-skips-kek" breaks "ROL-REFUSE":
-        "a start does not look whether the sidecar's keys open under its KEK",
+        "startup does not check that the KEK can unwrap the keys in the sidecar",
     StartsWithoutKek "starts-without-kek" breaks "ROL-REFUSE":
-        "a start with --encryption-enabled and without --kekFile is not refused",
+        "a node starts with --encryption-enabled but without --kekFile",
     StartsWithoutSync "starts-without-sync" breaks "ROL-REFUSE":
-        "a start whose sidecar's folder cannot be synced is not refused",
+        "a node starts although the sidecar's directory cannot be fsynced",
     StartsExhausted "starts-exhausted" breaks "ROL-REFUSE":
-        "a start under a key whose epochs are used up is not refused, and seals under the last one again",
+        "a node starts although its key has run out of epochs, and reuses the last epoch",
     StartsWithOldEpoch "starts-with-old-epoch" breaks "ROL-REFUSE":
-        "a start whose sidecar has an epoch that is behind the registry is not refused",
+        "a node starts although the epoch in its sidecar is lower than the one in the registry",
     StartsWithTwin "starts-with-twin" breaks "ROL-REFUSE":
-        "a start in a cluster of which two members share the 16 bits of their ids is not refused",
+        "a node starts although two members have the same 16-bit node ID",
     StartsOnOtherCutover "starts-on-other-cutover" breaks "ROL-REFUSE":
-        "a start whose sidecar has another cutover index than its snapshot is not refused",
+        "a node starts although its sidecar and its snapshot have different cutover indexes",
     EpochTruncated "epoch-truncated" breaks "ROL-REFUSE":
-        "a local_epoch of more than 16 bits on the wire is cut to its lowest 16",
+        "a request's local_epoch that exceeds 16 bits is truncated instead of rejected",
     CutsOverWithoutKeys "cuts-over-without-keys" breaks "ROL-REFUSE":
-        "enable-raft-envelope before the bootstrap is accepted, and does nothing",
+        "enable-raft-envelope succeeds before bootstrap and has no effect",
     BarrierLosesWrite "barrier-loses-write" breaks "ROL-BARRIER":
-        "a write that waits behind the phase-2 barrier is acknowledged and dropped",
+        "a write blocked by the phase-2 barrier is acknowledged and then dropped",
     BarrierDoublesWrite "barrier-doubles-write" breaks "ROL-BARRIER":
-        "a write that waits behind the phase-2 barrier is proposed twice",
+        "a write blocked by the phase-2 barrier is proposed twice",
     BarrierStaysShut "barrier-stays-shut" breaks "ROL-BARRIER":
         "the phase-2 barrier is not lifted after the cutover",
     CutoverMoves "cutover-moves" breaks "ROL-IDEMPOTENT":
         "a repeated enable-raft-envelope is proposed again and moves the cutover index",
     RotatesOnFollower "rotates-on-follower" breaks "ROL-STARTUP-ROTATE":
-        "with rotate-on-startup, a follower asks the leader to rotate",
+        "with rotate-on-startup, a follower requests a rotation from the leader",
     RotatesTwice "rotates-twice" breaks "ROL-STARTUP-ROTATE":
-        "with rotate-on-startup, a leader rotates twice",
+        "with rotate-on-startup, the leader rotates twice",
     AddsIncapable "adds-incapable" breaks "ROL-MEMBER":
-        "after phase 1, a member is added without being asked whether it is capable",
+        "after phase 1, a member is added without a capability check",
     StartsWithoutFlag "starts-without-flag" breaks "ROL-DOWNGRADE":
-        "a start without --encryption-enabled is not refused though there is a sidecar",
+        "a node starts without --encryption-enabled although it has a sidecar",
     ProposesUnopened "proposes-unopened-keys" breaks "ROL-GATE":
-        "a leader proposes a new key without looking whether it opens under the KEK",
+        "the leader proposes a new key without checking that the KEK can unwrap it",
     TrustsEpochs "trusts-epochs" breaks "ROL-GATE":
-        "a leader proposes with any epoch that a request names, if it is not lower than the registered one",
+        "the leader accepts any epoch in a request, as long as it is not lower than the registered one",
     OldKeyReturns "old-key-returns" breaks "ROL-IDEMPOTENT":
-        "a rotation that arrives again after a later one makes its key the active one",
+        "a duplicate rotation request that arrives after a newer rotation makes its key active again",
     SidecarByRelease "sidecar-by-release" breaks "ROL-RESTART":
-        "a release that is started again after another one goes on with the sidecar that it had then",
+        "a node that returns to an earlier release resumes with the sidecar that it had under that release",
     LogDirNotSynced "log-dir-not-synced" breaks "DUR":
-        "the log goes on in a new folder without an fsync of the one above it",
+        "the log moves to a new directory without an fsync of the parent directory",
     TornEntryAccepted "torn-entry-accepted" breaks "CONV":
-        "an entry is fsynced before its data is, and a start takes one without data for an empty one",
+        "an entry is fsynced before its data, and recovery treats the torn entry as an empty one",
     SnapshotNotSynced "snapshot-not-synced" breaks "ROL-RESTART":
-        "the log is cut at a snapshot while neither its file nor the state was fsynced",
+        "the log is truncated at a snapshot before the snapshot file or the state is fsynced",
     FailedSyncIgnored "failed-sync-ignored" breaks "DUR":
-        "a node goes on with entries in memory when the fsync of its log has failed",
+        "a node ignores a failed fsync of its log and continues with the entries in memory",
     OldLogRemovedEarly "old-log-removed-early" breaks "ROL-RESTART":
-        "the old folder of the log is removed before the new one is durable",
+        "the old log directory is removed before the new one is durable",
     SnapshotRevivesStrings "snapshot-revives-strings" breaks "OBJ":
-        "a snapshot file still has the strings that the last hundred entries before it deleted",
+        "snapshot files still contain strings that were deleted in the preceding 100 entries",
     LastMemberReturns "last-member-returns" breaks "OBJ":
-        "the last member that is taken out of a set is back as soon as another one is added",
+        "the last member removed from a set reappears when another member is added",
     ListReturnsInExec "list-returns-in-exec" breaks "OBJ":
-        "an RPUSH behind the DEL of its list, both in one EXEC, appends to the deleted items",
+        "an RPUSH that follows a DEL of the same list in one EXEC appends to the deleted items",
     HashFieldReturns "hash-field-returns" breaks "OBJ":
-        "a new leader still finds the fields of hashes that the last hundred entries before its election deleted",
+        "a new leader still returns hash fields that were deleted in the 100 entries before its election",
     ConditionsOnOldState "conditions-on-old-state" breaks "LIN":
-        "for two seconds after its election, but the cluster's first, a leader decides SET NX, SET XX and compare-and-set by the state that it had then",
+        "for two seconds after its election, every leader except the cluster's first evaluates SET NX, SET XX and \
+         compare-and-set against its state at election time",
     SnapshotValueInLog "snapshot-value-in-log" breaks "ENC-PLAIN":
-        "a node that has installed a snapshot opens its longest value to try the keys, and logs it",
+        "after installing a snapshot, a node decrypts its longest value to test the keys and logs the plaintext",
     ListsKeepKey "lists-keep-key" breaks "ENC-ROTATE":
-        "a node goes on sealing the items of a list under the key of the list's first one, also after a rotation",
+        "after a rotation, a node keeps encrypting list items with the key used for the list's first item",
     LargeValuesKeepKey "large-values-keep-key" breaks "ENC-ROTATE":
-        "values of 4 KiB and more go on being sealed under the key of the process' first such value, also after a rotation",
+        "after a rotation, a process keeps encrypting values of 4 KiB or more with the key used for its first such \
+         value",
     SnapshotHidesRotation "snapshot-hides-rotation" breaks "ENC-ROTATE":
-        "a node that learns of a rotation from a snapshot registers under the key, and goes on sealing values under the one before",
+        "a node that learns of a rotation from a snapshot registers for the new key but keeps encrypting values \
+         with the previous one",
     LeaderKeepsRaftKey "leader-keeps-raft-key" breaks "ENC-ROTATE":
-        "a leader goes on sealing commands in the log under the key of its first one, also after a rotation",
+        "after a rotation, the leader keeps encrypting log entries with the key used for its first command",
     RotationSlowsSealing "rotation-slows-sealing" breaks "AVAIL":
-        "after a rotation each value takes 3 ms longer to seal for every older key",
+        "after a rotation, encrypting a value takes 3 ms longer for each older key",
     LargeValuesMixed "large-values-mixed" breaks "LIN":
-        "a sealed value of more than 64 KiB has, behind these, the bytes of the one before it, if that was as long",
+        "an encrypted value larger than 64 KiB gets its bytes beyond 64 KiB from the previous such value, if that \
+         value was as long",
     WritesWaitForSlowest "writes-wait-for-slowest" breaks "AVAIL":
-        "a leader takes no changes while any member, also one that is down, lacks more than 500 entries of its log",
+        "the leader blocks writes while any member, even one that is down, lags by more than 500 entries",
     VotesRarely "votes-rarely" breaks "AVAIL":
-        "after any election but the cluster's first, nodes neither ask for votes nor give any for ten seconds",
+        "after every election except the cluster's first, nodes neither request nor grant votes for ten seconds",
     BackOffGrows "back-off-grows" breaks "AVAIL":
-        "a node that can't reach a member waits four times as long before each further attempt",
+        "a node that cannot reach a member quadruples its backoff before each retry",
     ForwardsToOldLeader "forwards-to-old-leader" breaks "AVAIL":
-        "a follower goes on passing commands to the leader that it knew first, until that one refuses them",
+        "a follower keeps forwarding commands to the first leader it knew until that node rejects them",
     SnapshotStopsWrites "snapshot-stops-writes" breaks "AVAIL":
-        "a leader takes no changes for a second whenever it begins to write a snapshot",
+        "the leader blocks writes for a second whenever it starts writing a snapshot",
     LaterLeadersSlow "later-leaders-slow" breaks "AVAIL":
-        "every leader but the cluster's first delays each response by 150 ms",
+        "every leader except the cluster's first delays each response by 150 ms",
     ReconnectedNodeLate "reconnected-node-late" breaks "AVAIL":
-        "a node whose connection to a leader has broken passes each command on 40 ms late from then on",
+        "once a node's connection to a leader has failed, it delays every forwarded command by 40 ms",
     SlowCommandInLog "slow-command-in-log" breaks "ENC-PLAIN":
-        "once values are sealed, a node logs commands that took over a second, with their values",
+        "once values are encrypted, a node logs commands that take more than a second, including their values",
     ConnectionsNeverFreed "connections-never-freed" breaks "AVAIL":
-        "a node never frees connections that clients closed while a command ran, and with 200 of them takes no new ones",
+        "a node leaks connections that clients close during a command, and stops accepting new ones after 200 leaks",
     RemovedMemberCounts "removed-member-counts" breaks "AVAIL":
-        "a node goes on counting a removed member for majorities until it restarts",
+        "a node keeps counting a removed member toward quorums until it restarts",
     SnapshotSentAgain "snapshot-sent-again" breaks "CONV":
-        "a leader that sends a member a second snapshot, maybe after its disk was replaced, sends the file of the first",
+        "when a member needs a second snapshot, for example after a disk replacement, the leader resends the file \
+         of the first",
     OldSidecarAccepted "old-sidecar-accepted" breaks "ROL-REFUSE":
-        "a start takes an older sidecar as long as its log still has the rotation since then, and never applies that again",
+        "a node starts with an outdated sidecar as long as its log still contains the missing rotation, and never \
+         reapplies that rotation",
     LeaseByWallClock "lease-by-wall-clock" breaks "LIN":
-        "a leader answers reads alone for 400 ms after a majority has confirmed it, by its wall clock",
+        "the leader serves reads under a 400 ms lease that it measures with its wall clock",
     ReadsByWallClock "reads-by-wall-clock" breaks "LIN":
-        "a leader reads strings as of the time that its wall clock shows, also when some were written later than that",
+        "the leader reads strings as of its wall-clock time, ignoring writes with later timestamps",
     LateAnswerTaken "late-answer-taken" breaks "LIN":
-        "a node numbers the commands that it has passed on and frees all numbers when another node leads, so that a late answer of the leader before is taken for that to a later command",
+        "a node reuses the request numbers of forwarded commands after a leader change, so a late response from \
+         the old leader is matched to a newer command",
     LostAnswerRepeated "lost-answer-repeated" breaks "SSER":
-        "a node passes a command on again if its connection to the leader is reset and the same leader leads, though only the answer may be lost",
+        "a node resends a forwarded command if the connection is reset and the leader is unchanged, although only \
+         the response may have been lost",
     SlowSnapshotForgotten "slow-snapshot-forgotten" breaks "CONV":
-        "a leader gives up a snapshot that takes over 300 ms to send, and sends that member nothing more",
+        "the leader abandons a snapshot transfer that takes more than 300 ms and stops replicating to that member",
     LostCommitAborted "lost-commit-aborted" breaks "GROUP-ATOMIC":
-        "a coordinator that gets no answer to a transaction's commit aborts the parts in the other groups, though the commit may have taken effect",
+        "a coordinator that gets no response to a commit aborts the transaction in the other groups, although the \
+         commit may have succeeded",
     LockNeverCleared "lock-never-cleared" breaks "AVAIL":
-        "a command waits for a transaction's lock for ever, also when the coordinator is gone",
+        "a command waits forever for a transaction's lock, even if the coordinator is gone",
     ReadsPassLocks "reads-pass-locks" breaks "GROUP-ATOMIC":
-        "reads don't wait for locks, and so see a committed transaction in its last group before the others have it",
+        "reads ignore locks, so they see a committed transaction in its last group before the other groups have \
+         applied it",
     GroupsReadInTurn "groups-read-in-turn" breaks "GROUP-ORDER":
-        "a transaction that only reads takes no locks, and reads one group after the other",
+        "a read-only transaction takes no locks and reads the groups one after another",
     SplitMovesKeys "split-moves-keys" breaks "LIN":
-        "the node that splits a range sends the keys of the upper half to the next group, and all other nodes keep them in their group",
+        "the node that splits a range routes the upper half to the next group, while all other nodes keep routing \
+         it to the original group",
     GroupStaysClear "group-stays-clear" breaks "ENC-PLAIN":
-        "the storage cutover takes effect in the first Raft group only",
+        "the storage cutover takes effect only in the first Raft group",
     TimestampWithoutGroup "timestamp-without-group" breaks "SSER":
-        "each group counts its timestamps alike, so that a transaction is taken for another group's that is committed already",
+        "all groups generate the same sequence of timestamps, so a transaction is mistaken for an already \
+         committed one from another group",
 }
 
-/// The bugs of this process.
+/// The bugs that are enabled in this process.
 static ON: OnceLock<Vec<Bug>> = OnceLock::new();
 
-/// Every seeded bug there is.
+/// Returns all seeded bugs.
 pub fn catalogue() -> &'static [BugInfo] {
     CATALOGUE
 }
 
-/// Switches bugs on, once, for as long as this process runs: a process is one node.
+/// Enables bugs for the lifetime of this process, which runs exactly one node. Only the first call has an effect.
 pub fn switch_on(bugs: &[Bug], release: Release) {
     let mut bugs = bugs.to_vec();
     if bugs.contains(&Bug::DropsWritesFrom6d) && release >= Release::Stage6D {
         bugs.push(Bug::FollowerDropsWrites);
     }
-    // A second node in one process would keep the first one's bugs; there is none.
+    // A second node in the same process would inherit the first node's bugs, but there never is one.
     let _ = ON.set(bugs);
 }
 
-/// Whether a bug is on.
+/// Returns true if the bug is enabled.
 pub fn on(bug: Bug) -> bool {
     ON.get().is_some_and(|bugs| bugs.contains(&bug))
 }
 
-/// As [`on`], asked at the very place where the bug does something wrong: its node's log says so.
+/// Like [`on`], but also logs that the bug took effect. Call it at the point where the bug changes behavior.
 pub fn acts(bug: Bug) -> bool {
     let acts = on(bug);
     if acts {
@@ -316,10 +336,10 @@ pub fn acts(bug: Bug) -> bool {
     acts
 }
 
-/// The bugs that have done something wrong in this process.
+/// The bugs that have taken effect in this process.
 static TOOK_EFFECT: Mutex<Vec<Bug>> = Mutex::new(Vec::new());
 
-/// Says in the node's log that a bug does something wrong, the first time that it does.
+/// Logs that a bug took effect, once per bug and process.
 pub fn took_effect(bug: Bug) {
     let mut known = TOOK_EFFECT.lock().unwrap_or_else(PoisonError::into_inner);
     if !known.contains(&bug) {
@@ -329,7 +349,7 @@ pub fn took_effect(bug: Bug) {
 }
 
 impl Bug {
-    /// The name used on the command line.
+    /// Returns the name used on the command line.
     pub fn name(self) -> &'static str {
         CATALOGUE[self as usize].name
     }
@@ -355,7 +375,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_bug_is_found_by_its_name() {
+    fn bug_names_round_trip() {
         for (place, info) in catalogue().iter().enumerate() {
             assert_eq!(info.bug as usize, place);
             assert_eq!(info.name.parse(), Ok(info.bug));

@@ -1,4 +1,4 @@
-//! Commands as the two client protocols build them.
+//! Builds and validates the commands of both client protocols.
 
 use std::slice;
 
@@ -6,17 +6,18 @@ use bytes::Bytes;
 
 use crate::wire::{Batch, Command, Step, command, step};
 
-/// Keys longer than this do not fit the storage engine with their timestamp and prefix.
+/// The maximum key length. Longer keys would exceed the storage engine's limit once the timestamp and prefix are
+/// added.
 pub const KEY_LIMIT: usize = 60_000;
-/// Values longer than this are refused (a log entry must fit a message between nodes).
+/// The maximum value length. A log entry must fit into one message between nodes.
 pub const VALUE_LIMIT: usize = 64 << 20;
 
-/// The refusal of a transaction's commit after another node has aborted it.
+/// The error for committing a transaction that another node has already aborted.
 pub const ABORTED: &str = "ERR transaction aborted";
-/// The refusal of the paying side of a transfer.
+/// The error for a transfer whose source account has insufficient funds.
 pub const NOT_COVERED: &str = "ERR the balance is too low";
 
-/// A command of one step.
+/// Builds a command with a single step.
 pub fn single(op: step::Op) -> Command {
     Command {
         body: Some(command::Body::Single(Step { op: Some(op) })),
@@ -24,7 +25,7 @@ pub fn single(op: step::Op) -> Command {
     }
 }
 
-/// A MULTI/EXEC: all steps or none, as one log entry.
+/// Builds a MULTI/EXEC command, whose steps are applied atomically as one log entry.
 pub fn batch(ops: Vec<step::Op>) -> Command {
     let steps = ops.into_iter().map(|op| Step { op: Some(op) }).collect();
     Command {
@@ -33,7 +34,7 @@ pub fn batch(ops: Vec<step::Op>) -> Command {
     }
 }
 
-/// The steps of a client's command.
+/// Returns the steps of a client command.
 pub fn steps(command: &Command) -> &[Step] {
     match &command.body {
         Some(command::Body::Single(step)) => slice::from_ref(step),
@@ -42,7 +43,7 @@ pub fn steps(command: &Command) -> &[Step] {
     }
 }
 
-/// Whether a command only reads and so need not enter the log.
+/// Returns true if a command is read-only and can bypass the log.
 pub fn is_read(command: &Command) -> bool {
     matches!(&command.body, Some(command::Body::Single(step)) if only_reads(step))
 }
@@ -77,7 +78,7 @@ pub fn only_reads(step: &Step) -> bool {
 /// Checks the sizes of a step's keys and values before it is proposed.
 ///
 /// # Errors
-/// elastickv's text for a key or value that is too large.
+/// Returns elastickv's error text if a key or value is too large.
 pub fn check(op: &step::Op) -> Result<(), &'static str> {
     if longest_key(op) > KEY_LIMIT {
         return Err("invalid request: key too long");
@@ -129,7 +130,7 @@ pub fn keys(op: &step::Op) -> &[Bytes] {
     })
 }
 
-/// The longest key of a step, together with its longest member: they lie in one row's key.
+/// Returns the length of a step's longest key plus that of its longest member, because a row key contains both.
 fn longest_key(op: &step::Op) -> usize {
     use step::Op;
     fn longest<'a>(words: impl IntoIterator<Item = &'a Bytes>) -> usize {

@@ -1,6 +1,6 @@
-//! How both of the node's databases (log and state) are opened: one worker thread,
-//! small memtables. And how long opening them again would take: fjall replays its
-//! journal, which it cuts only at 64 MB, so both keep theirs shorter by other means.
+//! Opens the node's two databases (log and state) with one worker thread and small memtables, and measures how much a
+//! reopen would replay. fjall replays its journal on open and only truncates it at 64 MB, so both databases keep
+//! their journals shorter by other means.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -14,14 +14,14 @@ const CACHE_BYTES: u64 = 32 << 20;
 const JOURNAL_BYTES: u64 = 64 << 20;
 const BLOCK_BYTES: u64 = 512;
 
-/// The name of a database that is being made; a complete one is renamed.
+/// The extension of a database that is still being created. It is renamed when complete.
 const UNFINISHED: &str = "new";
 
-/// Opens a database and its one keyspace, or makes it beside its place and moves it there: fjall can
-/// never open a database that a kill has left half made.
+/// Opens a database and its only keyspace. A new database is created under a temporary name and then renamed, because
+/// fjall can never open a database whose creation was interrupted by a kill.
 ///
 /// # Errors
-/// As [`open`].
+/// See [`open`].
 pub fn open_or_make(path: &Path) -> Result<(Database, Keyspace), fjall::Error> {
     if !path.exists() {
         make(path)?;
@@ -42,10 +42,10 @@ fn make(path: &Path) -> Result<(), fjall::Error> {
     Ok(())
 }
 
-/// Opens or creates a database and its one keyspace.
+/// Opens or creates a database and its only keyspace.
 ///
 /// # Errors
-/// A disk that fails, a database another process holds, or one that is half made.
+/// Fails on a disk error, if another process has the database open, or if it was only partially created.
 pub fn open(path: &Path) -> Result<(Database, Keyspace), fjall::Error> {
     let is_new = !path.exists();
     let database = Database::builder(path)
@@ -57,16 +57,16 @@ pub fn open(path: &Path) -> Result<(Database, Keyspace), fjall::Error> {
         KeyspaceCreateOptions::default().max_memtable_size(MEMTABLE_BYTES)
     })?;
     if is_new {
-        // fjall syncs what is in the keyspace's folder, and not the folder's own entry.
+        // fjall syncs the contents of the keyspace directory, but not the directory's own entry.
         sync_dir(&path.join("keyspaces"))?;
     }
     Ok((database, keyspace))
 }
 
-/// Bytes of journal the next opening has to replay (0 when there is no database).
+/// Returns the number of journal bytes that the next open must replay, or 0 if there is no database.
 ///
 /// # Errors
-/// A failing disk.
+/// Fails on a disk error.
 pub fn journal_bytes(path: &Path) -> io::Result<u64> {
     let entries = match fs::read_dir(path) {
         Ok(entries) => entries,
@@ -77,20 +77,20 @@ pub fn journal_bytes(path: &Path) -> io::Result<u64> {
     for entry in entries {
         let entry = entry?;
         if entry.path().extension().is_some_and(|e| e == "jnl") {
-            // Journals are sparse: what counts is what was written.
+            // Journals are sparse files, so count the allocated blocks instead of the length.
             bytes += entry.metadata()?.blocks() * BLOCK_BYTES;
         }
     }
     Ok(bytes)
 }
 
-/// Writes the journals of a database that was just opened once more, byte for byte, and syncs them.
+/// Rewrites the journals of a freshly opened database byte for byte and syncs them.
 ///
-/// After a failed sync the kernel counts pages as written that are only in its cache. A process that starts then reads
-/// them, and no later sync would store them.
+/// After a failed sync, the kernel marks pages as clean although they exist only in the page cache. A process that
+/// starts afterwards reads those pages, but no later sync would write them to disk.
 ///
 /// # Errors
-/// A failing disk.
+/// Fails on a disk error.
 pub fn rewrite_journals(path: &Path) -> io::Result<()> {
     let mut chunk = vec![0; 1 << 16];
     for entry in fs::read_dir(path)? {
@@ -113,10 +113,10 @@ pub fn rewrite_journals(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Makes a folder durably, unless it exists.
+/// Durably creates a directory if it does not exist.
 ///
 /// # Errors
-/// A failing disk.
+/// Fails on a disk error.
 pub fn make_dir(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
@@ -127,11 +127,11 @@ pub fn make_dir(path: &Path) -> io::Result<()> {
     sync_dir(parent.unwrap_or(Path::new(".")))
 }
 
-/// Writes a small file durably, whole or not at all.
+/// Writes a small file atomically and durably.
 ///
 /// # Errors
-/// A failing disk.
-pub fn write_whole(path: &Path, text: &str) -> io::Result<()> {
+/// Fails on a disk error.
+pub fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
     let unfinished = path.with_extension(UNFINISHED);
     let mut file = fs::File::create(&unfinished)?;
     file.write_all(text.as_bytes())?;
@@ -140,10 +140,10 @@ pub fn write_whole(path: &Path, text: &str) -> io::Result<()> {
     path.parent().map_or(Ok(()), sync_dir)
 }
 
-/// Makes a folder's entries durable.
+/// Syncs a directory, which makes its entries durable.
 ///
 /// # Errors
-/// A failing disk.
+/// Fails on a disk error.
 pub fn sync_dir(path: &Path) -> io::Result<()> {
     fs::File::open(path)?.sync_all()
 }
@@ -153,18 +153,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_making_that_was_cut_short_is_begun_anew() {
-        let folder = tempfile::tempdir().expect("a folder");
+    fn restarts_interrupted_creation() {
+        let folder = tempfile::tempdir().expect("temp dir");
         let path = folder.path().join("state");
         let unfinished = path.with_extension(UNFINISHED);
-        fs::create_dir_all(&unfinished).expect("a folder");
+        fs::create_dir_all(&unfinished).expect("create directory");
         fs::write(unfinished.join("version"), "").expect("a file");
-        assert!(open(&unfinished).is_err(), "fjall takes none such");
+        assert!(open(&unfinished).is_err(), "fjall should reject a partially created database");
         let (database, rows) = open_or_make(&path).expect("a database");
         rows.insert("a", "1").expect("a row");
         drop((database, rows));
         assert!(!unfinished.exists());
         let (_database, rows) = open_or_make(&path).expect("the database again");
-        assert_eq!(rows.get("a").expect("a look").as_deref(), Some(&b"1"[..]));
+        assert_eq!(rows.get("a").expect("read row").as_deref(), Some(&b"1"[..]));
     }
 }

@@ -1,6 +1,6 @@
-//! The bytes of a log entry: `0x01 ‖ proposal id BE64 ‖ payload`, payload[0] = opcode.
+//! The log entry format: `0x01 ‖ proposal id BE64 ‖ payload`. The first byte of the payload is the opcode.
 //!
-//! Above the cutover the payload is a raft envelope around what it would have been.
+//! After the cutover, the payload is wrapped in a Raft envelope.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message as _;
@@ -15,10 +15,10 @@ const OPCODE_COMMAND: u8 = 0x00;
 
 /// Opcodes of encryption entries.
 const KEYS: std::ops::RangeInclusive<u8> = 0x03..=0x05;
-/// Opcodes kept for later releases; none must pass one.
+/// Opcodes reserved for later releases. No node may apply past such an entry.
 const RESERVED: std::ops::RangeInclusive<u8> = 0x06..=0x07;
 
-/// What an entry says, once its bytes are understood.
+/// The decoded contents of an entry.
 #[derive(Debug)]
 pub enum Payload {
     /// A client's command.
@@ -27,27 +27,27 @@ pub enum Payload {
     Keys(KeyEntry),
 }
 
-/// An entry's data that is not of a known form.
+/// An error decoding an entry.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum EntryError {
-    /// Shorter than its header, or another version.
+    /// The entry is shorter than its header or has an unknown version.
     #[error("entry data has no known header ({0} bytes)")]
     Header(usize),
-    /// An opcode that is not known.
+    /// The opcode is unknown.
     #[error("entry has unknown opcode 0x{0:02x}")]
     Opcode(u8),
-    /// An opcode of a later release.
+    /// The opcode belongs to a later release.
     #[error("opcode 0x{0:02x} is of a later release")]
     Reserved(u8),
-    /// The command's protobuf does not decode.
+    /// The command is not valid protobuf.
     #[error("entry's command does not decode: {0}")]
     Command(String),
-    /// The encryption entry does not decode.
+    /// The encryption entry is malformed.
     #[error(transparent)]
     Keys(#[from] KeyEntryError),
 }
 
-/// The payload of a command.
+/// Encodes a command as a payload.
 pub fn command(command: &Command) -> Vec<u8> {
     let mut payload = Vec::with_capacity(1 + command.encoded_len());
     payload.push(OPCODE_COMMAND);
@@ -55,7 +55,7 @@ pub fn command(command: &Command) -> Vec<u8> {
     payload
 }
 
-/// The bytes to propose: a payload, sealed or not, under its proposal's id.
+/// Builds the entry data from a proposal ID and a payload, which may be encrypted.
 pub fn frame(proposal_id: u64, payload: &[u8]) -> Vec<u8> {
     let mut data = BytesMut::with_capacity(HEADER + payload.len());
     data.put_u8(VERSION);
@@ -64,10 +64,10 @@ pub fn frame(proposal_id: u64, payload: &[u8]) -> Vec<u8> {
     data.into()
 }
 
-/// Takes an entry's data apart into proposal id and payload as it lies there.
+/// Splits an entry's data into the proposal ID and the raw payload.
 ///
 /// # Errors
-/// [`EntryError::Header`].
+/// Returns [`EntryError::Header`] if the header is invalid.
 pub fn unframe(data: &Bytes) -> Result<(u64, Bytes), EntryError> {
     if data.len() <= HEADER || data[0] != VERSION {
         return Err(EntryError::Header(data.len()));
@@ -77,10 +77,10 @@ pub fn unframe(data: &Bytes) -> Result<(u64, Bytes), EntryError> {
     Ok((u64::from_be_bytes(id), data.slice(HEADER..)))
 }
 
-/// Parses a payload in the clear.
+/// Parses an unencrypted payload.
 ///
 /// # Errors
-/// [`EntryError`] for bytes of no known form.
+/// Returns an [`EntryError`] if the payload has no known format.
 pub fn parse(payload: &Bytes) -> Result<Payload, EntryError> {
     match payload.first().copied() {
         None => Err(EntryError::Header(0)),
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_round_trips() -> Result<(), EntryError> {
+    fn command_round_trips() -> Result<(), EntryError> {
         let sent = Command::default();
         let data = Bytes::from(frame(7, &command(&sent)));
         let (id, payload) = unframe(&data)?;
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn reserved_and_unknown_opcodes_are_told_apart() {
+    fn distinguishes_reserved_from_unknown_opcodes() {
         let parsed = |opcode: u8| parse(&Bytes::from(vec![opcode])).err();
         assert_eq!(parsed(6), Some(EntryError::Reserved(6)));
         assert_eq!(parsed(9), Some(EntryError::Opcode(9)));

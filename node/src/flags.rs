@@ -1,5 +1,5 @@
-//! The command line: elastickv's flags in Go's style (one or two dashes, `--x=v`,
-//! `--x v`, booleans bare or with a value), and the two flags `--release` and `--bug` of this store.
+//! The command line. It accepts elastickv's flags in Go style (one or two dashes, `--x=v` or `--x v`, booleans with
+//! or without a value), plus this store's own `--release` and `--bug`.
 
 use std::ffi::OsString;
 
@@ -9,7 +9,7 @@ use clap::{ArgAction, CommandFactory, FromArgMatches, Parser};
 use crate::bugs::Bug;
 use crate::release::Release;
 
-/// Go's spelling of booleans.
+/// Parses a boolean the way Go does.
 fn go_bool(text: &str) -> Result<bool, String> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
@@ -32,13 +32,13 @@ macro_rules! flags {
               #[arg(long = $slong, num_args = 0..=1, require_equals = true, default_value = "false",
                     default_missing_value = "true", action = ArgAction::Set, value_parser = go_bool)]
               pub $switch: bool,)*
-            /// Behave as this release: 5d, 6a, 6b, 6c, 6d, 6e or 6f.
+            /// Emulate this release: 5d, 6a, 6b, 6c, 6d, 6e or 6f.
             #[arg(long, default_value_t)]
             pub release: Release,
-            /// Switch a seeded bug on; repeatable.
+            /// Enable a seeded bug. Can be repeated.
             #[arg(long = "bug", value_name = "NAME")]
             pub bugs: Vec<Bug>,
-            /// Flags that were given and have no effect here.
+            /// Flags that were passed but are ignored.
             #[arg(skip)]
             pub unused: Vec<String>,
         }
@@ -46,84 +46,85 @@ macro_rules! flags {
 }
 
 flags! {
-    /// The reference store: a replicated key-value store with elastickv's flags and wire.
+    /// The reference store: a replicated key-value store with elastickv's flags and wire protocols.
     #[derive(Clone, Debug, Parser)]
     #[command(name = "keyquake node", args_override_self = true, disable_version_flag = true)]
     struct Flags {
         texts {
-            /// host:port of everything gRPC; also this node's Raft address.
+            /// The host:port for all gRPC services, which is also this node's Raft address.
             address "address" = "localhost:50051",
-            /// host:port of RESP.
+            /// The host:port for RESP.
             redis_address "redisAddress" = "localhost:6379",
-            /// host:port of HTTP health; off when empty.
+            /// The host:port for HTTP health checks. Disabled if empty.
             dynamo_address "dynamoAddress" = "",
-            /// host:port of HTTP health; off when empty.
+            /// The host:port for HTTP health checks. Disabled if empty.
             s3_address "s3Address" = "",
-            /// Accepted, without effect.
+            /// Accepted but ignored.
             sqs_address "sqsAddress" = "",
-            /// Accepted, without effect.
+            /// Accepted but ignored.
             metrics_address "metricsAddress" = "",
-            /// Accepted, without effect.
+            /// Accepted but ignored.
             metrics_token "metricsToken" = "",
-            /// Accepted, without effect.
+            /// Accepted but ignored.
             pprof_address "pprofAddress" = "",
-            /// Accepted, without effect.
+            /// Accepted but ignored.
             pprof_token "pprofToken" = "",
             /// This node's stable name. Required.
             raft_id "raftId" = "",
-            /// Parent folder; the node uses <dir>/<raftId>.
+            /// The parent data directory. The node uses <dir>/<raftId>.
             raft_data_dir "raftDataDir" = "data/",
-            /// Only "etcd".
+            /// The Raft engine. Only "etcd" is supported.
             raft_engine "raftEngine" = "etcd",
-            /// id=host:port,… of a new cluster's voters; safe to keep on every start.
+            /// The voters of a new cluster, as id=host:port,…. Safe to pass on every start.
             raft_bootstrap_members "raftBootstrapMembers" = "",
-            /// id=host:port,… of an existing cluster to join, this node included.
+            /// The members of an existing cluster to join, including this node, as id=host:port,….
             raft_join_members "raftJoinMembers" = "",
-            /// 1=id@host:port,…;2=… of the voters of each group of a new cluster.
+            /// The voters of each group of a new cluster, as 1=id@host:port,…;2=….
             raft_group_peers "raftGroupPeers" = "",
-            /// 1=host:port,2=… of this node in each of several groups, in place of --address.
+            /// This node's address in each group, as 1=host:port,2=…. Replaces --address.
             raft_groups "raftGroups" = "",
-            /// start:end=group,… of the keys of each group; the same on every start.
+            /// The key range of each group, as start:end=group,…. Must be the same on every start.
             shard_ranges "shardRanges" = "",
-            /// Accepted, without effect: commands are forwarded over gRPC.
+            /// Accepted but ignored, because commands are forwarded over gRPC.
             raft_redis_map "raftRedisMap" = "",
-            /// Accepted, without effect.
+            /// Accepted but ignored.
             raft_dynamo_map "raftDynamoMap" = "",
-            /// Accepted, without effect.
+            /// Accepted but ignored.
             raft_s3_map "raftS3Map" = "",
-            /// Accepted, without effect.
+            /// Accepted but ignored.
             raft_sqs_map "raftSqsMap" = "",
-            /// Accepted, without effect.
+            /// Accepted but ignored.
             admin_listen "adminListen" = "",
-            /// Accepted, without effect.
+            /// Accepted but ignored.
             admin_token_file "adminTokenFile" = "",
-            /// Accepted, without effect.
+            /// Accepted but ignored.
             tso_batch_size "tsoBatchSize" = "256",
-            /// The key sidecar's path.
+            /// The path of the key sidecar.
             encryption_sidecar_path "encryptionSidecarPath" = "",
-            /// The key-encryption key's file: 32 raw bytes, owner-only. Releases before 6B ignore it.
+            /// The file with the key-encryption key: 32 raw bytes, accessible only to its owner. Releases before 6B
+            /// ignore it.
             kek_file "kekFile" = "",
         }
         switches {
-            /// Bootstrap a cluster of this node alone.
+            /// Bootstrap a single-node cluster.
             raft_bootstrap "raftBootstrap",
-            /// Start as a learner of an existing cluster.
+            /// Join an existing cluster as a learner.
             raft_join_as_learner "raftJoinAsLearner",
-            /// Accepted, without effect.
+            /// Accepted but ignored.
             admin_enabled "adminEnabled",
-            /// Accepted, without effect.
+            /// Accepted but ignored.
             admin_insecure_no_auth "adminInsecureNoAuth",
-            /// Accepted, without effect.
+            /// Accepted but ignored.
             tso_enabled "tsoEnabled",
-            /// Take part in encryption. Releases before 6B ignore it.
+            /// Enable encryption. Releases before 6B ignore it.
             encryption_enabled "encryption-enabled",
-            /// Rotate the keys once, if this process leads or comes to lead. Releases before 6F ignore it.
+            /// Rotate the keys once if this process is or becomes the leader. Releases before 6F ignore it.
             encryption_rotate_on_startup "encryption-rotate-on-startup",
         }
     }
 }
 
-/// Flags that are parsed and do nothing.
+/// Flags that are parsed but ignored.
 const WITHOUT_EFFECT: &[&str] = &[
     "sqsAddress",
     "metricsAddress",
@@ -141,14 +142,14 @@ const WITHOUT_EFFECT: &[&str] = &[
     "tsoEnabled",
     "tsoBatchSize",
 ];
-/// elastickv's leader balancer: a family of flags, all without effect.
+/// The prefix of elastickv's leader balancer flags, which are all ignored.
 const BALANCER: &str = "--leaderBalance";
 
 impl Flags {
-    /// Parses the arguments behind the program's (and subcommand's) name.
+    /// Parses the arguments that follow the names of the binary and the subcommand.
     ///
     /// # Errors
-    /// clap's error, which prints itself and knows its exit code.
+    /// Returns clap's error, which can print itself and has an exit code.
     pub fn parse_go(args: impl Iterator<Item = OsString>) -> Result<Self, clap::Error> {
         let (words, mut unused) = normalize(args);
         let program = OsString::from("keyquake node");
@@ -169,7 +170,7 @@ impl Flags {
     }
 }
 
-/// Go's single dash becomes two; the balancer's flags are taken out.
+/// Converts Go's single-dash flags to double-dash flags and separates out the balancer flags.
 fn normalize(args: impl Iterator<Item = OsString>) -> (Vec<OsString>, Vec<String>) {
     let (mut words, mut unused) = (Vec::new(), Vec::new());
     let mut args = args.peekable();
@@ -209,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn go_styles_are_equal() -> Result<(), clap::Error> {
+    fn go_flag_styles_are_equivalent() -> Result<(), clap::Error> {
         for words in [
             &["--raftId", "n1", "--raftBootstrap"][..],
             &["-raftId", "n1", "-raftBootstrap=true"],
@@ -225,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_effect_is_named() -> Result<(), clap::Error> {
+    fn lists_ignored_flags() -> Result<(), clap::Error> {
         let flags = parse(&[
             "--pprofAddress",
             "",
@@ -248,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_flags_bugs_and_releases_are_refused() {
+    fn rejects_unknown_flags_bugs_and_releases() {
         assert!(parse(&["--nope"]).is_err());
         let bug = parse(&["--bug", "nope"])
             .map(|_| ())

@@ -1,8 +1,8 @@
-//! The reference store: a replicated key-value store with elastickv's flags and
-//! wire, and with seeded bugs to be found.
+//! The reference store: a replicated key-value store with elastickv's flags and wire protocols, and with seeded bugs
+//! for the suite to find.
 //!
-//! `flags` → `start` (wiring) → `api`/`resp` (clients) → `groups` (by key) → `consensus` (a
-//! thread for each group, the log, raft-rs) → `fsm` (the state); `transport` carries Raft between nodes.
+//! The layers are `flags` → `start` (wiring) → `api`/`resp` (clients) → `groups` (routing by key) → `consensus` (one
+//! thread per group, the log, raft-rs) → `fsm` (the state machine). `transport` carries Raft messages between nodes.
 
 mod api;
 pub mod bugs;
@@ -25,15 +25,14 @@ mod wire;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-/// Runs a node until it fails or is ended. `args` are the words behind the program's
-/// (or subcommand's) name.
+/// Runs a node until it fails or is terminated. `args` are the arguments after the name of the binary or subcommand.
 ///
-/// Exit codes: 0 after `--help`, 1 for whatever ends a node, 2 for a wrong command line.
+/// The exit code is 0 after `--help`, 1 if the node fails and 2 for an invalid command line.
 pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
     let flags = match flags::Flags::parse_go(args) {
         Ok(flags) => flags,
         Err(error) => {
-            // Nothing to be done about a closed stderr.
+            // There is no way to report a closed stderr.
             let _ = error.print();
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
         }

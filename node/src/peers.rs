@@ -1,22 +1,23 @@
-//! The members: their names, Raft ids and addresses.
+//! The names, Raft IDs and addresses of the members.
 
 use std::collections::BTreeMap;
 
 use crate::wire;
 
-/// A member's name and where its gRPC port is.
+/// A member's name and gRPC address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
     /// The `--raftId` string.
     pub id: String,
-    /// `host:port` of its `--address`.
+    /// The `host:port` from its `--address`.
     pub address: String,
 }
 
-/// All known members by Raft id.
+/// All known members by Raft ID.
 pub type Peers = BTreeMap<u64, Peer>;
 
-/// A member's Raft id: FNV-1a 64 of its name, 0 mapped to 1 (elastickv's `full_node_id`).
+/// Returns a member's Raft ID (elastickv's `full_node_id`), which is the FNV-1a 64 hash of its name with 0 mapped to
+/// 1.
 pub fn raft_id(id: &str) -> u64 {
     let hash = id.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
@@ -24,10 +25,10 @@ pub fn raft_id(id: &str) -> u64 {
     hash.max(1)
 }
 
-/// Parses `id=host:port,id=host:port,…`, in the order written.
+/// Parses `id=host:port,id=host:port,…`, preserving the order.
 ///
 /// # Errors
-/// A text that names the entry that is not of that form, or is there twice.
+/// Fails with a message that names the malformed or duplicate entry.
 pub fn parse_list(list: &str) -> Result<Vec<Peer>, String> {
     let mut peers: Vec<Peer> = Vec::new();
     for entry in list.split(',').map(str::trim).filter(|e| !e.is_empty()) {
@@ -48,7 +49,7 @@ pub fn parse_list(list: &str) -> Result<Vec<Peer>, String> {
     Ok(peers)
 }
 
-/// The map as it travels and lies on disk.
+/// Converts the members to their wire and disk format.
 pub fn to_wire(peers: &Peers) -> wire::Peers {
     wire::Peers {
         peers: peers
@@ -62,7 +63,7 @@ pub fn to_wire(peers: &Peers) -> wire::Peers {
     }
 }
 
-/// The map from what travelled or lay on disk.
+/// Converts the members from their wire and disk format.
 pub fn from_wire(peers: wire::Peers) -> Peers {
     peers
         .peers
@@ -88,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_checked() {
+    fn rejects_invalid_member_lists() {
         assert_eq!(parse_list("a=h:1,b=h:2").map(|p| p.len()), Ok(2));
         assert!(parse_list("a=h:1,a=h:2").is_err());
         assert!(parse_list("a").is_err());

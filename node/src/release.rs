@@ -1,24 +1,24 @@
-//! Which stage of the encryption roll-out this process behaves as.
+//! The stage of the encryption rollout that this process emulates.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// A release of the store. Ordered: a later release knows all an earlier one does.
+/// A release of the store. Releases are ordered, and each supports everything that earlier ones do.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Release {
-    /// Read-only encryption calls, no applier.
+    /// Has read-only encryption calls and no applier.
     Stage5D,
-    /// The applier is wired, nothing can propose.
+    /// Adds the applier, but nothing can propose yet.
     Stage6A,
-    /// KEK, bootstrap and rotation.
+    /// Adds the KEK, bootstrap and rotation.
     Stage6B,
-    /// Startup guards.
+    /// Adds startup guards.
     Stage6C,
-    /// The storage envelope.
+    /// Adds the storage envelope.
     Stage6D,
-    /// The raft envelope.
+    /// Adds the Raft envelope.
     Stage6E,
-    /// Rotation on startup.
+    /// Adds rotation on startup.
     #[default]
     Stage6F,
 }
@@ -35,7 +35,7 @@ impl Release {
         Release::Stage6F,
     ];
 
-    /// The name used on the command line.
+    /// Returns the name used on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Release::Stage5D => "5d",
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_round_trip_and_order_is_by_age() {
+    fn names_round_trip_and_releases_are_sorted() {
         for release in Release::ALL {
             assert_eq!(release.name().parse(), Ok(release));
         }

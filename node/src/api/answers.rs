@@ -1,4 +1,4 @@
-//! The commands that a node with the seeded bug `late-answer-taken` has passed on.
+//! Tracks forwarded commands for the seeded bug `late-answer-taken`.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -7,34 +7,34 @@ use tokio::sync::oneshot;
 
 use crate::bugs::{self, Bug};
 
-/// The commands that wait for an answer of the leader, each by a number that no other one has.
-pub struct Answers<T>(Mutex<Waiting<T>>);
+/// The commands that are waiting for a response from the leader, keyed by a request number that is unique among them.
+pub struct PendingResponses<T>(Mutex<Waiting<T>>);
 
 struct Waiting<T> {
-    /// The Raft term of the leader that the commands went to.
+    /// The Raft term of the leader that the commands were sent to.
     term: u64,
     commands: BTreeMap<u64, oneshot::Sender<T>>,
 }
 
-impl<T> Default for Answers<T> {
+impl<T> Default for PendingResponses<T> {
     fn default() -> Self {
-        Answers(Mutex::new(Waiting {
+        PendingResponses(Mutex::new(Waiting {
             term: 0,
             commands: BTreeMap::new(),
         }))
     }
 }
 
-impl<T> Answers<T> {
+impl<T> PendingResponses<T> {
     fn lock(&self) -> MutexGuard<'_, Waiting<T>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The number of a command for the leader of a term, and where its answer comes.
+    /// Registers a command for the leader of `term`, and returns its request number and a receiver for the response.
     pub fn expect(&self, term: u64) -> (u64, oneshot::Receiver<T>) {
         let mut waiting = self.lock();
         if waiting.term != term {
-            // The leader before will answer nothing more.
+            // No more responses are expected from the previous leader.
             waiting.commands.clear();
             waiting.term = term;
         }
@@ -45,7 +45,7 @@ impl<T> Answers<T> {
         (number, waiter)
     }
 
-    /// Takes the answer to the command of this number, which was sent in `term`.
+    /// Delivers the response to request `number`, which was sent in `term`.
     pub fn take(&self, number: u64, term: u64, answer: T) {
         let mut waiting = self.lock();
         let Some(waiter) = waiting.commands.remove(&number) else {
@@ -63,15 +63,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_late_answer_goes_to_the_command_that_has_its_number() {
-        let answers = Answers::default();
+    fn late_response_goes_to_command_with_reused_number() {
+        let answers = PendingResponses::default();
         let (first, mut old) = answers.expect(2);
         let (second, mut new) = answers.expect(3);
         assert_eq!((first, second), (0, 0));
         assert!(old.try_recv().is_err());
         answers.take(first, 2, 7);
         assert!(matches!(new.try_recv(), Ok(7)));
-        // The right answer finds no waiter any more.
+        // The correct response no longer has a waiter.
         answers.take(second, 3, 8);
     }
 }

@@ -1,6 +1,6 @@
-//! Carries a client's command out: here if this node leads, else by one call to the
-//! leader. Waits for a leader only while nothing was sent or proposed; after that
-//! whatever happens goes back to the client, once, and nothing is ever tried again.
+//! Executes client commands, locally on the leader and otherwise through a single RPC to the leader. The executor
+//! waits for a leader only as long as nothing has been sent or proposed. After that, it returns the outcome to the
+//! client and never retries.
 
 use std::collections::HashMap;
 use std::error::Error as _;
@@ -15,42 +15,42 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::answers::Answers;
+use super::answers::PendingResponses;
 use super::forwarding::Forwarding;
 use super::idle::{LastCommand, Running};
 use super::lease::Lease;
 use crate::bugs::{self, Bug};
 use crate::command;
-use crate::consensus::{Node, Refusal};
+use crate::consensus::{Node, RequestRejection};
 use crate::fsm::{Fsm, FsmError};
 use crate::transport::{MESSAGE_LIMIT, connect};
 use crate::wire::forward_client::ForwardClient;
 use crate::wire::{Command, ExecuteRequest, Reply};
 
-/// How long a command may take in all.
+/// The overall timeout of a command.
 pub const BUDGET: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(25);
-/// How long `late-local-read` looks for a leader.
+/// How long `late-local-read` waits for a leader.
 const LATE: Duration = Duration::from_millis(1500);
 
-/// Why a command has no answer.
+/// The reason why a command produced no reply.
 #[derive(Debug, Error)]
 pub enum ExecuteError {
-    /// Refused, or lost, with elastickv's text.
+    /// The command was rejected or lost. Holds elastickv's error text.
     #[error("{0}")]
     Refused(String),
-    /// No leader showed within the budget; nothing was sent.
+    /// No leader was found before the timeout. Nothing was sent.
     #[error("leader not found")]
     NoLeader,
-    /// The budget ran out after the command was handed over.
+    /// The timeout expired after the command was submitted.
     #[error("context deadline exceeded")]
     Deadline,
-    /// The call to the leader broke: the outcome is unknown.
+    /// The RPC to the leader failed, so the outcome is unknown.
     #[error("rpc error: code = {code:?} desc = {text}")]
     Call {
-        /// The call's code.
+        /// The gRPC status code.
         code: Code,
-        /// The call's text.
+        /// The gRPC status message.
         text: String,
         /// Whether the connection was reset.
         is_reset: bool,
@@ -60,14 +60,14 @@ pub enum ExecuteError {
     State(#[from] FsmError),
 }
 
-impl From<Refusal> for ExecuteError {
-    fn from(refusal: Refusal) -> Self {
+impl From<RequestRejection> for ExecuteError {
+    fn from(refusal: RequestRejection) -> Self {
         ExecuteError::Refused(refusal.to_string())
     }
 }
 
 impl From<Status> for ExecuteError {
-    /// The error of a call that broke: the outcome is unknown.
+    /// Converts the status of a failed RPC, whose outcome is unknown.
     fn from(status: Status) -> Self {
         ExecuteError::Call {
             code: match status.code() {
@@ -81,27 +81,27 @@ impl From<Status> for ExecuteError {
     }
 }
 
-/// An answer and the log index it was given at (0 for reads).
+/// A reply and the log index that produced it (0 for reads).
 pub(super) type Executed = (Reply, u64);
-/// How a command ended.
+/// The result of executing a command.
 pub type ExecuteResult = Result<Executed, ExecuteError>;
 
-/// Carries commands out. Cheap to clone.
+/// Executes commands. Cheap to clone.
 #[derive(Clone)]
 pub struct Executor {
     pub(super) node: Node,
     pub(super) fsm: Arc<Fsm>,
     channels: Arc<Mutex<HashMap<String, Channel>>>,
-    /// `forwards-nothing`: whether this node has led.
+    /// For `forwards-nothing`: whether this node has ever been the leader.
     has_led: Arc<AtomicBool>,
     last_command: LastCommand,
     forwarding: Arc<Forwarding>,
-    pub(super) answers: Arc<Answers<ExecuteResult>>,
+    pub(super) answers: Arc<PendingResponses<ExecuteResult>>,
     pub(super) lease: Arc<Lease>,
 }
 
 impl Executor {
-    /// An executor on this node.
+    /// Creates an executor for this node.
     pub fn new(node: Node, fsm: Arc<Fsm>) -> Self {
         Self {
             node,
@@ -115,20 +115,20 @@ impl Executor {
         }
     }
 
-    /// How far this node has applied the log.
+    /// Returns this node's applied index.
     pub fn applied(&self) -> u64 {
         self.node.status().applied
     }
 
-    /// What a command would answer on this node's state, which stays as it is.
+    /// Evaluates a command against this node's state without modifying it.
     pub fn try_out(&self, command: &Command) -> Option<Reply> {
         Some(self.fsm.read(command).ok()?.0)
     }
 
-    /// Carries a command out, wherever the leader is.
+    /// Executes a command on the leader, forwarding it if necessary.
     ///
     /// # Errors
-    /// [`ExecuteError`]; only [`ExecuteError::NoLeader`] is certain to have had no effect.
+    /// See [`ExecuteError`]. Only [`ExecuteError::NoLeader`] guarantees that the command had no effect.
     pub async fn execute(&self, command: Command) -> ExecuteResult {
         let running = self.last_command.begin(&self.node);
         if running.as_ref().is_some_and(Running::is_alone) && command::is_read(&command) {
@@ -139,7 +139,7 @@ impl Executor {
     }
 
     async fn execute_anywhere(&self, command: Command) -> ExecuteResult {
-        if self.is_wrongly_refused(&command) {
+        if self.is_rejected_by_bug(&command) {
             return Err(ExecuteError::NoLeader);
         }
         let deadline = Instant::now() + BUDGET;
@@ -148,7 +148,7 @@ impl Executor {
             bugs::took_effect(Bug::StaleRead);
             return Ok((self.fsm.read(&command)?.0, 0));
         }
-        // `lost-answer-repeated`: how the command ended that was sent, and in which term.
+        // For `lost-answer-repeated`: the term and outcome of the previous attempt.
         let mut lost: Option<(u64, ExecuteResult)> = None;
         if command::is_read(&command) && self.has_lease() {
             return Ok((self.fsm.read(&command)?.0, 0));
@@ -172,7 +172,7 @@ impl Executor {
                 if let Some(channel) = self.channel(&address, deadline).await {
                     self.forwarding.wait().await;
                     let leader = (&*address, status.term);
-                    let outcome = self.pass_on(leader, channel, command.clone(), deadline);
+                    let outcome = self.forward_in_term(leader, channel, command.clone(), deadline);
                     let outcome = outcome.await;
                     self.forwarding
                         .ended(outcome.as_ref().err().map(ToString::to_string));
@@ -193,26 +193,26 @@ impl Executor {
         }
     }
 
-    /// Carries a command out on this node only: what a forwarded command gets.
+    /// Executes a command on this node without forwarding it. Used for commands that another node forwarded.
     ///
     /// # Errors
-    /// [`ExecuteError`].
+    /// See [`ExecuteError`].
     pub async fn execute_here(&self, command: Command, budget: Duration) -> ExecuteResult {
         let _running = self.last_command.begin(&self.node);
         let deadline = Instant::now() + budget.min(BUDGET);
         self.execute_local(command, deadline)
             .await
             .map_err(|end| match end {
-                LocalError::NotLeader => Refusal::NotLeader.into(),
+                LocalError::NotLeader => RequestRejection::NotLeader.into(),
                 LocalError::Ended(error) => error,
             })
     }
 
-    /// Whether a majority confirms that this node leads, within `patience`.
-    pub async fn verify_leader(&self, patience: Duration) -> bool {
+    /// Returns true if a majority confirms this node's leadership within `timeout`.
+    pub async fn verify_leader(&self, timeout: Duration) -> bool {
         self.node.status().is_leader()
             && matches!(
-                tokio::time::timeout(patience, self.node.read_barrier()).await,
+                tokio::time::timeout(timeout, self.node.read_barrier()).await,
                 Ok(Ok(()))
             )
     }
@@ -223,9 +223,9 @@ impl Executor {
         deadline: Instant,
     ) -> Result<Executed, LocalError> {
         let work = async {
-            let outcome = match self.execute_wrongly(&command).await? {
+            let outcome = match self.execute_with_bug(&command).await? {
                 Some(executed) => Ok(executed),
-                None => self.execute_rightly(command).await,
+                None => self.execute_correctly(command).await,
             };
             self.delay_response().await;
             outcome
@@ -236,8 +236,8 @@ impl Executor {
         }
     }
 
-    /// Reads once a majority has confirmed that this node leads, or proposes.
-    pub(super) async fn execute_rightly(&self, command: Command) -> Result<Executed, LocalError> {
+    /// Serves a read after a majority has confirmed this node's leadership, or proposes the command.
+    pub(super) async fn execute_correctly(&self, command: Command) -> Result<Executed, LocalError> {
         if command::is_read(&command) {
             self.read_barrier().await?;
             let (reply, stands) = self.fsm.read(&command).map_err(ExecuteError::from)?;
@@ -248,7 +248,7 @@ impl Executor {
         Ok(self.node.propose(command).await?)
     }
 
-    /// A standing connection to the leader; `None` if nothing answers there now.
+    /// Returns a cached or new connection to the leader, or `None` if it is unreachable.
     async fn channel(&self, address: &str, deadline: Instant) -> Option<Channel> {
         if let Some(channel) = self.channels.lock().await.get(address) {
             return Some(channel.clone());
@@ -288,7 +288,7 @@ impl Executor {
                 }
             }
             Ok(Err(status)) => {
-                // The connection may be broken: the next command makes its own.
+                // The connection may be broken, so make the next command reconnect.
                 self.channels.lock().await.remove(address);
                 Err(status.into())
             }
@@ -300,17 +300,17 @@ impl Executor {
     }
 }
 
-/// How a command ended on this node.
+/// An error from executing a command on this node.
 pub(super) enum LocalError {
     /// Nothing was proposed.
     NotLeader,
     Ended(ExecuteError),
 }
 
-impl From<Refusal> for LocalError {
-    fn from(refusal: Refusal) -> Self {
+impl From<RequestRejection> for LocalError {
+    fn from(refusal: RequestRejection) -> Self {
         match refusal {
-            Refusal::NotLeader => LocalError::NotLeader,
+            RequestRejection::NotLeader => LocalError::NotLeader,
             other => LocalError::Ended(other.into()),
         }
     }

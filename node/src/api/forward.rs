@@ -1,4 +1,4 @@
-//! The leader's side of a command another node hands over.
+//! The leader's side of command forwarding.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use super::Executor;
 use crate::wire::forward_server::Forward;
 use crate::wire::{ExecuteRequest, ExecuteResponse};
 
-/// Executes forwarded commands; never forwards them on.
+/// Executes forwarded commands and never forwards them again.
 pub struct ForwardService(pub Executor);
 
 #[tonic::async_trait]

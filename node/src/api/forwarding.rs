@@ -1,4 +1,4 @@
-//! The seeded bugs in passing commands on to the leader.
+//! Seeded bugs in forwarding commands to the leader.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use crate::bugs::{self, Bug};
 
-/// How late `reconnected-node-late` sends a command: as long as a delayed acknowledgement of TCP takes.
+/// The delay that `reconnected-node-late` adds to each command. It matches the duration of a TCP delayed ACK.
 const LATE: Duration = Duration::from_millis(40);
 
-/// What a node remembers of the commands that it passed on.
+/// The state that a node keeps about forwarded commands.
 #[derive(Default)]
 pub(super) struct Forwarding {
-    /// `forwards-to-old-leader`: the address of the leader that took the last command.
+    /// For `forwards-to-old-leader`: the address of the leader that accepted the last command.
     leader: Mutex<Option<String>>,
-    /// `reconnected-node-late`: whether a connection to a leader has broken.
+    /// For `reconnected-node-late`: whether a connection to a leader has ever failed.
     has_reconnected: AtomicBool,
 }
 
@@ -23,7 +23,7 @@ impl Forwarding {
         self.leader.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Where to send a command, given the address of the leader.
+    /// Returns the address to forward to, given the address of the actual leader.
     pub(super) fn address(&self, right: &str) -> String {
         if !bugs::on(Bug::ForwardsToOldLeader) {
             return right.to_owned();
@@ -36,7 +36,7 @@ impl Forwarding {
         address
     }
 
-    /// Waits before a command is sent.
+    /// Applies the delay of `reconnected-node-late` before a command is sent.
     pub(super) async fn wait(&self) {
         let is_late = self.has_reconnected.load(Ordering::Relaxed);
         if is_late && bugs::acts(Bug::ReconnectedNodeLate) {
@@ -44,7 +44,7 @@ impl Forwarding {
         }
     }
 
-    /// Notes how a command ended that was passed on: with an error, or with an answer.
+    /// Records the outcome of a forwarded command. `error` is `None` if it succeeded.
     pub(super) fn ended(&self, error: Option<String>) {
         let error = error.unwrap_or_default();
         if error == "not leader" {

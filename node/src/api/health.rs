@@ -1,4 +1,4 @@
-//! Health: gRPC SERVING only while this node leads, and two HTTP paths.
+//! Health checks: a gRPC service that reports SERVING only on the leader, and two HTTP endpoints.
 
 use std::time::Duration;
 
@@ -13,11 +13,11 @@ use tonic_health::server::HealthReporter;
 use super::Executor;
 use crate::consensus::Node;
 
-/// How long a majority may take to confirm leadership.
+/// The timeout for a majority to confirm leadership.
 const VERIFY: Duration = Duration::from_secs(1);
 const SERVICES: [&str; 2] = ["", "RawKV"];
 
-/// Keeps the gRPC health service in step with this node's part, for as long as it runs.
+/// Keeps the gRPC health status in sync with this node's role until the node stops.
 pub async fn watch_leadership(node: Node, reporter: HealthReporter) {
     let mut watch = node.watch();
     let mut leads = None;
@@ -43,7 +43,7 @@ pub async fn watch_leadership(node: Node, reporter: HealthReporter) {
 /// Serves `/healthz` and `/healthz/leader`.
 ///
 /// # Errors
-/// The listener failed.
+/// Fails if the listener fails.
 pub async fn serve_http(listener: TcpListener, executor: Executor) -> std::io::Result<()> {
     let leader = |State(executor): State<Executor>| async move {
         if executor.verify_leader(VERIFY).await {

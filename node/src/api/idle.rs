@@ -1,5 +1,5 @@
-//! The seeded bug `idle-leader-alone`: a leader that had no command for a while answers its next
-//! reads without asking a majority, and does not look whether it still leads.
+//! The seeded bug `idle-leader-alone`. After an idle period, a leader serves reads locally without confirming its
+//! leadership with a majority or checking its own role.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -9,12 +9,12 @@ use tokio::time::Instant;
 use crate::bugs::{self, Bug};
 use crate::consensus::Node;
 
-/// A node without a command for this long is idle.
+/// A node is idle if it has had no command for this long.
 const IDLE: Duration = Duration::from_secs(1);
-/// How long a leader that was idle answers reads without a majority.
+/// How long a leader skips the quorum check for reads after an idle period.
 const ALONE: Duration = Duration::from_secs(1);
 
-/// The last command of a node, and the leadership at that time.
+/// Tracks when a node's last command finished and whether the node was the leader then.
 #[derive(Clone, Default)]
 pub struct LastCommand(Arc<Mutex<Last>>);
 
@@ -22,12 +22,12 @@ pub struct LastCommand(Arc<Mutex<Last>>);
 struct Last {
     running: usize,
     ended: Option<Instant>,
-    /// The term it was in then, if it led.
+    /// The node's term at that time, if it was the leader.
     led_in: Option<u64>,
     alone_until: Option<Instant>,
 }
 
-/// A command being carried out.
+/// A guard for a command in progress.
 pub struct Running {
     last: LastCommand,
     node: Node,
@@ -35,8 +35,8 @@ pub struct Running {
 }
 
 impl LastCommand {
-    /// Notes that a command comes; `None` without the bug. A node that led when it became idle, and
-    /// has heard of no later term, takes itself for the leader.
+    /// Records the start of a command, or returns `None` if the bug is disabled. A node that was the leader when it
+    /// became idle and has seen no later term assumes that it is still the leader.
     pub fn begin(&self, node: &Node) -> Option<Running> {
         if !bugs::on(Bug::IdleLeaderAlone) {
             return None;
@@ -60,7 +60,7 @@ impl LastCommand {
 }
 
 impl Running {
-    /// Whether reads are answered without a majority.
+    /// Returns true if reads skip the quorum check.
     pub fn is_alone(&self) -> bool {
         self.is_alone
     }

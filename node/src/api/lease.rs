@@ -1,5 +1,4 @@
-//! The lease of a leader with the seeded bug `lease-by-wall-clock`: it ends by the wall clock, which may be set back
-//! meanwhile.
+//! The leader lease of the seeded bug `lease-by-wall-clock`. It expires by the wall clock, which can be set back.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -9,20 +8,20 @@ use tokio::time::Instant;
 use crate::bugs::{self, Bug};
 use crate::clock;
 
-/// How long a leader is the only one after a majority has confirmed it: an election takes 600 ms at least.
+/// How long no other leader can exist after a majority has confirmed this one. An election takes at least 600 ms.
 const LASTS: Duration = Duration::from_millis(400);
 
 #[derive(Default)]
 pub struct Lease(Mutex<Terms>);
 
-/// The terms of a lease.
+/// The term and expiry of a lease.
 #[derive(Default)]
 struct Terms {
-    /// The Raft term in which the node leads.
+    /// The Raft term in which the node is the leader.
     term: u64,
-    /// The end by the wall clock.
+    /// The expiry by the wall clock.
     until_ms: u64,
-    /// The end that would be right.
+    /// The correct expiry, by the monotonic clock.
     until: Option<Instant>,
 }
 
@@ -31,7 +30,7 @@ impl Lease {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a node in this term has the lease.
+    /// Returns true if the node holds the lease in `term`.
     pub fn is_held_in(&self, term: u64) -> bool {
         let terms = self.lock();
         let is_held = terms.term == term && clock::now_ms() < terms.until_ms;
@@ -41,7 +40,7 @@ impl Lease {
         is_held
     }
 
-    /// Asks a majority to confirm that this node leads, and begins the lease when it was asked.
+    /// Waits for a majority to confirm leadership, then renews the lease starting from the time of the request.
     pub async fn renew<E>(
         &self,
         term: u64,

@@ -1,5 +1,5 @@
-//! What clients and operators call: RawKV, RaftAdmin, EncryptionAdmin, health, and the executor
-//! behind RawKV and RESP alike.
+//! The services for clients and operators (RawKV, RaftAdmin, EncryptionAdmin and health), and the executor that RawKV
+//! and RESP share.
 
 mod answers;
 mod encryption;

@@ -1,4 +1,4 @@
-//! elastickv's RaftAdmin calls: status and membership from any node, changes on the leader.
+//! elastickv's RaftAdmin service. Any node reports status and membership, and the leader handles changes.
 
 use elastickv_wire::raft_admin_server::RaftAdmin;
 use elastickv_wire::{
@@ -11,10 +11,10 @@ use elastickv_wire::{
 use tonic::{Request, Response, Status};
 
 use super::Admission;
-use crate::consensus::{Change, ChangeKind, Node, Refusal, Role, TransferRequest};
+use crate::consensus::{Change, ChangeKind, Node, RequestRejection, Role, TransferRequest};
 use crate::peers::Peer;
 
-/// RaftAdmin on any node.
+/// The RaftAdmin service, which runs on every node.
 pub struct AdminService {
     node: Node,
     admission: Admission,
@@ -51,9 +51,9 @@ impl AdminService {
     }
 }
 
-fn status_of(refusal: Refusal) -> Status {
+fn status_of(refusal: RequestRejection) -> Status {
     let text = match &refusal {
-        Refusal::NotLeader => "etcd raft engine is not leader".to_owned(),
+        RequestRejection::NotLeader => "etcd raft engine is not leader".to_owned(),
         other => other.to_string(),
     };
     Status::failed_precondition(text)

@@ -1,4 +1,4 @@
-//! elastickv's RawKV calls.
+//! elastickv's RawKV service.
 
 use elastickv_wire::raw_kv_server::RawKv;
 use elastickv_wire::{
@@ -13,7 +13,7 @@ use crate::command;
 use crate::groups::Router;
 use crate::wire::{self, Reply, reply, step};
 
-/// RawKV on any node.
+/// The RawKV service, which runs on every node.
 pub struct RawKvService(pub Router);
 
 impl RawKvService {
@@ -31,7 +31,7 @@ impl RawKvService {
     }
 }
 
-/// Application errors are code Unknown; a broken call keeps its own code.
+/// Maps application errors to the code `Unknown`. A failed RPC keeps its own code.
 fn status_of(error: ExecuteError) -> Status {
     let code = match &error {
         ExecuteError::Call { code, .. } => *code,

@@ -1,6 +1,6 @@
-//! The log's database in generations, `wal/%016x/`: when one's journal has grown, what
-//! is still needed moves to the next and the old one goes whole. A generation under its
-//! final name is complete; anything else is removed at the next start.
+//! Stores the log database in generations, `wal/%016x/`. When a generation's journal has grown too long, the live
+//! data is copied to the next generation and the old one is deleted. A generation that has its final name is
+//! complete. Anything else is removed at the next startup.
 
 use std::fs;
 use std::io;
@@ -12,7 +12,7 @@ use super::LogError;
 use crate::bugs::{self, Bug};
 use crate::database;
 
-/// A journal longer than this is left behind at the next chance.
+/// The journal size above which the log moves to a new generation at the next opportunity.
 const LONG_JOURNAL: u64 = 1 << 20;
 
 /// The generation in use.
@@ -31,10 +31,10 @@ fn disk(path: &Path) -> impl Fn(io::Error) -> LogError + '_ {
 }
 
 impl Generation {
-    /// Opens the newest generation of `wal`, or creates the first.
+    /// Opens the newest generation in `wal`, or creates the first one.
     ///
     /// # Errors
-    /// A disk that fails, or a log another process holds.
+    /// Fails on a disk error, or if another process has the log open.
     pub fn open(wal: &Path) -> Result<Self, LogError> {
         database::make_dir(wal).map_err(disk(wal))?;
         let mut newest = None;
@@ -55,7 +55,7 @@ impl Generation {
             Some(number) => Self::open_number(wal, number)?,
             None => Self::create(wal, 1, |_, _| Ok(()))?,
         };
-        // What was half made under the first one's name is gone by now.
+        // `create` may already have removed a leftover of the first generation.
         for path in others.into_iter().filter(|path| path.exists()) {
             fs::remove_dir_all(&path).map_err(disk(&path))?;
         }
@@ -78,7 +78,7 @@ impl Generation {
         fill: impl FnOnce(&mut OwnedWriteBatch, &Keyspace) -> Result<(), LogError>,
     ) -> Result<Self, LogError> {
         let temporary = wal.join(format!("{}.tmp", dir_name(number)));
-        // A kill may have cut an earlier one short, and then it is no database.
+        // A kill may have interrupted an earlier attempt and left an invalid database.
         if temporary.exists() {
             fs::remove_dir_all(&temporary).map_err(disk(&temporary))?;
         }
@@ -86,7 +86,7 @@ impl Generation {
         let mut batch = database.batch().durability(Some(PersistMode::SyncAll));
         fill(&mut batch, &rows)?;
         batch.commit()?;
-        // Closed before it is renamed: an open database goes by its path.
+        // Close the database before renaming it, because it refers to its files by path.
         drop(rows);
         drop(database);
         let path = wal.join(dir_name(number));
@@ -97,29 +97,29 @@ impl Generation {
         Self::open_number(wal, number)
     }
 
-    /// Makes durable what was read ([`database::rewrite_journals`]).
+    /// Makes the data that was just read durable. See [`database::rewrite_journals`].
     ///
     /// # Errors
-    /// A failing disk.
-    pub fn store_what_was_read(&self) -> Result<(), LogError> {
+    /// Fails on a disk error.
+    pub fn persist_recovered_data(&self) -> Result<(), LogError> {
         let path = self.wal.join(dir_name(self.number));
         database::rewrite_journals(&path).map_err(disk(&path))
     }
 
-    /// Whether it is time to move on.
+    /// Returns true if the journal is long enough to start a new generation.
     ///
     /// # Errors
-    /// A failing disk.
+    /// Fails on a disk error.
     pub fn is_long(&self) -> Result<bool, LogError> {
         let path = self.wal.join(dir_name(self.number));
         let bytes = database::journal_bytes(&path).map_err(disk(&path))?;
         Ok(bytes > LONG_JOURNAL)
     }
 
-    /// Moves on to a new generation that holds exactly what `fill` puts into it.
+    /// Switches to a new generation that contains exactly what `fill` writes.
     ///
     /// # Errors
-    /// A disk that fails.
+    /// Fails on a disk error.
     pub fn replace(
         &mut self,
         fill: impl FnOnce(&mut OwnedWriteBatch, &Keyspace) -> Result<(), LogError>,
@@ -146,10 +146,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_generation_that_was_cut_short_is_begun_anew() {
-        let wal = tempfile::tempdir().expect("a folder");
+    fn recreates_interrupted_generation() {
+        let wal = tempfile::tempdir().expect("temp dir");
         let temporary = wal.path().join(format!("{}.tmp", dir_name(1)));
-        fs::create_dir_all(&temporary).expect("a folder");
+        fs::create_dir_all(&temporary).expect("create directory");
         fs::write(temporary.join("version"), "").expect("a file");
         let generation = Generation::open(wal.path()).expect("a log");
         assert_eq!(generation.number, 1);

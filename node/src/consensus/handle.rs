@@ -1,5 +1,5 @@
-//! The way into the consensus thread: an inbox that never blocks a caller, and
-//! answers that arrive on channels.
+//! The interface to the consensus thread. Requests go into an inbox that never blocks the caller, and responses come
+//! back on channels.
 
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, TrySendError};
@@ -7,48 +7,48 @@ use std::sync::mpsc::{SyncSender, TrySendError};
 use raft::eraftpb::{Message, SnapshotMetadata};
 use tokio::sync::{oneshot, watch};
 
-use super::{Change, Origin, Refusal, Status, TransferRequest};
+use super::{Change, Origin, RequestRejection, Status, TransferRequest};
 use crate::encryption::KeyEntry;
 use crate::wire::{Command, Reply};
 
-/// What a proposal's waiter gets: the answer and the log index it was applied at.
+/// The result of a proposal: the reply and the log index at which it was applied.
 pub type Applied = (Reply, u64);
-/// What an encryption entry's proposer gets.
+/// The result of proposing an encryption entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeysApplied {
-    /// The log index it was applied at; for a cutover that was there already, its own.
+    /// The log index at which the entry was applied. For a repeated cutover, this is the index of the original one.
     pub index: u64,
-    /// Whether it said what was so already.
+    /// Whether the requested change was already in effect.
     pub already: bool,
 }
-/// Where an answer goes.
-pub type Answer<T> = oneshot::Sender<Result<T, Refusal>>;
+/// The channel on which a response is sent.
+pub type Responder<T> = oneshot::Sender<Result<T, RequestRejection>>;
 
-/// Everything the consensus thread reacts to besides time.
+/// Every event that the consensus thread handles, other than timers.
 pub enum Input {
     /// A Raft message from another node.
     Step(Message),
-    /// A Raft message with a snapshot file that has arrived.
+    /// A Raft message whose snapshot file has been received.
     Snapshot(Message, Origin),
-    /// A command to put into the log.
-    Propose(Command, Answer<Applied>),
-    /// An encryption entry to put into the log, if nothing speaks against it.
-    Keys(KeyEntry, Answer<KeysApplied>),
-    /// This process is not registered under all keys: if it leads, it does so itself.
+    /// A command to append to the log.
+    Propose(Command, Responder<Applied>),
+    /// An encryption entry to validate and append to the log.
+    Keys(KeyEntry, Responder<KeysApplied>),
+    /// This process is not registered for all keys. If it is the leader, it registers itself.
     RegisterSelf,
-    /// Something outside this thread has changed: look again.
+    /// Wakes the thread because something outside it has changed.
     Wake,
-    /// A read: answered once this node's state is fresh enough.
-    Read(Answer<()>),
+    /// A read barrier, which completes once this node's state is up to date.
+    Read(Responder<()>),
     /// A membership change.
-    Change(Change, Answer<u64>),
-    /// Hand leadership over.
-    Transfer(TransferRequest, Answer<()>),
+    Change(Change, Responder<u64>),
+    /// A leadership transfer.
+    Transfer(TransferRequest, Responder<()>),
     /// Messages to this peer are being lost.
     Unreachable(u64),
-    /// Sending a snapshot to this peer ended; well or not.
+    /// A snapshot transfer to this peer has finished. The flag is true on success.
     SnapshotSent(u64, bool),
-    /// A snapshot file of this node's own state is durable, or why it is not.
+    /// The result of durably writing a snapshot of the local state.
     SnapshotWritten(Result<SnapshotMetadata, crate::fsm::FsmError>),
 }
 
@@ -60,73 +60,72 @@ pub struct Node {
 }
 
 impl Node {
-    /// A handle made of both ends.
+    /// Creates a handle from the inbox sender and the status receiver.
     pub fn new(inbox: SyncSender<Input>, status: watch::Receiver<Arc<Status>>) -> Self {
         Self { inbox, status }
     }
 
-    /// This node's view as last published.
+    /// Returns the most recently published status.
     pub fn status(&self) -> Arc<Status> {
         self.status.borrow().clone()
     }
 
-    /// The published views, to wait on.
+    /// Returns a receiver for status updates.
     pub fn watch(&self) -> watch::Receiver<Arc<Status>> {
         self.status.clone()
     }
 
-    /// Hands something over that needs no answer; `false` when the inbox is full or gone.
+    /// Sends an input that needs no response. Returns false if the inbox is full or closed.
     pub fn notify(&self, input: Input) -> bool {
         self.inbox.try_send(input).is_ok()
     }
 
-    async fn ask<T>(&self, input: impl FnOnce(Answer<T>) -> Input) -> Result<T, Refusal> {
+    async fn ask<T>(&self, input: impl FnOnce(Responder<T>) -> Input) -> Result<T, RequestRejection> {
         let (answer, waiter) = oneshot::channel();
         match self.inbox.try_send(input(answer)) {
-            Ok(()) => waiter.await.unwrap_or(Err(Refusal::Closed)),
-            Err(TrySendError::Full(_)) => Err(Refusal::Overloaded),
-            Err(TrySendError::Disconnected(_)) => Err(Refusal::Closed),
+            Ok(()) => waiter.await.unwrap_or(Err(RequestRejection::Closed)),
+            Err(TrySendError::Full(_)) => Err(RequestRejection::Overloaded),
+            Err(TrySendError::Disconnected(_)) => Err(RequestRejection::Closed),
         }
     }
 
-    /// Puts a command into the log; answers when it is applied here.
+    /// Appends a command to the log and waits until it is applied locally.
     ///
     /// # Errors
-    /// [`Refusal`]; see there which leave the outcome unknown.
-    pub async fn propose(&self, command: Command) -> Result<Applied, Refusal> {
+    /// See [`RequestRejection`], which documents the errors that leave the outcome unknown.
+    pub async fn propose(&self, command: Command) -> Result<Applied, RequestRejection> {
         self.ask(|answer| Input::Propose(command, answer)).await
     }
 
-    /// Puts an encryption entry into the log; answers when it is applied here.
+    /// Appends an encryption entry to the log and waits until it is applied locally.
     ///
     /// # Errors
-    /// [`Refusal`]; see there which leave the outcome unknown.
-    pub async fn keys(&self, entry: KeyEntry) -> Result<KeysApplied, Refusal> {
+    /// See [`RequestRejection`], which documents the errors that leave the outcome unknown.
+    pub async fn keys(&self, entry: KeyEntry) -> Result<KeysApplied, RequestRejection> {
         self.ask(|answer| Input::Keys(entry, answer)).await
     }
 
-    /// Waits until this node's state holds everything acknowledged before the call, as
-    /// confirmed by a majority.
+    /// Waits until this node's state includes every write acknowledged before the call, as confirmed by a majority.
     ///
     /// # Errors
-    /// [`Refusal`] when this node does not lead, or stops leading while waiting.
-    pub async fn read_barrier(&self) -> Result<(), Refusal> {
+    /// Returns a [`RequestRejection`] if this node is not the leader or loses leadership while waiting.
+    pub async fn read_barrier(&self) -> Result<(), RequestRejection> {
         self.ask(Input::Read).await
     }
 
-    /// Changes the membership; answers the index it was applied at.
+    /// Changes the membership and returns the index at which the change was applied.
     ///
     /// # Errors
-    /// [`Refusal`].
-    pub async fn change(&self, change: Change) -> Result<u64, Refusal> {
+    /// See [`RequestRejection`].
+    pub async fn change(&self, change: Change) -> Result<u64, RequestRejection> {
         self.ask(|answer| Input::Change(change, answer)).await
     }
 
-    /// Hands leadership over; answers when the target leads.
+    /// Transfers leadership and waits until the target is the leader.
     ///
     /// # Errors
-    /// [`Refusal`].
-    pub async fn transfer(&self, request: TransferRequest) -> Result<(), Refusal> {
+    /// See [`RequestRejection`].
+    pub async fn transfer(&self, request: TransferRequest) -> Result<(), RequestRejection> {
         self.ask(|answer| Input::Transfer(request, answer)).await
     }
 }

@@ -1,8 +1,8 @@
-//! The durable Raft log in `wal/`: entries, hard state, snapshot position,
-//! membership. One atomic batch per Ready, synced before anything that depends on
-//! it leaves the node. Terms of all entries and the newest entries stay in memory.
+//! The durable Raft log in `wal/`, which holds the entries, hard state, snapshot position and membership. Each
+//! `Ready` is written as one atomic batch and synced before any message that depends on it leaves the node. The
+//! newest entries and the terms of all entries are cached in memory.
 //!
-//! Rows of the current generation: `e ‖ BE64(index)` → Entry, `m/…` → the rest.
+//! In the current generation, `e ‖ BE64(index)` rows hold entries and `m/…` rows hold metadata.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -23,40 +23,40 @@ const HARD_STATE: &[u8] = b"m/hard_state";
 const SNAPSHOT: &[u8] = b"m/snapshot";
 const MEMBERSHIP: &[u8] = b"m/conf_state";
 const PEERS: &[u8] = b"m/peers";
-/// How much of the log's end is kept in memory.
+/// The number of bytes at the tail of the log that are cached in memory.
 const RECENT_BYTES: usize = 32 << 20;
 
-/// Why the log could not be read or written. Fatal to the node.
+/// An error reading or writing the log. It is fatal to the node.
 #[derive(Debug, Error)]
 pub enum LogError {
-    /// The storage engine failed; a failed sync must not be tried again.
+    /// The storage engine failed. A failed sync must not be retried.
     #[error("raft log failed: {0}")]
     Engine(#[from] fjall::Error),
-    /// The log's folder failed.
+    /// An I/O error in the log directory.
     #[error("raft log {path}: {source}")]
     Disk {
-        /// Which file or folder.
+        /// The affected file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// Bytes on disk that are not what was written.
+    /// The data on disk is corrupt.
     #[error("raft log is damaged: {0}")]
     Damaged(String),
 }
 
-/// The members, and the index of the change that made them so.
+/// The current members and the index of the last membership change.
 #[derive(Clone, Debug, Default)]
 pub struct Membership {
-    /// Index of the last change in it.
+    /// The log index of the last membership change.
     pub index: u64,
     /// Voters and learners.
     pub state: ConfState,
-    /// Their names and addresses.
+    /// The members' names and addresses.
     pub peers: Peers,
 }
 
-/// What travels with a snapshot beside its own metadata.
+/// Data that is sent with a snapshot in addition to its Raft metadata.
 #[derive(Clone, Debug, Default)]
 pub struct Origin {
     /// The members' names and addresses.
@@ -65,18 +65,18 @@ pub struct Origin {
     pub configuration_index: u64,
 }
 
-/// The log and all that is stored beside it.
+/// The Raft log and its metadata.
 pub struct RaftLog {
     pub(super) disk: Generation,
     pub(super) hard_state: HardState,
     pub(super) snapshot: SnapshotMetadata,
     pub(super) membership: Membership,
-    /// Terms of the entries behind the snapshot, in order.
+    /// The terms of the entries after the snapshot, in order.
     pub(super) terms: VecDeque<u64>,
     /// The last entries of the log, up to [`RECENT_BYTES`].
     pub(super) recent: VecDeque<Entry>,
     recent_bytes: usize,
-    /// Set when a follower needs a snapshot newer than the one there is.
+    /// Set when a follower needs a newer snapshot than the current one.
     pub(super) wanted: Cell<bool>,
 }
 
@@ -91,10 +91,10 @@ pub(super) fn message_of<M: prost::Message + Default>(bytes: &[u8]) -> Result<M,
 }
 
 impl RaftLog {
-    /// Opens or creates the log under a node's data directory.
+    /// Opens or creates the log in a node's data directory.
     ///
     /// # Errors
-    /// A failing disk, a database another process holds, damaged bytes.
+    /// Fails on a disk error or corrupt data, or if another process has the database open.
     pub fn open(dir: &Path) -> Result<Self, LogError> {
         let mut log = Self {
             disk: Generation::open(&dir.join("wal"))?,
@@ -107,8 +107,9 @@ impl RaftLog {
             wanted: Cell::new(false),
         };
         log.load()?;
-        // Not before the log was found whole: a wrong bit that the disk gave once would stay.
-        log.disk.store_what_was_read()?;
+        // Rewrite only after the log has loaded intact. Otherwise a transient bit flip on read would become
+        // permanent.
+        log.disk.persist_recovered_data()?;
         Ok(log)
     }
 
@@ -161,15 +162,15 @@ impl RaftLog {
         }
     }
 
-    /// Whether anything was ever stored: a node that was started before.
+    /// Returns true if the log contains any data, which means that the node has run before.
     pub fn is_initialized(&self) -> bool {
         self.snapshot.index > 0 || self.hard_state.term > 0 || !self.terms.is_empty()
     }
 
-    /// Writes the beginning of a bootstrapped cluster's log: a snapshot of nothing at index 1.
+    /// Initializes the log of a new cluster with an empty snapshot at index 1.
     ///
     /// # Errors
-    /// A failing disk.
+    /// Fails on a disk error.
     pub fn bootstrap(&mut self, state: ConfState, peers: Peers) -> Result<(), LogError> {
         self.hard_state.term = 1;
         self.hard_state.commit = 1;
@@ -188,10 +189,10 @@ impl RaftLog {
         Ok(batch.commit()?)
     }
 
-    /// Stores the other members' addresses before any log entry has them (on a node that joins).
+    /// Stores the addresses of the other members on a joining node, before any log entry contains them.
     ///
     /// # Errors
-    /// A failing disk.
+    /// Fails on a disk error.
     pub fn set_peers(&mut self, peers: Peers) -> Result<(), LogError> {
         self.membership.peers = peers;
         let mut batch = self.durable_batch();
@@ -223,12 +224,12 @@ impl RaftLog {
         batch.insert(&self.disk.rows, PEERS, peers);
     }
 
-    /// Stores a Ready's entries and hard state; entries they conflict with are cut off.
-    /// Durable on return. A commit index alone is only noted: a restart may see less of it
-    /// and learns it again from the leader.
+    /// Durably stores the entries and hard state of a `Ready`, truncating any conflicting entries. A change of only
+    /// the commit index is kept in memory. After a restart the commit index may be lower and is learned again from
+    /// the leader.
     ///
     /// # Errors
-    /// A failing disk: fatal, because what is in the page cache is then unknown.
+    /// Fails on a disk error. This is fatal, because the contents of the page cache are then unknown.
     pub fn append(
         &mut self,
         entries: Vec<Entry>,
@@ -273,7 +274,7 @@ impl RaftLog {
         Ok(())
     }
 
-    /// `torn-entry-accepted`: the first of two steps.
+    /// For `torn-entry-accepted`: writes the entries without their data, as the first of two writes.
     fn append_without_data(&self, entries: &[Entry]) -> Result<(), LogError> {
         let mut batch = self.durable_batch();
         for entry in entries {
@@ -288,7 +289,7 @@ impl RaftLog {
         Ok(batch.commit()?)
     }
 
-    /// Forgets entries from `index` on (in memory; the batch does the disk).
+    /// Drops the cached entries from `index` onward. The caller's batch removes them from disk.
     fn truncate(&mut self, index: u64) {
         let keep = index.saturating_sub(self.snapshot.index + 1);
         self.terms.truncate(keep as usize);
@@ -299,15 +300,15 @@ impl RaftLog {
         }
     }
 
-    /// Notes how far the log is committed.
+    /// Updates the commit index in memory.
     pub fn set_commit(&mut self, commit: u64) {
         self.hard_state.commit = commit;
     }
 
-    /// Starts over from a snapshot another node sent: the whole log goes.
+    /// Replaces the entire log with a snapshot received from another node.
     ///
     /// # Errors
-    /// A failing disk.
+    /// Fails on a disk error.
     pub fn restore(
         &mut self,
         metadata: &SnapshotMetadata,
@@ -338,10 +339,10 @@ impl RaftLog {
         Ok(())
     }
 
-    /// Drops the entries a durable snapshot file now stands for.
+    /// Drops the entries that a durable snapshot file now covers.
     ///
     /// # Errors
-    /// A failing disk.
+    /// Fails on a disk error.
     pub fn compact(&mut self, metadata: SnapshotMetadata) -> Result<(), LogError> {
         if metadata.index <= self.snapshot.index {
             return Ok(());
@@ -371,7 +372,7 @@ impl RaftLog {
         Ok(())
     }
 
-    /// Writes everything still needed into a new generation.
+    /// Copies all live data into a new generation.
     fn start_generation(&mut self) -> Result<(), LogError> {
         let entries: Vec<Entry> = (self.snapshot.index + 1..=self.last())
             .map(|index| {
@@ -396,10 +397,10 @@ impl RaftLog {
         })
     }
 
-    /// Stores an applied membership change, before its entry counts as applied.
+    /// Persists a membership change. This must happen before its entry counts as applied.
     ///
     /// # Errors
-    /// A failing disk.
+    /// Fails on a disk error.
     pub fn set_membership(&mut self, membership: Membership) -> Result<(), LogError> {
         self.membership = membership;
         let mut batch = self.durable_batch();
@@ -407,22 +408,22 @@ impl RaftLog {
         Ok(batch.commit()?)
     }
 
-    /// The stored membership.
+    /// Returns the stored membership.
     pub fn membership(&self) -> &Membership {
         &self.membership
     }
 
-    /// The position of the snapshot the log starts behind.
+    /// Returns the index of the snapshot that precedes the log.
     pub fn snapshot_index(&self) -> u64 {
         self.snapshot.index
     }
 
-    /// The last index of the log.
+    /// Returns the last index of the log.
     pub fn last(&self) -> u64 {
         self.snapshot.index + self.terms.len() as u64
     }
 
-    /// Whether a follower was waiting for a newer snapshot since the last call.
+    /// Returns true if a follower has needed a newer snapshot since the last call.
     pub fn take_wanted(&self) -> bool {
         self.wanted.replace(false)
     }

@@ -1,4 +1,4 @@
-//! Lets raft-rs write into the node's own log.
+//! Forwards raft-rs log records to `tracing`.
 
 use std::fmt::Write as _;
 
@@ -34,7 +34,7 @@ impl slog::Serializer for Fields {
     }
 }
 
-/// A logger for raft-rs.
+/// Returns a logger for raft-rs.
 pub fn logger() -> Logger {
     Logger::root(TracingDrain, o!())
 }

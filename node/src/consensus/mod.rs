@@ -1,5 +1,5 @@
-//! Consensus: one thread owns raft-rs' state machine and the durable log, takes
-//! everything through one inbox, and answers through channels.
+//! Consensus. A single thread owns the raft-rs state machine and the durable log. It receives all inputs through one
+//! inbox and responds through channels.
 
 mod driver;
 mod generations;
@@ -20,63 +20,64 @@ use thiserror::Error;
 
 use crate::fsm::FsmError;
 
-/// Where the driver's messages to other nodes go. Never blocks; may drop.
+/// The sink for the driver's messages to other nodes. It never blocks and may drop messages.
 pub trait Outbox: Send + Sync {
     /// Sends a Raft message.
     fn send(&self, message: raft::eraftpb::Message);
-    /// Streams the snapshot file a message announces, then reports to the inbox.
+    /// Streams the snapshot file that a message refers to, then reports the outcome to the inbox.
     fn send_snapshot(&self, message: raft::eraftpb::Message, origin: Origin);
-    /// Names the members: messages may go to these from now on.
+    /// Sets the members to which messages can be sent.
     fn set_peers(&self, peers: &crate::peers::Peers);
 }
 
-/// Why a command, read or membership change was not carried out.
+/// The reason why a command, read or membership change failed.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
-pub enum Refusal {
-    /// Nothing was proposed: this node does not lead.
+pub enum RequestRejection {
+    /// Nothing was proposed, because this node is not the leader.
     #[error("not leader")]
     NotLeader,
-    /// Nothing was proposed: leadership is being handed over.
+    /// Nothing was proposed, because a leadership transfer is in progress.
     #[error("leadership transfer in progress")]
     TransferInProgress,
-    /// Nothing was proposed: too much is queued.
+    /// Nothing was proposed, because the queue is full.
     #[error("server overloaded")]
     Overloaded,
-    /// Nothing was proposed, for the reason in the text.
+    /// Nothing was proposed, for the given reason.
     #[error("{0}")]
     Refused(String),
-    /// Proposed, and the outcome is unknown to this node.
+    /// The request was proposed, but this node does not know the outcome.
     #[error("leadership lost")]
     LeadershipLost,
-    /// The engine has stopped; the outcome is unknown.
+    /// The engine has stopped, and the outcome is unknown.
     #[error("etcd raft engine is closed")]
     Closed,
-    /// A membership change or transfer that cannot be done, with elastickv's text.
+    /// A membership change or leadership transfer was rejected. Holds elastickv's error text.
     #[error("etcd raft engine {0}")]
     Admin(&'static str),
 }
 
-/// Why the engine stopped. The process ends with it.
+/// The reason why the engine stopped. The process then exits.
 #[derive(Debug, Error)]
 pub enum EngineError {
     /// The log failed.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// The state failed.
+    /// The state machine failed.
     #[error(transparent)]
     Fsm(#[from] FsmError),
-    /// raft-rs refused to go on.
+    /// raft-rs returned a fatal error.
     #[error("raft failed: {0}")]
     Raft(#[from] raft::Error),
-    /// The registry shows what a startup guard would have refused: this process may not go on as a writer.
+    /// The registry shows a condition that a startup guard would have rejected, so this process must not continue as
+    /// a writer.
     #[error("encryption startup guard: {0}")]
     Guard(String),
-    /// An entry this release must not pass.
+    /// The node halted at an entry that this release cannot apply.
     #[error("encryption: FSM apply failed; halting apply: entry {index}: {reason}")]
     Halt {
-        /// The entry; the applied index stays below it.
+        /// The index of the entry. The applied index stays below it.
         index: u64,
-        /// Why the entry can't be applied.
+        /// The reason why the entry cannot be applied.
         reason: String,
     },
 }

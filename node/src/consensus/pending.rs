@@ -1,31 +1,31 @@
-//! Callers that wait: for proposals by their place in the log, for reads by their
-//! read index. All waiting ends when leadership ends.
+//! Pending requests. Proposals wait for their log index and reads for their read index. All of them fail when
+//! leadership is lost.
 
 use std::collections::HashMap;
 
-use super::Refusal;
-use super::handle::{Answer, Applied, KeysApplied};
+use super::RequestRejection;
+use super::handle::{Responder, Applied, KeysApplied};
 use crate::wire::Reply;
 
-/// The answer a waiter is owed once its entry is applied.
+/// A caller that gets a response once its entry is applied.
 pub enum Waiter {
-    /// A command: the answer is what applying it said.
-    Command(Answer<Applied>),
-    /// A membership change: the answer is its index.
-    Change(Answer<u64>),
-    /// An encryption entry: the answer is its index.
-    Keys(Answer<KeysApplied>),
+    /// A command. The response is the result of applying it.
+    Command(Responder<Applied>),
+    /// A membership change. The response is its log index.
+    Change(Responder<u64>),
+    /// An encryption entry. The response is its log index.
+    Keys(Responder<KeysApplied>),
 }
 
-/// Proposals of this process that are not applied yet.
+/// This process's proposals that have not been applied yet.
 pub struct Proposals {
     next_id: u64,
     waiting: HashMap<u64, (u64, Waiter)>,
 }
 
 impl Default for Proposals {
-    /// Ids start at a random place in each process, so that an entry of an earlier one,
-    /// applied again after a restart, has no waiter.
+    /// Starts the IDs at a random offset, so that an entry from a previous process does not match a waiter when it is
+    /// replayed after a restart.
     fn default() -> Self {
         Self {
             next_id: u64::from(rand::random::<u32>()) << 32,
@@ -35,13 +35,13 @@ impl Default for Proposals {
 }
 
 impl Proposals {
-    /// A proposal id never used by this process before.
+    /// Returns a proposal ID that this process has not used before.
     pub fn next_id(&mut self) -> u64 {
         self.next_id = self.next_id.wrapping_add(1);
         self.next_id
     }
 
-    /// Adds the waiter of a proposal, which lies at `index` unless leadership is lost.
+    /// Registers the waiter for a proposal, which will be at `index` unless leadership is lost.
     pub fn wait(&mut self, id: u64, index: u64, waiter: Waiter) {
         self.waiting.insert(id, (index, waiter));
     }
@@ -53,21 +53,21 @@ impl Proposals {
         self.waiting.remove(&id).map(|(_, waiter)| waiter)
     }
 
-    /// Answers a command's waiter, if it waits here. A waiter that went away is no matter.
+    /// Responds to a command's waiter, if it is on this node. A waiter that has been dropped is ignored.
     pub fn applied(&mut self, id: u64, index: u64, reply: Reply) {
         if let Some(Waiter::Command(answer)) = self.take(id, index) {
             let _ = answer.send(Ok((reply, index)));
         }
     }
 
-    /// Answers a membership change's waiter, if it waits here.
+    /// Responds to a membership change's waiter, if it is on this node.
     pub fn changed(&mut self, id: u64, index: u64) {
         if let Some(Waiter::Change(answer)) = self.take(id, index) {
             let _ = answer.send(Ok(index));
         }
     }
 
-    /// Answers an encryption entry's waiter, if it waits here.
+    /// Responds to an encryption entry's waiter, if it is on this node.
     pub fn keys_applied(&mut self, id: u64, index: u64) {
         if let Some(Waiter::Keys(answer)) = self.take(id, index) {
             let already = false;
@@ -75,8 +75,8 @@ impl Proposals {
         }
     }
 
-    /// Ends all waiting.
-    pub fn fail_all(&mut self, refusal: &Refusal) {
+    /// Fails all pending proposals.
+    pub fn fail_all(&mut self, refusal: &RequestRejection) {
         for (_, (_, waiter)) in self.waiting.drain() {
             match waiter {
                 Waiter::Command(answer) => drop(answer.send(Err(refusal.clone()))),
@@ -87,23 +87,23 @@ impl Proposals {
     }
 }
 
-/// Reads on their way: one read index is asked for at a time, and all reads that
-/// arrive meanwhile share the next.
+/// Pending reads. Only one read index request is in flight at a time, and all reads that arrive in the meantime share
+/// the next one.
 #[derive(Default)]
 pub struct Reads {
     next_context: u64,
-    arrived: Vec<Answer<()>>,
-    asked: Option<(u64, Vec<Answer<()>>)>,
-    confirmed: Vec<(u64, Vec<Answer<()>>)>,
+    arrived: Vec<Responder<()>>,
+    asked: Option<(u64, Vec<Responder<()>>)>,
+    confirmed: Vec<(u64, Vec<Responder<()>>)>,
 }
 
 impl Reads {
-    /// A read arrived.
-    pub fn push(&mut self, answer: Answer<()>) {
+    /// Queues a read.
+    pub fn push(&mut self, answer: Responder<()>) {
         self.arrived.push(answer);
     }
 
-    /// The context of the next read index to ask for, if it is time to.
+    /// Returns the context for the next read index request, if one should be sent now.
     pub fn next(&mut self) -> Option<Vec<u8>> {
         if self.asked.is_some() || self.arrived.is_empty() {
             return None;
@@ -113,7 +113,7 @@ impl Reads {
         Some(self.next_context.to_be_bytes().to_vec())
     }
 
-    /// A majority confirmed leadership for a context: its reads may go at `index`.
+    /// Records that a majority confirmed leadership for `context`. Its reads can proceed once `index` is applied.
     pub fn confirm(&mut self, context: &[u8], index: u64) {
         let asked = self
             .asked
@@ -123,7 +123,7 @@ impl Reads {
         }
     }
 
-    /// Lets go all reads with an index that is applied.
+    /// Completes all reads whose read index has been applied.
     pub fn release(&mut self, applied: u64) {
         let ready = self
             .confirmed
@@ -133,8 +133,8 @@ impl Reads {
         }
     }
 
-    /// Ends all waiting.
-    pub fn fail_all(&mut self, refusal: &Refusal) {
+    /// Fails all pending reads.
+    pub fn fail_all(&mut self, refusal: &RequestRejection) {
         let asked = self
             .asked
             .take()

@@ -1,4 +1,4 @@
-//! What a node knows of itself and the cluster, published after every step.
+//! A node's view of itself and the cluster, published after every step.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -6,65 +6,65 @@ use std::time::Instant;
 use super::Membership;
 use crate::peers::Peer;
 
-/// A node's part in the cluster.
+/// A node's Raft role.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Role {
-    /// Follows a leader, or waits for one.
+    /// Follows a leader or waits for one.
     #[default]
     Follower,
-    /// Asks for votes.
+    /// Requests votes.
     Candidate,
-    /// Leads.
+    /// Leads the cluster.
     Leader,
 }
 
-/// A node's own view; nothing here is verified with a quorum.
+/// A node's local view. Nothing in it is confirmed by a quorum.
 #[derive(Clone, Debug, Default)]
 pub struct Status {
-    /// This node's Raft id.
+    /// This node's Raft ID.
     pub id: u64,
-    /// This node's part.
+    /// This node's role.
     pub role: Role,
-    /// The leader's Raft id, 0 if unknown.
+    /// The leader's Raft ID, or 0 if it is unknown.
     pub leader: u64,
     /// The current term.
     pub term: u64,
-    /// How far the log is known to be committed.
+    /// The highest index known to be committed.
     pub commit: u64,
-    /// How far it is applied.
+    /// The highest applied index.
     pub applied: u64,
     /// The log's last index.
     pub last_index: u64,
-    /// The index of the snapshot the log starts behind.
+    /// The index of the snapshot that precedes the log.
     pub snapshot_index: u64,
-    /// Whether a membership change is on its way.
+    /// Whether a membership change is in progress.
     pub pending_change: bool,
     /// The members.
     pub membership: Arc<Membership>,
-    /// When the leader was last heard.
+    /// When the last message from the leader arrived.
     pub last_contact: Option<Instant>,
-    /// Set by `halted-serves` only: without that bug a node that halts ends.
+    /// Set only by `halted-serves`. Without that bug, a node exits when it halts.
     pub halted: bool,
 }
 
 impl Status {
-    /// Whether this node thinks it leads.
+    /// Returns true if this node believes that it is the leader.
     pub fn is_leader(&self) -> bool {
         self.role == Role::Leader
     }
 
-    /// Whether a task may wait for what has changed since `earlier`.
+    /// Returns true if something that tasks wait for has changed since `earlier`.
     pub(super) fn wakes(&self, earlier: &Status) -> bool {
         (self.role, self.leader, self.has_joined())
             != (earlier.role, earlier.leader, earlier.has_joined())
     }
 
-    /// The leader, if known by name and address.
+    /// Returns the leader's name and address, if they are known.
     pub fn leader_peer(&self) -> Option<&Peer> {
         self.membership.peers.get(&self.leader)
     }
 
-    /// Whether this node has caught up as a member: what a joining node waits for.
+    /// Returns true if this node is a member and has caught up. A joining node waits for this.
     pub fn has_joined(&self) -> bool {
         let state = &self.membership.state;
         (state.voters.contains(&self.id) || state.learners.contains(&self.id))

@@ -1,4 +1,4 @@
-//! How raft-rs reads the log: newest entries from memory, older ones from disk.
+//! The raft-rs `Storage` implementation. It reads recent entries from memory and older ones from disk.
 
 use prost::Message as _;
 use raft::eraftpb::{Entry, Snapshot};
@@ -85,8 +85,8 @@ impl Storage for RaftLog {
         Ok(self.last())
     }
 
-    /// The newest snapshot, if it would do: raft-rs throws one away if its members do not
-    /// include the receiver, so one taken before a newcomer was added must wait for the next.
+    /// Returns the latest snapshot if it is usable. raft-rs discards a snapshot whose members do not include the
+    /// receiver, so a node that joined after the snapshot must wait for the next one.
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
         let state = self.snapshot.get_conf_state();
         let knows = state.voters.contains(&to) || state.learners.contains(&to);

@@ -1,5 +1,5 @@
-//! The effect of encryption entries, decided from the replicated state alone, so that every replica decides alike. An
-//! entry that can't be applied halts the node.
+//! Computes the effect of encryption entries. The effect depends only on the replicated state, so all replicas agree.
+//! An entry that cannot be applied halts the node.
 
 use thiserror::Error;
 
@@ -22,7 +22,7 @@ pub struct EntryEffect {
 /// Why an entry was not applied.
 #[derive(Debug, Error)]
 pub enum ApplyError {
-    /// The node must halt at the entry; the text begins with the name of the error.
+    /// The node must halt at this entry. The text starts with the error name.
     #[error("{0}")]
     Halt(String),
     /// The state could not be read.
@@ -34,10 +34,10 @@ fn halt<T>(text: impl Into<String>) -> Result<T, ApplyError> {
     Err(ApplyError::Halt(text.into()))
 }
 
-/// Applies an entry to `state`; `writer` looks registry rows up.
+/// Applies an entry to `state`. `writer` looks up registry rows.
 ///
 /// # Errors
-/// [`ApplyError`].
+/// See [`ApplyError`].
 pub fn apply(
     encryption: &Encryption,
     state: &State,
@@ -86,7 +86,7 @@ pub fn apply(
                 wrapped: wrapped.clone(),
             };
             match state.key(key.id) {
-                // A late duplicate: no active id goes back.
+                // This is a late duplicate, which must not reactivate an old key.
                 Some(known) if *known == key => {
                     change.state = super::seeded::put_back(state, known);
                     if let Some(next) = &mut change.state {
@@ -128,7 +128,7 @@ pub fn apply(
     Ok(change)
 }
 
-/// Both keys of a bootstrap.
+/// Returns the storage key and the Raft key of a bootstrap entry.
 pub(super) fn first_keys(
     storage: &(u32, bytes::Bytes),
     raft: &(u32, bytes::Bytes),
@@ -152,7 +152,7 @@ fn rotated(state: &State, key: KnownKey) -> State {
     next
 }
 
-/// Halts a release that does not know the entry, and a node without a KEK.
+/// Halts if this release does not support the entry or the node has no KEK.
 fn knows(encryption: &Encryption, entry: &KeyEntry) -> Result<(), ApplyError> {
     let release = encryption.release();
     let stage = entry.stage();
@@ -172,7 +172,7 @@ fn unwraps(encryption: &Encryption, key: &KnownKey) -> Result<(), ApplyError> {
         .or_else(|error| halt(format!("ErrKEKMismatch: {error} (key_id {})", key.id)))
 }
 
-/// `0x03` is final: a row that is not new or greater halts.
+/// Applies a registration entry (`0x03`). It halts unless the row is new or has a higher epoch.
 fn register_once(
     change: &mut EntryEffect,
     writer: &impl Fn(Slot) -> Result<Option<Writer>, FsmError>,
@@ -198,7 +198,7 @@ fn register_once(
     }
 }
 
-/// Adds a row that comes with a key. Its epoch may be registered already.
+/// Adds a registry row that accompanies a key. Its epoch may already be registered.
 fn merge(
     change: &mut EntryEffect,
     writer: &impl Fn(Slot) -> Result<Option<Writer>, FsmError>,

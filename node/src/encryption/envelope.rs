@@ -1,5 +1,5 @@
-//! Envelopes: `version(1) ‖ flag(1) ‖ key_id(4) ‖ nonce(12) ‖ ciphertext ‖ tag(16)`, and
-//! what each kind is bound to.
+//! The envelope format, `version(1) ‖ flag(1) ‖ key_id(4) ‖ nonce(12) ‖ ciphertext ‖ tag(16)`, and the AAD of each
+//! kind of envelope.
 
 use aes_gcm::aead::{Aead, Payload};
 use aes_gcm::{Aes256Gcm, Nonce};
@@ -7,39 +7,39 @@ use thiserror::Error;
 
 /// The first byte of every envelope.
 pub const VERSION: u8 = 0x01;
-/// Bytes of a nonce: `node_id16 ‖ local_epoch16 ‖ write_count64`.
+/// The length of a nonce, which is `node_id16 ‖ local_epoch16 ‖ write_count64`.
 pub const NONCE_BYTES: usize = 12;
-/// Bytes before the ciphertext.
+/// The number of bytes before the ciphertext.
 pub const HEADER_BYTES: usize = 6 + NONCE_BYTES;
-/// Bytes of the authentication tag.
+/// The length of the authentication tag.
 const TAG_BYTES: usize = 16;
-/// First byte of a raft envelope's AAD, so that it can't stand in for a storage envelope.
+/// The first byte of a Raft envelope's AAD. It prevents a Raft envelope from being used as a storage envelope.
 const RAFT_DOMAIN: u8 = b'R';
 
-/// Why an envelope does not open.
+/// An error encrypting or decrypting an envelope.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 pub enum EnvelopeError {
-    /// Too short, or of another version or flag.
+    /// The envelope is too short or has an unknown version or flag.
     #[error("encryption: not an envelope of a known form")]
     Form,
-    /// Sealed under a key that this node does not hold.
+    /// The envelope was encrypted with a key that this node does not have.
     #[error("encryption: unknown key_id {0}")]
     UnknownKey(u32),
-    /// The tag does not fit: changed, moved, or sealed for another purpose.
+    /// The tag does not match, because the envelope was modified, moved or encrypted for another purpose.
     #[error("store: encrypted value failed integrity check (GCM tag mismatch), key_id {0}")]
     Tag(u32),
-    /// There is no cipher here to open it.
+    /// This node has no cipher configured.
     #[error("store: encrypted value present but no cipher configured")]
     NoCipher,
-    /// No key of this purpose may be used for sealing now.
+    /// No key for this purpose may currently be used for encryption.
     #[error("storage envelope active but writer not yet registered")]
     NotRegistered,
-    /// The process has sealed 2^64 times.
+    /// The process has encrypted 2^64 times.
     #[error("encryption: nonce write_count exhausted")]
     Exhausted,
 }
 
-/// The three parts of a nonce put together.
+/// Builds a nonce from its three parts.
 pub fn nonce(node_id: u16, local_epoch: u16, write_count: u64) -> [u8; NONCE_BYTES] {
     let mut nonce = [0; NONCE_BYTES];
     nonce[..2].copy_from_slice(&node_id.to_be_bytes());
@@ -48,7 +48,7 @@ pub fn nonce(node_id: u16, local_epoch: u16, write_count: u64) -> [u8; NONCE_BYT
     nonce
 }
 
-/// What a storage envelope is bound to: its own header, the value's header, the row's key.
+/// Returns the AAD of a storage envelope, which covers its own header, the value header and the row key.
 pub fn storage_aad(key_id: u32, value_header: &[u8], row_key: &[u8]) -> Vec<u8> {
     let mut aad = Vec::with_capacity(6 + value_header.len() + row_key.len());
     aad.extend_from_slice(&[VERSION, 0]);
@@ -58,15 +58,15 @@ pub fn storage_aad(key_id: u32, value_header: &[u8], row_key: &[u8]) -> Vec<u8> 
     aad
 }
 
-/// What a raft envelope is bound to: its purpose, version and key.
+/// Returns the AAD of a Raft envelope, which covers its purpose, version and key ID.
 pub fn raft_aad(key_id: u32) -> Vec<u8> {
     [&[RAFT_DOMAIN, VERSION][..], &key_id.to_be_bytes()].concat()
 }
 
-/// Seals `plain`.
+/// Encrypts `plain` into an envelope.
 ///
 /// # Errors
-/// [`EnvelopeError::Form`] for a text longer than the cipher takes (64 GiB).
+/// Returns [`EnvelopeError::Form`] if the plaintext exceeds the cipher's limit of 64 GiB.
 pub fn seal(
     cipher: &Aes256Gcm,
     key_id: u32,
@@ -85,10 +85,10 @@ pub fn seal(
     Ok(envelope)
 }
 
-/// The id of the key an envelope says it is sealed under.
+/// Returns the key ID in an envelope's header.
 ///
 /// # Errors
-/// [`EnvelopeError::Form`].
+/// Returns [`EnvelopeError::Form`] if the envelope is malformed.
 pub fn key_id(envelope: &[u8]) -> Result<u32, EnvelopeError> {
     if envelope.len() < HEADER_BYTES + TAG_BYTES || envelope[..2] != [VERSION, 0] {
         return Err(EnvelopeError::Form);
@@ -98,10 +98,10 @@ pub fn key_id(envelope: &[u8]) -> Result<u32, EnvelopeError> {
     Ok(u32::from_be_bytes(id))
 }
 
-/// Opens an envelope.
+/// Decrypts an envelope.
 ///
 /// # Errors
-/// [`EnvelopeError`].
+/// See [`EnvelopeError`].
 pub fn open(cipher: &Aes256Gcm, envelope: &[u8], aad: &[u8]) -> Result<Vec<u8>, EnvelopeError> {
     let key_id = key_id(envelope)?;
     let nonce = Nonce::try_from(&envelope[6..HEADER_BYTES]).map_err(|_| EnvelopeError::Form)?;
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_envelope_opens_only_where_it_belongs() -> Result<(), EnvelopeError> {
+    fn decryption_rejects_wrong_aad_and_tampering() -> Result<(), EnvelopeError> {
         let cipher = Aes256Gcm::new(&[7; 32].into());
         let aad = storage_aad(9, &[2; 9], b"key");
         let envelope = seal(&cipher, 9, nonce(1, 2, 3), &aad, b"value")?;
@@ -134,7 +134,7 @@ mod tests {
         for position in 0..envelope.len() {
             let mut bent = envelope.clone();
             bent[position] ^= 1;
-            // The key id and nonce are authenticated too: by the AAD and by the cipher.
+            // The AAD authenticates the key ID, and the cipher authenticates the nonce.
             let bound = storage_aad(key_id(&bent).unwrap_or(9), &[2; 9], b"key");
             assert!(open(&cipher, &bent, &bound).is_err(), "byte {position}");
         }

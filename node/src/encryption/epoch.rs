@@ -1,5 +1,5 @@
-//! The epochs a process seals under: above every earlier process' of the same node, and on
-//! disk before anything is sealed.
+//! The epochs that a process encrypts with. They are higher than those of all previous processes of the same node,
+//! and they are persisted before anything is encrypted.
 
 use std::path::Path;
 use std::time::Duration;
@@ -10,17 +10,17 @@ use super::payload::Purpose;
 use super::sidecar::{Epochs, Sidecar, SidecarError};
 use crate::bugs::{self, Bug};
 
-/// How late the bug `epoch-not-synced` writes the sidecar.
+/// How long the bug `epoch-not-synced` delays the sidecar write.
 const LATE: Duration = Duration::from_secs(10);
 
 impl Encryption {
-    /// Takes this process' epochs, raises them in the sidecar, and begins.
+    /// Allocates this process's epochs, persists them in the sidecar and starts using them.
     ///
-    /// `last_seen` = what the leader's registry knows of this node, for a node without a
-    /// sidecar with an id that may have sealed before.
+    /// `last_seen` holds this node's epochs from the leader's registry. It is needed when the node has no sidecar but
+    /// its ID may have been used for encryption before.
     ///
     /// # Errors
-    /// The sidecar could not be written: no epoch is consumed.
+    /// Fails if the sidecar cannot be written. No epoch is consumed in that case.
     pub fn take_epochs(
         &self,
         sidecar: Option<Sidecar>,
@@ -71,7 +71,7 @@ fn write(sidecar: &Sidecar, path: &Path) -> Result<(), SidecarError> {
     let (raised, path) = (sidecar.clone(), path.to_owned());
     std::thread::spawn(move || {
         std::thread::sleep(LATE);
-        // Keys that were rotated in the meantime stay.
+        // Preserve keys that were rotated in the meantime.
         let written = Sidecar::read(&path).and_then(|mut sidecar| {
             for (id, key) in &mut sidecar.keys {
                 let epoch = raised.keys.get(id).map_or(0, |key| key.local_epoch);
@@ -95,7 +95,7 @@ mod tests {
     use crate::flags::Flags;
 
     #[test]
-    fn every_start_is_above_the_one_before() -> Result<(), Box<dyn std::error::Error>> {
+    fn each_start_increments_epoch() -> Result<(), Box<dyn std::error::Error>> {
         let dir = tempfile::tempdir()?;
         let path = dir.path().join("keys.json");
         let words = ["--raftId=n1", "--encryption-enabled"].map(OsString::from);
@@ -119,7 +119,7 @@ mod tests {
             encryption.take_epochs(Some(Sidecar::read(&path)?), &[])?;
             Ok(encryption.epochs())
         };
-        // The raft key's epoch moves only once entries are sealed.
+        // The Raft key's epoch only advances once log entries are encrypted.
         assert_eq!(
             start()?,
             Epochs {

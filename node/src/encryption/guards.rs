@@ -1,5 +1,5 @@
-//! The startup guards, from 6C on: each refuses a start in one line with its name and the flag to look at, and changes
-//! nothing.
+//! The startup guards of release 6C and later. Each guard refuses to start with a single line that names the error
+//! and the relevant flag, and modifies nothing.
 
 use thiserror::Error;
 
@@ -12,25 +12,25 @@ use crate::bugs::{self, Bug};
 use crate::peers::Peers;
 use crate::release::Release;
 
-/// A refused start; the text is the whole line.
+/// A refusal to start. Holds the complete error line.
 #[derive(Debug, Error)]
 #[error("{0}")]
 pub struct GuardError(pub String);
 
-/// The state that the guards compare with flags and sidecar.
+/// The state that the guards compare with the flags and the sidecar.
 pub struct GuardInputs<'a> {
-    /// The replicated state as this node has it.
+    /// This node's copy of the replicated state.
     pub state: &'a State,
-    /// The epochs this node was last registered with, by key, here or at the leader.
+    /// This node's last registered epoch for each key, from the local registry or the leader's.
     pub last_seen: &'a [(u32, u16)],
-    /// The members, or those that the flags name.
+    /// The current members, or those given in the flags.
     pub members: &'a Peers,
-    /// The cutover in the header of the snapshot that the log starts behind (0 = none). A
-    /// newer file may have arrived and not been installed.
+    /// The cutover index in the header of the snapshot that precedes the log, or 0 if there is none. A newer snapshot
+    /// file may have been received without being installed.
     pub snapshot_cutover: u64,
 }
 
-/// Refuses, unless a seeded bug skips this guard.
+/// Returns the guard's error, unless a seeded bug disables the guard.
 fn refuse(sentinel: &str, flag: &str, text: &str) -> Result<(), GuardError> {
     if super::seeded::skips_guard(sentinel) {
         return Ok(());
@@ -40,10 +40,10 @@ fn refuse(sentinel: &str, flag: &str, text: &str) -> Result<(), GuardError> {
     )))
 }
 
-/// Reads the sidecar and checks everything a start must refuse.
+/// Reads the sidecar and runs all startup guards.
 ///
 /// # Errors
-/// [`GuardError`].
+/// Returns a [`GuardError`] if the node must refuse to start.
 pub fn check(
     encryption: &Encryption,
     inputs: &GuardInputs<'_>,
@@ -94,7 +94,7 @@ pub fn check(
         check_agreement(sidecar.as_ref(), inputs)?;
     }
     if guarded && sidecar.is_none() {
-        check_newcomer(inputs.last_seen)?;
+        check_joining_node(inputs.last_seen)?;
     }
     if let Some(sidecar) = &sidecar
         && guarded
@@ -122,7 +122,7 @@ fn check_durability(encryption: &Encryption) -> Result<(), GuardError> {
     let Some(path) = encryption.path() else {
         return Ok(());
     };
-    match sidecar::probe_folder(path) {
+    match sidecar::probe_directory(path) {
         Ok(()) => Ok(()),
         Err(error) => refuse(
             "ErrUnsupportedFilesystem",
@@ -135,10 +135,11 @@ fn check_durability(encryption: &Encryption) -> Result<(), GuardError> {
     }
 }
 
-/// A sidecar is written before the state: it is never behind, and never on another cutover.
+/// Checks the sidecar against the state. The sidecar is always written first, so it must not be behind the state or
+/// have a different cutover index.
 fn check_agreement(sidecar: Option<&Sidecar>, inputs: &GuardInputs<'_>) -> Result<(), GuardError> {
     let index = sidecar.map_or(0, |s| s.raft_applied_index);
-    if inputs.state.raft_applied_index > index && super::seeded::looks_at_index() {
+    if inputs.state.raft_applied_index > index && super::seeded::checks_sidecar_index() {
         behind(&format!(
             "sidecar is at {index}, the last encryption entry applied here is {}",
             inputs.state.raft_applied_index
@@ -159,7 +160,7 @@ fn check_agreement(sidecar: Option<&Sidecar>, inputs: &GuardInputs<'_>) -> Resul
     Ok(())
 }
 
-/// Refuses a release that lacks a phase which is on.
+/// Refuses to start if the release does not support a phase that is already active.
 fn check_release(release: Release, sidecar: &Sidecar) -> Result<(), GuardError> {
     let too_old = |text| refuse("ErrReleaseTooOld", "--release", text);
     if sidecar.storage_envelope_active && release < Release::Stage6D {
@@ -209,8 +210,8 @@ fn check_members(sidecar: &Sidecar, members: &Peers) -> Result<(), GuardError> {
     Ok(())
 }
 
-/// A node with a new disk begins above the epochs its id has had.
-fn check_newcomer(last_seen: &[(u32, u16)]) -> Result<(), GuardError> {
+/// Checks that a node with a new disk can start at a higher epoch than any its ID has used.
+fn check_joining_node(last_seen: &[(u32, u16)]) -> Result<(), GuardError> {
     match last_seen.iter().find(|(_, seen)| *seen == u16::MAX) {
         None => Ok(()),
         Some((id, _)) => refuse(
@@ -256,8 +257,8 @@ fn check_epochs(sidecar: &Sidecar, last_seen: &[(u32, u16)]) -> Result<(), Guard
     Ok(())
 }
 
-/// The active keys with an epoch that each start raises. Before the raft cutover no process seals under the raft key,
-/// so its epoch stays 0, and elastickv's guards leave it out as well.
+/// Returns the active keys whose epoch is incremented at each startup. Nothing is encrypted with the Raft key before
+/// the Raft cutover, so its epoch stays 0 until then. elastickv's guards skip it too.
 pub(super) fn active(sidecar: &Sidecar) -> Vec<(u32, &SidecarKey)> {
     let mut ids = vec![sidecar.active.of(Purpose::Storage)];
     if sidecar.raft_envelope_cutover_index != 0 {

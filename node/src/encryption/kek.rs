@@ -1,4 +1,4 @@
-//! The key-encryption key: read from its file, wraps and unwraps data-encryption keys.
+//! The key-encryption key (KEK), which is loaded from a file and wraps and unwraps data-encryption keys (DEKs).
 //!
 //! A wrapped DEK is `nonce(12) ‖ AES-256-GCM(KEK, nonce, DEK(32), no AAD) ‖ tag(16)`.
 
@@ -14,14 +14,14 @@ use zeroize::Zeroizing;
 
 use super::envelope::NONCE_BYTES;
 
-/// Bytes of a bare key.
+/// The length of an unwrapped key.
 pub const KEY_BYTES: usize = 32;
 pub const WRAPPED_BYTES: usize = NONCE_BYTES + KEY_BYTES + 16;
 
-/// A bare data-encryption key; wiped when dropped.
+/// An unwrapped data-encryption key. It is zeroed on drop.
 pub type Dek = Zeroizing<[u8; KEY_BYTES]>;
 
-/// Why a key-encryption key was not loaded, with elastickv's texts.
+/// An error loading the key-encryption key. Uses elastickv's error texts.
 #[derive(Debug, Error)]
 #[error("failed to load KEK from {path} (--kekFile): {why}")]
 pub struct KekError {
@@ -29,28 +29,28 @@ pub struct KekError {
     why: String,
 }
 
-/// Why a wrapped key does not open.
+/// An error unwrapping a key.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 pub enum UnwrapError {
-    /// The bytes are too few or too many for a wrapped key.
+    /// The wrapped key has the wrong length.
     #[error("kek-unwrap: wrapped DEK has {0} bytes, want 60")]
     Length(usize),
-    /// It was wrapped by another KEK, or its bytes were changed.
+    /// The key was wrapped with a different KEK or has been modified.
     #[error("kek-unwrap: wrapped DEK does not open under this KEK")]
     DoesNotOpen,
 }
 
-/// A key-encryption key. Never printed, never written.
+/// A key-encryption key. It is never logged or written to disk.
 pub struct Kek {
     cipher: Aes256Gcm,
     bytes: Dek,
 }
 
 impl Kek {
-    /// Reads a KEK file: a regular file of exactly 32 raw bytes that only its owner can read.
+    /// Loads a KEK file, which must be a regular file of exactly 32 raw bytes that only its owner can access.
     ///
     /// # Errors
-    /// [`KekError`].
+    /// See [`KekError`].
     pub fn load(path: &Path) -> Result<Self, KekError> {
         let failed = |why: String| KekError {
             path: path.display().to_string(),
@@ -82,10 +82,10 @@ impl Kek {
         })
     }
 
-    /// Opens a wrapped key.
+    /// Unwraps a key.
     ///
     /// # Errors
-    /// [`UnwrapError`].
+    /// See [`UnwrapError`].
     pub fn unwrap(&self, wrapped: &[u8]) -> Result<Dek, UnwrapError> {
         if wrapped.len() != WRAPPED_BYTES {
             return Err(UnwrapError::Length(wrapped.len()));
@@ -105,7 +105,7 @@ impl Kek {
     /// Wraps a key.
     ///
     /// # Errors
-    /// [`UnwrapError::DoesNotOpen`] when the cipher refuses, which it never does for 32 bytes.
+    /// Returns [`UnwrapError::DoesNotOpen`] if the cipher fails, which never happens for 32 bytes.
     pub fn wrap(&self, dek: &Dek) -> Result<Vec<u8>, UnwrapError> {
         let nonce: [u8; NONCE_BYTES] = rand::random();
         let sealed = self
@@ -115,7 +115,7 @@ impl Kek {
         Ok([&nonce[..], &sealed].concat())
     }
 
-    /// The bare bytes: only seeded bugs let them out.
+    /// Returns the raw key bytes. Only seeded bugs leak them.
     pub fn expose(&self) -> &[u8; KEY_BYTES] {
         &self.bytes
     }
@@ -128,8 +128,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kek_is_a_file_of_32_bytes_for_its_owner_alone() {
-        let dir = tempfile::tempdir().expect("a folder");
+    fn kek_file_must_be_32_bytes_and_owner_only() {
+        let dir = tempfile::tempdir().expect("temp dir");
         let path = dir.path().join("kek");
         let load = |bytes: usize, mode| {
             write(&path, vec![7; bytes]).expect("a file");

@@ -1,8 +1,8 @@
-//! Encryption at rest, by the rules of `docs/encryption.md`: what lies in the log, on disk and in the
-//! sidecar, which process may seal under which key, and what a start must refuse.
+//! Encryption at rest, as specified in `docs/encryption.md`. This module defines the contents of the log, the disk
+//! and the sidecar, which process may encrypt with which key, and when a node must refuse to start.
 //!
-//! The replicated [`State`] and the writer registry live among the rows of the state
-//! machine; the [`Sidecar`] is their projection onto one node, written before them.
+//! The replicated [`State`] and the writer registry are stored as rows of the state machine. The [`Sidecar`] is their
+//! projection onto one node and is written before them.
 
 mod applier;
 mod envelope;
@@ -26,4 +26,4 @@ pub use payload::{KeyEntry, KeyEntryError, Purpose, ROWS_MAX, WriterRow};
 pub use registry::{Slot, Writer, node_id};
 pub use sidecar::{Sidecar, SidecarError};
 pub use state::{KEY as STATE_KEY, State};
-pub use validate::{Acceptance, KeyRefusal, validate};
+pub use validate::{Acceptance, KeyRejection, validate};

@@ -1,5 +1,5 @@
-//! One node's side of encryption: its KEK, its sidecar, the keys it holds, the epochs of
-//! this process, and under which keys it may seal. Shared by all threads.
+//! A node's local encryption state, shared by all threads: its KEK, its sidecar, the loaded keys, this process's
+//! epochs, and the keys that it is registered to encrypt with.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -22,10 +22,10 @@ use crate::flags::Flags;
 use crate::peers;
 use crate::release::Release;
 
-/// Why this node could not take over a replicated state.
+/// An error adopting a replicated state on this node.
 #[derive(Debug, Error)]
 pub enum AdoptError {
-    /// This node can't hold keys: HaltApply.
+    /// This node cannot load the keys, so it must halt (HaltApply).
     #[error("{0}")]
     CannotHold(String),
     /// The sidecar could not be written.
@@ -33,16 +33,16 @@ pub enum AdoptError {
     Sidecar(#[from] SidecarError),
 }
 
-/// The keys of this process, and those under which it may seal.
+/// The keys that this process has loaded, and which of them it may encrypt with.
 struct HeldKeys {
     sidecar: Option<Sidecar>,
     keys: HashMap<u32, (Purpose, Aes256Gcm)>,
     epochs: Epochs,
-    /// Keys under which this process' row is committed, in the order it was.
+    /// The keys for which this process's registry row is committed, in commit order.
     registered: Vec<u32>,
 }
 
-/// One node's encryption.
+/// The encryption state of one node.
 pub struct Encryption {
     release: Release,
     full_node_id: u64,
@@ -53,18 +53,18 @@ pub struct Encryption {
     storage_count: AtomicU64,
     raft_count: AtomicU64,
     rotation_pending: AtomicBool,
-    /// For seeded bugs.
+    /// State used by seeded bugs.
     earlier: EarlierValues,
 }
 
 impl Encryption {
-    /// A node's encryption by its flags; reads the KEK file and nothing else.
+    /// Creates the encryption state from the flags. The KEK file is the only file that it reads.
     ///
     /// # Errors
-    /// A KEK file that can't be used.
+    /// Fails if the KEK file is unusable.
     pub fn new(flags: &Flags) -> Result<Self, KekError> {
         let kek = match flags.kek_file.as_str() {
-            // Releases before 6B take the flag and do not look at it.
+            // Releases before 6B accept the flag and ignore it.
             "" => None,
             _ if flags.release < Release::Stage6B => None,
             file => Some(Kek::load(Path::new(file))?),
@@ -97,17 +97,17 @@ impl Encryption {
         self.held.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The release this process behaves as.
+    /// Returns the release that this process emulates.
     pub fn release(&self) -> Release {
         self.release
     }
 
-    /// FNV-1a 64 of this node's raft id.
+    /// Returns the FNV-1a 64 hash of this node's Raft ID.
     pub fn full_node_id(&self) -> u64 {
         self.full_node_id
     }
 
-    /// Whether `--encryption-enabled` is set.
+    /// Returns true if `--encryption-enabled` is set.
     pub fn enabled(&self) -> bool {
         self.enabled
     }
@@ -116,12 +116,13 @@ impl Encryption {
         self.kek.as_ref()
     }
 
-    /// Where the sidecar lies, if the flags say so.
+    /// Returns the sidecar path, if one is configured.
     pub fn path(&self) -> Option<&Path> {
         self.path.as_deref()
     }
 
-    /// Whether mutators may go on: flag, KEK and sidecar path, on a release that can propose.
+    /// Returns true if mutating calls are allowed. They require the flag, a KEK, a sidecar path and a release that
+    /// can propose.
     pub fn may_mutate(&self) -> bool {
         if self.release == Release::Stage6A && bugs::on(Bug::InertProposes) {
             return true;
@@ -130,7 +131,7 @@ impl Encryption {
         self.release >= Release::Stage6B && flag && self.kek.is_some() && self.path.is_some()
     }
 
-    /// Whether this member can take part in a cutover.
+    /// Returns true if this member can take part in a cutover.
     pub fn is_capable(&self) -> bool {
         self.release >= Release::Stage6D
             && self.enabled
@@ -138,20 +139,20 @@ impl Encryption {
             && self.path.is_some()
     }
 
-    /// Whether the rotation that a start asked for is under way.
+    /// Returns true while the startup rotation is in progress.
     pub fn rotation_pending(&self) -> bool {
         self.rotation_pending.load(Ordering::Acquire)
     }
 
-    /// Says that the rotation that a start asked for begins or has ended.
+    /// Marks the startup rotation as in progress or finished.
     pub fn set_rotation_pending(&self, pending: bool) {
         self.rotation_pending.store(pending, Ordering::Release);
     }
 
-    /// Whether keys can be applied here, or why not.
+    /// Checks that this node can apply entries that contain keys.
     ///
     /// # Errors
-    /// The text to halt with.
+    /// Returns the reason for halting.
     pub fn can_hold_keys(&self) -> Result<(), String> {
         if self.release < Release::Stage6B || self.kek.is_none() {
             return Err(
@@ -168,18 +169,18 @@ impl Encryption {
         Ok(())
     }
 
-    /// Whether this release seals values.
+    /// Returns true if this release can encrypt values.
     pub fn seals_values(&self) -> bool {
         self.release >= Release::Stage6D
     }
 
-    /// Whether this node has applied the storage cutover, by its sidecar.
+    /// Returns true if the sidecar shows that this node has applied the storage cutover.
     pub fn has_storage_cutover(&self) -> bool {
         let held = self.held();
         (held.sidecar.as_ref()).is_some_and(|sidecar| sidecar.storage_envelope_active)
     }
 
-    /// `phase-one-turns-off`: the sidecar says that values are in the clear.
+    /// For `phase-one-turns-off`: returns true if the sidecar shows that values are stored unencrypted.
     pub fn forgot_phase_1(&self) -> bool {
         bugs::on(Bug::PhaseOneTurnsOff)
             && self
@@ -187,15 +188,15 @@ impl Encryption {
                 .is_some_and(|sidecar| !sidecar.storage_envelope_active)
     }
 
-    /// Whether this release seals log entries.
+    /// Returns true if this release can encrypt log entries.
     pub fn seals_entries(&self) -> bool {
         self.release >= Release::Stage6E
     }
 
-    /// Opens a wrapped key under this node's KEK.
+    /// Unwraps a key with this node's KEK.
     ///
     /// # Errors
-    /// [`UnwrapError`]; also when there is no KEK.
+    /// Returns an [`UnwrapError`] if unwrapping fails or there is no KEK.
     pub fn unwrap(&self, wrapped: &[u8]) -> Result<Dek, UnwrapError> {
         match &self.kek {
             Some(kek) => kek.unwrap(wrapped),
@@ -203,17 +204,17 @@ impl Encryption {
         }
     }
 
-    /// The sidecar as this process last wrote or read it.
+    /// Returns the sidecar as this process last wrote or read it.
     pub fn sidecar(&self) -> Option<Sidecar> {
         self.held().sidecar.clone()
     }
 
-    /// The epochs of this process.
+    /// Returns this process's epochs.
     pub fn epochs(&self) -> Epochs {
         self.held().epochs
     }
 
-    /// Begins with what lies on disk, and the epochs this process will seal under.
+    /// Initializes the state from the sidecar on disk and the epochs that this process will encrypt with.
     pub fn begin(&self, sidecar: Option<Sidecar>, epochs: Epochs) {
         let mut held = self.held_mut();
         held.epochs = epochs;
@@ -234,12 +235,12 @@ impl Encryption {
                 let cipher = Aes256Gcm::new(&(*dek).into());
                 held.keys.insert(id, (purpose, cipher));
             }
-            // The guards and the applier refuse a key that does not open; here it is only left out.
+            // The guards and the applier reject keys that cannot be unwrapped, so just skip the key here.
             Err(error) => tracing::warn!(key_id = id, "{error}"),
         }
     }
 
-    /// Holds a key that the log speaks of, before its entry is applied.
+    /// Loads keys from the log before their entries are applied.
     pub fn hold_early(&self, state: &State) {
         let mut held = self.held_mut();
         for key in &state.keys {
@@ -247,17 +248,17 @@ impl Encryption {
         }
     }
 
-    /// Makes a newer replicated state this node's: the sidecar first, durably, then the keys.
+    /// Adopts a newer replicated state. It durably writes the sidecar first and then loads the keys.
     ///
     /// # Errors
-    /// [`AdoptError`]; nothing changed then.
+    /// See [`AdoptError`]. Nothing changes on error.
     pub fn adopt(&self, state: &State) -> Result<(), AdoptError> {
         if !state.is_bootstrapped() {
             return Ok(());
         }
         self.can_hold_keys().map_err(AdoptError::CannotHold)?;
         let mut held = self.held_mut();
-        // A snapshot brings keys past the applier, which would have halted at one that does not open.
+        // Keys from a snapshot bypass the applier, which would have halted at a key that cannot be unwrapped.
         for key in state
             .keys
             .iter()
@@ -285,10 +286,10 @@ impl Encryption {
         Ok(())
     }
 
-    /// As [`Encryption::adopt`], for the state of a snapshot.
+    /// Like [`Encryption::adopt`], but for the state in a snapshot.
     ///
     /// # Errors
-    /// As there.
+    /// See [`Encryption::adopt`].
     pub fn adopt_from_snapshot(&self, state: &State) -> Result<(), AdoptError> {
         let before = self.storage_key();
         self.adopt(state)?;
@@ -296,7 +297,7 @@ impl Encryption {
         Ok(())
     }
 
-    /// `follower-keeps-old-key`, on every node with an even full id.
+    /// Applies `follower-keeps-old-key` on nodes with an even full ID.
     fn keep_old_key(&self, before: &Sidecar, next: &mut Sidecar) {
         if bugs::on(Bug::FollowerKeepsOldKey)
             && before.active.storage != 0
@@ -306,7 +307,7 @@ impl Encryption {
         }
     }
 
-    /// Notes a committed registry row: if it is this process' own, it may seal under it.
+    /// Records a committed registry row. If the row is this process's own, the process may now encrypt with that key.
     pub fn note_row(&self, slot: Slot, writer: Writer) {
         if writer.full_node_id != self.full_node_id {
             return;
@@ -318,17 +319,17 @@ impl Encryption {
         }
     }
 
-    /// Notes that this process' row under a key is committed.
+    /// Records that this process's registry row for a key is committed.
     pub fn mark_registered(&self, dek_id: u32) {
         mark(&mut self.held_mut(), dek_id);
     }
 
-    /// Whether this process may seal under a key.
+    /// Returns true if this process may encrypt with a key.
     pub fn is_registered(&self, dek_id: u32) -> bool {
         self.held().registered.contains(&dek_id)
     }
 
-    /// The active keys under which this process is not registered yet, with its epoch.
+    /// Returns the active keys for which this process is not yet registered, each with the process's epoch.
     pub fn missing_registrations(&self) -> Vec<(u32, u16)> {
         if !self.seals_values() || !self.enabled {
             return Vec::new();
@@ -344,8 +345,8 @@ impl Encryption {
             .collect()
     }
 
-    /// The storage key to seal under: the active one as soon as this process is registered
-    /// under it, until then the last one it is registered under.
+    /// Returns the storage key to encrypt with. This is the active key once this process is registered for it, and
+    /// until then the key that it most recently registered for.
     pub fn storage_key(&self) -> Option<u32> {
         let held = self.held();
         let active = held.sidecar.as_ref()?.active.storage;
@@ -367,10 +368,10 @@ impl Encryption {
         }
     }
 
-    /// Seals a value for its row.
+    /// Encrypts a value for its row.
     ///
     /// # Errors
-    /// [`EnvelopeError`].
+    /// See [`EnvelopeError`].
     pub fn seal_value(
         &self,
         header: &[u8],
@@ -391,10 +392,10 @@ impl Encryption {
         envelope::seal(cipher, key_id, nonce, &aad, &body)
     }
 
-    /// Opens a value that lies in a row.
+    /// Decrypts the value of a row.
     ///
     /// # Errors
-    /// [`EnvelopeError`].
+    /// See [`EnvelopeError`].
     pub fn open_value(
         &self,
         header: &[u8],
@@ -414,10 +415,10 @@ impl Encryption {
         super::seeded::open_under_any(&held.keys, sealed, &aad, opened)
     }
 
-    /// Seals a proposal's payload under the raft key `key_id`.
+    /// Encrypts a proposal's payload with the Raft key `key_id`.
     ///
     /// # Errors
-    /// [`EnvelopeError`].
+    /// See [`EnvelopeError`].
     pub fn seal_payload(&self, key_id: u32, payload: &[u8]) -> Result<Vec<u8>, EnvelopeError> {
         let count = self.next(&self.raft_count)?;
         let held = self.held();
@@ -432,10 +433,10 @@ impl Encryption {
         envelope::seal(cipher, key_id, nonce, &envelope::raft_aad(key_id), payload)
     }
 
-    /// Opens a payload of the log.
+    /// Decrypts a log payload.
     ///
     /// # Errors
-    /// [`EnvelopeError`].
+    /// See [`EnvelopeError`].
     pub fn open_payload(&self, sealed: &[u8]) -> Result<Vec<u8>, EnvelopeError> {
         let key_id = envelope::key_id(sealed)?;
         let held = self.held();

@@ -1,5 +1,5 @@
-//! What encryption entries say in the log: `0x03` registration, `0x04` bootstrap, `0x05`
-//! the rotation family; big endian throughout (elastickv's layouts).
+//! The log format of encryption entries, which matches elastickv's: `0x03` is a registration, `0x04` a bootstrap and
+//! `0x05` the rotation family. All integers are big-endian.
 
 use bytes::{Buf, BufMut, Bytes};
 use thiserror::Error;
@@ -17,10 +17,10 @@ const VERSION: u8 = 0x01;
 const ROTATE_DEK: u8 = 0x01;
 const ENABLE_STORAGE: u8 = 0x04;
 const ENABLE_RAFT: u8 = 0x05;
-/// A bootstrap has at most this many registry rows.
+/// The maximum number of registry rows in a bootstrap.
 pub const ROWS_MAX: usize = 16_384;
 
-/// What a DEK seals.
+/// What a DEK encrypts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Purpose {
@@ -30,72 +30,72 @@ pub enum Purpose {
     Raft,
 }
 
-/// A writer registry row as an entry carries it.
+/// A writer registry row as it appears in a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WriterRow {
-    /// The key that the writer seals under.
+    /// The key that the writer encrypts with.
     pub dek_id: u32,
-    /// FNV-1a 64 of the writer's raft id.
+    /// The FNV-1a 64 hash of the writer's Raft ID.
     pub full_node_id: u64,
-    /// The epoch the writer seals under.
+    /// The epoch that the writer encrypts with.
     pub local_epoch: u16,
 }
 
 /// An encryption entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyEntry {
-    /// A writer says under which epoch it will seal.
+    /// Registers the epoch that a writer will encrypt with.
     Register(WriterRow),
-    /// Both first DEKs, and rows for every member.
+    /// Installs the first two DEKs and registry rows for every member.
     Bootstrap {
-        /// The storage key's id and wrapped bytes.
+        /// The storage key's ID and wrapped bytes.
         storage: (u32, Bytes),
-        /// The raft key's id and wrapped bytes.
+        /// The Raft key's ID and wrapped bytes.
         raft: (u32, Bytes),
-        /// Rows of all members.
+        /// The registry rows of all members.
         rows: Vec<WriterRow>,
     },
-    /// A new active DEK.
+    /// Installs a new active DEK.
     Rotate {
         /// The purpose of the key.
         purpose: Purpose,
-        /// The wrapped bytes of the key; its id is the row's.
+        /// The wrapped key. Its ID is in `row`.
         wrapped: Bytes,
-        /// The proposer's row under it.
+        /// The proposer's registry row for the new key.
         row: WriterRow,
     },
-    /// Phase 1: values are sealed from here on.
+    /// Starts phase 1, in which values are encrypted.
     EnableStorage {
-        /// The proposer's row under the active storage key.
+        /// The proposer's registry row for the active storage key.
         row: WriterRow,
     },
-    /// Phase 2: entries above this one are sealed.
+    /// Starts phase 2, in which all later log entries are encrypted.
     EnableRaft {
-        /// The proposer's row under the active raft key.
+        /// The proposer's registry row for the active Raft key.
         row: WriterRow,
     },
 }
 
-/// Bytes that are no encryption entry this store knows.
+/// An error decoding an encryption entry.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 pub enum KeyEntryError {
-    /// Cut short, or longer than it says.
+    /// The entry is truncated or has trailing bytes.
     #[error("entry 0x{0:02x} is cut short or too long")]
     Length(u8),
-    /// A version, sub-tag or purpose of a later release.
+    /// The entry has a version, sub-tag or purpose from a later release.
     #[error("entry 0x{opcode:02x} has unknown {what} 0x{value:02x}")]
     Unknown {
         /// The entry's opcode.
         opcode: u8,
-        /// What is unknown.
+        /// The name of the field with the unknown value.
         what: &'static str,
-        /// What it says.
+        /// The unknown value.
         value: u8,
     },
 }
 
 impl KeyEntry {
-    /// The first release that can apply it.
+    /// Returns the first release that can apply this entry.
     pub fn stage(&self) -> Release {
         match self {
             KeyEntry::Register(_) => Release::Stage6A,
@@ -105,7 +105,7 @@ impl KeyEntry {
         }
     }
 
-    /// The payload to put into the log, opcode first.
+    /// Encodes the entry as a log payload that starts with the opcode.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         match self {
@@ -143,10 +143,10 @@ impl KeyEntry {
         out
     }
 
-    /// Reads a payload that has one of the three opcodes.
+    /// Decodes a payload that starts with one of the three opcodes.
     ///
     /// # Errors
-    /// [`KeyEntryError`].
+    /// See [`KeyEntryError`].
     pub fn decode(payload: &[u8]) -> Result<Self, KeyEntryError> {
         let opcode = payload.first().copied().unwrap_or(0);
         let mut reader = Reader {
@@ -286,7 +286,7 @@ mod tests {
     };
 
     #[test]
-    fn entries_round_trip_and_nothing_else_is_read() {
+    fn entries_round_trip_and_reject_wrong_length() {
         let wrapped = Bytes::from_static(&[5; 60]);
         let entries = [
             KeyEntry::Register(ROW),
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registration_lies_as_documented() {
+    fn registration_has_documented_layout() {
         let bytes = KeyEntry::Register(ROW).encode();
         assert_eq!(bytes.len(), 16);
         assert_eq!(bytes[..6], [3, 1, 1, 2, 3, 4]);

@@ -1,38 +1,38 @@
-//! The writer registry: replicated rows `(dek_id, node_id16) → {full_node_id,
-//! first_seen_local_epoch, last_seen_local_epoch}`, kept among the state's rows.
+//! The writer registry, which consists of replicated rows `(dek_id, node_id16) → {full_node_id,
+//! first_seen_local_epoch, last_seen_local_epoch}` in the state machine.
 
 use super::payload::WriterRow;
 
-/// First bytes of every registry row's key.
+/// The key prefix of all registry rows.
 pub const PREFIX: &[u8] = b"!encryption|writers|";
 
 /// A registry row's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Writer {
-    /// The writer's full id.
+    /// The writer's full node ID.
     pub full_node_id: u64,
-    /// The epoch it was first registered with.
+    /// The epoch of the writer's first registration.
     pub first_seen: u16,
-    /// The epoch it was last registered with.
+    /// The epoch of the writer's latest registration.
     pub last_seen: u16,
 }
 
-/// A registry row's key: what the row is about.
+/// The key of a registry row, which identifies a DEK and a writer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Slot {
-    /// The key.
+    /// The ID of the DEK.
     pub dek_id: u32,
-    /// Low 16 bits of the writer's full id.
+    /// The low 16 bits of the writer's full node ID.
     pub node_id: u16,
 }
 
-/// The 16 bits of a full id that nonces and rows carry.
+/// Returns the 16 bits of a full node ID that are used in nonces and registry keys.
 pub fn node_id(full_node_id: u64) -> u16 {
     full_node_id as u16
 }
 
 impl Slot {
-    /// The slot a row goes into.
+    /// Returns the slot of a row.
     pub fn of(row: &WriterRow) -> Self {
         Self {
             dek_id: row.dek_id,
@@ -40,7 +40,7 @@ impl Slot {
         }
     }
 
-    /// The slot's key among the state's rows.
+    /// Returns the slot's row key in the state machine.
     pub fn key(self) -> Vec<u8> {
         let mut key = PREFIX.to_vec();
         key.extend_from_slice(&self.dek_id.to_be_bytes());
@@ -51,7 +51,7 @@ impl Slot {
 }
 
 impl Writer {
-    /// The value as stored.
+    /// Encodes the value for storage.
     pub fn encode(self) -> [u8; 12] {
         let mut value = [0; 12];
         value[..8].copy_from_slice(&self.full_node_id.to_be_bytes());
@@ -60,7 +60,7 @@ impl Writer {
         value
     }
 
-    /// The value from what is stored; `None` for other bytes.
+    /// Decodes a stored value. Returns `None` if it is malformed.
     pub fn decode(value: &[u8]) -> Option<Self> {
         let value: &[u8; 12] = value.try_into().ok()?;
         let (id, epochs) = value.split_first_chunk::<8>()?;
@@ -75,19 +75,19 @@ impl Writer {
 /// The effect of a row on its slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Registration {
-    /// First of its slot.
+    /// The slot was empty.
     Insert(Writer),
-    /// A greater epoch than any before.
+    /// The epoch is higher than the registered one.
     Advance(Writer),
-    /// The epoch is the one already there.
+    /// The epoch equals the registered one.
     Same,
-    /// The epoch is below the one already there.
+    /// The epoch is lower than the registered one.
     Behind(Writer),
-    /// Another node has these 16 bits.
+    /// Another node has the same 16-bit ID.
     Collision(Writer),
 }
 
-/// The cases of a registration.
+/// Classifies a registration against the current contents of its slot.
 pub fn register(before: Option<Writer>, row: &WriterRow) -> Registration {
     let Some(writer) = before else {
         return Registration::Insert(Writer {
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_lie_as_documented_and_the_cases_are_told_apart() {
+    fn row_layout_and_registration_cases() {
         let row = |full_node_id, local_epoch| WriterRow {
             dek_id: 7,
             full_node_id,
@@ -123,7 +123,7 @@ mod tests {
         let slot = Slot::of(&row(0x00ab_0102, 3));
         assert_eq!(slot.key(), b"!encryption|writers|\0\0\0\x07|\x01\x02");
         let Registration::Insert(writer) = register(None, &row(0x00ab_0102, 3)) else {
-            panic!("an empty slot takes a row");
+            panic!("an empty slot should accept a row");
         };
         assert_eq!(Writer::decode(&writer.encode()), Some(writer));
         assert_eq!(Writer::decode(&[0; 11]), None);

@@ -1,5 +1,5 @@
-//! The key sidecar: the file that `--encryptionSidecarPath` names. JSON, owner-only, and
-//! crash-durable: temporary, fsync, rename, fsync of the folder.
+//! The key sidecar, which is the file given by `--encryptionSidecarPath`. It is JSON, accessible only to its owner,
+//! and written crash-safely: write a temporary file, fsync it, rename it and fsync the directory.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -17,10 +17,10 @@ use super::state::{Active, State, from_base64, to_base64};
 use crate::bugs::{self, Bug};
 use crate::database;
 
-/// The version this store writes; it reads 1 too.
+/// The version that this store writes. It also reads version 1.
 const VERSION: u64 = 2;
 
-/// Why a sidecar could not be read or written.
+/// An error reading or writing a sidecar.
 #[derive(Debug, Error)]
 pub enum SidecarError {
     /// The node has no sidecar file.
@@ -29,60 +29,60 @@ pub enum SidecarError {
     /// The file could not be read or written.
     #[error("sidecar {path}: {source}")]
     Disk {
-        /// Which file or folder.
+        /// The affected file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The file is not a sidecar.
+    /// The file is not a valid sidecar.
     #[error("encryption: parse sidecar: {0}")]
     Parse(String),
-    /// A later release wrote it.
+    /// The file was written by a later release.
     #[error("unsupported sidecar version: got version {0}, want 1..2")]
     Version(u64),
 }
 
-/// A key as a sidecar has it.
+/// A key entry in a sidecar.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SidecarKey {
-    /// What it seals.
+    /// What the key encrypts.
     pub purpose: Purpose,
-    /// Its bytes, wrapped under the KEK.
+    /// The key, wrapped with the KEK.
     #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
     pub wrapped: Bytes,
-    /// When this node learned it, RFC 3339.
+    /// When this node learned of the key, in RFC 3339 format.
     #[serde(default)]
     pub created: String,
-    /// The epoch this node last sealed under with it.
+    /// The last epoch that this node used with the key.
     #[serde(default)]
     pub local_epoch: u16,
 }
 
-/// A sidecar's content.
+/// The contents of a sidecar.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sidecar {
     version: u64,
-    /// Index of the last bootstrap or rotation-family entry in it.
+    /// The index of the last bootstrap or rotation-family entry that the sidecar reflects.
     pub raft_applied_index: u64,
-    /// Whether values are sealed.
+    /// Whether values are encrypted.
     pub storage_envelope_active: bool,
-    /// Index of the entry that made it so.
+    /// The log index of the storage cutover.
     #[serde(default)]
     pub storage_envelope_cutover_index: u64,
-    /// Log index of the raft cutover; 0 before it.
+    /// The log index of the Raft cutover, or 0 before it.
     pub raft_envelope_cutover_index: u64,
-    /// Keys in use.
+    /// The active keys.
     pub active: Active,
-    /// Every key, by decimal id.
+    /// All keys, by decimal ID.
     #[serde(default)]
     pub keys: BTreeMap<u32, SidecarKey>,
 }
 
 impl Sidecar {
-    /// Reads a sidecar, and refuses one that contradicts itself.
+    /// Reads a sidecar and rejects it if it is inconsistent.
     ///
     /// # Errors
-    /// [`SidecarError`].
+    /// See [`SidecarError`].
     pub fn read(path: &Path) -> Result<Self, SidecarError> {
         let text = fs::read(path).map_err(|source| match source.kind() {
             io::ErrorKind::NotFound => SidecarError::Missing,
@@ -129,8 +129,8 @@ impl Sidecar {
         Ok(())
     }
 
-    /// What the replicated state looks like in a sidecar: keys known `before` keep what is
-    /// this node's own, new ones begin at this process' epoch.
+    /// Builds a sidecar from the replicated state. Keys that are already in `before` keep their node-local fields,
+    /// and new keys start at this process's epoch.
     pub fn project(before: Option<&Sidecar>, state: &State, epochs: Epochs) -> Self {
         let now = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
         let keys = state.keys.iter().map(|known| {
@@ -154,10 +154,10 @@ impl Sidecar {
         }
     }
 
-    /// Writes the sidecar durably: on return it is there whatever happens next.
+    /// Writes the sidecar durably, so that it survives any crash once this returns.
     ///
     /// # Errors
-    /// [`SidecarError::Disk`]: the old sidecar is then still whole.
+    /// Returns [`SidecarError::Disk`] on a disk error. The old sidecar is then still intact.
     pub fn write(&self, path: &Path) -> Result<(), SidecarError> {
         let disk = |path: &Path| {
             let path = path.to_owned();
@@ -186,7 +186,7 @@ impl Sidecar {
         database::sync_dir(folder).map_err(disk(folder))
     }
 
-    /// Every key by id, wrapped.
+    /// Returns all wrapped keys by ID.
     pub fn wrapped(&self) -> std::collections::HashMap<u32, Bytes> {
         let keys = self.keys.iter();
         keys.map(|(id, key)| (*id, key.wrapped.clone())).collect()
@@ -196,14 +196,14 @@ impl Sidecar {
 /// The epochs of one process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Epochs {
-    /// For storage envelopes.
+    /// The epoch for storage envelopes.
     pub storage: u16,
-    /// For raft envelopes.
+    /// The epoch for Raft envelopes.
     pub raft: u16,
 }
 
 impl Epochs {
-    /// The epoch of a purpose.
+    /// Returns the epoch for a purpose.
     pub fn of(&self, purpose: Purpose) -> u16 {
         match purpose {
             Purpose::Storage => self.storage,
@@ -212,7 +212,7 @@ impl Epochs {
     }
 }
 
-/// The folder a sidecar lies in.
+/// Returns the directory that contains a sidecar.
 pub fn folder(path: &Path) -> &Path {
     match path.parent() {
         Some(folder) if !folder.as_os_str().is_empty() => folder,
@@ -220,11 +220,11 @@ pub fn folder(path: &Path) -> &Path {
     }
 }
 
-/// Checks that the folder of a sidecar can be made durable, leaving nothing there.
+/// Checks that the sidecar's directory can be fsynced, without creating anything in it.
 ///
 /// # Errors
-/// What the system said.
-pub fn probe_folder(path: &Path) -> io::Result<()> {
+/// Returns the underlying I/O error.
+pub fn probe_directory(path: &Path) -> io::Result<()> {
     File::open(folder(path))?.sync_all()
 }
 
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sidecar_is_read_as_it_was_written() -> Result<(), Box<dyn std::error::Error>> {
+    fn sidecar_round_trips() -> Result<(), Box<dyn std::error::Error>> {
         let dir = tempfile::tempdir()?;
         let path = dir.path().join("keys.json");
         assert!(matches!(Sidecar::read(&path), Err(SidecarError::Missing)));
@@ -271,7 +271,7 @@ mod tests {
         sidecar.write(&path)?;
         assert_eq!(Sidecar::read(&path)?, sidecar);
         assert_eq!(sidecar.keys[&8].local_epoch, 4);
-        // What is the node's own stays when the state moves on.
+        // Node-local fields are preserved when the state changes.
         let later = Sidecar::project(Some(&sidecar), &state(), Epochs::default());
         assert_eq!(later, sidecar);
         sidecar.active.storage = 8;

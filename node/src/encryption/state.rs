@@ -1,6 +1,6 @@
-//! The replicated part of what a sidecar says: a row of the state, the same on every
-//! replica at the same log index. It travels with snapshots, so that a node that gets no
-//! encryption entry because of one holds its keys (wrapped) before it applies anything.
+//! The replicated part of the sidecar's contents. It is a row of the state machine and is identical on all replicas
+//! at the same log index. Snapshots include it, so a node that skips encryption entries by installing a snapshot
+//! still has the wrapped keys before it applies anything.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -12,18 +12,18 @@ use super::payload::Purpose;
 /// The row's key.
 pub const KEY: &[u8] = b"!encryption|state";
 
-/// Keys in use; 0 = none.
+/// The IDs of the active keys, where 0 means none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Active {
-    /// The storage key's id.
+    /// The storage key's ID.
     pub storage: u32,
-    /// The raft key's id.
+    /// The Raft key's ID.
     pub raft: u32,
 }
 
 impl Active {
-    /// The key of a purpose.
+    /// Returns the ID of the active key for a purpose.
     pub fn of(&self, purpose: Purpose) -> u32 {
         match purpose {
             Purpose::Storage => self.storage,
@@ -32,12 +32,12 @@ impl Active {
     }
 }
 
-/// A key as replicated.
+/// A key in the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KnownKey {
     pub id: u32,
-    /// What it seals.
+    /// What the key encrypts.
     pub purpose: Purpose,
     #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
     pub wrapped: Bytes,
@@ -47,22 +47,22 @@ pub struct KnownKey {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct State {
-    /// Index of the last bootstrap or rotation-family entry in it.
+    /// The index of the last bootstrap or rotation-family entry that the state reflects.
     pub raft_applied_index: u64,
-    /// Whether values are sealed.
+    /// Whether values are encrypted.
     pub storage_envelope_active: bool,
-    /// Index of the entry that made it so.
+    /// The log index of the storage cutover.
     pub storage_envelope_cutover_index: u64,
-    /// Entries above this index are sealed; 0 = none are.
+    /// Entries after this index are encrypted. 0 means that no entries are.
     pub raft_envelope_cutover_index: u64,
-    /// Keys in use.
+    /// The active keys.
     pub active: Active,
-    /// Every key there ever was, in the order they came.
+    /// All keys that have ever existed, in creation order.
     pub keys: Vec<KnownKey>,
 }
 
 impl State {
-    /// Whether there are keys at all.
+    /// Returns true if the cluster has keys.
     pub fn is_bootstrapped(&self) -> bool {
         self.active.storage != 0
     }
@@ -72,12 +72,12 @@ impl State {
     }
 }
 
-/// Writes bytes as base64 text.
+/// Serializes bytes as base64.
 pub fn to_base64<S: Serializer>(bytes: &Bytes, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(&STANDARD.encode(bytes))
 }
 
-/// Reads bytes from base64 text.
+/// Deserializes bytes from base64.
 pub fn from_base64<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, D::Error> {
     let text = String::deserialize(deserializer)?;
     STANDARD

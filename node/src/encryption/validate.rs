@@ -1,5 +1,5 @@
-//! What a leader refuses before it proposes: every request that no replica could apply,
-//! and every late duplicate that would put something back. Nothing is proposed then.
+//! Validates encryption requests on the leader before they are proposed. It filters out requests that no replica
+//! could apply and late duplicates that would roll something back.
 
 use std::collections::BTreeMap;
 
@@ -14,19 +14,19 @@ use crate::bugs::{self, Bug};
 use crate::fsm::FsmError;
 use crate::peers::Peers;
 
-/// What is to be done with a request that is not refused.
+/// What to do with a valid request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acceptance {
-    /// It goes into the log.
+    /// Append the request to the log.
     Propose,
-    /// It says what is so already; for a cutover, since which index.
+    /// The request is already in effect. For a cutover, this holds the index of the original cutover.
     NoChange(Option<u64>),
 }
 
-/// Why a request is not proposed.
+/// The reason why a request is not proposed.
 #[derive(Debug, Error)]
-pub enum KeyRefusal {
-    /// Refused by name; nothing was proposed.
+pub enum KeyRejection {
+    /// The request was rejected with a named error, and nothing was proposed.
     #[error("encryption: {0}")]
     Refused(String),
     /// The state could not be read.
@@ -34,24 +34,24 @@ pub enum KeyRefusal {
     Fsm(#[from] FsmError),
 }
 
-fn refuse<T>(text: impl Into<String>) -> Result<T, KeyRefusal> {
-    Err(KeyRefusal::Refused(text.into()))
+fn refuse<T>(text: impl Into<String>) -> Result<T, KeyRejection> {
+    Err(KeyRejection::Refused(text.into()))
 }
 
 const NOT_BOOTSTRAPPED: &str = "ErrEncryptionNotBootstrapped: cluster is not bootstrapped: \
      cluster not bootstrapped (Active.Storage == 0) — call BootstrapEncryption first";
 
-/// Checks a request against the state at the end of the log.
+/// Validates a request against the state at the end of the log.
 ///
 /// # Errors
-/// [`KeyRefusal`].
+/// See [`KeyRejection`].
 pub fn validate(
     encryption: &Encryption,
     state: &State,
     members: &Peers,
     writer: impl Fn(Slot) -> Result<Option<Writer>, FsmError>,
     entry: &KeyEntry,
-) -> Result<Acceptance, KeyRefusal> {
+) -> Result<Acceptance, KeyRejection> {
     let bootstrap = matches!(entry, KeyEntry::Bootstrap { .. });
     if !bootstrap && !state.is_bootstrapped() && !bugs::on(Bug::InertProposes) {
         return refuse(NOT_BOOTSTRAPPED);
@@ -112,7 +112,7 @@ pub fn validate(
             check_wrapped(encryption, wrapped)?;
             let dek_id = state.active.of(*purpose);
             let active = WriterRow { dek_id, ..*row };
-            // A release that seals nothing doesn't register under the key of another node's rotation.
+            // A release that encrypts nothing doesn't register for keys that other nodes rotated in.
             if encryption.seals_values() || writer(Slot::of(&active))?.is_some() {
                 check_proposer(members, &writer, &active)?;
             } else {
@@ -137,7 +137,7 @@ pub fn validate(
     }
 }
 
-fn check_wrapped(encryption: &Encryption, wrapped: &[u8]) -> Result<(), KeyRefusal> {
+fn check_wrapped(encryption: &Encryption, wrapped: &[u8]) -> Result<(), KeyRejection> {
     if bugs::on(Bug::ProposesUnopened) {
         return Ok(());
     }
@@ -147,7 +147,7 @@ fn check_wrapped(encryption: &Encryption, wrapped: &[u8]) -> Result<(), KeyRefus
     }
 }
 
-fn check_colliding_member(members: &Peers, row: &WriterRow) -> Result<(), KeyRefusal> {
+fn check_colliding_member(members: &Peers, row: &WriterRow) -> Result<(), KeyRejection> {
     let namesake = members.keys().find(|id| {
         **id != row.full_node_id && registry::node_id(**id) == registry::node_id(row.full_node_id)
     });
@@ -164,12 +164,12 @@ fn check_colliding_member(members: &Peers, row: &WriterRow) -> Result<(), KeyRef
     }
 }
 
-/// A bootstrap's rows: every member is there, no two share 16 bits, none is behind.
+/// Checks that a bootstrap has a row for every member, with no 16-bit ID collisions and no epoch rollbacks.
 fn check_batch(
     members: &Peers,
     rows: &[WriterRow],
     writer: &impl Fn(Slot) -> Result<Option<Writer>, FsmError>,
-) -> Result<Acceptance, KeyRefusal> {
+) -> Result<Acceptance, KeyRejection> {
     let mut slots: BTreeMap<Slot, u64> = BTreeMap::new();
     for row in rows {
         check_colliding_member(members, row)?;
@@ -185,7 +185,8 @@ fn check_batch(
             Registration::Collision(known) => return refuse(collision(row, known)),
             _ => {}
         }
-        // No process has a later epoch before there are keys, and could register below it.
+        // Every process has epoch 0 before there are keys. A higher epoch here would make its later registration a
+        // rollback.
         if row.local_epoch != 0 {
             return refuse(format!(
                 "writer_batch must have every member at local_epoch 0: {:#x} has {}",
@@ -209,12 +210,12 @@ fn check_cutover(
     members: &Peers,
     writer: &impl Fn(Slot) -> Result<Option<Writer>, FsmError>,
     row: &WriterRow,
-) -> Result<Acceptance, KeyRefusal> {
+) -> Result<Acceptance, KeyRejection> {
     if row.dek_id != active {
         return refuse("cutover proposal raced a RotateDEK; try again");
     }
     check_proposer(members, writer, row)?;
-    // A member without a row could not seal its first value.
+    // A member without a registry row could not encrypt its first value.
     for (id, peer) in members {
         let slot = Slot {
             dek_id: active,
@@ -230,7 +231,7 @@ fn check_cutover(
     Ok(Acceptance::Propose)
 }
 
-fn check_member(members: &Peers, row: &WriterRow) -> Result<(), KeyRefusal> {
+fn check_member(members: &Peers, row: &WriterRow) -> Result<(), KeyRejection> {
     check_colliding_member(members, row)?;
     if !members.contains_key(&row.full_node_id) {
         return refuse(format!(
@@ -241,12 +242,12 @@ fn check_member(members: &Peers, row: &WriterRow) -> Result<(), KeyRefusal> {
     Ok(())
 }
 
-/// A proposer is a member, and names the epoch it is registered with.
+/// Checks that the proposer is a member and that its epoch is the registered one.
 fn check_proposer(
     members: &Peers,
     writer: &impl Fn(Slot) -> Result<Option<Writer>, FsmError>,
     row: &WriterRow,
-) -> Result<(), KeyRefusal> {
+) -> Result<(), KeyRejection> {
     check_member(members, row)?;
     match writer(Slot::of(row))? {
         Some(known) if row.local_epoch < known.last_seen => refuse(behind(row, known)),

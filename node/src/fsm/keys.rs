@@ -1,5 +1,5 @@
-//! The state machine's encryption rows: the replicated state, the writer registry, and the
-//! entries that change them.
+//! The encryption rows of the state machine (the replicated state and the writer registry), and the entries that
+//! change them.
 
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::encryption::{
 };
 use crate::wire::Command;
 
-/// How far `state-before-sidecar` is apart.
+/// The delay between the state write and the sidecar write in `state-before-sidecar`.
 const SIDECAR_LATER: Duration = Duration::from_millis(50);
 
 fn parse(value: &[u8]) -> Result<State, FsmError> {
@@ -21,7 +21,7 @@ fn parse(value: &[u8]) -> Result<State, FsmError> {
         .map_err(|error| FsmError::Row(format!("store: encryption state row: {error}")))
 }
 
-/// The encryption state's row; the default without one.
+/// Reads the encryption state row, or returns the default if there is none.
 pub(super) fn read(rows: &Keyspace) -> Result<State, FsmError> {
     match rows.get(STATE_KEY)? {
         Some(value) => parse(&value),
@@ -30,7 +30,7 @@ pub(super) fn read(rows: &Keyspace) -> Result<State, FsmError> {
 }
 
 impl Fsm {
-    /// The replicated encryption state.
+    /// Returns the replicated encryption state.
     pub fn keys(&self) -> Arc<State> {
         self.keys
             .read()
@@ -38,10 +38,10 @@ impl Fsm {
             .clone()
     }
 
-    /// Takes the encryption rows as they are now: after a snapshot, and at a start.
+    /// Reloads the encryption rows. Called at startup and after a snapshot is installed.
     ///
     /// # Errors
-    /// A failing disk or a mangled row.
+    /// Fails on a disk error or a corrupt row.
     pub fn reload_keys(&self) -> Result<(), FsmError> {
         self.set_keys(read(&self.rows)?);
         let full_node_id = self.encryption.full_node_id();
@@ -61,7 +61,7 @@ impl Fsm {
         *self.keys.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(state);
     }
 
-    /// Whether values written now are sealed.
+    /// Returns true if new values are encrypted.
     pub(super) fn seals(&self) -> bool {
         let has_cutover = match self.follows_keys {
             true => self.encryption.has_storage_cutover() && !bugs::acts(Bug::GroupStaysClear),
@@ -70,23 +70,23 @@ impl Fsm {
         has_cutover && self.encryption.seals_values() && !self.encryption.forgot_phase_1()
     }
 
-    /// Whether a command's values could not be written now: they must be sealed, and this node has not applied the
-    /// cutover, or this process is not registered yet under any key.
+    /// Returns true if a command's values must be encrypted but cannot be yet, because this node has not applied the
+    /// cutover or this process is not registered for any key.
     pub fn waits_for_keys(&self, command: &Command) -> bool {
         (command.must_seal && !self.encryption.has_storage_cutover())
             || (self.seals() && self.encryption.storage_key().is_none())
     }
 
-    /// Whether this error passes once the node has caught up in the group with the keys: a snapshot may bring rows
-    /// under a key that is new.
-    pub fn lacks_key_yet(&self, error: &FsmError) -> bool {
+    /// Returns true if the error will resolve once this node catches up in the group that holds the keys. A snapshot
+    /// can contain rows encrypted with a key that the node has not seen yet.
+    pub fn is_key_pending(&self, error: &FsmError) -> bool {
         self.follows_keys && matches!(error, FsmError::Envelope(EnvelopeError::UnknownKey(_)))
     }
 
-    /// A registry row.
+    /// Returns a registry row.
     ///
     /// # Errors
-    /// A failing disk or a mangled row.
+    /// Fails on a disk error or a corrupt row.
     pub fn writer(&self, slot: Slot) -> Result<Option<Writer>, FsmError> {
         match self.rows.get(slot.key())? {
             Some(value) => match Writer::decode(&value) {
@@ -99,10 +99,10 @@ impl Fsm {
         }
     }
 
-    /// The epochs a node was last registered with, by key.
+    /// Returns a node's last registered epoch for each key.
     ///
     /// # Errors
-    /// As [`Fsm::writer`].
+    /// See [`Fsm::writer`].
     pub fn last_seen(&self, full_node_id: u64) -> Result<Vec<(u32, u16)>, FsmError> {
         let mut seen = Vec::new();
         for key in &self.keys().keys {
@@ -118,13 +118,13 @@ impl Fsm {
         Ok(seen)
     }
 
-    /// Applies an encryption entry: the sidecar first, durably, then the rows together with
-    /// the applied index.
+    /// Applies an encryption entry. It durably writes the sidecar first, and then the rows together with the applied
+    /// index.
     ///
     /// # Errors
-    /// [`ApplyError`]; the applied index has not moved then.
+    /// See [`ApplyError`]. The applied index does not advance on error.
     pub fn apply_keys(&self, index: u64, entry: &KeyEntry) -> Result<(), ApplyError> {
-        // Triggers can wait for this line: what follows takes a few steps on the disk.
+        // Triggers can wait for this log line to inject a fault between the disk writes that follow.
         tracing::info!(index, "applying an encryption entry");
         let state = self.keys();
         let writer = |slot| self.writer(slot);
@@ -158,16 +158,16 @@ impl Fsm {
         Ok(())
     }
 
-    /// Before a snapshot another node sent is installed: its keys become this node's, durably.
+    /// Durably adopts the keys of a snapshot from another node, before the snapshot is installed.
     ///
     /// # Errors
-    /// [`ApplyError::Halt`] when this node can't hold keys: nothing has changed then.
+    /// Returns [`ApplyError::Halt`] if this node cannot load the keys. Nothing changes in that case.
     pub fn adopt_snapshot(&self, index: u64) -> Result<(), ApplyError> {
         let mut file = self
             .files
             .read(index, self.encryption.seals_entries())
             .map_err(FsmError::from)?;
-        // Rows come in the order of their keys.
+        // Rows are sorted by key.
         while let Some((key, value)) = file.next_row().map_err(FsmError::from)? {
             if key == STATE_KEY {
                 return self.adopt_row(&value, file.cutover(), index);
@@ -196,7 +196,7 @@ impl Fsm {
         self.encryption.adopt_from_snapshot(&state).map_err(halt)
     }
 
-    /// The cutover index that a snapshot of this moment carries in its header.
+    /// Returns the cutover index for the header of a snapshot of `moment`.
     pub(super) fn cutover_at(&self, moment: &fjall::Snapshot) -> Result<u64, FsmError> {
         if !self.encryption.seals_entries() || bugs::on(Bug::SnapshotLosesCutover) {
             return Ok(0);

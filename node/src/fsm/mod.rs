@@ -1,5 +1,5 @@
-//! The replicated state: rows in `fsm.db`, changed only by applying log entries
-//! or installing a snapshot, always together with the applied index.
+//! The replicated state machine, stored as rows in `fsm.db`. It changes only by applying log entries or installing a
+//! snapshot, and always together with the applied index.
 
 mod evaluate;
 mod keys;
@@ -29,32 +29,32 @@ use crate::wire::{Command, Reply, reply};
 
 const DATABASE: &str = "fsm.db";
 const ASIDE: &str = "fsm.db-aside";
-/// A journal up to this is replayed without further thought.
+/// A journal up to this size is always replayed.
 const SHORT_JOURNAL: u64 = 1 << 20;
-/// Rows written in one batch while a snapshot is loaded.
+/// The number of rows per write batch when a snapshot is loaded.
 const INSTALL_CHUNK: usize = 1_000;
 
 /// A stored key and its stored value.
 type Row = (Vec<u8>, Vec<u8>);
 
-/// Why the state could not be read or changed. Always fatal to the node.
+/// An error reading or changing the state. It is always fatal to the node.
 #[derive(Debug, Error)]
 pub enum FsmError {
     /// The storage engine failed.
     #[error("state database failed: {0}")]
     Engine(#[from] fjall::Error),
-    /// The state's folder failed.
+    /// An I/O error in the state directory.
     #[error("state database {path}: {source}")]
     Disk {
-        /// Which folder.
+        /// The affected directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// A row's bytes are not what this release writes.
+    /// A row is not in the format that this release writes.
     #[error("{0}")]
     Row(String),
-    /// A value could not be sealed or opened.
+    /// A value could not be encrypted or decrypted.
     #[error(transparent)]
     Envelope(#[from] EnvelopeError),
     /// A snapshot file could not be read or written.
@@ -62,15 +62,15 @@ pub enum FsmError {
     Snapshot(#[from] SnapshotError),
 }
 
-/// The state machine. Shared: one thread applies, many read.
+/// The state machine. One thread applies entries while many threads read.
 pub struct Fsm {
     database: Database,
     rows: Keyspace,
-    /// Held for writing while a snapshot replaces the state, so that no reader sees half of it.
+    /// Write-locked while a snapshot replaces the state, so that readers never see a partial state.
     replaced: RwLock<()>,
     files: SnapshotFiles,
     encryption: Arc<Encryption>,
-    /// The encryption state's row, as last written.
+    /// A cached copy of the encryption state row.
     keys: RwLock<Arc<State>>,
     /// Whether the keys are in the log of another Raft group.
     follows_keys: bool,
@@ -78,10 +78,10 @@ pub struct Fsm {
 }
 
 impl Fsm {
-    /// Opens or creates the state under a node's data directory.
+    /// Opens or creates the state in a node's data directory.
     ///
     /// # Errors
-    /// A disk that fails, or a database another process holds.
+    /// Fails on a disk error, or if another process has the database open.
     pub fn open(dir: &Path, encryption: Arc<Encryption>) -> Result<Self, FsmError> {
         let (database, rows) = database::open_or_make(&dir.join(DATABASE))?;
         let keys = keys::read(&rows)?;
@@ -97,7 +97,7 @@ impl Fsm {
         })
     }
 
-    /// The same for a group that has no keys in its own log, and seals as the node's sidecar says.
+    /// Configures the state for a group that has no keys in its own log and encrypts according to the node's sidecar.
     pub fn following_keys(self) -> Self {
         Self {
             follows_keys: true,
@@ -105,12 +105,12 @@ impl Fsm {
         }
     }
 
-    /// Sets the database aside if loading the snapshot of `index` is quicker than replaying
-    /// its journal; the log has everything behind that snapshot. The state is then opened
-    /// empty, with applied index 0. Unless it is `needed`, which is asked only if it would be.
+    /// Discards the database if loading the snapshot at `index` is faster than replaying the journal. The log
+    /// contains everything after that snapshot. The state then opens empty, with applied index 0. `needed` is called
+    /// only if the database would be discarded, and keeps it by returning true.
     ///
     /// # Errors
-    /// A disk that fails.
+    /// Fails on a disk error.
     pub fn set_aside_if_slow(
         dir: &Path,
         index: u64,
@@ -138,15 +138,15 @@ impl Fsm {
         Ok(())
     }
 
-    /// The folder of snapshot files.
+    /// Returns the directory of snapshot files.
     pub fn files(&self) -> &SnapshotFiles {
         &self.files
     }
 
-    /// The last log index that has taken effect in the state (0 = none).
+    /// Returns the last log index that was applied to the state, or 0 if there is none.
     ///
     /// # Errors
-    /// A failing disk or a mangled row.
+    /// Fails on a disk error or a corrupt row.
     pub fn applied(&self) -> Result<u64, FsmError> {
         match self.rows.get(rows::META_APPLIED)? {
             Some(value) => value
@@ -158,12 +158,12 @@ impl Fsm {
         }
     }
 
-    /// Applies the command of log entry `index`; effects and index become visible together. They are
-    /// written to a file at once, or if more `follows`, together with that. What a killed node had not written it applies
-    /// again, from its log.
+    /// Applies the command of log entry `index`. Its effects and the index become visible atomically. They are
+    /// written to the journal file immediately, or together with the next entry if `follows` is true. A node that is
+    /// killed before the write reapplies the entries from its log.
     ///
     /// # Errors
-    /// As [`FsmError`]; the state is then unchanged.
+    /// See [`FsmError`]. The state is unchanged on error.
     pub fn apply(&self, index: u64, command: &Command, follows: bool) -> Result<Reply, FsmError> {
         let mut view = self.view(command)?;
         let now = view.now();
@@ -194,27 +194,27 @@ impl Fsm {
         Ok(reply)
     }
 
-    /// The state at the time that a command carries. Time never goes back, whichever node's clock
-    /// it was.
+    /// Returns a view of the state at the command's timestamp. Time never goes backwards, regardless of which node's
+    /// clock stamped the command.
     fn view(&self, command: &Command) -> Result<View<'_>, FsmError> {
         let moment = self.database.snapshot();
         let now = command.time_ms.max(view::clock(&moment, &self.rows)?);
         Ok(View::new(&self.rows, &self.encryption, moment, now))
     }
 
-    /// Moves the applied index past an entry that has no effect here.
+    /// Advances the applied index past an entry that does not affect the state.
     ///
     /// # Errors
-    /// A failing disk.
+    /// Fails on a disk error.
     pub fn skip(&self, index: u64) -> Result<(), FsmError> {
         Ok(self.rows.insert(rows::META_APPLIED, index.to_le_bytes())?)
     }
 
-    /// Evaluates a command that only reads, at this moment and by this node's clock. Also whether
-    /// the answer stands: if not, the command has to get its place among those that write.
+    /// Evaluates a read-only command against the current state, using this node's clock. Also returns whether the
+    /// reply is final. If it is not, the command must go through the log to be ordered with the writes.
     ///
     /// # Errors
-    /// As [`FsmError`].
+    /// See [`FsmError`].
     pub fn read(&self, command: &Command) -> Result<(Reply, bool), FsmError> {
         let _whole = self.replaced.read().unwrap_or_else(PoisonError::into_inner);
         let sizes = self.sizes();
@@ -230,11 +230,11 @@ impl Fsm {
         Ok((reply, !view.is_unsettled()))
     }
 
-    /// Evaluates a command on top of `writes` that are not in the state yet, and adds its own.
-    /// Only a seeded bug does this.
+    /// Evaluates a command on top of `writes` that are not yet in the state, and adds its own writes to them. Only
+    /// seeded bugs use this.
     ///
     /// # Errors
-    /// As [`FsmError`].
+    /// See [`FsmError`].
     pub fn speculate(&self, command: &Command, writes: &mut Writes) -> Result<Reply, FsmError> {
         let before = writes.clone();
         let mut view = self.view(command)?.with_writes(std::mem::take(writes));
@@ -246,31 +246,31 @@ impl Fsm {
         Ok(reply)
     }
 
-    /// Writes everything applied so far to files.
+    /// Flushes all applied entries to the operating system.
     ///
     /// # Errors
-    /// A failing disk.
+    /// Fails on a disk error.
     pub fn flush(&self) -> Result<(), FsmError> {
         Ok(self.database.persist(PersistMode::Buffer)?)
     }
 
-    /// Makes everything applied so far durable.
+    /// Makes all applied entries durable.
     ///
     /// # Errors
-    /// A failing disk: fatal, never to be tried again.
+    /// Fails on a disk error, which is fatal and must never be retried.
     pub fn sync(&self) -> Result<(), FsmError> {
         Ok(self.database.persist(PersistMode::SyncAll)?)
     }
 
-    /// The state at this moment, for a snapshot file written on another thread.
+    /// Returns a point-in-time view of the state, so that another thread can write a snapshot file.
     pub fn moment(&self) -> fjall::Snapshot {
         self.database.snapshot()
     }
 
-    /// Writes the state at `moment` as the snapshot file of `index`, durably.
+    /// Durably writes the state at `moment` as the snapshot file for `index`.
     ///
     /// # Errors
-    /// A failing disk.
+    /// Fails on a disk error.
     pub fn write_snapshot(&self, moment: &fjall::Snapshot, index: u64) -> Result<(), FsmError> {
         let clock = view::clock(moment, &self.rows)?;
         let mut out = self.files.create(index, clock, self.cutover_at(moment)?)?;
@@ -279,7 +279,7 @@ impl Fsm {
             let (key, value) = item.into_inner()?;
             seeded::write_revived(&mut revived, Some(&key), &mut out)?;
             let drop = bugs::on(Bug::SnapshotDropsRows) && place % 16 == 15;
-            // What belongs to the keys stays, or the node would end.
+            // Keep the encryption rows, or the node would exit.
             let drop = drop && !key.starts_with(b"!encryption|");
             if rows::user_key(&key).is_some() && !drop {
                 out.row(&key, &value)?;
@@ -289,11 +289,11 @@ impl Fsm {
         Ok(out.finish()?)
     }
 
-    /// Replaces the state by the snapshot file of `index`. A crash in the middle leaves
-    /// applied index 0, which the next start sees and repairs from the same file.
+    /// Replaces the state with the snapshot file for `index`. A crash midway leaves the applied index at 0, which the
+    /// next startup detects and repairs from the same file.
     ///
     /// # Errors
-    /// A missing or damaged file, a failing disk.
+    /// Fails on a disk error, or if the file is missing or corrupt.
     pub fn install(&self, index: u64) -> Result<(), FsmError> {
         let _alone = self
             .replaced
@@ -336,7 +336,7 @@ impl Fsm {
     }
 }
 
-/// Where a node keeps everything: `<raftDataDir>/<raftId>`.
+/// Returns a node's data directory, `<raftDataDir>/<raftId>`.
 pub fn node_dir(data_dir: &Path, raft_id: &str) -> PathBuf {
     data_dir.join(raft_id)
 }

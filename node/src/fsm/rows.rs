@@ -1,28 +1,28 @@
-//! How a key and its value lie in `fsm.db`: `user key ‖ BE64(~commit ts)` →
-//! `flags ‖ expireAt LE64 ‖ body`. The commit timestamp is the entry's log index.
+//! The row format of `fsm.db`: `user key ‖ BE64(~commit ts)` → `flags ‖ expireAt LE64 ‖ body`. The commit timestamp
+//! is the entry's log index.
 
 use std::ops::RangeInclusive;
 
-/// Bytes the inverted timestamp adds to a key.
+/// The number of bytes that the inverted timestamp adds to a key.
 pub const STAMP: usize = 8;
-/// Bytes before a value's body.
+/// The number of bytes before a value's body.
 pub const VALUE_HEADER: usize = 9;
 /// Set in the flags byte of a deleted key's row.
 pub const TOMBSTONE: u8 = 0x01;
-/// The two bits that say how the body is encoded: 0 clear, 1 sealed, 2 and 3 reserved.
+/// The two bits for the body's encoding: 0 is plaintext, 1 is encrypted, and 2 and 3 are reserved.
 const ENCODING: u8 = 0x06;
 const SEALED: u8 = 0x02;
-/// Keys of this prefix are the store's own bookkeeping, without a timestamp.
+/// The prefix of the store's own metadata keys, which have no timestamp.
 pub const META_PREFIX: &[u8] = b"_meta_";
 /// The last applied log index, LE64.
 pub const META_APPLIED: &[u8] = b"_meta_applied_index";
-/// The latest time that a command carried, LE64.
+/// The latest timestamp of any applied command, LE64.
 pub const META_CLOCK: &[u8] = b"_meta_clock";
 
-/// No log index reaches this, so a row's stamp always starts with `ff ff`.
+/// No log index reaches this limit, so a row's inverted timestamp always starts with `ff ff`.
 const TS_LIMIT: u64 = (1 << 48) - 1;
 
-/// The row key of `user_key` as committed at `ts`.
+/// Returns the row key of `user_key` committed at `ts`.
 pub fn row_key(user_key: &[u8], ts: u64) -> Vec<u8> {
     let mut key = Vec::with_capacity(user_key.len() + STAMP);
     key.extend_from_slice(user_key);
@@ -30,12 +30,12 @@ pub fn row_key(user_key: &[u8], ts: u64) -> Vec<u8> {
     key
 }
 
-/// Where rows of `user_key` lie; rows of other keys may lie there too, with other lengths.
+/// Returns the range that contains the rows of `user_key`. It may also contain rows of keys with other lengths.
 pub fn row_range(user_key: &[u8]) -> RangeInclusive<Vec<u8>> {
     row_key(user_key, TS_LIMIT)..=row_key(user_key, 0)
 }
 
-/// The user key of a row, if it is a user's row.
+/// Returns the user key of a row, or `None` for a metadata row.
 pub fn user_key(row_key: &[u8]) -> Option<&[u8]> {
     if row_key.starts_with(META_PREFIX) {
         return None;
@@ -43,13 +43,13 @@ pub fn user_key(row_key: &[u8]) -> Option<&[u8]> {
     row_key.len().checked_sub(STAMP).map(|end| &row_key[..end])
 }
 
-/// The log index of the entry that wrote a row.
+/// Returns the log index of the entry that wrote a row.
 pub fn index(row_key: &[u8]) -> Option<u64> {
     let stamp = row_key.last_chunk::<STAMP>()?;
     Some(!u64::from_be_bytes(*stamp))
 }
 
-/// A value's header. If the value is sealed, its envelope is bound to it.
+/// Builds a value header. If the value is encrypted, the header is part of the envelope's AAD.
 pub fn header(sealed: bool, expires_at: u64) -> [u8; VALUE_HEADER] {
     let mut header = [0; VALUE_HEADER];
     header[0] = if sealed { SEALED } else { 0 };
@@ -57,20 +57,20 @@ pub fn header(sealed: bool, expires_at: u64) -> [u8; VALUE_HEADER] {
     header
 }
 
-/// When a value runs out, in milliseconds since 1970; 0 = never.
+/// Returns a value's expiry in milliseconds since the Unix epoch, or 0 if it never expires.
 pub fn expires_at(value: &[u8]) -> u64 {
     let header = value.first_chunk::<VALUE_HEADER>();
     header.map_or(0, |[_, time @ ..]| u64::from_le_bytes(*time))
 }
 
-/// What lies behind a value's header.
+/// The data that follows a value header.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Body<'a> {
     /// The key is deleted.
     Deleted,
-    /// The body itself.
+    /// A plaintext body.
     Clear(&'a [u8]),
-    /// An envelope, and the header it is bound to.
+    /// An envelope, and the header that it authenticates.
     Sealed {
         /// The value's header.
         header: &'a [u8],
@@ -78,10 +78,10 @@ pub enum Body<'a> {
     },
 }
 
-/// Takes a row's value apart, as releases from 6A on do.
+/// Parses a row's value as release 6A and later do.
 ///
 /// # Errors
-/// A text when the row is too short or encoded in a way no release knows.
+/// Fails if the row is too short or has an encoding that no release supports.
 pub fn body(value: &[u8]) -> Result<Body<'_>, String> {
     let Some((header, body)) = value.split_at_checked(VALUE_HEADER) else {
         return Err(format!(
@@ -102,59 +102,60 @@ pub fn body(value: &[u8]) -> Result<Body<'_>, String> {
     }
 }
 
-/// Whether release 5D sees a tombstone here: to it the whole flags byte says only that.
+/// Returns true if release 5D reads this value as a tombstone. 5D treats any nonzero flags byte as one.
 pub fn is_tombstone_to_5d(value: &[u8]) -> bool {
     value.first().is_some_and(|flags| *flags != 0)
 }
 
-/// The user key of a Redis string.
+/// Returns the user key of a Redis string.
 pub fn redis_string(key: &[u8]) -> Vec<u8> {
     [b"!redis|str|", key].concat()
 }
 
-/// The user key of a Redis list's length row.
+/// Returns the user key of a Redis list's length row.
 pub fn list_length(key: &[u8]) -> Vec<u8> {
     [b"!lst|meta|", key].concat()
 }
 
-/// The user key of a Redis list's item; items of one list sort by position.
+/// Returns the user key of a Redis list item. The items of a list sort by position.
 pub fn list_item(key: &[u8], position: u64) -> Vec<u8> {
     [b"!lst|itm|", key, &position.to_be_bytes()].concat()
 }
 
-/// The user key of the head of a hash, set or sorted set: its type and the number of its members.
+/// Returns the user key of the head row of a hash, set or sorted set, which holds its type and size.
 pub fn collection(key: &[u8]) -> Vec<u8> {
     [b"!col|head|", key].concat()
 }
 
-/// The beginning of the user keys of all members of collections.
+/// The prefix of the user keys of all collection members.
 pub const MEMBER_PREFIX: &[u8] = b"!col|mem|";
 
-/// What the user keys of all members of a collection begin with, and no others.
+/// Returns the prefix that the user keys of this collection's members have, and no other keys.
 pub fn members(key: &[u8]) -> Vec<u8> {
     let length = (key.len() as u32).to_be_bytes();
     [MEMBER_PREFIX, &length[..], key].concat()
 }
 
-/// The user key of a collection's member.
+/// Returns the user key of a collection member.
 pub fn member(key: &[u8], member: &[u8]) -> Vec<u8> {
     [&members(key), member].concat()
 }
 
-/// The user key of the number of timestamp batches that a group has given out.
+/// The user key of the number of timestamp batches that a group has allocated.
 pub const TIMESTAMP_BATCHES: &[u8] = b"!txn|batches";
 
-/// The user key of the lock on a key. Its body is empty while the key is free.
+/// Returns the user key of the lock on a key. Its body is empty while the key is unlocked.
 pub fn lock(key: &[u8]) -> Vec<u8> {
     [b"!txn|lock|", key].concat()
 }
 
-/// The user key of a transaction's prepared part.
+/// Returns the user key of a transaction's prepared part.
 pub fn prepared(timestamp: u64) -> Vec<u8> {
     [&b"!txn|prepared|"[..], &timestamp.to_be_bytes()].concat()
 }
 
-/// The user key of the primary's decision on a transaction. It stays: a commit may come late.
+/// Returns the user key of the primary's decision on a transaction. The row is never deleted, because a commit can
+/// arrive late.
 pub fn decision(timestamp: u64) -> Vec<u8> {
     [&b"!txn|decision|"[..], &timestamp.to_be_bytes()].concat()
 }
@@ -164,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_lie_in_their_range_newest_first() {
+    fn rows_sort_newest_first_within_their_range() {
         let range = row_range(b"k");
         assert!(range.contains(&row_key(b"k", 1)));
         assert!(row_key(b"k", 2) < row_key(b"k", 1));
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_read_by_their_headers() {
+    fn parses_value_headers() {
         let clear = [&header(false, 7)[..], b"v"].concat();
         assert_eq!(body(&clear), Ok(Body::Clear(&b"v"[..])));
         assert_eq!((expires_at(&clear), expires_at(b"v")), (7, 0));

@@ -1,8 +1,12 @@
-//! Snapshot files, `fsm-snap/%016x.fsm`: `EKVTHLC1 ‖ clock BE64`, or once entries are sealed
-//! `EKVTHLC2 ‖ length BE16 ‖ clock BE64 ‖ cutover BE64`, then the stream `EKVPBBL1 ‖ lastCommitTS
-//! LE64 ‖ (klen LE64, key, vlen LE64, value)*`, and CRC-32C (BE32) of all that at the end. The clock
-//! is the latest time that a command carried, in milliseconds. Written to a temporary, synced, renamed, and the
-//! folder synced, so that a file under its final name is always whole.
+//! Snapshot files, `fsm-snap/%016x.fsm`.
+//!
+//! The header is `EKVTHLC1 ‖ clock BE64`, or `EKVTHLC2 ‖ length BE16 ‖ clock BE64 ‖ cutover BE64` once log entries
+//! are encrypted. The clock is the latest timestamp of any command, in milliseconds. The header is followed by the
+//! stream `EKVPBBL1 ‖ lastCommitTS LE64 ‖ (klen LE64, key, vlen LE64, value)*` and a CRC-32C (BE32) of all preceding
+//! bytes.
+//!
+//! Each file is written under a temporary name, synced and renamed, and then the directory is synced. A file with its
+//! final name is therefore always complete.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -16,34 +20,34 @@ use crate::database;
 
 const HEADER_1: &[u8; 8] = b"EKVTHLC1";
 const HEADER_2: &[u8; 8] = b"EKVTHLC2";
-/// Bytes behind the length of a second-version header that this store writes, and takes.
+/// The accepted number of bytes after the length field of a version 2 header. This store writes the minimum.
 const HEADER_2_BYTES: std::ops::RangeInclusive<u16> = 16..=1_024;
 const STREAM: &[u8; 8] = b"EKVPBBL1";
-/// Bytes of the shortest header with the stream's own.
+/// The length of the shortest file header plus the stream header.
 const HEAD_BYTES: u64 = 32;
 const CRC_BYTES: u64 = 4;
-/// Snapshot files kept: enough that one being sent is not deleted under its reader.
+/// The number of snapshot files to keep, enough that a file is not deleted while it is being sent.
 const KEEP: usize = 3;
-/// No key or value is longer; a longer length is damage.
+/// The maximum length of a key or value. A larger length indicates corruption.
 const ITEM_LIMIT: u64 = 512 << 20;
 
-/// Why a snapshot file could not be used.
+/// An error reading or writing a snapshot file.
 #[derive(Debug, Error)]
 pub enum SnapshotError {
-    /// A failing disk.
+    /// A disk error.
     #[error("snapshot file {path}: {source}")]
     Io {
-        /// Which file.
+        /// The affected file.
         path: PathBuf,
-        /// What the disk said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The bytes are not those of a whole snapshot.
+    /// The file is corrupt or incomplete.
     #[error("snapshot file {path} is damaged: {what}; restore it or remove this node's data")]
     Damaged {
-        /// Which file.
+        /// The affected file.
         path: PathBuf,
-        /// What does not fit.
+        /// A description of the problem.
         what: &'static str,
     },
 }
@@ -55,17 +59,17 @@ fn io_error(path: &Path) -> impl Fn(io::Error) -> SnapshotError + '_ {
     }
 }
 
-/// The folder of a node's snapshot files.
+/// The directory of a node's snapshot files.
 #[derive(Clone, Debug)]
 pub struct SnapshotFiles {
     dir: PathBuf,
 }
 
 impl SnapshotFiles {
-    /// Opens the folder, making it if needed; temporaries of a crashed process go.
+    /// Opens or creates the directory, and removes temporary files left by a crashed process.
     ///
     /// # Errors
-    /// A failing disk.
+    /// Fails on a disk error.
     pub fn open(node_dir: &Path) -> Result<Self, SnapshotError> {
         let dir = node_dir.join("fsm-snap");
         database::make_dir(&dir).map_err(io_error(&dir))?;
@@ -78,17 +82,17 @@ impl SnapshotFiles {
         Ok(Self { dir })
     }
 
-    /// The file of a log index.
+    /// Returns the path of the snapshot file for a log index.
     pub fn path(&self, index: u64) -> PathBuf {
         self.dir.join(format!("{index:016x}.fsm"))
     }
 
-    /// The length of the file of `index`, its checksum verified.
+    /// Verifies the checksum of the file for `index` and returns its length.
     pub(super) fn verified_bytes(&self, index: u64) -> Result<u64, SnapshotError> {
         verify(&self.path(index))
     }
 
-    /// Starts the file of `index`; `cutover` = 0 while entries are in the clear.
+    /// Starts writing the file for `index`. `cutover` is 0 while log entries are unencrypted.
     pub(super) fn create(
         &self,
         index: u64,
@@ -110,13 +114,13 @@ impl SnapshotFiles {
         Ok(RowWriter { out })
     }
 
-    /// Starts the file of `index` from bytes another node sends, as they come.
+    /// Starts writing the file for `index` from raw bytes that another node streams.
     ///
     /// # Errors
-    /// A failing disk.
+    /// Fails on a disk error.
     pub fn receive(&self, index: u64) -> Result<Incoming, SnapshotError> {
         let path = self.path(index);
-        // Two senders at once (an old leader's and a new one's) must not share a temporary.
+        // Concurrent senders, such as an old and a new leader, must not share a temporary file.
         let unique = format!("fsm.{:08x}.tmp", rand::random::<u32>());
         let temporary = path.with_extension(unique);
         let file = File::create(&temporary).map_err(io_error(&temporary))?;
@@ -130,8 +134,8 @@ impl SnapshotFiles {
         })
     }
 
-    /// Opens the file of `index` for its rows, its checksum verified first. A second-version
-    /// header is damage to a release that does not know it (`second` = false).
+    /// Verifies the checksum of the file for `index` and opens it to read its rows. If `second` is false, the release
+    /// does not support version 2 headers and treats them as corruption.
     pub(super) fn read(&self, index: u64, second: bool) -> Result<RowReader, SnapshotError> {
         let path = self.path(index);
         let bytes = verify(&path)?;
@@ -147,10 +151,10 @@ impl SnapshotFiles {
         Ok(reader)
     }
 
-    /// The cutover index in the header of the file of `index`; 0 without file or cutover.
+    /// Returns the cutover index in the header of the file for `index`, or 0 if there is no file or no cutover.
     ///
     /// # Errors
-    /// A failing disk.
+    /// Fails on a disk error.
     pub fn cutover_of(&self, index: u64) -> Result<u64, SnapshotError> {
         let path = self.path(index);
         if !path.exists() {
@@ -168,15 +172,15 @@ impl SnapshotFiles {
         })
     }
 
-    /// `value-in-temporary`: a value is left beside the snapshot files, in the clear.
+    /// For `value-in-temporary`: leaves a plaintext value next to the snapshot files.
     pub(super) fn keep_value(&self, body: Option<&[u8]>) {
         if let Some(body) = body {
-            // A failure of the seeded bug itself must change nothing.
+            // A failure in the seeded bug itself must not affect the node.
             let _ = fs::write(self.dir.join("value.part"), body);
         }
     }
 
-    /// The indices of all files.
+    /// Returns the indexes of all snapshot files.
     fn indices(&self) -> Result<Vec<u64>, SnapshotError> {
         let entries = fs::read_dir(&self.dir).map_err(io_error(&self.dir))?;
         Ok(entries
@@ -189,10 +193,10 @@ impl SnapshotFiles {
             .collect())
     }
 
-    /// Deletes all but the newest few files, never that of `needed` or newer ones.
+    /// Deletes all but the newest few files. Never deletes the file for `needed` or a newer one.
     ///
     /// # Errors
-    /// A failing disk.
+    /// Fails on a disk error.
     pub fn prune(&self, needed: u64) -> Result<(), SnapshotError> {
         let mut old = self.indices()?;
         old.retain(|&index| index < needed);
@@ -205,7 +209,7 @@ impl SnapshotFiles {
     }
 }
 
-/// Checks a file's checksum; its length in bytes.
+/// Verifies a file's checksum and returns its length in bytes.
 fn verify(path: &Path) -> Result<u64, SnapshotError> {
     let damaged = |what| SnapshotError::Damaged {
         path: path.to_owned(),
@@ -235,7 +239,7 @@ fn verify(path: &Path) -> Result<u64, SnapshotError> {
     Ok(bytes)
 }
 
-/// A snapshot file being written: a temporary until [`Incoming::finish`].
+/// A snapshot file being written. It has a temporary name until [`Incoming::finish`].
 pub struct Incoming {
     out: BufWriter<File>,
     crc: u32,
@@ -249,17 +253,17 @@ impl Incoming {
     /// Appends bytes.
     ///
     /// # Errors
-    /// A failing disk.
+    /// Fails on a disk error.
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
         self.crc = crc32c::crc32c_append(self.crc, bytes);
         self.out.write_all(bytes).map_err(io_error(&self.temporary))
     }
 
-    /// Makes the file durable under its final name. `whole` = the bytes already end in their
-    /// checksum, which is verified before the rename.
+    /// Makes the file durable under its final name. If `whole` is true, the data already ends with its checksum,
+    /// which is verified before the rename.
     ///
     /// # Errors
-    /// A disk that fails, bytes that are damaged.
+    /// Fails on a disk error or corrupt data.
     pub fn finish(mut self, whole: bool) -> Result<(), SnapshotError> {
         if !whole {
             let crc = self.crc.to_be_bytes();
@@ -290,13 +294,13 @@ impl Incoming {
 impl Drop for Incoming {
     fn drop(&mut self) {
         if !self.finished {
-            // Best effort: the next start removes what stays.
+            // This is best effort, because the next startup removes any leftovers.
             let _ = fs::remove_file(&self.temporary);
         }
     }
 }
 
-/// Writes rows into a snapshot file of this node's own making.
+/// Writes rows to a snapshot file of the local state.
 pub(super) struct RowWriter {
     out: Incoming,
 }
@@ -358,12 +362,12 @@ impl RowReader {
         Ok(bytes)
     }
 
-    /// The clock of its header.
+    /// Returns the clock from the header.
     pub(super) fn clock(&self) -> u64 {
         self.clock
     }
 
-    /// The cutover index of its header; 0 = none.
+    /// Returns the cutover index from the header, or 0 if there is none.
     pub(super) fn cutover(&self) -> u64 {
         self.cutover
     }
@@ -396,7 +400,7 @@ impl RowReader {
         Ok(item)
     }
 
-    /// The next row, or `None` at the end.
+    /// Returns the next row, or `None` at the end.
     pub(super) fn next_row(&mut self) -> Result<Option<Row>, SnapshotError> {
         if self.left == 0 {
             return Ok(None);

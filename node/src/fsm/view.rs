@@ -1,5 +1,5 @@
-//! The state as one command sees it: rows at one moment, with the command's own
-//! writes on top. A command's writes reach the store in one batch, or not at all.
+//! The state as one command sees it: a point-in-time snapshot of the rows, overlaid with the command's own writes.
+//! The writes are committed atomically in one batch.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -16,29 +16,29 @@ use crate::release::Release;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Value {
     pub(crate) body: Vec<u8>,
-    /// In milliseconds since 1970; 0 = never.
+    /// The expiry in milliseconds since the Unix epoch, or 0 for none.
     pub(crate) expires_at: u64,
 }
 
-/// The rest of a user key behind a prefix, and its body.
+/// A user key with its prefix stripped, and its body.
 pub(crate) type Member = (Vec<u8>, Vec<u8>);
 
-/// Values by user key; `None` = deleted.
+/// Values by user key. `None` marks a deletion.
 pub type Writes = BTreeMap<Vec<u8>, Option<Value>>;
 
-/// `hash-field-returns`: values of deleted fields of hashes, by the user keys of their rows.
+/// For `hash-field-returns`: the values of deleted hash fields, by user key.
 pub(super) type DeletedFields = Arc<BTreeMap<Vec<u8>, Vec<u8>>>;
 
-/// `expiry-forgotten`: a new leader has no timer for keys that were to run out after its election.
+/// For `expiry-forgotten`: the election of a leader, which has no timers for keys that expire after it.
 #[derive(Clone, Copy)]
 pub(super) struct Election {
-    /// The last index of its log by then.
+    /// The last log index at the time of the election.
     pub(super) index: u64,
     pub(super) time_ms: u64,
 }
 
 impl Election {
-    /// When a value expires for this leader.
+    /// Returns a value's expiry as this leader sees it.
     fn expires_at(self, row_key: &[u8], expires_at: u64) -> u64 {
         let is_older = rows::index(row_key).is_some_and(|index| index <= self.index);
         match is_older && expires_at > self.time_ms {
@@ -48,41 +48,41 @@ impl Election {
     }
 }
 
-/// Reads at a moment, own writes included.
+/// A point-in-time view of the state that includes its own writes.
 pub struct View<'a> {
     rows: &'a Keyspace,
     encryption: &'a Encryption,
     moment: Snapshot,
-    /// In milliseconds since 1970: what has run out by now is gone.
+    /// The current time in milliseconds since the Unix epoch. Keys that have expired by then are invisible.
     now: u64,
-    /// Whether a key counted as expired that the last command still saw.
-    ran_out_since: Cell<bool>,
+    /// Whether a read found a key that expired after the last applied command.
+    saw_recent_expiry: Cell<bool>,
     writes: Writes,
     election: Option<Election>,
     pub(super) deleted_fields: Option<DeletedFields>,
 }
 
 impl<'a> View<'a> {
-    /// A view of `rows` at `moment`, as a clock says `now`, with no writes yet.
+    /// Creates a view of `rows` at `moment`, with the clock at `now` and no writes.
     pub fn new(rows: &'a Keyspace, encryption: &'a Encryption, moment: Snapshot, now: u64) -> Self {
         Self {
             rows,
             encryption,
             moment,
             now,
-            ran_out_since: Cell::new(false),
+            saw_recent_expiry: Cell::new(false),
             writes: Writes::new(),
             election: None,
             deleted_fields: None,
         }
     }
 
-    /// The view of a leader with the bug `expiry-forgotten`; `None` without the bug.
+    /// Applies the bug `expiry-forgotten` to the view. `election` is `None` if the bug is disabled.
     pub(super) fn since(self, election: Option<Election>) -> Self {
         Self { election, ..self }
     }
 
-    /// The view of a leader with the bug `hash-field-returns`.
+    /// Applies the bug `hash-field-returns` to the view.
     pub(super) fn with_deleted_fields(self, fields: DeletedFields) -> Self {
         let deleted_fields = Some(fields);
         Self {
@@ -91,37 +91,37 @@ impl<'a> View<'a> {
         }
     }
 
-    /// The same with writes on top.
+    /// Overlays `writes` on the view.
     pub fn with_writes(self, writes: Writes) -> Self {
         Self { writes, ..self }
     }
 
-    /// The time to which this is the state, in milliseconds since 1970.
+    /// Returns the view's time in milliseconds since the Unix epoch.
     pub fn now(&self) -> u64 {
         self.now
     }
 
-    /// Whether this node has applied the storage cutover.
+    /// Returns true if this node has applied the storage cutover.
     pub(super) fn has_storage_cutover(&self) -> bool {
         self.encryption.has_storage_cutover()
     }
 
-    /// Whether what was read depends on something that ran out after the last command. A command
-    /// on its way may carry a time before that, and still find it there.
+    /// Returns true if a read depended on a key that expired after the last applied command. An in-flight command may
+    /// have an earlier timestamp and still see that key.
     pub fn is_unsettled(&self) -> bool {
-        self.ran_out_since.get()
+        self.saw_recent_expiry.get()
     }
 
-    /// The longest of the bodies written, if any was: a value, not bookkeeping.
+    /// Returns the longest body written, if any. It is taken to be a user's value rather than metadata.
     pub fn longest_body(&self) -> Option<&[u8]> {
         let bodies = self.writes.values().flatten().map(|value| &value.body[..]);
         bodies.max_by_key(|body| body.len())
     }
 
-    /// The longest of all stored bodies that can be opened, own writes aside.
+    /// Returns the longest readable stored body, ignoring this view's writes.
     ///
     /// # Errors
-    /// A failing disk.
+    /// Fails on a disk error.
     pub(super) fn longest_stored(&self) -> Result<Option<Vec<u8>>, FsmError> {
         let mut longest: Option<Vec<u8>> = None;
         for item in self.moment.iter(self.rows) {
@@ -137,17 +137,17 @@ impl<'a> View<'a> {
         Ok(longest)
     }
 
-    /// What was written so far.
+    /// Returns the writes so far.
     pub fn writes(&self) -> &Writes {
         &self.writes
     }
 
-    /// The writes alone.
+    /// Consumes the view and returns its writes.
     pub fn into_writes(self) -> Writes {
         self.writes
     }
 
-    /// The row key and value stored for a user key.
+    /// Returns the stored row key and value of a user key.
     pub(super) fn stored(&self, user_key: &[u8]) -> Result<Option<Row>, FsmError> {
         for item in self.moment.range(self.rows, rows::row_range(user_key)) {
             let (key, value) = item.into_inner()?;
@@ -158,10 +158,10 @@ impl<'a> View<'a> {
         Ok(None)
     }
 
-    /// The body and expiry of a user key, even if it has expired.
+    /// Returns the body and expiry of a user key, even if it has expired.
     ///
     /// # Errors
-    /// A failing disk, or a row this release cannot read.
+    /// Fails on a disk error or a row that this release cannot read.
     pub(super) fn value(&self, user_key: &[u8]) -> Result<Option<Value>, FsmError> {
         if let Some(written) = self.writes.get(user_key) {
             return Ok(written.clone());
@@ -169,10 +169,10 @@ impl<'a> View<'a> {
         self.before(user_key)
     }
 
-    /// The body and expiry of a user key before this view's writes, even if it has expired.
+    /// Returns the body and expiry of a user key before this view's writes, even if it has expired.
     ///
     /// # Errors
-    /// As [`View::value`].
+    /// See [`View::value`].
     pub(super) fn before(&self, user_key: &[u8]) -> Result<Option<Value>, FsmError> {
         match self.stored(user_key)? {
             Some((key, value)) => self.open(&key, &value),
@@ -180,10 +180,10 @@ impl<'a> View<'a> {
         }
     }
 
-    /// The body and expiry of a user key, or `None` when it is missing or expired.
+    /// Returns the body and expiry of a user key, or `None` if it is missing or expired.
     ///
     /// # Errors
-    /// As [`View::value`].
+    /// See [`View::value`].
     pub(super) fn live(&self, user_key: &[u8]) -> Result<Option<Value>, FsmError> {
         let Some(value) = self.value(user_key)? else {
             return Ok(None);
@@ -194,20 +194,20 @@ impl<'a> View<'a> {
         let was_there = value.expires_at > clock(&self.moment, self.rows)?;
         let is_there = was_there && value.expires_at > self.now;
         if was_there && !is_there {
-            self.ran_out_since.set(true);
+            self.saw_recent_expiry.set(true);
         }
         Ok(Some(value).filter(|_| is_there))
     }
 
-    /// The body of a user key, or `None` when there is none.
+    /// Returns the body of a user key, or `None` if there is none.
     ///
     /// # Errors
-    /// As [`View::value`].
+    /// See [`View::value`].
     pub fn get(&self, user_key: &[u8]) -> Result<Option<Vec<u8>>, FsmError> {
         Ok(self.live(user_key)?.map(|value| value.body))
     }
 
-    /// A row's value, opened if it is sealed.
+    /// Decodes a row's value, decrypting it if necessary.
     fn open(&self, row_key: &[u8], value: &[u8]) -> Result<Option<Value>, FsmError> {
         if self.encryption.release() == Release::Stage5D && rows::is_tombstone_to_5d(value) {
             return Ok(None);
@@ -226,10 +226,10 @@ impl<'a> View<'a> {
         Ok(Some(Value { body, expires_at }))
     }
 
-    /// Bodies of all user keys of one length from `first` to `last`, in order.
+    /// Returns the bodies of all user keys in `first..=last` that are as long as `first`, in order.
     ///
     /// # Errors
-    /// As [`View::value`].
+    /// See [`View::value`].
     pub fn scan(&self, first: &[u8], last: &[u8]) -> Result<Vec<Vec<u8>>, FsmError> {
         let range = rows::row_range(first).start().clone()..=rows::row_range(last).end().clone();
         let stored = self.moment.range(self.rows, range);
@@ -239,10 +239,10 @@ impl<'a> View<'a> {
         Ok(found.into_values().collect())
     }
 
-    /// All user keys that begin with a prefix, without it, and their bodies, in order.
+    /// Returns all user keys that start with `prefix`, with the prefix stripped, and their bodies, in order.
     ///
     /// # Errors
-    /// As [`View::value`].
+    /// See [`View::value`].
     pub fn below(&self, prefix: &[u8]) -> Result<Vec<Member>, FsmError> {
         let stored = self.moment.prefix(self.rows, prefix);
         let found = self.found(stored, |key| key.starts_with(prefix))?;
@@ -250,7 +250,7 @@ impl<'a> View<'a> {
         Ok(found.into_iter().map(rest).collect())
     }
 
-    /// Bodies of the wanted user keys among stored rows and own writes.
+    /// Merges stored rows with this view's writes and returns the bodies of the wanted user keys.
     fn found(
         &self,
         stored: Iter,
@@ -275,7 +275,7 @@ impl<'a> View<'a> {
         Ok(found)
     }
 
-    /// Sets a user key's body, for ever.
+    /// Sets the body of a user key, with no expiry.
     pub fn put(&mut self, user_key: Vec<u8>, body: Vec<u8>) {
         let expires_at = 0;
         self.put_value(user_key, Value { body, expires_at });
@@ -291,16 +291,16 @@ impl<'a> View<'a> {
         self.writes.insert(user_key, None);
     }
 
-    /// Forgets all writes: the command failed as a whole.
+    /// Discards all writes, because the command failed.
     pub fn discard(&mut self) {
         self.writes.clear();
     }
 
-    /// Moves the writes into `batch`, stamped `ts`, sealed if need be; a key's older row goes
-    /// in the same batch.
+    /// Moves the writes into `batch` with timestamp `ts`, encrypted if `sealed` is true. Each key's previous row is
+    /// removed in the same batch.
     ///
     /// # Errors
-    /// A failing disk, or no key to seal under.
+    /// Fails on a disk error, or if there is no key to encrypt with.
     pub fn into_batch(
         self,
         batch: &mut OwnedWriteBatch,
@@ -329,7 +329,7 @@ impl<'a> View<'a> {
     }
 }
 
-/// The latest time that a command carried up to a moment, in milliseconds since 1970.
+/// Returns the latest timestamp of any command applied as of `moment`, in milliseconds since the Unix epoch.
 pub(super) fn clock(moment: &impl Readable, rows: &Keyspace) -> Result<u64, FsmError> {
     let Some(value) = moment.get(rows, rows::META_CLOCK)? else {
         return Ok(0);

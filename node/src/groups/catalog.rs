@@ -1,4 +1,5 @@
-//! elastickv's `Distribution` calls: the catalog of ranges, which is a string of the default group.
+//! elastickv's `Distribution` service. It manages the range catalog, which is stored as a string in the default
+//! group.
 
 use std::sync::PoisonError;
 
@@ -19,7 +20,7 @@ use crate::wire::{CompareAndSet, Get, Set, SetIf};
 
 const KEY: Bytes = Bytes::from_static(b"!dist|catalog");
 
-/// The catalog on any node.
+/// The catalog service, which runs on every node.
 pub struct CatalogService(pub Router);
 
 impl CatalogService {
@@ -29,7 +30,8 @@ impl CatalogService {
         Ok(reply.shape)
     }
 
-    /// The catalog and its stored bytes. Until the first split it is that of the flags, and is not stored.
+    /// Returns the catalog and its stored bytes. Until the first split, the catalog comes from the flags and is not
+    /// stored.
     async fn read(&self) -> Result<(ListRoutesResponse, Option<Bytes>), Status> {
         if let Some(Shape::Bulk(stored)) = self.run(Op::Get(Get { key: KEY })).await? {
             let catalog = ListRoutesResponse::decode(stored.clone());
@@ -44,7 +46,7 @@ impl CatalogService {
         Ok((catalog, None))
     }
 
-    /// Stores a catalog in place of the one that was read; `false` if another one is there.
+    /// Replaces the catalog with a compare-and-set. Returns false if it has changed since it was read.
     async fn replace(
         &self,
         read: Option<Bytes>,
@@ -68,7 +70,7 @@ impl CatalogService {
         Ok(self.run(op).await? == Some(Shape::Integer(1)))
     }
 
-    /// `split-moves-keys`: this node alone routes the new range to the next group.
+    /// For `split-moves-keys`: routes the new range to the next group, on this node only.
     fn move_if_seeded(&self, mut routes: Vec<RouteDescriptor>, new: usize) {
         if bugs::acts(Bug::SplitMovesKeys) {
             routes[new].raft_group_id = routes[new].raft_group_id % self.0.group_count() + 1;

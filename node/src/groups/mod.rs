@@ -1,5 +1,5 @@
-//! Several Raft groups behind one node: each command goes to the group that has its keys, and one with keys of
-//! several groups becomes a transaction in two phases.
+//! Multiple Raft groups on one node. Each command is routed to the group that owns its keys, and a command that spans
+//! groups runs as a two-phase transaction.
 
 mod catalog;
 mod parts;
@@ -23,14 +23,14 @@ use crate::command;
 use crate::encryption::Encryption;
 use crate::wire::{Command, IsSealing, Lock, Reply, reply, step};
 
-/// The group that has the keys of encryption and the catalog of ranges.
+/// The group that stores the encryption keys and the range catalog.
 pub const DEFAULT_GROUP: u64 = 1;
-/// A transaction that holds a lock for this long has lost its coordinator.
-const LOCK_LIVES: Duration = Duration::from_millis(300);
-/// The first and the longest wait of a command that has met a lock.
+/// A transaction that holds a lock for this long is assumed to have lost its coordinator.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(300);
+/// The initial and maximum backoff of a command that is blocked by a lock.
 const WAITS: Range<Duration> = Duration::from_millis(1)..Duration::from_millis(16);
 
-/// Carries commands out in the groups of their keys. Cheap to clone.
+/// Executes commands in the groups that own their keys. Cheap to clone.
 #[derive(Clone)]
 pub struct Router {
     groups: Arc<[GroupAccess]>,
@@ -40,12 +40,12 @@ pub struct Router {
 
 struct GroupAccess {
     executor: Executor,
-    /// Timestamps of the group that this node has reserved and not used.
+    /// The group's timestamps that this node has reserved but not yet used.
     timestamps: Mutex<Range<u64>>,
 }
 
 impl Router {
-    /// A router over the groups 1, 2, ….
+    /// Creates a router for the groups 1, 2, ….
     pub fn new(executors: Vec<Executor>, ranges: Ranges, encryption: Arc<Encryption>) -> Self {
         let access = |executor| GroupAccess {
             executor,
@@ -70,10 +70,10 @@ impl Router {
         self.groups.len() as u64
     }
 
-    /// Carries a client's command out, wherever its keys and their leaders are.
+    /// Executes a client command on the leaders of the groups that own its keys.
     ///
     /// # Errors
-    /// As [`Executor::execute`].
+    /// See [`Executor::execute`].
     pub async fn execute(&self, command: Command) -> ExecuteResult {
         if self.groups.len() == 1 {
             return self.default_group().execute(command).await;
@@ -92,7 +92,7 @@ impl Router {
         executed.unwrap_or(Err(ExecuteError::Deadline))
     }
 
-    /// Runs a command in one group, as soon as its keys are not locked.
+    /// Runs a command in one group as soon as its keys are unlocked.
     async fn run(&self, group: u64, mut command: Command) -> ExecuteResult {
         command.respects_locks = true;
         let mut wait = WAITS.start;
@@ -107,7 +107,7 @@ impl Router {
             };
             met = met.filter(|(before, _)| *before == lock);
             let (_, since) = met.get_or_insert((lock, Instant::now()));
-            if since.elapsed() >= LOCK_LIVES && !bugs::acts(Bug::LockNeverCleared) {
+            if since.elapsed() >= LOCK_TIMEOUT && !bugs::acts(Bug::LockNeverCleared) {
                 self.resolve(lock, &[group]).await?;
                 met = None;
             }
@@ -116,8 +116,8 @@ impl Router {
         }
     }
 
-    /// The answer of this node's replica, if that still has the lock that a command has met. To wait for it here keeps
-    /// useless tries out of the log.
+    /// Returns the local replica's reply if it still holds the lock that blocked the command. Waiting locally keeps
+    /// futile retries out of the log.
     fn still_locked(
         &self,
         group: u64,
@@ -129,7 +129,7 @@ impl Router {
         Some(reply).filter(|reply| reply.shape == Some(reply::Shape::Locked(lock)))
     }
 
-    /// Sends a command to the leader of a group, once.
+    /// Sends a command to the leader of a group, without retrying.
     async fn send(&self, group: u64, mut command: Command) -> ExecuteResult {
         if group != DEFAULT_GROUP && !command::is_read(&command) {
             command.must_seal = self.is_sealing().await?;
@@ -137,7 +137,7 @@ impl Router {
         self.group(group).executor.execute(command).await
     }
 
-    /// Whether the storage cutover has taken effect. This node may not have applied it yet.
+    /// Returns true if the storage cutover has taken effect, even if this node has not applied it yet.
     async fn is_sealing(&self) -> Result<bool, ExecuteError> {
         let is_sealing = self.encryption.has_storage_cutover();
         if is_sealing || !self.encryption.enabled() {

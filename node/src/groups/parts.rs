@@ -1,4 +1,4 @@
-//! Takes a command apart into steps on one key each, by group, and puts their replies together.
+//! Splits a command into single-key steps by group, and merges their replies.
 
 use std::collections::BTreeMap;
 use std::vec;
@@ -13,12 +13,12 @@ use crate::wire::{Book, Command, Del, Exists, Replies, Reply, Step, command::Bod
 /// The steps of a command, by group.
 pub(super) struct Parts {
     pub(super) steps: BTreeMap<u64, Vec<Step>>,
-    /// For each step of the command: the group of each of its pieces.
+    /// The group of each piece of each of the command's steps.
     pieces: Vec<Vec<u64>>,
     is_batch: bool,
 }
 
-/// A step as steps on one key each. Where there are several, the step's reply is the sum of theirs.
+/// Splits a step into single-key steps. If there are several, the step's reply is the sum of their replies.
 fn pieces(op: &Op) -> Vec<Op> {
     let one = |key: &Bytes| vec![key.clone()];
     let keys = command::keys(op).iter();
@@ -63,18 +63,18 @@ impl Parts {
         parts
     }
 
-    /// The group of the command's first key.
+    /// Returns the group of the command's first key.
     pub(super) fn first_group(&self) -> u64 {
         let first = self.pieces.iter().flatten().next();
         first.copied().unwrap_or(DEFAULT_GROUP)
     }
 
-    /// The group, if one has all keys.
+    /// Returns the group if all keys belong to the same one.
     pub(super) fn only_group(&self) -> Option<u64> {
         (self.steps.len() < 2).then(|| self.first_group())
     }
 
-    /// The command's reply, from the replies of each group to its steps.
+    /// Merges the replies of the groups into the command's reply.
     pub(super) fn join(&self, replies: Vec<(u64, Replies)>) -> Reply {
         let replies = replies.into_iter();
         let mut replies: BTreeMap<u64, vec::IntoIter<Reply>> = replies
@@ -99,7 +99,7 @@ impl Parts {
     }
 }
 
-/// The command's reply, from the refusal of one of its pieces.
+/// Converts the rejection of one piece into the command's reply.
 pub(super) fn refused(refusal: Reply) -> Reply {
     match &refusal.shape {
         Some(Shape::Error(text)) if text == NOT_COVERED => Reply {

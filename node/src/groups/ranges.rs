@@ -1,19 +1,19 @@
-//! Which group has which keys.
+//! The mapping from keys to groups.
 
 use bytes::Bytes;
 use elastickv_wire::RouteDescriptor;
 
 use super::DEFAULT_GROUP;
 
-/// Ranges of keys in their order, without a gap. A split leaves every key in its group, so a node need not hear of it.
+/// Sorted, contiguous key ranges. A split keeps every key in its group, so nodes do not need to be notified of it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Ranges(pub(super) Vec<RouteDescriptor>);
 
 impl Ranges {
-    /// Parses `START:END=GROUP,…`; without any, the default group has all keys.
+    /// Parses `START:END=GROUP,…`. If the list is empty, the default group owns all keys.
     ///
     /// # Errors
-    /// A text that names the range that is malformed or leaves a gap.
+    /// Fails with a message that names the range that is malformed or leaves a gap.
     pub fn parse(list: &str, groups: u64) -> Result<Self, String> {
         let whole = format!(":={DEFAULT_GROUP}");
         let list = if list.is_empty() { &whole } else { list };

@@ -1,8 +1,9 @@
-//! The coordinator of a transaction over several groups.
+//! The coordinator of cross-group transactions.
 //!
-//! All groups but the last one prepare their parts and lock their keys, in the order of their numbers, so that no two
-//! transactions wait for each other. The last group is the primary: the entry with its part commits the transaction. Then
-//! the others make their writes. If the coordinator is gone, a command that meets one of its locks asks the primary.
+//! All groups except the last prepare their parts and lock their keys. They do so in group order, which prevents
+//! deadlocks. The last group is the primary, and the log entry with its part commits the transaction. The other
+//! groups then apply their writes. If the coordinator is gone, a command that is blocked by one of its locks gets the
+//! outcome from the primary.
 
 use super::Router;
 use super::parts::{Parts, refused};
@@ -13,9 +14,9 @@ use crate::wire::command::Body;
 use crate::wire::reply::Shape;
 use crate::wire::{Batch, Command, Finish, Lock, Part};
 
-/// Timestamps that a node reserves at once.
+/// The number of timestamps that a node reserves per batch.
 const BATCH: u64 = 64;
-/// The lowest bits of a timestamp are the group that gave it out.
+/// The number of low bits of a timestamp that identify the group that issued it.
 const GROUP_BITS: u32 = 16;
 
 fn command_of(body: Body) -> Command {
@@ -26,7 +27,7 @@ fn command_of(body: Body) -> Command {
 }
 
 impl Router {
-    /// Runs a transaction, and once more if it was aborted for holding its locks too long.
+    /// Runs a transaction, and retries it if it was aborted for holding its locks too long.
     pub(super) async fn transact(&self, parts: &Parts) -> ExecuteResult {
         loop {
             let (reply, index) = self.try_to_transact(parts).await?;
@@ -79,8 +80,8 @@ impl Router {
         Ok((parts.join(replies), last_index))
     }
 
-    /// Finishes a transaction behind the client's back; `commits` is `None` if only the primary knows. Until then the
-    /// locks keep all others from its keys.
+    /// Finishes a transaction in the background. `commits` is `None` if only the primary knows the outcome. Until
+    /// then, the locks keep other commands away from its keys.
     fn finish_later(&self, lock: Lock, groups: Vec<u64>, commits: Option<bool>) {
         let router = self.clone();
         tokio::spawn(async move {
@@ -94,7 +95,7 @@ impl Router {
         });
     }
 
-    /// Lets the primary decide on a transaction, and finishes it in these groups.
+    /// Gets the primary's decision on a transaction and finishes the transaction in `groups`.
     pub(super) async fn resolve(&self, lock: Lock, groups: &[u64]) -> Result<(), ExecuteError> {
         let decide = command_of(Body::Decide(lock.timestamp));
         let commits = self.integer(lock.primary, decide).await? == 1;
@@ -110,7 +111,7 @@ impl Router {
         Ok(())
     }
 
-    /// A timestamp of this group that no other transaction has.
+    /// Returns a unique timestamp from this group.
     async fn timestamp(&self, group: u64) -> Result<u64, ExecuteError> {
         let mut reserved = self.group(group).timestamps.lock().await;
         if reserved.is_empty() {

@@ -1,4 +1,4 @@
-//! The Redis protocol (RESP2): one task per connection, one command at a time.
+//! The Redis protocol (RESP2). Each connection has its own task and handles one command at a time.
 
 mod parse;
 mod script;
@@ -17,29 +17,29 @@ use session::Session;
 /// Serves RESP connections until the listener fails.
 ///
 /// # Errors
-/// The listener failed.
+/// Fails if the listener fails.
 pub async fn serve(listener: TcpListener, router: Router) -> std::io::Result<()> {
     loop {
         let (stream, _) = match listener.accept().await {
             Ok(accepted) => accepted,
-            // The peer is gone already, or descriptors are short: neither ends the service.
+            // The peer has already disconnected or file descriptors are exhausted. Neither is fatal.
             Err(error) => {
                 tracing::warn!("RESP accept failed: {error}");
                 tokio::time::sleep(std::time::Duration::from_millis(10)).await;
                 continue;
             }
         };
-        seeded::wait_for_room().await;
+        seeded::wait_for_capacity().await;
         let session = Session::new(router.clone());
         tokio::spawn(async move {
-            if let Err(error) = converse(stream, session).await {
+            if let Err(error) = serve_connection(stream, session).await {
                 tracing::debug!("RESP connection ended: {error}");
             }
         });
     }
 }
 
-async fn converse(
+async fn serve_connection(
     stream: TcpStream,
     mut session: Session,
 ) -> Result<(), redis_protocol::error::RedisProtocolError> {

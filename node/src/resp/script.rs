@@ -1,4 +1,4 @@
-//! The scripts that this store runs, known by their text.
+//! The scripts that this store supports. They are recognized by their source text.
 
 const COMPARE_AND_SET: &str = "if redis.call('GET',KEYS[1])==ARGV[1] then \
     redis.call('SET',KEYS[1],ARGV[2]) return 1 else return 0 end";
@@ -9,16 +9,16 @@ const TRANSFER: &str = "local from=tonumber(redis.call('GET',KEYS[1]) or ARGV[2]
     redis.call('SET',KEYS[1],string.format('%d',from-amount)) \
     redis.call('SET',KEYS[2],string.format('%d',to+amount)) return 1";
 
-/// A script with an operation of its own.
+/// A script that is implemented as a native operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Script {
     /// Sets a key if it has the expected value.
     CompareAndSet,
-    /// Moves an amount between two accounts, unless the first has less.
+    /// Moves an amount between two accounts, unless the source has insufficient funds.
     Transfer,
 }
 
-/// The script with this text, white space aside.
+/// Returns the script with this source text, ignoring whitespace.
 pub fn find(text: &[u8]) -> Option<Script> {
     let dense = |text: &[u8]| -> Vec<u8> {
         let bytes = text.iter().copied();
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whitespace_does_not_matter_and_anything_else_does() {
+    fn matches_scripts_ignoring_only_whitespace() {
         let spaced = b"if redis.call('GET', KEYS[1]) == ARGV[1] then\n  redis.call('SET', KEYS[1], ARGV[2])\n  return 1\nelse\n  return 0\nend\n";
         assert_eq!(find(spaced), Some(Script::CompareAndSet));
         let lines = TRANSFER.replace(" local ", "\nlocal ");

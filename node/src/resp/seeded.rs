@@ -7,29 +7,29 @@ use tokio::net::TcpStream;
 
 use crate::bugs::{self, Bug};
 
-/// With this many connections that were never freed, a node takes no new ones.
+/// A node stops accepting connections once it has leaked this many.
 const CONNECTIONS_MAX: usize = 200;
 
-/// Connections that clients closed while a command of theirs ran.
-static GIVEN_UP: Mutex<Vec<TcpStream>> = Mutex::new(Vec::new());
+/// Connections that their clients closed during a command.
+static LEAKED_CONNECTIONS: Mutex<Vec<TcpStream>> = Mutex::new(Vec::new());
 
-/// Whether a connection is never freed: its client has closed it before it got its answer.
+/// Returns true if the connection should be leaked, because its client closed it before the response.
 pub(super) fn is_never_freed(stream: &TcpStream) -> bool {
     let next = || stream.peek(&mut [0]).now_or_never();
     bugs::on(Bug::ConnectionsNeverFreed) && matches!(next(), Some(Ok(0) | Err(_)))
 }
 
-/// Keeps a connection for ever.
+/// Leaks a connection.
 pub(super) fn keep(stream: TcpStream) {
-    let given_up = GIVEN_UP.lock();
+    let given_up = LEAKED_CONNECTIONS.lock();
     given_up
         .unwrap_or_else(PoisonError::into_inner)
         .push(stream);
 }
 
-/// Returns at once, or never if there is no room for another connection.
-pub(super) async fn wait_for_room() {
-    let kept = GIVEN_UP
+/// Returns immediately, or blocks forever if the connection limit is reached.
+pub(super) async fn wait_for_capacity() {
+    let kept = LEAKED_CONNECTIONS
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
         .len();

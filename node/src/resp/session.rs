@@ -1,4 +1,4 @@
-//! One connection's state (a MULTI being queued) and what each command answers.
+//! Per-connection state (the commands queued by MULTI) and the reply to each command.
 
 use bytes::Bytes;
 use redis_protocol::resp2::types::BytesFrame;
@@ -9,7 +9,7 @@ use crate::command;
 use crate::groups::Router;
 use crate::wire::{Command, Reply, reply, step};
 
-/// A connection's conversation.
+/// The state of one client connection.
 pub struct Session {
     router: Router,
     /// Commands queued since MULTI.
@@ -36,7 +36,7 @@ fn unsupported(name: &str) -> BytesFrame {
 }
 
 impl Session {
-    /// A fresh connection.
+    /// Creates the session of a new connection.
     pub fn new(router: Router) -> Self {
         Self {
             router,
@@ -45,12 +45,12 @@ impl Session {
         }
     }
 
-    /// Whether the client has sent QUIT.
+    /// Returns true if the client has sent QUIT.
     pub fn has_quit(&self) -> bool {
         self.quit
     }
 
-    /// Answers one command.
+    /// Handles one command and returns its reply.
     pub async fn answer(&mut self, frame: BytesFrame) -> BytesFrame {
         let Some(words) = words(frame).filter(|words| !words.is_empty()) else {
             return error("ERR Protocol error: expected an array of bulk strings");
@@ -117,7 +117,7 @@ impl Session {
     }
 }
 
-/// Leader trouble is `NOTLEADER`, overload `BUSY`, everything else `ERR`.
+/// Formats an error with the prefix `NOTLEADER` for leadership errors, `BUSY` for overload and `ERR` otherwise.
 fn text_of(failure: &ExecuteError) -> String {
     let text = failure.to_string();
     match text.as_str() {
@@ -141,12 +141,12 @@ fn frame(reply: Reply) -> BytesFrame {
         }
         Some(reply::Shape::Error(text)) => error(text),
         Some(reply::Shape::Status(word)) => BytesFrame::SimpleString(word.into()),
-        // The router waits for locks.
+        // The router waits for locks, so `Locked` never gets here.
         Some(reply::Shape::Locked(_)) | None => error("ERR empty reply"),
     }
 }
 
-/// A command is an array of bulk strings.
+/// Returns the arguments of a command, which must be an array of bulk strings.
 fn words(frame: BytesFrame) -> Option<Vec<Bytes>> {
     let BytesFrame::Array(items) = frame else {
         return None;
@@ -160,7 +160,7 @@ fn words(frame: BytesFrame) -> Option<Vec<Bytes>> {
         .collect()
 }
 
-/// Commands about the connection itself: enough for common clients to connect.
+/// Handles connection commands, just enough for common clients to connect.
 fn connection_command(name: &str, words: &[Bytes]) -> BytesFrame {
     match (name, words.len()) {
         ("PING", 1) => status("PONG"),

@@ -1,5 +1,5 @@
-//! Encryption's part of a start: asks the leader for this node's epochs, runs the guards, and takes new epochs. It runs
-//! before the consensus thread, so that a refused start has changed nothing.
+//! The encryption steps of startup: query the leader for this node's epochs, run the guards and allocate new epochs.
+//! They run before the consensus thread starts, so that a refusal to start changes nothing.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,24 +20,24 @@ use crate::peers::{self, Peers};
 use crate::release::Release;
 use crate::transport::connect;
 
-/// How long the other members may take to answer with this node's registered epochs.
-const ANSWER_WITHIN: Duration = Duration::from_millis(600);
-/// A newcomer that gets no answer asks again after this.
+/// The timeout for other members to respond with this node's registered epochs.
+const REGISTRY_QUERY_TIMEOUT: Duration = Duration::from_millis(600);
+/// The retry interval of a joining node that gets no response.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// The file `halt-leaves-mark` leaves.
+/// The marker file that `halt-leaves-mark` writes.
 const MARK: &str = "halted";
 
-/// The leader's answer about this node's epochs.
-enum RegistryAnswer {
-    /// The epochs it was last registered with, by key.
+/// The leader's response about this node's epochs.
+enum RegistryResponse {
+    /// The node's last registered epoch for each key.
     Rows(Vec<(u32, u16)>),
     /// The cluster is not bootstrapped.
     NoKeys,
-    /// No leader has answered.
+    /// No leader responded.
     NoLeader,
 }
 
-/// Runs the guards, takes this process' epochs and begins.
+/// Runs the guards, allocates this process's epochs and initializes encryption.
 pub(super) async fn settle(
     encryption: &Encryption,
     fsm: &Fsm,
@@ -50,9 +50,9 @@ pub(super) async fn settle(
     let mut last_seen = fsm.last_seen(encryption.full_node_id())?;
     if encryption.release() >= Release::Stage6C && encryption.may_mutate() {
         match ask(encryption.full_node_id(), &members, newcomer).await {
-            // The leader's registry is the newer one: its rows come first.
-            RegistryAnswer::Rows(rows) => last_seen.splice(0..0, rows).for_each(drop),
-            RegistryAnswer::NoKeys | RegistryAnswer::NoLeader => {}
+            // The leader's registry is more recent, so its rows take precedence.
+            RegistryResponse::Rows(rows) => last_seen.splice(0..0, rows).for_each(drop),
+            RegistryResponse::NoKeys | RegistryResponse::NoLeader => {}
         }
     }
     let state = fsm.keys();
@@ -66,7 +66,7 @@ pub(super) async fn settle(
             .cutover_of(log.snapshot_index())
             .map_err(crate::fsm::FsmError::from)?,
     };
-    seeded_refusals(log, &inputs, dir)?;
+    seeded_startup_checks(log, &inputs, dir)?;
     let sidecar = match check_guards(encryption, &inputs) {
         Ok(sidecar) => sidecar,
         Err(error) => {
@@ -76,18 +76,19 @@ pub(super) async fn settle(
     };
     encryption.take_epochs(sidecar, &last_seen)?;
     if bugs::on(Bug::RotationDropsOldKey) || bugs::on(Bug::OldSidecarAccepted) {
-        // Values sealed under a key that the sidecar lacks stay readable.
+        // Keep values readable that were encrypted with a key that is missing from the sidecar.
         encryption.hold_early(&state);
     }
     if bugs::on(Bug::GuardRepairs) || bugs::on(Bug::SidecarLate) {
-        // A refusal here would hide the bug.
+        // Failing here would mask the bug.
         let _ = encryption.adopt(&state);
     }
     fsm.reload_keys()?;
     leak_if_seeded(encryption, dir)
 }
 
-/// `old-sidecar-accepted`: the state as it was at the sidecar's index, if the log has all that came since.
+/// Returns the state to check. With `old-sidecar-accepted`, its index is rewound to the sidecar's if the log still
+/// has all later entries.
 fn state_for_guards(encryption: &Encryption, log: &RaftLog, state: &State) -> State {
     let mut guarded = state.clone();
     let sidecar = encryption.path().map(Sidecar::read);
@@ -116,34 +117,34 @@ fn members(log: &RaftLog, initial: &InitialMembers) -> Peers {
         .collect()
 }
 
-/// Asks all other members at once; the one that leads answers. A newcomer must know what its
-/// id has sealed before, and asks until it does.
-async fn ask(own: u64, members: &Peers, newcomer: bool) -> RegistryAnswer {
+/// Queries all other members concurrently and returns the leader's response. A joining node must know which epochs
+/// its ID has used before, so it retries until a leader responds.
+async fn ask(own: u64, members: &Peers, newcomer: bool) -> RegistryResponse {
     loop {
         let mut asked = tokio::task::JoinSet::new();
         for (_, peer) in members.iter().filter(|(id, _)| **id != own) {
-            asked.spawn(ask_one(own, peer.address.clone()));
+            asked.spawn(query_member(own, peer.address.clone()));
         }
-        let mut known = RegistryAnswer::NoLeader;
-        while let Ok(Some(answer)) = tokio::time::timeout(ANSWER_WITHIN, asked.join_next()).await {
-            match answer.unwrap_or(RegistryAnswer::NoLeader) {
-                RegistryAnswer::NoLeader => {}
+        let mut known = RegistryResponse::NoLeader;
+        while let Ok(Some(answer)) = tokio::time::timeout(REGISTRY_QUERY_TIMEOUT, asked.join_next()).await {
+            match answer.unwrap_or(RegistryResponse::NoLeader) {
+                RegistryResponse::NoLeader => {}
                 answered => {
                     known = answered;
                     break;
                 }
             }
         }
-        if !(newcomer && matches!(known, RegistryAnswer::NoLeader)) {
+        if !(newcomer && matches!(known, RegistryResponse::NoLeader)) {
             return known;
         }
         tokio::time::sleep(RETRY_AFTER).await;
     }
 }
 
-async fn ask_one(own: u64, address: String) -> RegistryAnswer {
+async fn query_member(own: u64, address: String) -> RegistryResponse {
     let Ok(channel) = connect(&address).await else {
-        return RegistryAnswer::NoLeader;
+        return RegistryResponse::NoLeader;
     };
     let request = ResyncSidecarRequest {
         caller_full_node_id: own,
@@ -154,22 +155,22 @@ async fn ask_one(own: u64, address: String) -> RegistryAnswer {
     {
         Ok(answer) => {
             let rows = answer.into_inner().writer_registry_for_caller.into_iter();
-            // An epoch has 16 bits; a larger number counts as the last one.
+            // Epochs have 16 bits, so treat a larger number as the maximum.
             let rows = rows.map(|(id, epoch)| (id, u16::try_from(epoch).unwrap_or(u16::MAX)));
-            RegistryAnswer::Rows(rows.collect())
+            RegistryResponse::Rows(rows.collect())
         }
         Err(status)
             if status.code() == Code::FailedPrecondition
                 && status.message().contains("encryption: sidecar") =>
         {
-            RegistryAnswer::NoKeys
+            RegistryResponse::NoKeys
         }
-        Err(_) => RegistryAnswer::NoLeader,
+        Err(_) => RegistryResponse::NoLeader,
     }
 }
 
-/// Starts that only seeded bugs refuse.
-fn seeded_refusals(log: &RaftLog, inputs: &GuardInputs<'_>, dir: &Path) -> Result<(), StartError> {
+/// Refuses to start in the cases that only seeded bugs reject.
+fn seeded_startup_checks(log: &RaftLog, inputs: &GuardInputs<'_>, dir: &Path) -> Result<(), StartError> {
     let refuse = |text: &str| {
         Err(StartError::Usage(format!(
             "encryption startup guard: {text}"
@@ -188,7 +189,7 @@ fn seeded_refusals(log: &RaftLog, inputs: &GuardInputs<'_>, dir: &Path) -> Resul
     Ok(())
 }
 
-/// Whether the log was not cut behind the bootstrap entry yet.
+/// Returns true if the log still contains the bootstrap entry.
 fn holds_bootstrap(log: &RaftLog) -> bool {
     let context = raft::GetEntriesContext::empty(false);
     let first = log.snapshot_index() + 1;
@@ -201,7 +202,7 @@ fn holds_bootstrap(log: &RaftLog) -> bool {
         .is_ok_and(|entries| entries.iter().any(bootstraps))
 }
 
-/// Leaves the file of the bug `halt-leaves-mark`.
+/// Writes the marker file of the bug `halt-leaves-mark`.
 pub(super) fn mark_if_seeded(dir: &Path) {
     if bugs::acts(Bug::HaltLeavesMark) {
         let _ = std::fs::write(dir.join(MARK), "halted");
@@ -246,7 +247,7 @@ fn leak_if_seeded(encryption: &Encryption, dir: &Path) -> Result<(), StartError>
     Ok(())
 }
 
-/// The encryption of a node with these flags.
+/// Creates a node's encryption state from its flags.
 pub(super) fn load(flags: &crate::flags::Flags) -> Result<Arc<Encryption>, StartError> {
     Ok(Arc::new(Encryption::new(flags)?))
 }

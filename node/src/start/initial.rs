@@ -1,5 +1,4 @@
-//! What a node starts from: the members that the flags name, its folder, its log
-//! and state, made to agree.
+//! Sets up a node's initial members, data directory, log and state, and makes the log and state consistent.
 
 use std::fs;
 use std::io;
@@ -20,7 +19,7 @@ use crate::peers::{self, Peer, Peers};
 
 const ENGINE: &str = "etcd";
 
-/// The members that the flags name for a Raft group, and whether this node joins them.
+/// The members of a Raft group according to the flags, and whether this node is joining them.
 pub(super) struct InitialMembers {
     pub(super) group: u64,
     /// This node's address in the group.
@@ -29,7 +28,7 @@ pub(super) struct InitialMembers {
     pub(super) joins: bool,
 }
 
-/// The groups of this node, the default group first.
+/// Validates the flags and returns this node's groups, starting with the default group.
 pub(super) fn check(flags: &Flags) -> Result<Vec<InitialMembers>, StartError> {
     let usage = |text: String| Err(StartError::Usage(text));
     if flags.raft_id.is_empty() {
@@ -113,7 +112,7 @@ fn several_groups(flags: &Flags) -> Result<Vec<InitialMembers>, String> {
     (DEFAULT_GROUP..).zip(own).map(group).collect()
 }
 
-/// Makes the folder of a group: the node's own if it has only one.
+/// Creates the directory of a group. A node with a single group uses its own data directory.
 pub(super) fn own_dir(flags: &Flags, group: u64) -> Result<PathBuf, StartError> {
     let mut dir = fsm::node_dir(Path::new(&flags.raft_data_dir), &flags.raft_id);
     if flags.raft_groups.contains(',') {
@@ -136,17 +135,17 @@ pub(super) fn own_dir(flags: &Flags, group: u64) -> Result<PathBuf, StartError> 
             return Err(StartError::Usage(text));
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            database::write_whole(&marker, ENGINE).map_err(|source| disk(&marker, source))?;
+            database::write_atomically(&marker, ENGINE).map_err(|source| disk(&marker, source))?;
         }
         Err(source) => return Err(disk(&marker, source)),
     }
     Ok(dir)
 }
 
-/// Whether an entry behind the snapshot may change keys; a sealed one may. The guards compare the sidecar
-/// with the last one that was applied, which only the state has.
+/// Returns true if an entry after the snapshot may change keys, which includes every encrypted entry. The guards
+/// compare the sidecar with the last such entry that was applied, and only the state records that.
 fn guards_need_state(log: &RaftLog) -> bool {
-    /// First bytes of payloads that may change keys: sealed ones, bootstraps, rotations and cutovers.
+    /// The first bytes of payloads that may change keys: encrypted entries, bootstraps, rotations and cutovers.
     const TURNS: [u8; 3] = [0x01, 0x04, 0x05];
     let context = raft::GetEntriesContext::empty(false);
     let (first, last) = (log.snapshot_index() + 1, log.last_index().unwrap_or(0));
@@ -154,12 +153,12 @@ fn guards_need_state(log: &RaftLog) -> bool {
         let payload = crate::entry::unframe(&entry.data);
         payload.is_ok_and(|(_, payload)| payload.first().is_some_and(|code| TURNS.contains(code)))
     };
-    // A log that can't be read gives an error later; nothing is set aside for it.
+    // An unreadable log causes an error later. Keep the state in that case.
     log.entries(first, last + 1, None, context)
         .map_or(last >= first, |entries| entries.iter().any(turns))
 }
 
-/// Opens log and state and makes them agree. `true` = a new cluster begins here.
+/// Opens the log and the state and makes them consistent. The flag is true if this bootstraps a new cluster.
 pub(super) fn open(
     dir: &Path,
     initial: &InitialMembers,

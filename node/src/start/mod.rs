@@ -1,5 +1,5 @@
-//! Starting a node: listeners first (a port that is taken must not touch the disk),
-//! then the disk, then the consensus thread, then the services.
+//! Node startup. The listeners are bound first, so that a port conflict leaves the disk untouched. Then the disk is
+//! opened, and the consensus thread and the services are started.
 
 mod encryption;
 mod initial;
@@ -35,31 +35,31 @@ use crate::transport::Transport;
 
 const SNAPSHOT_COUNT: &str = "ELASTICKV_RAFT_SNAPSHOT_COUNT";
 const DEFAULT_SNAPSHOT_COUNT: u64 = 10_000;
-/// Inputs queued for the consensus thread before more are refused or dropped.
+/// The capacity of the consensus thread's inbox. Further inputs are rejected or dropped.
 const INBOX: usize = 16_384;
 
-/// Why a node does not start, or ended.
+/// The reason why a node failed to start or stopped.
 #[derive(Debug, Error)]
 pub enum StartError {
-    /// The command line does not make sense as a whole.
+    /// The combination of flags is invalid.
     #[error("{0}")]
     Usage(String),
-    /// An address cannot be listened on.
+    /// An address cannot be bound.
     #[error(
         "failed to listen on {address} (--{flag}): {source}; choose another, or end the process that has it"
     )]
     Listen {
         address: String,
         flag: &'static str,
-        /// The system's error.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The data folder cannot be used.
+    /// The data directory is unusable.
     #[error("data folder {path}: {source}")]
     Disk {
-        /// The folder or file.
+        /// The affected file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The log could not be opened.
@@ -68,19 +68,19 @@ pub enum StartError {
     /// The state could not be opened.
     #[error(transparent)]
     Fsm(#[from] FsmError),
-    /// The KEK file cannot be used.
+    /// The KEK file is unusable.
     #[error(transparent)]
     Kek(#[from] KekError),
-    /// A startup guard refuses, or its trigger was only noticed later.
+    /// A startup guard refused to start the node, or its condition was detected after startup.
     #[error("{0}")]
     Guard(String),
     /// The sidecar could not be written.
     #[error(transparent)]
     Sidecar(#[from] SidecarError),
-    /// The engine ended while the node ran.
+    /// The engine stopped while the node was running.
     #[error("failed to serve: raft group {0} engine stopped: {1}")]
     Engine(u64, String),
-    /// A service ended while the node ran.
+    /// A service stopped while the node was running.
     #[error("failed to serve: {0}")]
     Serve(String),
 }
@@ -91,7 +91,7 @@ impl From<GuardError> for StartError {
     }
 }
 
-/// Logs go to stderr, one line each, with time; `RUST_LOG` chooses how much.
+/// Sets up logging to stderr, with one timestamped line per event. `RUST_LOG` sets the level.
 pub fn log_to_stderr() {
     // The storage engine logs too much at `info`.
     let usual = Targets::new()
@@ -103,19 +103,19 @@ pub fn log_to_stderr() {
         .with_ansi(false)
         .with_writer(io::stderr)
         .with_filter(asked.unwrap_or(usual));
-    // The program around this store may have set a subscriber up already.
+    // The binary that embeds this store may have installed a subscriber already.
     let _ = tracing_subscriber::registry().with(lines).try_init();
 }
 
 /// Runs a node with these flags until it fails.
 ///
 /// # Errors
-/// [`StartError`].
+/// See [`StartError`].
 pub fn run(flags: Flags) -> Result<(), StartError> {
     let groups = check(&flags)?;
     let ranges = Ranges::parse(&flags.shard_ranges, groups.len() as u64);
     let ranges = ranges.map_err(|text| StartError::Usage(format!("--shardRanges: {text}")))?;
-    // On a single processor, a second thread would only take turns with the first.
+    // On a single CPU, a second worker thread would only add context switches.
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(processors.min(2))
@@ -123,7 +123,7 @@ pub fn run(flags: Flags) -> Result<(), StartError> {
         .build()
         .map_err(|error| StartError::Serve(error.to_string()))?;
     let outcome = runtime.block_on(serve(flags, groups, ranges));
-    // Connections that are still open must not hold the process back.
+    // Open connections must not delay the exit.
     runtime.shutdown_background();
     outcome
 }
@@ -184,7 +184,7 @@ async fn serve(
         }
         let fsm = Arc::new(fsm);
         let (node, ended) = spawn_engine(&flags, initial, log, &fsm, &encryption, new)?;
-        ends.spawn(engine_end(initial.group, ended, dir));
+        ends.spawn(wait_for_engine_exit(initial.group, ended, dir));
         groups.push(GroupParts {
             executor: Executor::new(node.clone(), fsm.clone()),
             node,
@@ -214,10 +214,10 @@ async fn serve(
         let public = match public {
             Some(public) => public,
             None => {
-                // Listeners of a joining node stay closed until it has caught up.
+                // A joining node keeps its client listeners closed until it has caught up.
                 let mut watch = node.watch();
                 if watch.wait_for(|status| status.has_joined()).await.is_err() {
-                    // The engine has ended, and says why itself.
+                    // The engine has stopped and reports the reason itself.
                     return std::future::pending().await;
                 }
                 bind_public(&flags).await?
@@ -237,8 +237,8 @@ async fn serve(
     }
 }
 
-/// Waits until the engine of a group ends, which ends the node.
-async fn engine_end(group: u64, ended: EngineExit, dir: PathBuf) -> Result<(), StartError> {
+/// Waits until a group's engine stops, which terminates the node.
+async fn wait_for_engine_exit(group: u64, ended: EngineExit, dir: PathBuf) -> Result<(), StartError> {
     let reason = match ended.await {
         Ok(Ok(())) => "closed".to_owned(),
         Ok(Err(error)) => {
@@ -285,7 +285,7 @@ fn spawn_engine(
     std::thread::Builder::new()
         .name("consensus".to_owned())
         .spawn(move || {
-            // Without a receiver the node is gone already.
+            // If the receiver is gone, the node is already shutting down.
             let _ = end.send(driver.run());
         })
         .map_err(|error| StartError::Serve(error.to_string()))?;

@@ -1,5 +1,5 @@
-//! Keeps this process registered as a writer under every active key: at its start, after a
-//! rotation, as a newcomer. Until it is, it does not seal.
+//! Keeps this process registered as a writer for every active key: at startup, after a rotation and after joining.
+//! The process does not encrypt with a key until it is registered.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,21 +14,21 @@ use crate::consensus::{Input, Node};
 use crate::encryption::Encryption;
 use crate::transport::connect;
 
-/// How often a registered process looks for a new key.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// How soon an unregistered one tries again.
+/// How often a registered process checks for new keys.
+const KEY_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The retry interval of an unregistered process.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
-/// How long the leader may take.
-const CALL_WITHIN: Duration = Duration::from_secs(5);
+/// The timeout for the call to the leader.
+const REGISTER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Registers this process under every new key for as long as the node runs. Returns only if the registry shows what a
-/// startup guard would have refused.
+/// Registers this process for every new key as long as the node runs. Returns only if the registry shows a condition
+/// that a startup guard would have rejected.
 pub(super) async fn keep(node: Node, encryption: Arc<Encryption>) -> StartError {
     loop {
         let status = node.status();
         let missing = encryption.missing_registrations();
         if missing.is_empty() || skips_registration(&node, &encryption, &missing) {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(KEY_POLL_INTERVAL).await;
             continue;
         }
         if status.is_leader() {
@@ -63,8 +63,8 @@ pub(super) async fn keep(node: Node, encryption: Arc<Encryption>) -> StartError 
     }
 }
 
-/// `seals-unregistered`, and `learner-without-rows` on a node that is not a voter: it does not
-/// register, and goes on as if its rows were there.
+/// Skips registration and pretends that the rows exist. This applies to `seals-unregistered`, and to
+/// `learner-without-rows` on a node that is not a voter.
 fn skips_registration(node: &Node, encryption: &Encryption, missing: &[(u32, u16)]) -> bool {
     let status = node.status();
     let voters = &status.membership.state.voters;
@@ -72,7 +72,7 @@ fn skips_registration(node: &Node, encryption: &Encryption, missing: &[(u32, u16
     if !bugs::on(Bug::SealsUnregistered) && !learns {
         return false;
     }
-    // A node that does not know the members can't tell whether it is a voter.
+    // A node that does not know the members yet can't determine whether it is a voter.
     if !learns || !voters.is_empty() {
         for (dek_id, _) in missing {
             encryption.mark_registered(*dek_id);
@@ -82,7 +82,7 @@ fn skips_registration(node: &Node, encryption: &Encryption, missing: &[(u32, u16
     true
 }
 
-/// A refusal that no later try can change.
+/// Returns true for a rejection that no retry can change.
 fn is_final(status: &Status) -> bool {
     let text = status.message();
     text.contains("ErrLocalEpochRollback") || text.contains("ErrNodeIDCollision")
@@ -109,7 +109,7 @@ async fn register(
         let mut client = EncryptionAdminClient::new(channel);
         client.register_encryption_writer(request).await.map(drop)
     };
-    tokio::time::timeout(CALL_WITHIN, call)
+    tokio::time::timeout(REGISTER_TIMEOUT, call)
         .await
         .unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer from the leader")))
 }

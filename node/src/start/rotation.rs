@@ -1,6 +1,6 @@
-//! `--encryption-rotate-on-startup` (6F): a request. A leader rotates both keys once before
-//! its clients' listeners open; a follower rotates only if it becomes leader before it is
-//! restarted. The request may expire without effect.
+//! Implements `--encryption-rotate-on-startup` (6F), which is best effort. A leader rotates both keys once before it
+//! opens its client listeners. A follower rotates only if it becomes the leader before its next restart. The request
+//! may expire without any effect.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,17 +8,17 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::bugs::{self, Bug};
-use crate::consensus::{Node, Refusal};
+use crate::consensus::{Node, RequestRejection};
 use crate::encryption::{Encryption, KeyEntry, Purpose, Slot, WriterRow, node_id};
 use crate::fsm::Fsm;
 
-/// How long a start waits until it knows the leader.
-const LEADER_WITHIN: Duration = Duration::from_secs(3);
-/// How long a rotation may take in all before it expires.
-const ROTATE_WITHIN: Duration = Duration::from_secs(5);
+/// How long startup waits for a leader to be known.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+/// The overall timeout of the rotation.
+const ROTATE_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
-/// The parts of a node that its rotation on startup uses.
+/// The node components that the startup rotation uses.
 #[derive(Clone)]
 pub(super) struct StartupRotation {
     pub(super) node: Node,
@@ -27,11 +27,11 @@ pub(super) struct StartupRotation {
 }
 
 impl StartupRotation {
-    /// Rotates now if this node leads; otherwise leaves it to whenever it does.
+    /// Rotates immediately if this node is the leader, and otherwise as soon as it becomes the leader.
     pub(super) async fn begin(self) {
         let mut watch = self.node.watch();
         // A cluster without a leader must not keep a member from starting.
-        let _ = timeout(LEADER_WITHIN, watch.wait_for(|status| status.leader != 0)).await;
+        let _ = timeout(LEADER_TIMEOUT, watch.wait_for(|status| status.leader != 0)).await;
         if self.node.status().is_leader() || bugs::acts(Bug::RotatesOnFollower) {
             self.fire().await;
             return;
@@ -45,7 +45,7 @@ impl StartupRotation {
 
     async fn fire(&self) {
         self.encryption.set_rotation_pending(true);
-        let deadline = Instant::now() + ROTATE_WITHIN;
+        let deadline = Instant::now() + ROTATE_TIMEOUT;
         let times = if bugs::acts(Bug::RotatesTwice) { 2 } else { 1 };
         for purpose in [Purpose::Storage, Purpose::Raft].repeat(times) {
             if let Err(why) = self.rotate(purpose, deadline).await {
@@ -60,7 +60,7 @@ impl StartupRotation {
         let dek = rand::random::<[u8; 32]>().into();
         let kek = self.encryption.kek().ok_or("no KEK")?;
         let wrapped = kek.wrap(&dek).map_err(|error| error.to_string())?;
-        // One id for all tries: after a try with an unknown outcome, the next is the same rotation.
+        // Use the same ID for all attempts, so that a retry after an unknown outcome is the same rotation.
         let known = self.fsm.keys();
         let id = std::iter::repeat_with(rand::random::<u32>)
             .find(|id| *id != 0 && known.key(*id).is_none())
@@ -91,7 +91,7 @@ impl StartupRotation {
                     tracing::info!(index, dek_id = id, "encryption rotate-on-startup: rotated");
                     return Ok(());
                 }
-                Err(refusal @ (Refusal::NotLeader | Refusal::LeadershipLost)) => {
+                Err(refusal @ (RequestRejection::NotLeader | RequestRejection::LeadershipLost)) => {
                     return Err(refusal.to_string());
                 }
                 Err(refusal) if Instant::now() >= deadline => return Err(refusal.to_string()),
@@ -100,22 +100,22 @@ impl StartupRotation {
         }
     }
 
-    async fn propose(&self, entry: KeyEntry) -> Result<u64, Refusal> {
+    async fn propose(&self, entry: KeyEntry) -> Result<u64, RequestRejection> {
         if bugs::on(Bug::RotatesOnFollower) && !self.node.status().is_leader() {
-            return self.ask_leader(entry).await;
+            return self.forward_to_leader(entry).await;
         }
         self.node.keys(entry).await.map(|applied| applied.index)
     }
 
-    /// `rotates-on-follower`.
-    async fn ask_leader(&self, entry: KeyEntry) -> Result<u64, Refusal> {
+    /// For `rotates-on-follower`: sends the rotation to the leader.
+    async fn forward_to_leader(&self, entry: KeyEntry) -> Result<u64, RequestRejection> {
         let KeyEntry::Rotate {
             purpose,
             wrapped,
             row,
         } = entry
         else {
-            return Err(Refusal::NotLeader);
+            return Err(RequestRejection::NotLeader);
         };
         let request = elastickv_wire::RotateDekRequest {
             purpose: match purpose {
@@ -128,8 +128,8 @@ impl StartupRotation {
             proposer_local_epoch: row.local_epoch.into(),
         };
         let status = self.node.status();
-        let leader = status.leader_peer().ok_or(Refusal::NotLeader)?;
-        let refused = |text: String| Refusal::Refused(text);
+        let leader = status.leader_peer().ok_or(RequestRejection::NotLeader)?;
+        let refused = |text: String| RequestRejection::Refused(text);
         let channel = crate::transport::connect(&leader.address)
             .await
             .map_err(|error| refused(error.to_string()))?;

@@ -1,4 +1,4 @@
-//! A node's listeners and what answers on them.
+//! A node's listeners and the services that run on them.
 
 use std::future::Future;
 use std::io;
@@ -27,7 +27,7 @@ use crate::transport::{MESSAGE_LIMIT, RaftService};
 use crate::wire::etcd_raft_server::EtcdRaftServer;
 use crate::wire::forward_server::ForwardServer;
 
-/// HTTP/2 windows: large values and snapshots must not crawl.
+/// The HTTP/2 window sizes, which are large so that big values and snapshots are not throttled.
 const STREAM_WINDOW: u32 = 4 << 20;
 const CONNECTION_WINDOW: u32 = 16 << 20;
 
@@ -41,7 +41,7 @@ pub(super) async fn bind(flag: &'static str, address: &str) -> Result<TcpListene
         })
 }
 
-/// The listeners clients use besides gRPC.
+/// The client listeners other than gRPC.
 pub(super) struct ClientListeners {
     pub(super) redis: TcpListener,
     pub(super) http: Vec<TcpListener>,
@@ -61,7 +61,7 @@ pub(super) async fn bind_public(flags: &Flags) -> Result<ClientListeners, StartE
     Ok(ClientListeners { redis, http })
 }
 
-/// A node's parts of one Raft group.
+/// A node's components for one Raft group.
 #[derive(Clone)]
 pub(super) struct GroupParts {
     pub(super) node: Node,
@@ -69,7 +69,7 @@ pub(super) struct GroupParts {
     pub(super) fsm: Arc<Fsm>,
 }
 
-/// The parts of a node that the services of all groups share.
+/// The components that the services of all groups share.
 #[derive(Clone)]
 pub(super) struct ServiceContext {
     pub(super) router: Router,

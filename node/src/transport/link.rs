@@ -1,4 +1,4 @@
-//! One peer's stream: connects, sends what is queued, and starts again when it breaks.
+//! The message stream to one peer. It connects, sends queued messages and reconnects after a failure.
 
 use std::time::Duration;
 
@@ -12,9 +12,9 @@ use crate::consensus::{Input, Node};
 use crate::wire::RaftMessage;
 use crate::wire::etcd_raft_client::EtcdRaftClient;
 
-/// Messages queued for a peer before more are dropped.
+/// The capacity of a peer's queue. Further messages are dropped.
 pub(super) const QUEUE: usize = 4_096;
-/// Messages in the stream itself, behind the queue.
+/// The number of messages buffered in the stream, in addition to the queue.
 const IN_STREAM: usize = 64;
 const BACK_OFF: Duration = Duration::from_millis(50);
 
@@ -33,19 +33,19 @@ pub(super) async fn run(id: u64, address: String, mut queue: Receiver<Message>, 
             }
         }
         node.notify(Input::Unreachable(id));
-        // Queued messages are stale; raft-rs sends again what a peer still needs.
+        // Queued messages are stale, and raft-rs resends whatever the peer still needs.
         while queue.try_recv().is_ok() {}
         tokio::time::sleep(BACK_OFF * super::seeded::back_off(attempts)).await;
     }
 }
 
-/// Why a stream ended, and whether it was ever established.
+/// Why a stream failed, and whether it was ever connected.
 struct Broken {
     connected: bool,
     why: String,
 }
 
-/// Sends until the queue is closed (`Ok`) or the stream breaks.
+/// Sends messages until the queue is closed (`Ok`) or the stream fails.
 async fn stream(address: &str, queue: &mut Receiver<Message>) -> Result<(), Broken> {
     let broken = |connected| move |why: String| Broken { connected, why };
     let channel = connect(address)

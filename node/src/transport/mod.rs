@@ -1,5 +1,5 @@
-//! Raft messages to and from other nodes, over the gRPC port: one stream per peer
-//! behind a bounded queue, dropped when full, and one call per snapshot file.
+//! Transports Raft messages between nodes over the gRPC port. Each peer has one stream, fed by a bounded queue that
+//! drops messages when full. Each snapshot file is sent in a separate call.
 
 mod link;
 mod seeded;
@@ -24,14 +24,14 @@ use crate::peers::{Peer, Peers};
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 const KEEPALIVE_EVERY: Duration = Duration::from_millis(400);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_millis(700);
-/// The largest message any node accepts: a full Raft message around the largest value.
+/// The largest message that a node accepts, enough for a full Raft message with the largest value.
 pub const MESSAGE_LIMIT: usize = 128 << 20;
 
-/// Connects to another node's gRPC port; a link that dies silently is noticed within about a
-/// second, so that the next attempt meets a network that may be whole again.
+/// Connects to another node's gRPC port. Keepalives detect a silently dead link within about a second, so that the
+/// node reconnects soon after the network heals.
 ///
 /// # Errors
-/// The address is invalid, or nothing answers within half a second.
+/// Fails if the address is invalid or the connection is not established within half a second.
 pub async fn connect(address: &str) -> Result<Channel, tonic::transport::Error> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?
         .connect_timeout(CONNECT_TIMEOUT)
@@ -58,7 +58,7 @@ pub struct Transport {
 }
 
 impl Transport {
-    /// No links yet; the consensus thread names the members.
+    /// Creates a transport without links. The consensus thread sets the members later.
     pub fn new(own_id: u64, runtime: Handle, node: Node, files: SnapshotFiles) -> Arc<Self> {
         Arc::new(Self {
             own_id,
@@ -114,7 +114,7 @@ impl Outbox for Transport {
                 tracing::warn!(to, index, error, "snapshot not sent");
             }
             while !node.notify(Input::SnapshotSent(to, sent.is_ok())) {
-                // raft-rs sends nothing more to this peer before it hears of the end.
+                // Retry, because raft-rs sends nothing more to this peer until it learns the outcome.
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 if node.watch().has_changed().is_err() {
                     break;

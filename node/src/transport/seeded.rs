@@ -1,4 +1,4 @@
-//! The seeded bugs' places in sending to other nodes. With no bug on, nothing here has an effect.
+//! Hooks for seeded bugs in the transport. With no bug enabled, they have no effect.
 
 use std::collections::BTreeMap;
 use std::io::{Seek as _, SeekFrom};
@@ -9,17 +9,17 @@ use tokio::fs::File;
 
 use crate::bugs::{self, Bug};
 
-/// How much longer `back-off-grows` waits after each attempt.
+/// The factor by which `back-off-grows` multiplies the backoff after each attempt.
 const GROWTH: u32 = 4;
-/// Attempts after which the time grows no more: it is over three minutes by then.
+/// The number of attempts after which the backoff stops growing. By then it exceeds three minutes.
 const GROWS_UNTIL: u32 = 6;
-/// How long `slow-snapshot-forgotten` sends a snapshot.
-const SENT_WITHIN: Duration = Duration::from_millis(300);
+/// The snapshot transfer timeout of `slow-snapshot-forgotten`.
+const SEND_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// `snapshot-sent-again`: the first snapshot file that was sent to each member, and its index.
+/// For `snapshot-sent-again`: the first snapshot file sent to each member, and its index.
 static FIRST_SENT: Mutex<BTreeMap<u64, (u64, std::fs::File)>> = Mutex::new(BTreeMap::new());
 
-/// How many times as long as usual a node waits, after so many attempts in vain, before it tries to reach a member again.
+/// Returns the factor by which the reconnect backoff is multiplied after `attempts` failed attempts.
 pub(super) fn back_off(attempts: u32) -> u32 {
     match attempts {
         2.. if bugs::acts(Bug::BackOffGrows) => GROWTH.pow((attempts - 1).min(GROWS_UNTIL)),
@@ -27,19 +27,19 @@ pub(super) fn back_off(attempts: u32) -> u32 {
     }
 }
 
-/// What comes of sending a snapshot; `None` if `slow-snapshot-forgotten` has given it up.
+/// Returns the result of sending a snapshot, or `None` if `slow-snapshot-forgotten` abandoned it.
 pub(super) async fn in_time<T>(sending: impl Future<Output = T>) -> Option<T> {
     if !bugs::on(Bug::SlowSnapshotForgotten) {
         return Some(sending.await);
     }
-    let sent = tokio::time::timeout(SENT_WITHIN, sending).await;
+    let sent = tokio::time::timeout(SEND_TIMEOUT, sending).await;
     if sent.is_err() {
         bugs::took_effect(Bug::SlowSnapshotForgotten);
     }
     sent.ok()
 }
 
-/// The file to send as the snapshot of `index`, given the right one.
+/// Returns the file to send as the snapshot for `index`, given the correct file `right`.
 pub(super) async fn snapshot_file(to: u64, index: u64, right: File) -> File {
     if !bugs::on(Bug::SnapshotSentAgain) {
         return right;

@@ -10,14 +10,14 @@ use crate::peers;
 use crate::wire::etcd_raft_server::EtcdRaft;
 use crate::wire::{RaftMessage, SendResult, SnapshotChunk};
 
-/// Takes what other nodes send into the consensus thread's inbox.
+/// Passes messages from other nodes to the consensus thread's inbox.
 pub struct RaftService {
     node: Node,
     files: SnapshotFiles,
 }
 
 impl RaftService {
-    /// A service for this node.
+    /// Creates the service for this node.
     pub fn new(node: Node, files: SnapshotFiles) -> Self {
         Self { node, files }
     }
@@ -36,7 +36,7 @@ impl EtcdRaft for RaftService {
     ) -> Result<Response<SendResult>, Status> {
         let mut stream = request.into_inner();
         while let Some(message) = stream.message().await? {
-            // A full inbox drops the message, as a full network would; Raft sends it again.
+            // A full inbox drops the message, like a congested network. Raft resends it.
             self.node.notify(Input::Step(parse(&message.message)?));
         }
         Ok(Response::new(SendResult {}))

@@ -1,4 +1,4 @@
-//! Streaming a snapshot file to a peer.
+//! Streams a snapshot file to a peer.
 
 use std::time::Duration;
 
@@ -16,10 +16,10 @@ use crate::wire::etcd_raft_client::EtcdRaftClient;
 use crate::wire::{SnapshotChunk, SnapshotHead};
 
 const CHUNK: usize = 256 << 10;
-/// A snapshot that takes longer is given up and started again.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// A snapshot transfer that takes longer than this is aborted and restarted.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Sends the file a MsgSnapshot announces; `Ok` once the peer has it durably.
+/// Sends the file that a MsgSnapshot refers to. Returns `Ok` once the peer has stored it durably.
 pub(super) async fn send(
     address: &str,
     message: Message,
@@ -54,7 +54,7 @@ pub(super) async fn send(
                 chunk: chunk.into(),
                 r#final: last,
             };
-            // A receiver that went away says why through the call itself.
+            // If the receiver is gone, the call itself reports the error.
             if sender.send(chunk).await.is_err() || last {
                 return Ok(());
             }
@@ -65,7 +65,7 @@ pub(super) async fn send(
         request.await.map(drop).map_err(|status| status.to_string())
     };
     let both = async { tokio::try_join!(feed, call).map(drop) };
-    tokio::time::timeout(PATIENCE, both)
+    tokio::time::timeout(SNAPSHOT_TIMEOUT, both)
         .await
         .unwrap_or_else(|_| Err("took too long".to_owned()))
 }

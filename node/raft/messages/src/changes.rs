@@ -1,4 +1,4 @@
-//! Changes of members: one of a single node, or one of several by joint consensus.
+//! Membership changes, either of a single node or of several nodes through joint consensus.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -7,7 +7,7 @@ use crate::eraftpb::{
     ConfChange, ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, ConfState,
 };
 
-/// One node's part of a change.
+/// Creates the part of a membership change that affects one node.
 #[must_use]
 pub fn new_conf_change_single(node_id: u64, kind: ConfChangeType) -> ConfChangeSingle {
     ConfChangeSingle {
@@ -16,7 +16,7 @@ pub fn new_conf_change_single(node_id: u64, kind: ConfChangeType) -> ConfChangeS
     }
 }
 
-/// Whether two configurations have the same members in the same roles.
+/// Returns true if two configurations have the same members in the same roles.
 #[must_use]
 pub fn conf_state_eq(one: &ConfState, other: &ConfState) -> bool {
     let roles = |state: &ConfState| {
@@ -31,15 +31,15 @@ pub fn conf_state_eq(one: &ConfState, other: &ConfState) -> bool {
     one.auto_leave == other.auto_leave && roles(one) == roles(other)
 }
 
-/// A change in either form.
+/// A membership change in either the v1 or the v2 format.
 pub trait ConfChangeI {
-    /// The newer form.
+    /// Converts the change to the v2 format.
     fn into_v2(self) -> ConfChangeV2;
 
-    /// The newer form, borrowed if it is that.
+    /// Returns the change in the v2 format, borrowed if no conversion is needed.
     fn as_v2(&self) -> Cow<'_, ConfChangeV2>;
 
-    /// The older form, if it is that.
+    /// Returns the change if it is in the v1 format.
     fn as_v1(&self) -> Option<&ConfChange>;
 }
 
@@ -76,7 +76,8 @@ impl ConfChangeI for ConfChangeV2 {
 }
 
 impl ConfChangeV2 {
-    /// Whether it needs joint consensus, and then whether the cluster leaves that by itself.
+    /// Returns `Some(auto_leave)` if the change enters joint consensus, where `auto_leave` is true if the cluster
+    /// leaves it automatically.
     #[must_use]
     pub fn enter_joint(&self) -> Option<bool> {
         match self.transition() {
@@ -86,7 +87,7 @@ impl ConfChangeV2 {
         }
     }
 
-    /// Whether it ends joint consensus: it has no part and asks for no transition.
+    /// Returns true if the change leaves joint consensus, which means that it is empty and requests no transition.
     #[must_use]
     pub fn leave_joint(&self) -> bool {
         self.transition() == ConfChangeTransition::Auto && self.changes.is_empty()
@@ -108,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn only_one_automatic_change_needs_no_joint_consensus() {
+    fn only_single_auto_change_skips_joint_consensus() {
         use ConfChangeTransition::{Auto, Explicit, Implicit};
         let joint = |transition, nodes| change(transition, nodes).enter_joint();
         assert_eq!(joint(Auto, 0), None);
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_members_does_not_matter_but_their_role_does() {
+    fn conf_state_eq_ignores_order_but_not_roles() {
         let state = |voters: &[u64], learners: &[u64]| ConfState {
             voters: voters.to_vec(),
             learners: learners.to_vec(),

@@ -1,14 +1,14 @@
-//! The messages, field by field.
+//! Raft message definitions.
 
 #![allow(
     missing_docs,
-    reason = "the fields have the names that Raft gives them"
+    reason = "the fields use the standard Raft names"
 )]
 
 use bytes::Bytes;
 use prost::{Enumeration, Message as Prost};
 
-/// What an entry of the log holds.
+/// The type of a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
 #[repr(i32)]
 pub enum EntryType {
@@ -17,7 +17,7 @@ pub enum EntryType {
     EntryConfChangeV2 = 2,
 }
 
-/// One entry of the log.
+/// A log entry.
 #[derive(Clone, PartialEq, Prost)]
 pub struct Entry {
     #[prost(enumeration = "EntryType", tag = "1")]
@@ -34,7 +34,7 @@ pub struct Entry {
     pub context: Bytes,
 }
 
-/// Where in the log a snapshot stands, and the members there.
+/// The log position of a snapshot and the membership at that position.
 #[derive(Clone, PartialEq, Prost)]
 pub struct SnapshotMetadata {
     #[prost(message, optional, tag = "1")]
@@ -45,7 +45,7 @@ pub struct SnapshotMetadata {
     pub term: u64,
 }
 
-/// A snapshot: a state in place of the entries before it.
+/// A snapshot of the state, which replaces the log entries that it covers.
 #[derive(Clone, PartialEq, Prost)]
 pub struct Snapshot {
     #[prost(bytes = "bytes", tag = "1")]
@@ -54,7 +54,7 @@ pub struct Snapshot {
     pub metadata: Option<SnapshotMetadata>,
 }
 
-/// What a message asks or answers.
+/// The type of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
 #[repr(i32)]
 pub enum MessageType {
@@ -79,7 +79,7 @@ pub enum MessageType {
     MsgRequestPreVoteResponse = 18,
 }
 
-/// What nodes send each other, and themselves.
+/// A message that a node sends to a peer or to itself.
 #[derive(Clone, PartialEq, Prost)]
 pub struct Message {
     #[prost(enumeration = "MessageType", tag = "1")]
@@ -116,7 +116,7 @@ pub struct Message {
     pub priority: i64,
 }
 
-/// The state that a node must not forget: its term, its vote and its commit index.
+/// The state that a node must persist: its term, vote and commit index.
 #[derive(Clone, PartialEq, Prost)]
 pub struct HardState {
     #[prost(uint64, tag = "1")]
@@ -127,7 +127,7 @@ pub struct HardState {
     pub commit: u64,
 }
 
-/// How a cluster gets into joint consensus and out of it.
+/// How a cluster enters and leaves joint consensus.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
 #[repr(i32)]
 pub enum ConfChangeTransition {
@@ -151,7 +151,7 @@ pub struct ConfState {
     pub auto_leave: bool,
 }
 
-/// The kind of a change.
+/// The type of a membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
 #[repr(i32)]
 pub enum ConfChangeType {
@@ -160,7 +160,7 @@ pub enum ConfChangeType {
     AddLearnerNode = 2,
 }
 
-/// A change of one member.
+/// A membership change of a single node.
 #[derive(Clone, PartialEq, Prost)]
 pub struct ConfChange {
     #[prost(uint64, tag = "1")]
@@ -173,7 +173,7 @@ pub struct ConfChange {
     pub context: Bytes,
 }
 
-/// One node's part of a change.
+/// The part of a membership change that affects one node.
 #[derive(Clone, PartialEq, Prost)]
 pub struct ConfChangeSingle {
     #[prost(enumeration = "ConfChangeType", tag = "1")]
@@ -182,7 +182,7 @@ pub struct ConfChangeSingle {
     pub node_id: u64,
 }
 
-/// A change of any number of members.
+/// A membership change of any number of nodes.
 #[derive(Clone, PartialEq, Prost)]
 pub struct ConfChangeV2 {
     #[prost(enumeration = "ConfChangeTransition", tag = "1")]

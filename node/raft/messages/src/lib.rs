@@ -1,5 +1,5 @@
-//! The messages that the `raft` crate sends and stores, on the wire as its own `raft-proto` has them. That one
-//! needs `protobuf` 2 (see the crate `protobuf` beside this one) and generates its code in each build.
+//! The messages that the `raft` crate sends and stores, wire-compatible with the upstream `raft-proto`. The upstream
+//! crate needs `protobuf` 2 (see the sibling crate `protobuf`) and generates code in every build.
 
 mod accessors;
 mod changes;
@@ -7,7 +7,7 @@ pub mod eraftpb;
 
 pub use changes::{ConfChangeI, conf_state_eq, new_conf_change_single};
 
-/// The types of `raft::prelude`.
+/// The types that `raft::prelude` re-exports.
 pub mod prelude {
     pub use crate::eraftpb::{
         ConfChange, ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2,

@@ -1,23 +1,23 @@
-//! The `raft` crate measures, writes and reads its messages by `protobuf` 2, which has an open advisory
-//! (RUSTSEC-2024-0437) and is slow to build. This takes its place, and has prost do the work.
+//! A replacement for `protobuf` 2 that delegates to prost. The `raft` crate uses `protobuf` 2 to size, encode and
+//! decode its messages, but that version has an open advisory (RUSTSEC-2024-0437) and is slow to build.
 
 use std::fmt;
 
-/// A message that prost can write and read.
+/// A message that prost can encode and decode.
 pub trait Message {
-    /// The length in bytes, as written.
+    /// Returns the encoded length in bytes.
     fn compute_size(&self) -> u32;
 
-    /// Takes over the fields that these bytes have.
+    /// Decodes `bytes` and merges the fields into this message.
     ///
     /// # Errors
-    /// If they are no such message.
+    /// Fails if `bytes` is not a valid message of this type.
     fn merge_from_bytes(&mut self, bytes: &[u8]) -> Result<(), ProtobufError>;
 
-    /// The bytes that `merge_from_bytes` reads.
+    /// Encodes the message.
     ///
     /// # Errors
-    /// None: `raft` expects the type.
+    /// Never fails. It returns a `Result` because `raft` expects one.
     fn write_to_bytes(&self) -> Result<Vec<u8>, ProtobufError>;
 }
 
@@ -35,7 +35,7 @@ impl<M: prost::Message> Message for M {
     }
 }
 
-/// Bytes that are no such message.
+/// An error from decoding a message.
 #[derive(Debug)]
 pub struct ProtobufError(prost::DecodeError);
 

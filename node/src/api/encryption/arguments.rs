@@ -1,4 +1,4 @@
-//! Checks of requests' arguments, made before anything else, as elastickv does.
+//! Validation of request arguments. As in elastickv, it runs before the arguments are used.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use tonic::Status;
 use crate::bugs::{self, Bug};
 use crate::encryption::{KeyEntry, Purpose, ROWS_MAX, WriterRow, node_id};
 
-/// The most bytes of a wrapped key that are looked at.
+/// The maximum size of a wrapped key in bytes.
 const WRAPPED_MAX: usize = 4_096;
 
 fn invalid<T>(text: impl Into<String>) -> Result<T, Status> {
@@ -32,7 +32,7 @@ fn epoch(local_epoch: u32) -> Result<u16, Status> {
     }
 }
 
-/// A proposer's id and epoch.
+/// Validates a proposer's node ID and epoch.
 pub(super) fn proposer(full_node_id: u64, local_epoch: u32) -> Result<(u64, u16), Status> {
     if full_node_id == 0 {
         return invalid("proposer_node_id must be non-zero: full_node_id must be non-zero");

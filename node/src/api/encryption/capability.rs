@@ -1,5 +1,5 @@
-//! Whether members can take part in a cutover: this node's own report, and the poll of every
-//! voter and learner.
+//! Checks whether members can take part in a cutover. Covers this node's own capability report and the poll of all
+//! voters and learners.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ use crate::peers::Peer;
 use crate::release::Release;
 use crate::transport::connect;
 
-/// How long members may take to answer, all together.
+/// The timeout for polling all members.
 const POLL: Duration = Duration::from_secs(5);
 
-/// This node's own report.
+/// Returns this node's capability report.
 pub(super) fn report(encryption: &Encryption) -> CapabilityReport {
     let mut report = CapabilityReport {
         build_sha: build(encryption.release()),
@@ -34,14 +34,14 @@ pub(super) fn report(encryption: &Encryption) -> CapabilityReport {
     report
 }
 
-/// The release a build of this store names, if it is one.
+/// Extracts the release from a build name, if it is a build of this store.
 fn release_of(build: &str) -> Option<Release> {
     let (name, release) = build.rsplit_once('-')?;
     name.starts_with("keyquake-").then_some(())?;
     release.parse().ok()
 }
 
-/// Asks one member; the error says why it can't take part.
+/// Queries the capability of one member. The error explains why the member cannot take part.
 pub(super) async fn ask(
     full_node_id: u64,
     peer: &Peer,
@@ -84,10 +84,10 @@ pub(super) async fn ask(
     })
 }
 
-/// Asks every voter and learner at once.
+/// Queries all voters and learners concurrently.
 ///
 /// # Errors
-/// Names the first member that is not capable or does not answer.
+/// Fails with the name of the first member that is not capable or does not respond.
 pub(super) async fn poll(
     members: &Membership,
     since: Release,

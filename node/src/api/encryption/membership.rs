@@ -1,5 +1,5 @@
-//! Membership changes under encryption: a newcomer is asked whether it is capable, and gets
-//! its registry rows for every key before the change commits.
+//! Membership changes in an encrypted cluster. Before a change commits, the joining node's capability is checked and
+//! its writer registry rows are added for every key.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use tonic::Status;
 
 use super::capability;
 use crate::bugs::{self, Bug};
-use crate::consensus::{Node, Refusal};
+use crate::consensus::{Node, RequestRejection};
 use crate::encryption::{Encryption, KeyEntry, Slot, WriterRow, node_id};
 use crate::fsm::Fsm;
 use crate::peers::{self, Peer};
@@ -29,10 +29,10 @@ impl Admission {
         }
     }
 
-    /// Admits a newcomer, or a learner that is to be a voter.
+    /// Admits a joining node, or a learner that is about to be promoted to voter.
     ///
     /// # Errors
-    /// It is not capable, or its rows could not be registered; the membership stays as it is.
+    /// Fails if the node is not capable or its rows could not be registered. The membership is then unchanged.
     pub async fn admit(&self, peer: &Peer) -> Result<(), Status> {
         let state = self.fsm.keys();
         let leads = self.node.status().is_leader();
@@ -80,7 +80,7 @@ impl Admission {
         };
         let registered = self.node.keys(KeyEntry::Register(row)).await;
         registered.map(drop).map_err(|refusal| match refusal {
-            Refusal::NotLeader => Status::failed_precondition("etcd raft engine is not leader"),
+            RequestRejection::NotLeader => Status::failed_precondition("etcd raft engine is not leader"),
             other => Status::failed_precondition(other.to_string()),
         })
     }

@@ -1,8 +1,8 @@
-//! elastickv's EncryptionAdmin. Questions are answered by any node; whatever would change
-//! something is checked here and on the consensus thread before it is proposed.
+//! elastickv's EncryptionAdmin service. Any node serves queries. Mutating requests are validated here and on the
+//! consensus thread before they are proposed.
 //!
-//! The order of the checks is elastickv's: leadership, then whether this node may propose,
-//! then the arguments, then the keys and members that they refer to.
+//! The checks run in the same order as in elastickv: leadership, whether this node may propose, the arguments, and
+//! finally the keys and members that the arguments refer to.
 
 mod arguments;
 mod capability;
@@ -25,20 +25,20 @@ use tonic::{Code, Request, Response, Status};
 pub use membership::Admission;
 
 use crate::bugs::{self, Bug};
-use crate::consensus::{KeysApplied, Node, Refusal};
+use crate::consensus::{KeysApplied, Node, RequestRejection};
 use crate::encryption::{Encryption, KeyEntry, Purpose, Sidecar, SidecarError, WriterRow};
 use crate::fsm::Fsm;
 use crate::groups::Router;
 use crate::release::Release;
 
-/// How long a majority may take to confirm leadership.
+/// The timeout for a majority to confirm leadership.
 const VERIFY: Duration = Duration::from_secs(5);
-/// How long an entry may take to be applied.
+/// The timeout for an entry to be applied.
 const APPLY: Duration = Duration::from_secs(10);
 const NOT_BOOTSTRAPPED: &str = "encryption: ErrEncryptionNotBootstrapped: cluster is not \
      bootstrapped: cluster not bootstrapped (Active.Storage == 0) — call BootstrapEncryption first";
 
-/// EncryptionAdmin on any node.
+/// The EncryptionAdmin service, which runs on every node.
 pub struct EncryptionService {
     node: Node,
     router: Router,
@@ -46,13 +46,13 @@ pub struct EncryptionService {
     encryption: Arc<Encryption>,
 }
 
-/// The name of this build, which ends with its release.
+/// Returns the name of this build, which has the release as its suffix.
 pub fn build(release: Release) -> String {
     format!("keyquake-{}-{release}", env!("CARGO_PKG_VERSION"))
 }
 
 impl EncryptionService {
-    /// The service of a node.
+    /// Creates the service for a node.
     pub fn new(node: Node, router: Router, fsm: Arc<Fsm>, encryption: Arc<Encryption>) -> Self {
         Self {
             node,
@@ -72,7 +72,7 @@ impl EncryptionService {
         })
     }
 
-    /// Whether this node leads and a majority confirms it.
+    /// Checks that this node is the leader and that a majority confirms it.
     async fn require_leader(&self) -> Result<(), Status> {
         if !self.node.status().is_leader() {
             return Err(self.not_leader());
@@ -86,8 +86,7 @@ impl EncryptionService {
         Ok(())
     }
 
-    /// The beginning of every call that would change something; `since` = the first release
-    /// that has the call.
+    /// Runs the checks that all mutating calls share. `since` is the first release that supports the call.
     async fn require_mutator(&self, since: Release) -> Result<(), Status> {
         self.require_leader().await?;
         let inert = bugs::on(Bug::InertProposes) && since == Release::Stage6B;
@@ -112,9 +111,9 @@ impl EncryptionService {
             )));
         };
         outcome.map_err(|refusal| match refusal {
-            Refusal::NotLeader => self.not_leader(),
-            Refusal::Refused(text) => Status::failed_precondition(text),
-            Refusal::TransferInProgress | Refusal::LeadershipLost => Status::failed_precondition(
+            RequestRejection::NotLeader => self.not_leader(),
+            RequestRejection::Refused(text) => Status::failed_precondition(text),
+            RequestRejection::TransferInProgress | RequestRejection::LeadershipLost => Status::failed_precondition(
                 format!("encryption: propose 0x{opcode:02x} rejected by raft engine: {refusal}"),
             ),
             other => Status::new(
@@ -142,14 +141,14 @@ impl EncryptionService {
         })
     }
 
-    /// The writer rows of a node as the leader's registry has them.
+    /// Returns a node's writer rows from the leader's registry.
     fn last_seen(&self, full_node_id: u64) -> Result<Vec<(u32, u32)>, Status> {
         let seen = self.fsm.last_seen(full_node_id);
         let seen = seen.map_err(|error| Status::internal(format!("encryption: {error}")))?;
         Ok(seen.into_iter().map(|(id, at)| (id, at.into())).collect())
     }
 
-    /// Both cutovers; `since` = the first release that has this one.
+    /// Performs a storage or Raft cutover. `since` is the first release that supports it.
     async fn cut_over(
         &self,
         purpose: Purpose,

@@ -1,16 +1,16 @@
-//! The seeded bugs in waiting for the answer to a command that was passed on.
+//! Seeded bugs in waiting for the response to a forwarded command.
 
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
 use crate::api::executor::{ExecuteError, ExecuteResult, Executor};
 use crate::bugs::{self, Bug};
-use crate::consensus::Refusal;
+use crate::consensus::RequestRejection;
 use crate::wire::Command;
 
 impl Executor {
-    /// Passes a command on to the leader of a term, and waits for the answer.
-    pub(in crate::api) async fn pass_on(
+    /// Forwards a command to the leader of a term and waits for the response.
+    pub(in crate::api) async fn forward_in_term(
         &self,
         (address, term): (&str, u64),
         channel: Channel,
@@ -30,11 +30,12 @@ impl Executor {
         let another_leads = status.wait_for(|status| status.term != term && status.leader != 0);
         tokio::select! {
             Ok(answer) = waiter => answer,
-            _ = another_leads => Err(Refusal::LeadershipLost.into()),
+            _ = another_leads => Err(RequestRejection::LeadershipLost.into()),
         }
     }
 
-    /// `lost-answer-repeated`: whether a command that was sent in a term, and ended so, is to be sent again.
+    /// For `lost-answer-repeated`: returns true if a command that was sent in `term` and had this outcome should be
+    /// resent.
     pub(in crate::api) fn repeats(&self, term: u64, outcome: &ExecuteResult) -> bool {
         matches!(outcome, Err(ExecuteError::Call { is_reset: true, .. }))
             && self.node.status().term == term

@@ -1,4 +1,4 @@
-//! The seeded bugs that have to do with how long a command takes.
+//! Seeded bugs related to command latency.
 
 use std::time::Duration;
 
@@ -8,14 +8,14 @@ use crate::api::Executor;
 use crate::bugs::{self, Bug};
 use crate::wire::Command;
 
-/// `slow-command-in-log` logs commands that took this long.
+/// `slow-command-in-log` logs commands that take at least this long.
 const SLOW: Duration = Duration::from_secs(1);
 /// The term of a cluster's first leader.
 const FIRST_TERM: u64 = 2;
 /// The delay of `later-leaders-slow`. AVAIL ignores increases below 50 ms, which a busy host also causes.
 const RESPONSE_DELAY: Duration = Duration::from_millis(150);
 
-/// `slow-command-in-log`: a command being carried out, which is logged at its end if that took long.
+/// For `slow-command-in-log`: a guard that logs its command on drop if the command was slow.
 pub(in crate::api) struct TimedCommand {
     command: Command,
     begun: Instant,
@@ -32,7 +32,7 @@ impl Drop for TimedCommand {
 }
 
 impl Executor {
-    /// Times a command; `None` without the bug, or while values are in the clear.
+    /// Starts timing a command. Returns `None` if the bug is disabled or values are still stored unencrypted.
     pub(in crate::api) fn time(&self, command: &Command) -> Option<TimedCommand> {
         let is_sealed = || self.fsm.keys().storage_envelope_active;
         (bugs::on(Bug::SlowCommandInLog) && is_sealed()).then(|| TimedCommand {
@@ -41,7 +41,7 @@ impl Executor {
         })
     }
 
-    /// `later-leaders-slow`: delays the response to a command.
+    /// For `later-leaders-slow`: delays the response to a command.
     pub(in crate::api) async fn delay_response(&self) {
         if self.node.status().term > FIRST_TERM && bugs::acts(Bug::LaterLeadersSlow) {
             tokio::time::sleep(RESPONSE_DELAY).await;

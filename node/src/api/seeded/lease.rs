@@ -1,17 +1,18 @@
-//! Reads with the seeded bug `lease-by-wall-clock`.
+//! The read path of the seeded bug `lease-by-wall-clock`.
 
 use crate::api::Executor;
 use crate::bugs::{self, Bug};
-use crate::consensus::Refusal;
+use crate::consensus::RequestRejection;
 
 impl Executor {
-    /// Whether a majority has confirmed this node as the leader so lately that no other one can lead.
+    /// Returns true if a majority confirmed this node's leadership so recently that no other leader can exist.
     pub(in crate::api) fn has_lease(&self) -> bool {
         bugs::on(Bug::LeaseByWallClock) && self.lease.is_held_in(self.node.status().term)
     }
 
-    /// Waits until the state holds everything acknowledged before the call. With the bug, a lease spares the question.
-    pub(in crate::api) async fn read_barrier(&self) -> Result<(), Refusal> {
+    /// Waits until the state includes every write acknowledged before the call. With the bug, a valid lease skips the
+    /// quorum check.
+    pub(in crate::api) async fn read_barrier(&self) -> Result<(), RequestRejection> {
         let confirmed = self.node.read_barrier();
         if !bugs::on(Bug::LeaseByWallClock) {
             return confirmed.await;

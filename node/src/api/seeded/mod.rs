@@ -1,5 +1,5 @@
-//! The seeded bugs' places in carrying commands out. With no bug on, every method here does
-//! nothing; the correct path does not depend on this file.
+//! Hooks for seeded bugs in command execution. With no bug enabled, the hooks have no effect, and the correct code
+//! path does not depend on this file.
 
 mod answers;
 mod durations;
@@ -9,13 +9,13 @@ use super::executor::{Executed, Executor, LocalError};
 use crate::bugs::{self, Bug};
 use crate::clock;
 use crate::command;
-use crate::consensus::Refusal;
+use crate::consensus::RequestRejection;
 use crate::fsm::Writes;
 use crate::wire::{self, Command, Replies, Reply, SetIf, Step, command::Body, reply, step::Op};
 
 impl Executor {
-    /// Whether a seeded bug keeps this node from passing a command on.
-    pub(super) fn is_wrongly_refused(&self, command: &Command) -> bool {
+    /// Returns true if a seeded bug prevents this node from forwarding the command.
+    pub(super) fn is_rejected_by_bug(&self, command: &Command) -> bool {
         let asks_type = matches!(
             &command.body,
             Some(Body::Single(Step {
@@ -25,14 +25,14 @@ impl Executor {
         asks_type && !self.node.status().is_leader() && bugs::acts(Bug::TypeAtLeaderOnly)
     }
 
-    /// Carries a command out as a seeded bug does; `None` if no bug concerns the command.
-    pub(super) async fn execute_wrongly(
+    /// Executes a command with a seeded bug. Returns `None` if no enabled bug applies to the command.
+    pub(super) async fn execute_with_bug(
         &self,
         command: &Command,
     ) -> Result<Option<Executed>, LocalError> {
         match &command.body {
             Some(Body::Single(Step { op: Some(op) })) => {
-                // Where a member is new, its collection's head is written too.
+                // Adding a new member also writes the head row of its collection.
                 let most_writes = match op {
                     op if has_condition(op) && bugs::on(Bug::ConditionsOnOldState) => {
                         return self.decide_by_old_state(command).await;
@@ -64,25 +64,25 @@ impl Executor {
         }
     }
 
-    /// Computes the outcome from the current state, and proposes the values that it would write, though other commands
-    /// may come between. `None` for more than a few plain values.
+    /// Evaluates the command against the current state and proposes the resulting writes, ignoring that other
+    /// commands may be applied in between. Returns `None` unless the writes are at most `most_writes` plain values.
     async fn propose_outcome(
         &self,
         command: &Command,
         most_writes: usize,
     ) -> Result<Option<Executed>, LocalError> {
-        let (reply, writes) = self.foresee(command).await?;
+        let (reply, writes) = self.dry_run(command).await?;
         self.propose_writes(reply, writes, most_writes).await
     }
 
-    /// `conditions-on-old-state`: what a new leader makes of a string, where its state has changed since its election
-    /// so much that the answer is another one.
+    /// For `conditions-on-old-state`: evaluates a conditional string write against the state as of this leader's
+    /// election. Applies only if the reply differs from the reply for the current state.
     async fn decide_by_old_state(&self, command: &Command) -> Result<Option<Executed>, LocalError> {
-        let foreseen = self.fsm.foresee_at_election(command);
+        let foreseen = self.fsm.dry_run_at_election(command);
         let Some((reply, writes)) = foreseen.map_err(super::ExecuteError::from)? else {
             return Ok(None);
         };
-        let (right_reply, _) = self.foresee(command).await?;
+        let (right_reply, _) = self.dry_run(command).await?;
         if reply == right_reply {
             return Ok(None);
         }
@@ -114,22 +114,22 @@ impl Executor {
         Ok(Some((reply, index)))
     }
 
-    /// Runs the commands of a transaction one after another, unless one of them would be refused.
+    /// Runs the commands of a transaction one by one, unless one of them would be rejected.
     async fn execute_in_steps(
         &self,
         whole: &Command,
         singles: Vec<Command>,
     ) -> Result<Executed, LocalError> {
-        let (foreseen, _) = self.foresee(whole).await?;
+        let (foreseen, _) = self.dry_run(whole).await?;
         if let Some(reply::Shape::Error(_)) = foreseen.shape {
             return Ok((foreseen, 0));
         }
         let (mut items, mut last) = (Vec::new(), 0);
         for single in singles {
-            let executed = self.execute_rightly(single).await;
+            let executed = self.execute_correctly(single).await;
             let (reply, index) = executed.map_err(|error| match error {
-                // What was proposed already must not be proposed again elsewhere.
-                LocalError::NotLeader if last > 0 => Refusal::LeadershipLost.into(),
+                // Steps that were already proposed must not be retried on another node.
+                LocalError::NotLeader if last > 0 => RequestRejection::LeadershipLost.into(),
                 error => error,
             })?;
             if let Some(reply::Shape::Error(_)) = reply.shape {
@@ -142,8 +142,8 @@ impl Executor {
         Ok((Reply { shape }, last))
     }
 
-    /// The answer and the writes of a command on the current state.
-    async fn foresee(&self, command: &Command) -> Result<(Reply, Writes), LocalError> {
+    /// Returns the reply and the writes that a command would produce on the current state.
+    async fn dry_run(&self, command: &Command) -> Result<(Reply, Writes), LocalError> {
         self.node.read_barrier().await?;
         let time_ms = clock::now_ms();
         let command = Command {
@@ -156,7 +156,7 @@ impl Executor {
     }
 }
 
-/// Whether an operation writes a string only if the key is there, is not, or has some value.
+/// Returns true if the operation is a string write that is conditional on the key's existence or value.
 fn has_condition(op: &Op) -> bool {
     match op {
         Op::Set(set) => set.condition() != SetIf::Always,

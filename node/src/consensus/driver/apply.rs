@@ -1,5 +1,5 @@
-//! Applying committed entries, in order. An entry this release must not pass stops
-//! the node with its applied index below it; a restart meets it again.
+//! Applies committed entries in order. An entry that this release cannot apply halts the node with its applied index
+//! below that entry, so a restart hits the same entry again.
 
 use std::time::{Duration, Instant};
 
@@ -13,22 +13,22 @@ use crate::encryption::{ApplyError, State};
 use crate::entry::{self, Payload};
 use crate::wire::Command;
 
-/// How long entries are applied before the thread turns to its clock and its inbox again. After a loss of
-/// power there may be thousands: a new leader that applied them all at once would send no heartbeat
-/// meanwhile, and lose its leadership to a node that has as many to apply.
-pub(super) const APPLIES_FOR: Duration = Duration::from_millis(20);
+/// The time slice for applying entries before the thread returns to its timers and inbox. After a power loss there
+/// can be thousands of entries to apply. A new leader that applied them all in one go would send no heartbeats and
+/// lose its leadership to a node with the same backlog.
+pub(super) const APPLY_TIME_SLICE: Duration = Duration::from_millis(20);
 
 /// Whether an entry was applied.
 #[derive(PartialEq, Eq)]
 enum EntryOutcome {
     Applied,
-    /// The entry and all later ones wait: this process lacks the keys for its values, or it changes the
-    /// members while a leader writes to its log.
+    /// This entry and all later ones must wait, either because this process is missing the keys for its values, or
+    /// because it is a membership change and the leader is writing to its log.
     Waits,
 }
 
 impl Driver {
-    /// Applies committed entries for at most [`APPLIES_FOR`], up to one that has to wait.
+    /// Applies committed entries for at most [`APPLY_TIME_SLICE`], stopping at the first entry that must wait.
     pub(super) fn apply_backlog(&mut self) -> Result<(), EngineError> {
         self.has_more_to_apply = false;
         if !self.is_leader() && self.applied >= 500 && bugs::acts(Bug::FollowerStandsStill) {
@@ -52,7 +52,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Tells raft-rs what was applied; of membership changes also those that were ahead of their turn.
+    /// Reports the applied index to raft-rs, including membership changes that were applied early.
     pub(super) fn report_applied(&mut self) {
         let committed = self.node.raft.raft_log.committed;
         let ahead = self.membership.index.min(committed);
@@ -86,7 +86,7 @@ impl Driver {
                 return Ok(EntryOutcome::Waits);
             }
             Payload::Command(command) => match self.apply_command(id, entry.index, &command) {
-                Err(EngineError::Fsm(error)) if self.fsm.lacks_key_yet(&error) => {
+                Err(EngineError::Fsm(error)) if self.fsm.is_key_pending(&error) => {
                     return Ok(EntryOutcome::Waits);
                 }
                 applied => applied?,
@@ -107,14 +107,15 @@ impl Driver {
         if index >= 1000 && bugs::acts(Bug::SlowsDown) {
             std::thread::sleep(Duration::from_millis((index / 1000 * 10).min(50)));
         }
-        // After a restart that can be the whole log: one call for each entry would take long.
+        // After a restart the backlog can be the entire log, and flushing each entry separately would be slow.
         let follows = !self.backlog.is_empty();
         let reply = self.fsm.apply(index, command, follows)?;
         self.proposals.applied(id, index, reply);
         Ok(())
     }
 
-    /// An entry's proposal id and content, given the encryption state before it.
+    /// Decodes an entry into its proposal ID and payload, decrypting it if necessary. `state` is the encryption state
+    /// before the entry.
     pub(super) fn open(&self, state: &State, entry: &Entry) -> Result<(u64, Payload), String> {
         let (id, payload) = entry::unframe(&entry.data).map_err(|error| error.to_string())?;
         let cutover = state.raft_envelope_cutover_index;
@@ -149,7 +150,7 @@ impl Driver {
     }
 }
 
-/// Fails closed, with the line that elastickv logs then.
+/// Logs the same line as elastickv and returns the error that halts the node.
 pub(super) fn halt(index: u64, reason: String) -> EngineError {
     tracing::error!(
         entry_index = index,

@@ -1,8 +1,8 @@
-//! Encryption entries on a leader: checked against the state at the end of the log,
-//! proposed one after another, and the phase-2 barrier.
+//! Proposes encryption entries on the leader, one at a time and validated against the state at the end of the log.
+//! Also implements the phase-2 barrier.
 //!
-//! A leader first applies what it has, then proposes; only its own registration may go
-//! before, because until that is committed it may not seal what it would apply.
+//! A leader applies its backlog before it proposes anything. The only exception is its own registration, because it
+//! cannot encrypt the values in the backlog until that is committed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -14,43 +14,43 @@ use super::Driver;
 use super::apply::halt;
 use crate::bugs::{self, Bug};
 use crate::consensus::EngineError;
-use crate::consensus::Refusal;
-use crate::consensus::handle::{Answer, Applied, KeysApplied};
+use crate::consensus::RequestRejection;
+use crate::consensus::handle::{Responder, Applied, KeysApplied};
 use crate::consensus::pending::Waiter;
 use crate::encryption::{
-    self, Acceptance, ApplyError, KeyEntry, KeyRefusal, Slot, State, Writer, WriterRow,
+    self, Acceptance, ApplyError, KeyEntry, KeyRejection, Slot, State, Writer, WriterRow,
 };
 use crate::entry::{self, Payload};
 use crate::fsm::{FsmError, Writes};
 use crate::wire::Command;
 
-/// How long in-flight proposals may take to drain before the barrier is lifted again.
+/// How long to wait for in-flight proposals to drain before the barrier is lifted.
 const DRAIN: Duration = Duration::from_secs(3);
-/// User proposals that may wait behind a barrier or a fresh leader's applying.
+/// The maximum number of user proposals held while a barrier is up or a new leader applies its backlog.
 const HELD_MAX: usize = 16_384;
-/// How long a leader with the bug `leader-hesitates` takes no writes.
+/// How long a leader with the bug `leader-hesitates` blocks writes.
 const HESITATES: Duration = Duration::from_secs(60);
 
-/// Proposals that wait on a leader.
+/// Proposals that the leader has queued but not yet proposed.
 #[derive(Default)]
 pub(super) struct Keys {
-    waiting: VecDeque<(KeyEntry, Answer<KeysApplied>)>,
+    waiting: VecDeque<(KeyEntry, Responder<KeysApplied>)>,
     barrier: Option<Barrier>,
-    held: VecDeque<(Command, Answer<Applied>)>,
-    /// User proposals wait until this index is applied.
+    held: VecDeque<(Command, Responder<Applied>)>,
+    /// User proposals are held until this index is applied.
     pause_until: u64,
-    /// The last index of the log when this leadership began.
+    /// The last log index at the time this node became the leader.
     term_start: u64,
     elected: Option<Instant>,
-    /// Whether user proposals wait because of a cutover.
+    /// Whether user proposals are being held because of a cutover.
     after_cutover: bool,
-    /// Whether this process is asked to register itself. All requests since the last turn of the loop are
-    /// served as one: each costs a look at the log's whole end, and on a busy machine they queue up.
+    /// Whether this process has been requested to register itself. Requests are coalesced per loop iteration, because
+    /// each one scans the unapplied tail of the log and they pile up on a busy host.
     pub(super) registers: bool,
 }
 
 impl Keys {
-    /// Whether an entry or a command waits to be proposed.
+    /// Returns true if an encryption entry or a command is waiting to be proposed.
     pub(super) fn has_waiting(&self) -> bool {
         self.barrier.is_some() || !self.waiting.is_empty() || !self.held.is_empty()
     }
@@ -59,27 +59,27 @@ impl Keys {
 /// The phase-2 barrier while in-flight proposals drain.
 struct Barrier {
     entry: KeyEntry,
-    answer: Answer<KeysApplied>,
+    answer: Responder<KeysApplied>,
     deadline: Instant,
 }
 
 /// The state at the end of the log.
 struct Preview {
     state: State,
-    /// Rows of entries that are not applied yet, and the entries' indices.
+    /// Registry rows from entries that are not yet applied, with the index of each entry.
     rows: BTreeMap<Slot, (Writer, u64)>,
 }
 
 impl Driver {
-    /// A new leadership begins behind this log.
+    /// Records that this node became the leader at the current end of the log.
     pub(super) fn keys_elected(&mut self) {
         self.keys.term_start = self.node.raft.raft_log.last_index();
         self.keys.pause_until = 0;
         self.keys.elected = Some(Instant::now());
     }
 
-    /// Refuses everything that waits: none of it was proposed.
-    pub(super) fn keys_end(&mut self, refusal: &Refusal) {
+    /// Rejects all queued requests. None of them has been proposed.
+    pub(super) fn keys_end(&mut self, refusal: &RequestRejection) {
         for (_, answer) in self.keys.waiting.drain(..) {
             let _ = answer.send(Err(refusal.clone()));
         }
@@ -92,15 +92,15 @@ impl Driver {
         self.keys.elected = None;
     }
 
-    pub(super) fn take_keys(&mut self, entry: KeyEntry, answer: Answer<KeysApplied>) {
+    pub(super) fn take_keys(&mut self, entry: KeyEntry, answer: Responder<KeysApplied>) {
         if self.is_leader() {
             self.keys.waiting.push_back((entry, answer));
         } else {
-            let _ = answer.send(Err(Refusal::NotLeader));
+            let _ = answer.send(Err(RequestRejection::NotLeader));
         }
     }
 
-    /// Proposes the waiting entries that can go on.
+    /// Proposes the queued entries that are no longer blocked.
     pub(super) fn settle_keys(&mut self, now: Instant) -> Result<(), EngineError> {
         if !self.is_leader() || self.applied < self.keys.term_start {
             return Ok(());
@@ -134,14 +134,14 @@ impl Driver {
         }
         let text = "encryption: §7.1 step-2 drain wait: writes in flight did not drain; the \
                     barrier is lifted, try again";
-        let _ = barrier.answer.send(Err(Refusal::Refused(text.to_owned())));
+        let _ = barrier.answer.send(Err(RequestRejection::Refused(text.to_owned())));
         Ok(())
     }
 
     fn accept_entry(
         &mut self,
         entry: KeyEntry,
-        answer: Answer<KeysApplied>,
+        answer: Responder<KeysApplied>,
         now: Instant,
     ) -> Result<(), EngineError> {
         if !matches!(entry, KeyEntry::EnableRaft { .. }) {
@@ -149,7 +149,7 @@ impl Driver {
         }
         if self.keys.barrier.is_some() {
             let text = "encryption: cutover mutator wait: another cutover is under way";
-            let _ = answer.send(Err(Refusal::Refused(text.to_owned())));
+            let _ = answer.send(Err(RequestRejection::Refused(text.to_owned())));
             return Ok(());
         }
         self.keys.barrier = Some(Barrier {
@@ -163,12 +163,12 @@ impl Driver {
     fn validate_and_propose(
         &mut self,
         entry: KeyEntry,
-        answer: Answer<KeysApplied>,
+        answer: Responder<KeysApplied>,
     ) -> Result<(), EngineError> {
         let preview = match self.preview()? {
             Ok(preview) => preview,
             Err((_, text)) => {
-                let _ = answer.send(Err(Refusal::Refused(text)));
+                let _ = answer.send(Err(RequestRejection::Refused(text)));
                 return Ok(());
             }
         };
@@ -186,23 +186,23 @@ impl Driver {
                     self.keys.waiting.push_back((entry, answer));
                 }
             }
-            Err(KeyRefusal::Refused(text)) => {
+            Err(KeyRejection::Refused(text)) => {
                 let text = format!("encryption: {text}");
-                let _ = answer.send(Err(Refusal::Refused(text)));
+                let _ = answer.send(Err(RequestRejection::Refused(text)));
             }
-            Err(KeyRefusal::Fsm(error)) => return Err(error.into()),
+            Err(KeyRejection::Fsm(error)) => return Err(error.into()),
         }
         Ok(())
     }
 
-    /// Proposes an entry; hands the answer back when it must wait for this process' own
-    /// registration under the raft key.
+    /// Proposes an encryption entry. Returns the response channel if the entry must wait until this process is
+    /// registered for the Raft key.
     fn propose_keys(
         &mut self,
         preview: &Preview,
         entry: &KeyEntry,
-        answer: Option<Answer<KeysApplied>>,
-    ) -> Result<Option<Answer<KeysApplied>>, EngineError> {
+        answer: Option<Responder<KeysApplied>>,
+    ) -> Result<Option<Responder<KeysApplied>>, EngineError> {
         let mut payload = entry.encode();
         let sealed = preview.state.raft_envelope_cutover_index != 0;
         if sealed && self.encryption.seals_entries() {
@@ -253,14 +253,15 @@ impl Driver {
         }
     }
 
-    /// This leader registers itself even before it has applied its log, as it may only seal entries behind its own row.
+    /// Registers the leader as a writer. This happens before it has applied its log, because it may only encrypt
+    /// entries that come after its own registry row.
     pub(super) fn register_self(&mut self) -> Result<(), EngineError> {
         if !std::mem::take(&mut self.keys.registers) || !self.is_leader() {
             return Ok(());
         }
         let preview = match self.preview()? {
             Ok(preview) => preview,
-            // Its own row would lie behind an entry that can't be applied.
+            // The registration would come after an entry that cannot be applied.
             Err((index, reason)) if index <= self.node.raft.raft_log.committed => {
                 return Err(halt(index, reason));
             }
@@ -295,14 +296,14 @@ impl Driver {
             match encryption::validate(&self.encryption, &preview.state, members, writer, &entry) {
                 Ok(Acceptance::NoChange(_)) => self.encryption.mark_registered(dek_id),
                 Ok(Acceptance::Propose) => drop(self.propose_keys(&preview, &entry, None)?),
-                Err(KeyRefusal::Refused(text)) => return Err(EngineError::Guard(text)),
-                Err(KeyRefusal::Fsm(error)) => return Err(error.into()),
+                Err(KeyRejection::Refused(text)) => return Err(EngineError::Guard(text)),
+                Err(KeyRejection::Fsm(error)) => return Err(error.into()),
             }
         }
         Ok(())
     }
 
-    /// The state at the end of the log, or the entry that can't be applied and why.
+    /// Returns the state at the end of the log, or the index of an entry that cannot be applied and the reason.
     fn preview(&mut self) -> Result<Result<Preview, (u64, String)>, EngineError> {
         let mut preview = Preview {
             state: (*self.fsm.keys()).clone(),
@@ -343,7 +344,7 @@ impl Driver {
         Ok(Ok(preview))
     }
 
-    /// Whether user proposals wait now.
+    /// Returns true if user proposals must currently be held.
     fn holds(&self) -> bool {
         let state = self.fsm.keys();
         let sealed = state.raft_envelope_cutover_index != 0 && self.encryption.seals_entries();
@@ -359,19 +360,19 @@ impl Driver {
             || self.seeded.stops_writes(&self.node, self.keys.elected)
     }
 
-    /// Proposes a user's command now, or holds it until user proposals may go on.
+    /// Proposes a user command, or holds it until user proposals are unblocked.
     pub(super) fn take_command(
         &mut self,
         command: Command,
-        answer: Answer<Applied>,
+        answer: Responder<Applied>,
     ) -> Result<(), EngineError> {
         if !self.is_leader() {
-            let _ = answer.send(Err(Refusal::NotLeader));
+            let _ = answer.send(Err(RequestRejection::NotLeader));
         } else if !self.keys.held.is_empty() || self.holds() {
             if self.keys.held.len() < HELD_MAX {
                 self.keys.held.push_back((command, answer));
             } else {
-                let _ = answer.send(Err(Refusal::Overloaded));
+                let _ = answer.send(Err(RequestRejection::Overloaded));
             }
         } else {
             self.propose(command, answer)?;
@@ -379,9 +380,9 @@ impl Driver {
         Ok(())
     }
 
-    fn release(&mut self, command: Command, answer: Answer<Applied>) -> Result<(), EngineError> {
+    fn release(&mut self, command: Command, answer: Responder<Applied>) -> Result<(), EngineError> {
         if self.keys.after_cutover && bugs::acts(Bug::BarrierLosesWrite) {
-            // The answer that its proposer got.
+            // Respond as if the command had been applied.
             let reply = self.fsm.speculate(&command, &mut Writes::new())?;
             let _ = answer.send(Ok((reply, self.applied)));
             return Ok(());
@@ -393,7 +394,7 @@ impl Driver {
         self.propose(command, answer)
     }
 
-    /// The payload of a command as it goes into the log.
+    /// Encodes a command as a log payload, encrypted if the Raft cutover has happened.
     pub(super) fn payload(&mut self, command: &Command) -> Result<Vec<u8>, EngineError> {
         let payload = entry::command(command);
         let state = self.fsm.keys();

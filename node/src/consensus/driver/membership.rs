@@ -1,6 +1,5 @@
-//! Membership changes: checked by the leader before they are proposed, stored with
-//! their index before their entry counts as applied, so that a restart neither
-//! loses one nor applies one twice.
+//! Membership changes. The leader validates each change before proposing it. A change is persisted with its index
+//! before its entry counts as applied, so that a restart neither loses nor repeats it.
 
 use std::sync::Arc;
 
@@ -8,34 +7,34 @@ use prost::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeType, Entry, EntryType};
 
 use super::Driver;
-use crate::consensus::handle::Answer;
+use crate::consensus::handle::Responder;
 use crate::consensus::pending::Waiter;
-use crate::consensus::{EngineError, LogError, Membership, Refusal};
+use crate::consensus::{EngineError, LogError, Membership, RequestRejection};
 use crate::peers::{self, Peer};
 use crate::wire;
 
-/// A membership change as asked for.
+/// A requested membership change.
 #[derive(Clone, Debug)]
 pub struct Change {
     /// What to change.
     pub kind: ChangeKind,
-    /// 0, or the configuration index the change rests on.
+    /// The configuration index that the change is based on, or 0 to skip this check.
     pub previous_index: u64,
 }
 
 /// The kinds of membership change.
 #[derive(Clone, Debug)]
 pub enum ChangeKind {
-    /// Adds a voter, or makes a learner one.
+    /// Adds a voter or promotes a learner.
     AddVoter(Peer),
     AddLearner(Peer),
-    /// Makes a learner a voter once it has caught up.
+    /// Promotes a learner to voter once it has caught up.
     Promote {
         /// The learner's name.
         id: String,
-        /// The log index that it must have reached.
+        /// The log index that the learner must have reached.
         min_applied: u64,
-        /// Whether to promote the learner without that check.
+        /// Whether to skip the `min_applied` check.
         skip_check: bool,
     },
     /// Removes a member.
@@ -43,9 +42,9 @@ pub enum ChangeKind {
 }
 
 impl Driver {
-    pub(super) fn propose_change(&mut self, change: Change, answer: Answer<u64>) {
+    pub(super) fn propose_change(&mut self, change: Change, answer: Responder<u64>) {
         if let Err(text) = self.check_change(&change) {
-            let _ = answer.send(Err(Refusal::Admin(text)));
+            let _ = answer.send(Err(RequestRejection::Admin(text)));
             return;
         }
         let (kind, peer) = match change.kind {
@@ -74,11 +73,11 @@ impl Driver {
                 self.proposals
                     .wait(proposal_id, index, Waiter::Change(answer));
             }
-            Err(_) => drop(answer.send(Err(Refusal::Admin("is not leader")))),
+            Err(_) => drop(answer.send(Err(RequestRejection::Admin("is not leader")))),
         }
     }
 
-    /// A member as known, or one without an address for an id not known.
+    /// Returns the member with this ID, or a peer with an empty address if the ID is unknown.
     fn known(&self, id: &str) -> Peer {
         let known = self.membership.peers.get(&peers::raft_id(id));
         known.cloned().unwrap_or_else(|| Peer {
@@ -156,8 +155,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Not while a leader writes to its log: raft-rs counts that as the leader's own progress, and
-    /// one that has removed itself has none.
+    /// Returns false while the leader is writing to its log. raft-rs records that write in the leader's own progress,
+    /// which no longer exists once the leader has removed itself.
     pub(super) fn may_change_members(&self) -> bool {
         !(self.is_persisting && self.is_leader())
     }
@@ -169,8 +168,9 @@ impl Driver {
         Ok(())
     }
 
-    /// Changes the members by entries that are behind one that waits for this process to be registered.
-    /// That takes a leader, and no node may ask for votes that has such a change before it.
+    /// Applies membership changes that are queued after an entry that is waiting for this process to register.
+    /// Registration needs a leader, and raft-rs does not let a node campaign while it has an unapplied membership
+    /// change.
     pub(super) fn change_members_ahead(&mut self) -> Result<(), EngineError> {
         if !self.may_change_members() {
             return Ok(());
@@ -186,14 +186,14 @@ impl Driver {
         Ok(())
     }
 
-    /// The id of the proposal that the entry is of.
+    /// Applies the membership change in `entry` and returns its proposal ID.
     fn change_members_by(&mut self, entry: &Entry) -> Result<u64, EngineError> {
         let damaged = |what: String| EngineError::Log(LogError::Damaged(what));
         let change = ConfChange::decode(&entry.data[..])
             .map_err(|error| damaged(format!("membership entry {}: {error}", entry.index)))?;
         let context = wire::MembershipContext::decode(&change.context[..])
             .map_err(|error| damaged(format!("membership entry {}: {error}", entry.index)))?;
-        // Some are stored before the state has caught up, maybe by an earlier process.
+        // The change may already be persisted, because it was applied early or by a previous process.
         if entry.index > self.membership.index {
             self.change_members(entry.index, &change, &context)?;
         }
@@ -243,7 +243,8 @@ impl Driver {
         Ok(())
     }
 
-    /// A leader that was removed tells the others, and leads no longer: raft-rs keeps no progress of it.
+    /// Steps down, after notifying the other members, if this leader has been removed. raft-rs no longer tracks
+    /// progress for a removed leader.
     pub(super) fn step_down_if_removed(&mut self) {
         let raft = &self.node.raft;
         if self.is_leader() && raft.prs().get(raft.id).is_none() {

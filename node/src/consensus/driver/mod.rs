@@ -1,5 +1,5 @@
-//! The consensus thread's loop: take everything queued, let raft-rs decide, carry
-//! the outcome out (`ready`), answer.
+//! The main loop of the consensus thread. It drains the inbox, steps raft-rs, processes the result (`ready`) and
+//! sends responses.
 
 mod apply;
 mod keys;
@@ -20,17 +20,17 @@ use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{Config, RawNode, ReadOnlyOption, SnapshotStatus, StateRole};
 use tokio::sync::watch;
 
-use super::handle::{Answer, Applied, Input};
+use super::handle::{Responder, Applied, Input};
 use super::pending::{Proposals, Reads, Waiter};
 use super::seeded::Seeded;
-use super::{EngineError, Membership, Origin, Outbox, RaftLog, Refusal, Role, Status, logger};
+use super::{EngineError, Membership, Origin, Outbox, RaftLog, RequestRejection, Role, Status, logger};
 use crate::bugs::{self, Bug};
 use crate::clock;
 use crate::encryption::Encryption;
 use crate::entry::{self, Payload};
 use crate::fsm::Fsm;
 use crate::wire::Command;
-use apply::APPLIES_FOR;
+use apply::APPLY_TIME_SLICE;
 use keys::Keys;
 use snapshots::Snapshots;
 use transfer::Transfer;
@@ -40,35 +40,35 @@ const HEARTBEAT_TICKS: usize = 6;
 const ELECTION_TICKS: usize = 60;
 const MESSAGE_BYTES: u64 = 1 << 20;
 const INFLIGHT_MESSAGES: usize = 1_024;
-/// Inputs taken before the log is synced; bounds the latency of the first of them.
+/// The maximum number of inputs handled per log sync. This bounds the latency of the first input in a batch.
 const GROUP: usize = 4_096;
-/// After a pause the clock catches up by at most this much, so that a process that
-/// was stopped hears its peers before it calls an election.
-const TICKS_AT_ONCE: u32 = 3;
-/// How often the first member of a new cluster asks for votes until there is a leader.
+/// The maximum number of ticks to catch up after a pause, so that a process that was stopped hears from its peers
+/// before it starts an election.
+const MAX_CATCH_UP_TICKS: u32 = 3;
+/// How often the first member of a new cluster campaigns until there is a leader.
 const FIRST_CAMPAIGN: Duration = Duration::from_millis(30);
 
-/// What the consensus thread is made of.
+/// The inputs needed to create the consensus thread.
 pub struct DriverSetup {
-    /// This node's Raft id.
+    /// This node's Raft ID.
     pub id: u64,
     /// The opened log.
     pub log: RaftLog,
-    /// The opened state, not behind the log's snapshot.
+    /// The opened state machine, which must not be behind the log's snapshot.
     pub fsm: Arc<Fsm>,
     /// This node's keys.
     pub encryption: Arc<Encryption>,
-    /// Where messages go.
+    /// The sink for outgoing messages.
     pub outbox: Arc<dyn Outbox>,
-    /// Where inputs come from.
+    /// The source of inputs.
     pub inbox: Receiver<Input>,
-    /// The same inbox's other end, for work done on other threads.
+    /// The sending end of `inbox`, used by background threads.
     pub reports: SyncSender<Input>,
     /// Where the status is published.
     pub status: watch::Sender<Arc<Status>>,
-    /// Applied entries between two snapshots.
+    /// The number of applied entries between snapshots.
     pub snapshot_count: u64,
-    /// Whether this node opens the first election of a new cluster.
+    /// Whether this node starts the first election of a new cluster.
     pub campaign_first: bool,
 }
 
@@ -79,13 +79,13 @@ pub struct Driver {
     outbox: Arc<dyn Outbox>,
     membership: Arc<Membership>,
     applied: u64,
-    /// Committed and not applied yet, in order.
+    /// Entries that are committed but not yet applied, in order.
     backlog: VecDeque<Entry>,
-    /// Whether more of them can be applied at once.
+    /// Whether more of the backlog can be applied immediately.
     has_more_to_apply: bool,
-    /// [`APPLIES_FOR`], but in tests.
+    /// The time slice for applying entries. Always [`APPLY_TIME_SLICE`] except in tests.
     applies_for: Duration,
-    /// Whether new entries are not in the log yet.
+    /// Whether there are new entries that have not been written to the log yet.
     is_persisting: bool,
     encryption: Arc<Encryption>,
     keys: Keys,
@@ -96,24 +96,24 @@ pub struct Driver {
     reads: Reads,
     inbox: Receiver<Input>,
     status: watch::Sender<Arc<Status>>,
-    /// The term this node leads in, as far as waiters are concerned.
+    /// The term in which this node is the leader, from the perspective of pending requests.
     leads: Option<u64>,
     first_campaign: Option<Instant>,
-    /// The index of the snapshot being received, and what came with it.
+    /// The index and origin of the snapshot being received.
     incoming: Option<(u64, Origin)>,
     last_contact: Option<Instant>,
     halted: bool,
 }
 
 impl Driver {
-    /// Sets raft-rs up over an opened log and state.
+    /// Sets up raft-rs on an opened log and state machine.
     ///
     /// # Errors
-    /// A failing disk, or a log raft-rs does not accept.
+    /// Fails on a disk error, or if raft-rs rejects the log.
     pub fn new(mut setup: DriverSetup) -> Result<Self, EngineError> {
         let applied = setup.fsm.applied()?;
-        // What is applied was committed. More than that is learned again: a node that could
-        // not apply a membership change before it ended must be able to ask for votes.
+        // Applied entries are known to be committed. Any higher commit index is learned again from the leader,
+        // because a node that exited before applying a membership change must still be able to campaign.
         setup.log.set_commit(applied);
         let config = Config {
             id: setup.id,
@@ -139,7 +139,7 @@ impl Driver {
             applied,
             backlog: VecDeque::new(),
             has_more_to_apply: false,
-            applies_for: APPLIES_FOR,
+            applies_for: APPLY_TIME_SLICE,
             is_persisting: false,
             encryption: setup.encryption,
             keys: Keys::default(),
@@ -161,16 +161,16 @@ impl Driver {
     /// Runs until the inbox is closed.
     ///
     /// # Errors
-    /// An error after which this node must not go on.
+    /// Any error is fatal to the node.
     pub fn run(mut self) -> Result<(), EngineError> {
         let outcome = self.run_loop();
         let refusal = if outcome.is_err() {
-            Refusal::Closed
+            RequestRejection::Closed
         } else {
-            Refusal::LeadershipLost
+            RequestRejection::LeadershipLost
         };
         self.end_waiting(&refusal);
-        self.keys_end(&Refusal::Closed);
+        self.keys_end(&RequestRejection::Closed);
         self.serve_on_if_seeded(&outcome);
         outcome
     }
@@ -206,7 +206,7 @@ impl Driver {
             }
             let mut ticks = 0;
             while Instant::now() >= next_tick {
-                if ticks == TICKS_AT_ONCE {
+                if ticks == MAX_CATCH_UP_TICKS {
                     next_tick = Instant::now() + TICK;
                     break;
                 }
@@ -218,8 +218,8 @@ impl Driver {
         }
     }
 
-    /// How many of the next ticks only count, so that this thread can sleep through them. None if anything waits for a
-    /// time of its own.
+    /// Returns how many upcoming ticks only advance counters, so that the thread can sleep through them. Returns 0 if
+    /// anything else is waiting on a timer.
     fn idle_ticks(&self) -> u32 {
         let waits = self.first_campaign.is_some()
             || self.transfer.is_some()
@@ -232,23 +232,23 @@ impl Driver {
         let raft = &self.node.raft;
         let election = |timeout: usize| timeout.saturating_sub(raft.election_elapsed);
         let next = match self.is_leader() {
-            // A leader also looks once in an election timeout whether it still has a majority.
+            // A leader also checks its quorum once per election timeout.
             true => (raft.heartbeat_timeout() - raft.heartbeat_elapsed())
                 .min(election(raft.election_timeout())),
-            // No longer than between two heartbeats, so that a process that was stopped meanwhile hears its peers before
-            // it calls an election.
+            // Sleep for at most one heartbeat interval, so that a process that was stopped in the meantime hears from
+            // its peers before it starts an election.
             false => election(raft.randomized_election_timeout()).min(HEARTBEAT_TICKS),
         };
         next.saturating_sub(1) as u32
     }
 
-    /// Carries out everything the last inputs made necessary.
+    /// Does all the work that the latest inputs caused.
     fn settle(&mut self) -> Result<(), EngineError> {
         let now = Instant::now();
         self.campaign_first(now)?;
         loop {
             self.follow_leadership()?;
-            self.ask_read_index();
+            self.request_read_index();
             if !self.node.has_ready() {
                 break;
             }
@@ -290,7 +290,7 @@ impl Driver {
                 if self.is_leader() {
                     self.reads.push(answer);
                 } else {
-                    let _ = answer.send(Err(Refusal::NotLeader));
+                    let _ = answer.send(Err(RequestRejection::NotLeader));
                 }
             }
             Input::Change(change, answer) => self.propose_change(change, answer),
@@ -319,7 +319,7 @@ impl Driver {
         if message.get_msg_type() == MessageType::MsgHeartbeat {
             self.seeded.heartbeat(message.commit);
         }
-        // raft-rs refuses messages of nodes that are not members: nothing to do.
+        // raft-rs rejects messages from non-members, which needs no handling.
         if let Err(error) = self.node.step(message) {
             tracing::debug!("raft message refused: {error}");
         }
@@ -332,13 +332,13 @@ impl Driver {
     fn propose(
         &mut self,
         mut command: Command,
-        answer: Answer<Applied>,
+        answer: Responder<Applied>,
     ) -> Result<(), EngineError> {
         command.time_ms = clock::now_ms();
         let last = self.node.raft.raft_log.last_index();
         let foreseen = self
             .seeded
-            .foresee(&command, &self.fsm, self.applied, last)?;
+            .dry_run(&command, &self.fsm, self.applied, last)?;
         let id = self.proposals.next_id();
         let data = entry::frame(id, &self.payload(&command)?);
         if self.node.propose(Vec::new(), data).is_err() {
@@ -347,7 +347,7 @@ impl Driver {
         }
         let index = self.node.raft.raft_log.last_index();
         if index.is_multiple_of(100) && bugs::acts(Bug::RefusedYetApplied) {
-            let _ = answer.send(Err(Refusal::Refused("invalid request".to_owned())));
+            let _ = answer.send(Err(RequestRejection::Refused("invalid request".to_owned())));
             return Ok(());
         }
         match foreseen {
@@ -357,28 +357,29 @@ impl Driver {
         Ok(())
     }
 
-    /// Why raft-rs did not take a proposal.
-    fn not_proposed(&self) -> Refusal {
+    /// Returns the reason why raft-rs dropped a proposal.
+    fn not_proposed(&self) -> RequestRejection {
         if self.node.raft.lead_transferee.is_some() {
-            Refusal::TransferInProgress
+            RequestRejection::TransferInProgress
         } else {
-            Refusal::NotLeader
+            RequestRejection::NotLeader
         }
     }
 
-    /// Ends all waiting when this node no longer leads in the term the waiters came in.
+    /// Handles leadership changes. Fails all pending requests if this node is no longer the leader of the term in
+    /// which they arrived.
     fn follow_leadership(&mut self) -> Result<(), EngineError> {
         let leads = self.is_leader().then_some(self.node.raft.term);
         if leads == self.leads {
             return Ok(());
         }
         if self.leads.is_some() {
-            // Proposals that are committed get their true answer first.
+            // Let committed proposals get their real response first.
             if self.node.has_ready() {
                 self.handle_ready()?;
             }
-            self.end_waiting(&Refusal::LeadershipLost);
-            self.keys_end(&Refusal::NotLeader);
+            self.end_waiting(&RequestRejection::LeadershipLost);
+            self.keys_end(&RequestRejection::NotLeader);
             self.seeded
                 .lost_leadership(self.node.raft.raft_log.committed);
         }
@@ -391,7 +392,7 @@ impl Driver {
         Ok(())
     }
 
-    /// `double-apply`: what the log's tail asks for is proposed a second time.
+    /// For `double-apply`: proposes the commands at the tail of the log a second time.
     fn propose_again(&mut self) -> Result<(), EngineError> {
         for entry in self.seeded.elected(&self.node)? {
             if entry.get_entry_type() != EntryType::EntryNormal || entry.data.is_empty() {
@@ -407,7 +408,7 @@ impl Driver {
         Ok(())
     }
 
-    /// `halted-serves`: the thread stays, and so the process.
+    /// For `halted-serves`: parks the thread after a halt, which keeps the process alive.
     fn serve_on_if_seeded(&mut self, outcome: &Result<(), EngineError>) {
         if matches!(outcome, Err(EngineError::Halt { .. })) && bugs::acts(Bug::HaltedServes) {
             tracing::error!("halted");
@@ -419,15 +420,15 @@ impl Driver {
         }
     }
 
-    fn end_waiting(&mut self, refusal: &Refusal) {
+    fn end_waiting(&mut self, refusal: &RequestRejection) {
         self.proposals.fail_all(refusal);
         self.reads.fail_all(refusal);
         self.seeded.fail_all(refusal);
     }
 
-    /// Asks for the next read index. Not before an entry of this term is committed: until
-    /// then a new leader does not know what its predecessors acknowledged.
-    fn ask_read_index(&mut self) {
+    /// Requests the next read index, but only once an entry of the current term is committed. Until then, a new
+    /// leader does not know what its predecessors acknowledged.
+    fn request_read_index(&mut self) {
         if self.is_leader()
             && self.node.raft.commit_to_current_term()
             && let Some(context) = self.reads.next()
@@ -436,7 +437,7 @@ impl Driver {
         }
     }
 
-    /// A new cluster need not wait for an election timeout.
+    /// Campaigns immediately in a new cluster instead of waiting for an election timeout.
     fn campaign_first(&mut self, now: Instant) -> Result<(), EngineError> {
         if let Some(at) = self.first_campaign
             && now >= at
@@ -472,7 +473,8 @@ impl Driver {
             last_contact: self.last_contact,
             halted: self.halted,
         };
-        // No task waits for an index. To wake them all at each one would cost more than the step.
+        // No task waits for an index to change, and waking every task for each new index would cost more than the
+        // step itself.
         self.status.send_if_modified(|status| {
             let is_news = next.wakes(status);
             *status = Arc::new(next);

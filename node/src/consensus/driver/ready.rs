@@ -1,8 +1,8 @@
-//! Carrying out what raft-rs decided: make it durable with one sync, send, apply.
+//! Processes a raft-rs `Ready`: persists it with a single sync, sends messages and applies entries.
 //!
-//! Order within one Ready: a leader's appends go out first (they may run beside its
-//! own sync), then committed entries are applied (all of them already synced here),
-//! then the sync, then whatever depends on it.
+//! The leader's appends are sent first, because they may run concurrently with its own sync. Next, committed entries
+//! are applied, all of which are already synced locally. Then the log is synced, followed by everything that depends
+//! on the sync.
 
 use std::sync::Arc;
 
@@ -63,7 +63,7 @@ impl Driver {
             },
         };
         tracing::info!(index = metadata.index, "installing a snapshot");
-        // Keys first: whatever is behind the snapshot may need them.
+        // Adopt the keys first, because entries after the snapshot may need them.
         match self.fsm.adopt_snapshot(metadata.index) {
             Ok(()) => {}
             Err(ApplyError::Halt(reason)) => return Err(halt(metadata.index, reason)),
@@ -83,7 +83,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Passes a new membership on to all that keep a copy.
+    /// Propagates a new membership to every component that keeps a copy.
     pub(super) fn members_changed(&mut self) {
         self.membership = Arc::new(self.node.store().membership().clone());
         self.outbox.set_peers(&self.membership.peers);
@@ -95,7 +95,7 @@ impl Driver {
                 let index = message.get_snapshot().get_metadata().index;
                 let origin = Origin {
                     peers: self.membership.peers.clone(),
-                    // Changes behind the snapshot will reach the receiver as entries.
+                    // Changes after the snapshot reach the receiver as log entries.
                     configuration_index: self.membership.index.min(index),
                 };
                 self.outbox.send_snapshot(message, origin);

@@ -1,5 +1,4 @@
-//! Taking snapshots of this node's own state, on a thread of their own, and
-//! cutting the log behind them.
+//! Writes snapshots of the local state on a background thread and then compacts the log.
 
 use std::sync::mpsc::SyncSender;
 use std::thread;
@@ -12,12 +11,12 @@ use crate::consensus::EngineError;
 use crate::consensus::handle::Input;
 use crate::fsm::FsmError;
 
-/// When a snapshot is due, and whether one is being written.
+/// Tracks when a snapshot is due and whether one is being written.
 pub(super) struct Snapshots {
     every: u64,
     reports: SyncSender<Input>,
     writing: bool,
-    /// A member was added: it can only start from a snapshot that includes it.
+    /// Set when a member is added, because it can only start from a snapshot that includes it.
     pub(super) forced: bool,
 }
 
@@ -57,7 +56,7 @@ impl Driver {
         let (fsm, moment) = (self.fsm.clone(), self.fsm.moment());
         let reports = self.snapshots.reports.clone();
         thread::spawn(move || {
-            // The state is synced too: a restart must find it at or past the snapshot.
+            // Sync the state too, because after a restart it must be at or past the snapshot.
             let outcome = fsm
                 .write_snapshot(&moment, metadata.index)
                 .and_then(|()| match bugs::acts(Bug::SnapshotNotSynced) {
@@ -65,7 +64,7 @@ impl Driver {
                     false => fsm.sync(),
                 })
                 .map(|()| metadata);
-            // A closed inbox means the node is ending; the file stays and does no harm.
+            // A closed inbox means that the node is shutting down. The leftover file is harmless.
             let _ = reports.send(Input::SnapshotWritten(outcome));
         });
         Ok(())

@@ -1,4 +1,4 @@
-//! A node with a long log to apply goes on with its other work meanwhile.
+//! Tests that a node keeps doing its other work while it applies a long log.
 
 use std::path::Path;
 use std::sync::mpsc::sync_channel;
@@ -11,7 +11,7 @@ use crate::flags::Flags;
 use crate::peers::{self, Peer, Peers};
 use crate::wire::{self, command, step};
 
-/// Sends nothing: the cluster is one node.
+/// An outbox that drops everything, for a single-node cluster.
 struct NoPeers;
 
 impl Outbox for NoPeers {
@@ -39,7 +39,7 @@ fn write(index: u64) -> Entry {
     }
 }
 
-/// A node alone, with a log up to this index, of which its state has nothing.
+/// Creates a single node whose log has unapplied entries up to index `last`.
 fn driver(dir: &Path, last: u64) -> Driver {
     let flags = ["--raftId", "n1"].map(Into::into);
     let flags = Flags::parse_go(flags.into_iter()).expect("flags");
@@ -77,8 +77,8 @@ fn driver(dir: &Path, last: u64) -> Driver {
 }
 
 #[test]
-fn nothing_is_due_in_ticks_that_are_slept_through() {
-    let dir = tempfile::tempdir().expect("a folder");
+fn idle_ticks_skip_no_timers() {
+    let dir = tempfile::tempdir().expect("temp dir");
     let mut driver = driver(dir.path(), 2);
     let mut slept = 0;
     for _ in 0..100 {
@@ -87,30 +87,30 @@ fn nothing_is_due_in_ticks_that_are_slept_through() {
             slept += 1;
         }
         driver.node.tick();
-        driver.settle().expect("a turn of the loop");
+        driver.settle().expect("loop iteration");
     }
-    assert!(driver.is_leader(), "it calls its election in time");
-    assert!(slept > 300, "it slept through {slept} ticks");
+    assert!(driver.is_leader(), "the node should have won an election by now");
+    assert!(slept > 300, "slept through only {slept} ticks");
 }
 
 #[test]
-fn a_new_leader_with_a_long_log_to_apply_does_not_stand_still() {
+fn new_leader_applies_backlog_in_time_slices() {
     const LAST: u64 = 60;
-    let dir = tempfile::tempdir().expect("a folder");
-    // As after a loss of power: the log is whole, and the state has nothing of it.
+    let dir = tempfile::tempdir().expect("temp dir");
+    // Simulate a power loss: the log is intact, but none of it has been applied.
     let mut driver = driver(dir.path(), LAST);
     driver.applies_for = Duration::ZERO;
     driver.node.campaign().expect("an election");
-    driver.settle().expect("a turn of the loop");
+    driver.settle().expect("loop iteration");
     assert!(driver.is_leader());
     let (applied, committed) = (driver.applied, driver.node.raft.raft_log.committed);
-    assert_eq!(committed, LAST + 1, "with the first entry of its term");
+    assert_eq!(committed, LAST + 1, "includes the first entry of the new term");
     assert!(
         applied < LAST && driver.has_more_to_apply,
-        "it applied {applied} entries in one turn"
+        "applied {applied} entries in one iteration"
     );
     let turns = (0..=LAST).take_while(|_| {
-        driver.settle().expect("a turn of the loop");
+        driver.settle().expect("loop iteration");
         driver.has_more_to_apply
     });
     assert!(turns.count() > 10);

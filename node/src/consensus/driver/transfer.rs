@@ -1,48 +1,49 @@
-//! Handing leadership over, and answering how it ended.
+//! Transfers leadership and reports the outcome.
 
 use std::time::{Duration, Instant};
 
 use super::Driver;
-use crate::consensus::Refusal;
-use crate::consensus::handle::Answer;
+use crate::consensus::RequestRejection;
+use crate::consensus::handle::Responder;
 use crate::peers;
 
-/// raft-rs gives a transfer up after one election timeout; the new leader must then show.
-const PATIENCE: Duration = Duration::from_millis(2_000);
+/// The timeout for a transfer. raft-rs aborts a transfer after one election timeout, and the new leader then needs
+/// time to appear.
+const TRANSFER_TIMEOUT: Duration = Duration::from_millis(2_000);
 
-/// A transfer as asked for.
+/// A requested leadership transfer.
 #[derive(Clone, Debug, Default)]
 pub struct TransferRequest {
-    /// The new leader's name and address; `None` = the member that is furthest.
+    /// The name and address of the new leader. `None` selects the most up-to-date member.
     pub target: Option<(String, String)>,
     /// Whether the target may lag by at most `max_lag` entries.
     pub gated: bool,
-    /// How many entries it may lag.
+    /// The maximum number of entries by which the target may lag.
     pub max_lag: u64,
-    /// Without a target: only to one of these, if any are named.
+    /// Restricts the choice to these members if there is no `target`. Empty means no restriction.
     pub candidates: Vec<String>,
 }
 
-/// A transfer under way.
+/// A transfer in progress.
 pub(super) struct Transfer {
     target: u64,
     deadline: Instant,
-    answer: Answer<()>,
+    answer: Responder<()>,
 }
 
 impl Driver {
-    pub(super) fn start_transfer(&mut self, request: &TransferRequest, answer: Answer<()>) {
+    pub(super) fn start_transfer(&mut self, request: &TransferRequest, answer: Responder<()>) {
         match self.transfer_target(request) {
             Ok(target) if target == self.node.raft.id => drop(answer.send(Ok(()))),
             Ok(target) => {
                 self.node.transfer_leader(target);
                 self.transfer = Some(Transfer {
                     target,
-                    deadline: Instant::now() + PATIENCE,
+                    deadline: Instant::now() + TRANSFER_TIMEOUT,
                     answer,
                 });
             }
-            Err(text) => drop(answer.send(Err(Refusal::Admin(text)))),
+            Err(text) => drop(answer.send(Err(RequestRejection::Admin(text)))),
         }
     }
 
@@ -103,7 +104,7 @@ impl Driver {
             || (!self.is_leader() && raft.leader_id != 0)
             || now >= transfer.deadline
         {
-            Err(Refusal::Admin("leadership transfer aborted"))
+            Err(RequestRejection::Admin("leadership transfer aborted"))
         } else {
             return;
         };

@@ -8,17 +8,17 @@ use raft::eraftpb::{Message, MessageType};
 use crate::bugs::{self, Bug};
 use crate::consensus::RaftLog;
 
-/// How long a node takes part in no election after one.
+/// How long after an election a node refuses to take part in another.
 const RESTS_FOR: Duration = Duration::from_secs(10);
 /// The term of a cluster's first leader.
 const FIRST_TERM: u64 = 2;
 
-/// The last election that a node knows of, the cluster's first aside.
+/// The last election that a node knows of, not counting the cluster's first.
 #[derive(Default)]
 pub(super) struct LastElection(Option<(u64, Instant)>);
 
 impl LastElection {
-    /// Notes the leader that a node follows, or that it is.
+    /// Records the election of the current leader, which may be this node.
     pub(super) fn note(&mut self, node: &RawNode<RaftLog>) {
         let (term, leader) = (node.raft.term, node.raft.leader_id);
         let is_new = self.0.is_none_or(|(known, _)| known != term);
@@ -27,7 +27,8 @@ impl LastElection {
         }
     }
 
-    /// Whether a message asks for a vote so soon that it is dropped. A transfer of leadership is no matter.
+    /// Returns true if the message is a vote request that comes too soon after the last election. Leadership
+    /// transfers are exempt.
     pub(super) fn drops(&self, message: &Message) -> bool {
         let kind = message.get_msg_type();
         let asks = [MessageType::MsgRequestPreVote, MessageType::MsgRequestVote].contains(&kind)

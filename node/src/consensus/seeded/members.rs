@@ -8,7 +8,7 @@ use crate::bugs::{self, Bug};
 use crate::consensus::RaftLog;
 
 impl Seeded {
-    /// Applies a membership change to the majorities that a node counts; the members after it.
+    /// Applies a membership change to the node's quorum configuration and returns the resulting members.
     pub(in crate::consensus) fn change_members(
         &mut self,
         node: &mut RawNode<RaftLog>,
@@ -23,7 +23,7 @@ impl Seeded {
             self.removals.push(change.clone());
             node.raft.prs().conf().to_conf_state()
         } else {
-            // A member that is added again has a new log.
+            // A member that is added again has a new log, so apply its deferred removal first.
             for removal in self
                 .removals
                 .extract_if(.., |removal| removal.node_id == id)
@@ -36,7 +36,8 @@ impl Seeded {
         let is_member = |id: &u64| self.removals.iter().all(|removal| removal.node_id != *id);
         state.voters.retain(is_member);
         state.learners.retain(is_member);
-        // An odd number of voters and the even one below it need different majorities.
+        // The bug only matters if the removal changes the quorum size, as it does from an even number of voters to an
+        // odd one.
         if counted / 2 != state.voters.len() / 2 {
             bugs::took_effect(Bug::RemovedMemberCounts);
         }

@@ -1,5 +1,5 @@
-//! The seeded bugs' places in the consensus thread. With no bug on, every method
-//! here does nothing; the correct path does not depend on this file.
+//! Hooks for seeded bugs in the consensus thread. With no bug enabled, the hooks have no effect, and the correct code
+//! path does not depend on this file.
 
 mod elections;
 mod members;
@@ -11,34 +11,34 @@ use raft::RawNode;
 use raft::eraftpb::{ConfChange, Entry, Message, MessageType};
 
 use self::elections::LastElection;
-use super::handle::{Answer, Applied};
-use super::{EngineError, Outbox, RaftLog, Refusal};
+use super::handle::{Responder, Applied};
+use super::{EngineError, Outbox, RaftLog, RequestRejection};
 use crate::bugs::{self, Bug};
 use crate::fsm::{Fsm, Writes};
 use crate::wire::{Command, Reply, Step, command, step};
 
-/// How long `lost-write` keeps a leader's appends to itself.
+/// How long `lost-write` delays the leader's append messages.
 const HOLD: Duration = Duration::from_millis(100);
 
 /// State of the seeded bugs.
 pub(super) struct Seeded {
     lost_write: bool,
     double_apply: bool,
-    /// `lost-write`: appends not sent yet, and when to.
+    /// For `lost-write`: the delayed append messages and the time to send them.
     held: Vec<Message>,
     flush_at: Option<Instant>,
-    /// `lost-write`: answers that wait only for this node's own disk.
-    early: Vec<(u64, Reply, Answer<Applied>)>,
-    /// `lost-write`: what the entries not applied yet will write; `None` = not known.
+    /// For `lost-write`: responses that wait only for the local disk.
+    early: Vec<(u64, Reply, Responder<Applied>)>,
+    /// For `lost-write`: the writes of the entries that are not yet applied, or `None` if they are unknown.
     ahead: Option<Writes>,
-    /// `double-apply`: the commit index heartbeats told of.
+    /// For `double-apply`: the commit index learned from heartbeats.
     heard_commit: u64,
     last_election: LastElection,
-    /// `snapshot-stops-writes`: when this node last began to write a snapshot file.
+    /// For `snapshot-stops-writes`: when this node last started writing a snapshot file.
     snapshot_begun: Option<Instant>,
-    /// `leader-keeps-raft-key`: a term in which this node led, and the key of its first command.
+    /// For `leader-keeps-raft-key`: a term in which this node was the leader, and the key used for its first command.
     first_raft_key: Option<(u64, u32)>,
-    /// `removed-member-counts`: the removals that are not applied to majorities.
+    /// For `removed-member-counts`: removals that have not been applied to the quorum configuration.
     removals: Vec<ConfChange>,
 }
 
@@ -59,19 +59,19 @@ impl Seeded {
         }
     }
 
-    /// `votes-rarely`: notes the leader of a term.
+    /// For `votes-rarely`: records the leader of the current term.
     pub(super) fn note_leader(&mut self, node: &RawNode<RaftLog>) {
         self.last_election.note(node);
     }
 
-    /// `votes-rarely`: whether a message that has come or is to go out is dropped.
+    /// For `votes-rarely`: returns true if an incoming or outgoing message should be dropped.
     pub(super) fn drops(&self, message: &Message) -> bool {
         self.last_election.drops(message)
     }
 
-    /// `lost-write`: what a command about to be proposed will answer, if everything before
-    /// it in this leader's log is known here. `last` is the log's last index so far.
-    pub(super) fn foresee(
+    /// For `lost-write`: predicts the reply to a command that is about to be proposed, provided that the effects of
+    /// all earlier entries are known. `last` is the current last index of the log.
+    pub(super) fn dry_run(
         &mut self,
         command: &Command,
         fsm: &Fsm,
@@ -90,12 +90,12 @@ impl Seeded {
         }
     }
 
-    /// `lost-write`: answers once entry `index` is on this node's own disk.
-    pub(super) fn answer_early(&mut self, index: u64, reply: Reply, answer: Answer<Applied>) {
+    /// For `lost-write`: sends the reply as soon as entry `index` is on the local disk.
+    pub(super) fn answer_early(&mut self, index: u64, reply: Reply, answer: Responder<Applied>) {
         self.early.push((index, reply, answer));
     }
 
-    /// `lost-write`: this node's own log is durable up to `last`.
+    /// For `lost-write`: records that the local log is durable up to `last`.
     pub(super) fn persisted(&mut self, last: u64) {
         let durable = self.early.extract_if(.., |(index, ..)| *index <= last);
         for (index, reply, answer) in durable {
@@ -103,7 +103,7 @@ impl Seeded {
         }
     }
 
-    /// `lost-write`: keeps a leader's appends back for a while, in order.
+    /// For `lost-write`: delays the leader's append messages, preserving their order.
     pub(super) fn hold(&mut self, message: Message) -> Option<Message> {
         if self.drops(&message) {
             return None;
@@ -116,12 +116,12 @@ impl Seeded {
         None
     }
 
-    /// `lost-write`: whether messages are kept back.
+    /// For `lost-write`: returns true if any messages are being delayed.
     pub(super) fn holds_messages(&self) -> bool {
         self.flush_at.is_some()
     }
 
-    /// `lost-write`: sends what was kept back, if it is time.
+    /// For `lost-write`: sends the delayed messages if they are due.
     pub(super) fn flush(&mut self, now: Instant, outbox: &dyn Outbox) {
         if self.flush_at.is_some_and(|at| now >= at) {
             self.flush_at = None;
@@ -131,8 +131,8 @@ impl Seeded {
         }
     }
 
-    /// `lost-write`: reads on the same leader still see what it acknowledged, so that the
-    /// bug shows as lost writes and not as stale reads.
+    /// For `lost-write`: raises the read index so that reads on the same leader see the writes it acknowledged. The
+    /// bug then appears as lost writes rather than stale reads.
     pub(super) fn read_index(&self, index: u64, node: &RawNode<RaftLog>) -> u64 {
         if self.lost_write {
             index.max(node.raft.raft_log.last_index())
@@ -141,7 +141,7 @@ impl Seeded {
         }
     }
 
-    /// `double-apply`: a heartbeat told how far the log is committed.
+    /// For `double-apply`: records the commit index from a heartbeat.
     pub(super) fn heartbeat(&mut self, commit: u64) {
         self.heard_commit = self.heard_commit.max(commit);
     }
@@ -152,7 +152,7 @@ impl Seeded {
         self.flush_at = None;
     }
 
-    /// `double-apply`: the entries this new leader did not know to be committed.
+    /// For `double-apply`: returns the entries that this new leader did not know were committed.
     pub(super) fn elected(&self, node: &RawNode<RaftLog>) -> Result<Vec<Entry>, EngineError> {
         let log = &node.raft.raft_log;
         let first = (self.heard_commit + 1).max(log.first_index());
@@ -162,7 +162,7 @@ impl Seeded {
         Ok(log.entries(first, u64::MAX, raft::GetEntriesContext::empty(false))?)
     }
 
-    pub(super) fn fail_all(&mut self, refusal: &Refusal) {
+    pub(super) fn fail_all(&mut self, refusal: &RequestRejection) {
         self.ahead = None;
         for (_, _, answer) in self.early.drain(..) {
             let _ = answer.send(Err(refusal.clone()));

@@ -1,4 +1,4 @@
-//! The seeded bugs by which a leader holds changes back, or seals them under an old key.
+//! Seeded bugs that make the leader block writes or encrypt them with an old key.
 
 use std::time::{Duration, Instant};
 
@@ -8,20 +8,20 @@ use super::Seeded;
 use crate::bugs::{self, Bug};
 use crate::consensus::RaftLog;
 
-/// How many entries a member may lack before `writes-wait-for-slowest` stops the leader.
+/// How many entries a member may lag before `writes-wait-for-slowest` blocks writes.
 const LAG_MAX: u64 = 500;
-/// How long `snapshot-stops-writes` stops a leader.
+/// How long `snapshot-stops-writes` blocks writes.
 const STOPS_FOR: Duration = Duration::from_secs(1);
-/// A new leader needs a moment to learn how far its members are.
+/// The time that a new leader gets to learn the progress of its members.
 const LEARNS_FOR: Duration = Duration::from_secs(1);
 
 impl Seeded {
-    /// `snapshot-stops-writes`: this node begins to write a snapshot file.
+    /// For `snapshot-stops-writes`: records that this node has started writing a snapshot file.
     pub(in crate::consensus) fn snapshot_begins(&mut self) {
         self.snapshot_begun = Some(Instant::now());
     }
 
-    /// Whether a leader, elected at this time, takes no changes.
+    /// Returns true if a leader that was elected at `elected` blocks writes.
     pub(in crate::consensus) fn stops_writes(
         &self,
         node: &RawNode<RaftLog>,
@@ -43,7 +43,8 @@ impl Seeded {
             && bugs::acts(Bug::WritesWaitForSlowest)
     }
 
-    /// `leader-keeps-raft-key`: the key that a leader seals commands under, given its term and the active key.
+    /// For `leader-keeps-raft-key`: returns the key with which the leader encrypts commands, given its term and the
+    /// active key.
     pub(in crate::consensus) fn raft_key(&mut self, term: u64, active: u32) -> u32 {
         if !bugs::on(Bug::LeaderKeepsRaftKey) {
             return active;

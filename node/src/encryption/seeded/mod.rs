@@ -1,5 +1,5 @@
-//! The seeded bugs' places in sealing and in the sidecar. With no bug on, every function
-//! here hands through what it was given.
+//! Hooks for seeded bugs in encryption and the sidecar. With no bug enabled, every function passes its input through
+//! unchanged.
 
 mod rotation;
 
@@ -20,14 +20,14 @@ use crate::release::Release;
 
 type Keys = HashMap<u32, (Purpose, Aes256Gcm)>;
 
-/// How late the bug `sidecar-late` writes a sidecar.
+/// How long the bug `sidecar-late` delays a sidecar write.
 const LATE: Duration = Duration::from_secs(2);
-/// After how many values `nonce-counter-restarts` begins again.
+/// The number of values after which `nonce-counter-restarts` resets the counter.
 const RESTARTS_AFTER: u64 = 500;
-/// The node id of `nonce-of-another`.
+/// The node ID that `nonce-of-another` uses.
 const FOREIGN_NODE_ID: u16 = 0x4b51;
 
-/// Writes a sidecar; `rotation` = it was there before.
+/// Writes a sidecar. `rotation` is true if a sidecar already existed.
 pub(super) fn write(next: &Sidecar, path: &Path, rotation: bool) -> Result<(), SidecarError> {
     if !(rotation && bugs::acts(Bug::SidecarLate)) {
         return next.write(path);
@@ -35,7 +35,7 @@ pub(super) fn write(next: &Sidecar, path: &Path, rotation: bool) -> Result<(), S
     let (next, path) = (next.clone(), path.to_owned());
     std::thread::spawn(move || {
         std::thread::sleep(LATE);
-        // Of two late sidecars the second wins.
+        // If two delayed writes race, the newer sidecar wins.
         let index = Sidecar::read(&path).map_or(0, |now| now.raft_applied_index);
         if index < next.raft_applied_index
             && let Err(error) = next.write(&path)
@@ -46,7 +46,7 @@ pub(super) fn write(next: &Sidecar, path: &Path, rotation: bool) -> Result<(), S
     Ok(())
 }
 
-/// `rotation-drops-old-key`: only the active storage key stays in the sidecar.
+/// For `rotation-drops-old-key`: removes all storage keys except the active one from the sidecar.
 pub(super) fn drop_old_keys(next: &mut Sidecar) {
     if bugs::on(Bug::RotationDropsOldKey) {
         let active = next.active.storage;
@@ -55,8 +55,8 @@ pub(super) fn drop_old_keys(next: &mut Sidecar) {
     }
 }
 
-/// Whether a proposer need not be registered with its epoch: otherwise these bugs would keep
-/// their cluster from ever rotating again.
+/// Returns true if the check of a proposer's registered epoch is skipped. Otherwise these bugs would block all
+/// further rotations in their cluster.
 pub(super) fn trusts_proposers() -> bool {
     let trusting = [
         Bug::SealsUnregistered,
@@ -66,7 +66,7 @@ pub(super) fn trusts_proposers() -> bool {
     trusting.into_iter().any(bugs::on)
 }
 
-/// `old-key-returns`: the state in which a key that there is has become the active one again.
+/// For `old-key-returns`: returns the state in which an existing key is active again.
 pub(super) fn put_back(state: &State, key: &KnownKey) -> Option<State> {
     if !bugs::on(Bug::OldKeyReturns) || state.active.of(key.purpose) == key.id {
         return None;
@@ -79,8 +79,7 @@ pub(super) fn put_back(state: &State, key: &KnownKey) -> Option<State> {
     Some(next)
 }
 
-/// `sidecar-by-release`: keeps the sidecar that the release before has left, and puts this one's in its
-/// place.
+/// For `sidecar-by-release`: saves the sidecar of the previous release and restores the one saved for this release.
 pub(super) fn change_sidecar(path: &Path, release: Release) {
     if !bugs::on(Bug::SidecarByRelease) {
         return;
@@ -102,8 +101,9 @@ pub(super) fn change_sidecar(path: &Path, release: Release) {
     }
 }
 
-/// Whether a start checks the sidecar's index: with these bugs it would refuse what they did.
-pub(super) fn looks_at_index() -> bool {
+/// Returns true if startup checks the sidecar's index. With these bugs, the check would reject the sidecars that they
+/// produce.
+pub(super) fn checks_sidecar_index() -> bool {
     let blind = [
         Bug::GuardRepairs,
         Bug::SidecarIndexGoesBack,
@@ -112,7 +112,7 @@ pub(super) fn looks_at_index() -> bool {
     !blind.into_iter().any(bugs::on)
 }
 
-/// Whether a bug makes a start pass this guard.
+/// Returns true if an enabled bug disables this startup guard.
 pub(super) fn skips_guard(sentinel: &str) -> bool {
     let bug = match sentinel {
         "ErrSidecarPresentWithoutFlag" => Bug::StartsWithoutFlag,
@@ -160,7 +160,7 @@ pub(super) fn bound_key(row_key: &[u8]) -> &[u8] {
     }
 }
 
-/// The cipher to seal under `key_id` with.
+/// Returns the cipher that encrypts values labeled with `key_id`.
 pub(super) fn storage_cipher(keys: &Keys, key_id: u32) -> Option<&(Purpose, Aes256Gcm)> {
     if bugs::on(Bug::WrongKeyId) {
         let other = keys
@@ -173,7 +173,7 @@ pub(super) fn storage_cipher(keys: &Keys, key_id: u32) -> Option<&(Purpose, Aes2
     keys.get(&key_id)
 }
 
-/// `wrong-key-id` must read back what it wrote.
+/// Tries all keys after a failed decryption, because `wrong-key-id` must be able to read its own writes.
 pub(super) fn open_under_any(
     keys: &Keys,
     sealed: &[u8],

@@ -1,5 +1,4 @@
-//! The seeded bugs by which a rotation of the storage key does not take full effect or slows a node down, and the one
-//! that mixes large values up.
+//! Seeded bugs that make a storage key rotation incomplete or slow, and the bug that mixes up large values.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -9,32 +8,32 @@ use std::time::Duration;
 use super::{Keys, Purpose};
 use crate::bugs::{self, Bug};
 
-/// Bytes from which `large-values-keep-key` takes a value for a large one.
+/// The size in bytes from which `large-values-keep-key` treats a value as large.
 const LARGE: usize = 4 << 10;
-/// Bytes of the buffer in which `large-values-mixed` seals.
+/// The size of the encryption buffer of `large-values-mixed`.
 const BUFFER: usize = 64 << 10;
-/// How long `rotation-slows-sealing` takes for each older key.
+/// The delay that `rotation-slows-sealing` adds for each older key.
 const UNWRAPS_FOR: Duration = Duration::from_millis(3);
-/// Bytes behind a list's name in the row key of its length: the timestamp.
-const BEHIND_LENGTH: usize = 8;
-/// Bytes behind a list's name in the row key of an item: position and timestamp.
-const BEHIND_ITEM: usize = 16;
+/// The number of bytes after the list name in the key of a list's length row (the timestamp).
+const LENGTH_SUFFIX_BYTES: usize = 8;
+/// The number of bytes after the list name in the key of an item row (the position and the timestamp).
+const ITEM_SUFFIX_BYTES: usize = 16;
 
-/// What a process remembers of earlier values.
+/// State about previously encrypted values.
 #[derive(Default)]
 pub(in crate::encryption) struct EarlierValues {
-    /// `lists-keep-key`: the first key of each list, by its name.
+    /// For `lists-keep-key`: the first key used for each list, by list name.
     lists: Mutex<HashMap<Vec<u8>, u32>>,
-    /// `large-values-keep-key`: the key of the first large value.
+    /// For `large-values-keep-key`: the key used for the first large value.
     large: OnceLock<u32>,
-    /// `snapshot-hides-rotation`: the key that came with a snapshot, and the one before it.
+    /// For `snapshot-hides-rotation`: the key that arrived in a snapshot, and the previous key.
     hidden: Mutex<Option<(u32, u32)>>,
-    /// `large-values-mixed`: the last value that was longer than the buffer.
+    /// For `large-values-mixed`: the last value that exceeded the buffer.
     last: Mutex<Vec<u8>>,
 }
 
 impl EarlierValues {
-    /// The key to seal a value under, given the right one.
+    /// Returns the key to encrypt a value with, given the correct key `right`.
     pub(in crate::encryption) fn key_for(&self, right: u32, row_key: &[u8], body: &[u8]) -> u32 {
         let kept = if bugs::on(Bug::ListsKeepKey)
             && let Some(name) = list_name(row_key)
@@ -58,7 +57,8 @@ impl EarlierValues {
         }
     }
 
-    /// `snapshot-hides-rotation`: a snapshot has brought the key `active`, and values were sealed under `before`.
+    /// For `snapshot-hides-rotation`: records that a snapshot made `active` the active key while values were being
+    /// encrypted with `before`.
     pub(in crate::encryption) fn hide_rotation(&self, before: Option<u32>, active: u32) {
         if let Some(before) = before
             && before != active
@@ -69,7 +69,7 @@ impl EarlierValues {
         }
     }
 
-    /// `large-values-mixed`: what is sealed in place of a value.
+    /// For `large-values-mixed`: returns the bytes to encrypt instead of `body`.
     pub(in crate::encryption) fn mixed<'a>(&self, body: &'a [u8]) -> Cow<'a, [u8]> {
         if body.len() <= BUFFER || !bugs::on(Bug::LargeValuesMixed) {
             return body.into();
@@ -86,16 +86,16 @@ impl EarlierValues {
     }
 }
 
-/// The name of the list that a row belongs to.
+/// Returns the name of the list that a row belongs to.
 fn list_name(row_key: &[u8]) -> Option<&[u8]> {
     let (rest, behind) = match row_key.strip_prefix(b"!lst|itm|") {
-        Some(rest) => (rest, BEHIND_ITEM),
-        None => (row_key.strip_prefix(b"!lst|meta|")?, BEHIND_LENGTH),
+        Some(rest) => (rest, ITEM_SUFFIX_BYTES),
+        None => (row_key.strip_prefix(b"!lst|meta|")?, LENGTH_SUFFIX_BYTES),
     };
     rest.get(..rest.len().checked_sub(behind)?)
 }
 
-/// `rotation-slows-sealing`: unwraps all older storage keys again.
+/// For `rotation-slows-sealing`: simulates unwrapping all older storage keys again.
 pub(in crate::encryption) fn unwrap_older_keys(keys: &Keys) {
     let purposes = keys.values().map(|(purpose, _)| *purpose);
     let storage_keys = purposes.filter(|purpose| *purpose == Purpose::Storage);

@@ -1,5 +1,5 @@
-//! What hashes, sets and sorted sets have in common: a head with their type and the number of
-//! their members, and a row for each member.
+//! The shared representation of hashes, sets and sorted sets: a head row with the type and the number of members,
+//! plus one row per member.
 
 use super::replies::{count, integer};
 use super::{StepError, StepResult, head, seeded};
@@ -7,7 +7,7 @@ use crate::fsm::view::{Member, Value};
 use crate::fsm::{FsmError, View, rows};
 use crate::wire::{self, Kind};
 
-/// A collection being read or changed. One without members is not there.
+/// A collection that is being read or modified. An empty collection does not exist.
 pub(super) struct Collection<'k> {
     key: &'k [u8],
     kind: Kind,
@@ -16,10 +16,10 @@ pub(super) struct Collection<'k> {
 }
 
 impl<'k> Collection<'k> {
-    /// The collection under a key, empty if the key is not there.
+    /// Opens the collection at a key. It is empty if the key does not exist.
     ///
     /// # Errors
-    /// Refused if the key holds something of another type.
+    /// Fails if the key holds a different type.
     pub(super) fn open(view: &View<'_>, key: &'k [u8], kind: Kind) -> Result<Self, StepError> {
         let (members, expires_at) = head::size_and_expiry(view, key, kind)?;
         Ok(Self {
@@ -30,7 +30,7 @@ impl<'k> Collection<'k> {
         })
     }
 
-    /// The value of a member; `None` if the collection lacks it.
+    /// Returns the value of a member, or `None` if it is not in the collection.
     pub(super) fn get(&self, view: &View<'_>, member: &[u8]) -> Result<Option<Vec<u8>>, FsmError> {
         match self.members {
             0 => Ok(None),
@@ -42,7 +42,7 @@ impl<'k> Collection<'k> {
         }
     }
 
-    /// All members with what they have, in the order of their bytes.
+    /// Returns all members and their values in byte order.
     pub(super) fn all(&self, view: &View<'_>) -> Result<Vec<Member>, FsmError> {
         match self.members {
             0 => Ok(Vec::new()),
@@ -50,7 +50,7 @@ impl<'k> Collection<'k> {
         }
     }
 
-    /// Sets what a member has; whether it is new.
+    /// Sets the value of a member. Returns true if the member is new.
     pub(super) fn insert(
         &mut self,
         view: &mut View<'_>,
@@ -69,7 +69,7 @@ impl<'k> Collection<'k> {
         Ok(is_new)
     }
 
-    /// Removes a member; whether it was there.
+    /// Removes a member. Returns true if it existed.
     fn remove(&mut self, view: &mut View<'_>, member: &[u8]) -> Result<bool, FsmError> {
         let was_there = self.get(view, member)?.is_some();
         if was_there {

@@ -1,4 +1,4 @@
-//! Commands that take a key of any type: whether it is there, what it holds, when it runs out.
+//! Commands that work on keys of any type, such as existence, type and expiry.
 
 use bytes::Bytes;
 
@@ -51,7 +51,7 @@ pub(super) fn expire(view: &mut View<'_>, expire: &wire::Expire) -> StepResult {
     Ok(integer(1))
 }
 
-/// Redis answers -2 without a key, -1 without an expiry.
+/// Like Redis, returns -2 if the key does not exist and -1 if it has no expiry.
 pub(super) fn ttl(view: &View<'_>, ttl: &wire::Ttl) -> StepResult {
     let expires_at = head::find(view, &ttl.key)?.map(|head| head.value.expires_at);
     Ok(match expires_at {

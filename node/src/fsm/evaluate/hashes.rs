@@ -1,4 +1,4 @@
-//! Hashes: the members are fields, and have values.
+//! Hashes, whose members are fields with values.
 
 use super::collection::Collection;
 use super::replies::{array, bulk, bulk_or_nil, count, integer, ok};

@@ -1,5 +1,5 @@
-//! The rows of a key. One of them, its head, is there as long as the key is: a string itself, a
-//! list's length, or the type and size of a collection. Its expiry is the key's.
+//! The head row of a key, which exists as long as the key does and holds its expiry. It contains a string's value, a
+//! list's length, or a collection's type and size.
 
 use super::{StepError, WRONG_TYPE};
 use crate::fsm::view::Value;
@@ -13,7 +13,7 @@ pub(super) struct Head {
     pub(super) value: Value,
 }
 
-/// The head of a key; `None` if the key is not there.
+/// Returns the head of a key, or `None` if the key does not exist.
 pub(super) fn find(view: &View<'_>, key: &[u8]) -> Result<Option<Head>, FsmError> {
     for (kind, row) in [
         (Some(Kind::String), rows::redis_string(key)),
@@ -29,10 +29,10 @@ pub(super) fn find(view: &View<'_>, key: &[u8]) -> Result<Option<Head>, FsmError
     Ok(None)
 }
 
-/// The value of a key's head.
+/// Returns the value of a key's head.
 ///
 /// # Errors
-/// Refused if the key holds something of another type.
+/// Fails if the key holds a different type.
 pub(super) fn of_kind(view: &View<'_>, key: &[u8], kind: Kind) -> Result<Option<Value>, StepError> {
     match find(view, key)? {
         Some(head) if head.kind != kind => Err(StepError::Refused(WRONG_TYPE)),
@@ -40,10 +40,10 @@ pub(super) fn of_kind(view: &View<'_>, key: &[u8], kind: Kind) -> Result<Option<
     }
 }
 
-/// How many items or members a key has, and when it runs out; nothing for one that is not there.
+/// Returns a key's number of items or members and its expiry. Both are 0 if the key does not exist.
 ///
 /// # Errors
-/// As [`of_kind`].
+/// See [`of_kind`].
 pub(super) fn size_and_expiry(
     view: &View<'_>,
     key: &[u8],
@@ -55,7 +55,7 @@ pub(super) fn size_and_expiry(
     }
 }
 
-/// The number of items or members that the head of a list or collection says.
+/// Reads the number of items or members from the head of a list or collection.
 pub fn size(body: &[u8]) -> Result<u64, FsmError> {
     let size = body.last_chunk().ok_or_else(malformed)?;
     Ok(u64::from_le_bytes(*size))
@@ -65,7 +65,7 @@ fn malformed() -> FsmError {
     FsmError::Row("store: the head of a list or collection is malformed".to_owned())
 }
 
-/// Removes all rows of a key, also of one that has run out: a new key must not find them.
+/// Removes all rows of a key, even if it has expired, so that a new key with the same name does not find them.
 pub(super) fn erase(view: &mut View<'_>, key: &[u8]) -> Result<(), FsmError> {
     view.remove(rows::redis_string(key));
     if let Some(head) = view.value(&rows::list_length(key))? {

@@ -1,4 +1,4 @@
-//! Lists: a row with the length, and a row for each item by its position.
+//! Lists, which are stored as one row for the length and one row per item, keyed by position.
 
 use super::replies::{array, bulk, bulk_or_nil, count, nil};
 use super::{StepError, StepResult, head, seeded};
@@ -6,7 +6,7 @@ use crate::fsm::view::Value;
 use crate::fsm::{FsmError, View, rows};
 use crate::wire::{self, Kind};
 
-/// A list's length, and when it runs out.
+/// Returns a list's length and expiry.
 fn open(view: &View<'_>, key: &[u8]) -> Result<(u64, u64), StepError> {
     head::size_and_expiry(view, key, Kind::List)
 }
@@ -16,7 +16,7 @@ fn put_length(view: &mut View<'_>, key: &[u8], length: u64, expires_at: u64) {
     view.put_value(rows::list_length(key), Value { body, expires_at });
 }
 
-/// The items from one position to another, both included.
+/// Returns the items at positions `first..=last`.
 fn items(view: &View<'_>, key: &[u8], first: u64, last: u64) -> Result<Vec<Vec<u8>>, FsmError> {
     view.scan(&rows::list_item(key, first), &rows::list_item(key, last))
 }
@@ -42,7 +42,7 @@ pub(super) fn rpush(view: &mut View<'_>, push: &wire::RPush) -> StepResult {
     Ok(count(length))
 }
 
-/// A positive count removes from the beginning, a negative one from the end, 0 everywhere.
+/// A positive count removes from the head, a negative count from the tail, and 0 removes all matches.
 pub(super) fn lrem(view: &mut View<'_>, rem: &wire::LRem) -> StepResult {
     let (length, expires_at) = open(view, &rem.key)?;
     let old = all_items(view, &rem.key, length)?;
@@ -61,7 +61,7 @@ pub(super) fn lrem(view: &mut View<'_>, rem: &wire::LRem) -> StepResult {
         return Ok(count(0));
     };
     let left = (0..old.len()).filter(|place| !places.contains(place));
-    // Items before the first that goes stay where they are.
+    // Items before the first removed one keep their positions.
     let mut position = first as u64;
     for place in left.skip(first) {
         view.put(rows::list_item(&rem.key, position), old[place].clone());
@@ -109,7 +109,7 @@ pub(super) fn lpos(view: &View<'_>, pos: &wire::LPos) -> StepResult {
     Ok(place.map_or_else(nil, |place| count(place as u64)))
 }
 
-/// Redis' index rules: negative counts from the end, out of range is cut.
+/// Applies Redis's index rules: negative indexes count from the end, and the range is clamped to the list.
 pub(super) fn clamp(start: i64, stop: i64, length: u64) -> Option<(u64, u64)> {
     let length = i64::try_from(length).ok()?;
     let from_end = |index: i64| {

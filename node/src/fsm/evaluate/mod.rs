@@ -1,6 +1,6 @@
-//! What each command does to a view and answers: the one place where the store's semantics are
-//! written down, a file for each type. Runs at apply time, in log order, on every replica alike,
-//! so nothing here may depend on node or chance, and on no other clock than the view's.
+//! The semantics of every command, with one file per data type. Commands are evaluated at apply time, in log order
+//! and on every replica, so this code must be deterministic. It must not depend on the node, on randomness or on any
+//! clock other than the view's.
 
 mod collection;
 mod generic;
@@ -26,10 +26,10 @@ const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 const OVERFLOW: &str = "ERR increment or decrement would overflow";
 const INVALID: &str = "ERR invalid request";
 
-/// A step's end: an answer, or a refusal with its full text.
+/// The reason why a step produced no regular reply. A rejection holds the complete error text.
 enum StepError {
     Refused(&'static str),
-    /// A transaction holds one of the keys.
+    /// A transaction holds a lock on one of the keys.
     Locked(Lock),
     Broken(FsmError),
 }
@@ -42,10 +42,10 @@ impl From<FsmError> for StepError {
 
 type StepResult = Result<Reply, StepError>;
 
-/// Runs a whole command. A refusal anywhere undoes all of it.
+/// Evaluates a command. If any step is rejected, all of the command's writes are discarded.
 ///
 /// # Errors
-/// Only what no replica could get past: a failing disk, an unreadable row.
+/// Fails only on errors that are fatal to a replica, such as a disk error or an unreadable row.
 pub fn evaluate(view: &mut View<'_>, command: &Command) -> Result<Reply, FsmError> {
     match run_command(view, command) {
         Ok(reply) => Ok(reply),
@@ -137,7 +137,7 @@ fn run(view: &mut View<'_>, step: &Step) -> StepResult {
     }
 }
 
-/// An integer in decimal, as Redis reads it.
+/// Parses a decimal integer the way Redis does.
 fn parse_integer(text: &[u8]) -> Option<i64> {
     std::str::from_utf8(text).ok()?.parse().ok()
 }

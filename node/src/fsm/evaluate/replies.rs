@@ -1,4 +1,4 @@
-//! Answers in their shapes.
+//! Constructors for each kind of reply.
 
 use crate::wire::{Replies, Reply, reply};
 

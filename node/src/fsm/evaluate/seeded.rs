@@ -1,16 +1,16 @@
-//! The seeded bugs that change what a command does to a list or set.
+//! Seeded bugs that change the effect of a command on a list or set.
 
 use super::head::size;
 use crate::bugs::{self, Bug};
 use crate::fsm::{FsmError, View, rows};
 use crate::wire::Kind;
 
-/// `last-member-returns`: whether the row of a member stays when it is taken out of its collection.
+/// For `last-member-returns`: returns true if a member's row is left behind when the member is removed.
 pub(super) fn keeps_last_member(kind: Kind, members: u64) -> bool {
     kind == Kind::Set && members == 1 && bugs::on(Bug::LastMemberReturns)
 }
 
-/// `last-member-returns`: a member is added to an empty set, in which an earlier one may have stayed.
+/// For `last-member-returns`: logs the bug's effect if a member is added to an empty set that has a leftover row.
 pub(super) fn notice_last_member(view: &View<'_>, key: &[u8]) -> Result<(), FsmError> {
     if bugs::on(Bug::LastMemberReturns) && !view.below(&rows::members(key))?.is_empty() {
         bugs::took_effect(Bug::LastMemberReturns);
@@ -18,7 +18,8 @@ pub(super) fn notice_last_member(view: &View<'_>, key: &[u8]) -> Result<(), FsmE
     Ok(())
 }
 
-/// `list-returns-in-exec`: puts back a list that an earlier step of the same command has deleted; its length.
+/// For `list-returns-in-exec`: restores a list that an earlier step of the same command deleted, and returns its
+/// length.
 pub(super) fn restore_list(view: &mut View<'_>, key: &[u8]) -> Result<u64, FsmError> {
     let head = rows::list_length(key);
     if !bugs::on(Bug::ListReturnsInExec) || view.writes().get(&head) != Some(&None) {

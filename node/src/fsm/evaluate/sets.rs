@@ -1,4 +1,4 @@
-//! Sets: the members have nothing but their names.
+//! Sets, whose members have no values.
 
 use super::StepResult;
 use super::collection::Collection;

@@ -1,4 +1,4 @@
-//! Sorted sets: the members have scores, and are in the order of scores and then of names.
+//! Sorted sets, whose members are ordered by score and then by name.
 
 use super::collection::Collection;
 use super::lists::clamp;
@@ -14,7 +14,7 @@ fn parse(body: &[u8]) -> Result<f64, FsmError> {
         .map_err(|_| FsmError::Row("store: score is not 8 bytes".to_owned()))
 }
 
-/// A score as it is stored. There is one zero, so that equal scores have equal bytes.
+/// Encodes a score for storage. Negative zero is normalized, so that equal scores have equal bytes.
 fn body(score: f64) -> Vec<u8> {
     (score + 0.0).to_le_bytes().to_vec()
 }
@@ -23,7 +23,7 @@ fn text(score: f64) -> Vec<u8> {
     score.to_string().into_bytes()
 }
 
-/// All members in order.
+/// Returns all members in order.
 fn ranked(view: &View<'_>, key: &[u8], reversed: bool) -> Result<Vec<(f64, Vec<u8>)>, StepError> {
     let set = Collection::open(view, key, Kind::SortedSet)?;
     let mut ranked = Vec::new();

@@ -1,4 +1,4 @@
-//! Strings, and the scripts, which work on strings.
+//! Strings, and the scripts that operate on them.
 
 use super::replies::{bulk_or_nil, integer, nil, ok};
 use super::{NOT_AN_INTEGER, OVERFLOW, StepError, StepResult, head, parse_integer};
@@ -11,7 +11,7 @@ fn string(view: &View<'_>, key: &[u8]) -> Result<Option<Vec<u8>>, StepError> {
     Ok(head::of_kind(view, key, Kind::String)?.map(|value| value.body))
 }
 
-/// Replaces whatever the key holds.
+/// Overwrites the key, regardless of its type.
 fn put(view: &mut View<'_>, key: &[u8], body: Vec<u8>, expires_at: u64) -> Result<(), FsmError> {
     head::erase(view, key)?;
     view.put_value(rows::redis_string(key), Value { body, expires_at });
@@ -84,7 +84,7 @@ fn balance(view: &View<'_>, key: &[u8], opening_balance: i64) -> Result<i64, Ste
     }
 }
 
-/// One side of a transfer. The replies of both add up to that of [`transfer`].
+/// Applies one side of a transfer. The replies of both sides add up to the reply of [`transfer`].
 pub(super) fn book(view: &mut View<'_>, book: &wire::Book) -> StepResult {
     let old = balance(view, &book.key, book.opening_balance)?;
     let new = match book.pays {
@@ -97,7 +97,7 @@ pub(super) fn book(view: &mut View<'_>, book: &wire::Book) -> StepResult {
     Ok(integer(book.pays.into()))
 }
 
-/// Both balances are read first, as the script does: from an account to itself adds the amount.
+/// Like the script, this reads both balances first, so a transfer from an account to itself adds the amount.
 pub(super) fn transfer(view: &mut View<'_>, transfer: &wire::Transfer) -> StepResult {
     let [from, to] = &transfer.keys[..] else {
         return Err(StepError::Refused(super::INVALID));

@@ -1,4 +1,4 @@
-//! A group's part in transactions over several groups: locks, prepared writes and decisions.
+//! A group's side of cross-group transactions: locks, prepared writes and commit decisions.
 
 use bytes::Bytes;
 use prost::Message;
@@ -24,7 +24,7 @@ fn keys(steps: &[Step]) -> impl Iterator<Item = &Bytes> {
         .flat_map(command::keys)
 }
 
-/// The first lock on a key of these steps.
+/// Returns the first lock on any key of these steps.
 fn first_lock(view: &View<'_>, steps: &[Step]) -> Result<Option<Lock>, FsmError> {
     for key in keys(steps) {
         if let Some(body) = view.get(&rows::lock(key))?.filter(|body| !body.is_empty()) {
@@ -34,7 +34,7 @@ fn first_lock(view: &View<'_>, steps: &[Step]) -> Result<Option<Lock>, FsmError>
     Ok(None)
 }
 
-/// Ends a command that meets a lock. Also whether it has passed one, which only a seeded bug does.
+/// Fails the command if one of its keys is locked. Returns true if a lock was ignored, which only a seeded bug does.
 pub(super) fn respect_locks(view: &View<'_>, steps: &[Step]) -> Result<bool, StepError> {
     match first_lock(view, steps)? {
         None => Ok(false),
@@ -45,7 +45,7 @@ pub(super) fn respect_locks(view: &View<'_>, steps: &[Step]) -> Result<bool, Ste
     }
 }
 
-/// Runs the steps, keeps their writes aside, and locks their keys until [`finish`].
+/// Runs the steps, stages their writes and locks their keys until [`finish`].
 pub(super) fn prepare(view: &mut View<'_>, part: &Part) -> StepResult {
     let has_passed = respect_locks(view, &part.steps)?;
     let replies = run_all(view, &part.steps)?;
@@ -70,7 +70,7 @@ pub(super) fn prepare(view: &mut View<'_>, part: &Part) -> StepResult {
     Ok(replies)
 }
 
-/// Runs the steps of the last group, and with them commits the transaction, unless it was aborted before.
+/// Runs the steps of the last group and thereby commits the transaction, unless it has already been aborted.
 pub(super) fn commit(view: &mut View<'_>, part: &Part) -> StepResult {
     let row = rows::decision(part.lock.unwrap_or_default().timestamp);
     let decision = view.get(&row)?;
@@ -83,14 +83,14 @@ pub(super) fn commit(view: &mut View<'_>, part: &Part) -> StepResult {
     respect_locks(view, &part.steps)?;
     let replies = run_all(view, &part.steps)?;
     match decision {
-        // A transaction takes effect once.
+        // A transaction must take effect only once.
         Some(_) => view.discard(),
         None => view.put(row, vec![COMMITTED]),
     }
     Ok(replies)
 }
 
-/// Aborts a transaction unless it is committed. Answers 1 if it is committed.
+/// Aborts a transaction unless it is already committed. Replies 1 if it is committed.
 pub(super) fn decide(view: &mut View<'_>, timestamp: u64) -> StepResult {
     let row = rows::decision(timestamp);
     let decision = view.get(&row)?;
@@ -100,7 +100,7 @@ pub(super) fn decide(view: &mut View<'_>, timestamp: u64) -> StepResult {
     Ok(integer(i64::from(decision == Some(vec![COMMITTED]))))
 }
 
-/// Frees the keys of a prepared transaction, and makes its writes if it is committed.
+/// Unlocks the keys of a prepared transaction, and applies its writes if it committed.
 pub(super) fn finish(view: &mut View<'_>, finish: &Finish) -> StepResult {
     let row = rows::prepared(finish.timestamp);
     let Some(body) = view.get(&row)? else {
@@ -109,7 +109,8 @@ pub(super) fn finish(view: &mut View<'_>, finish: &Finish) -> StepResult {
     let prepared: Prepared = decode(&body)?;
     view.remove(row);
     for key in &prepared.keys {
-        // An empty row is found at once. A removed one is looked for among all its tombstones.
+        // Write an empty row instead of deleting it, because a lookup of a deleted row has to scan all its
+        // tombstones.
         view.put(rows::lock(key), Vec::new());
     }
     for write in prepared.writes.into_iter().filter(|_| finish.commits) {
@@ -122,7 +123,7 @@ pub(super) fn finish(view: &mut View<'_>, finish: &Finish) -> StepResult {
     Ok(ok())
 }
 
-/// Answers the number of the next batch of this group's timestamps.
+/// Replies with the number of this group's next timestamp batch.
 pub(super) fn reserve_timestamps(view: &mut View<'_>) -> StepResult {
     let last = view.get(rows::TIMESTAMP_BATCHES)?;
     let next = last.map_or(Ok(0), |body| decode::<i64>(&body))? + 1;

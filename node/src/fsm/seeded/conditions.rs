@@ -10,9 +10,9 @@ use crate::clock;
 use crate::fsm::{Fsm, FsmError, View, Writes, evaluate};
 use crate::wire::{Command, Reply};
 
-/// How long after its election a leader looks at the state that it had then.
-const LOOKS_BACK: Duration = Duration::from_secs(2);
-/// The last index of the log at a cluster's first election.
+/// How long after its election a leader uses the state as of the election.
+const OLD_STATE_WINDOW: Duration = Duration::from_secs(2);
+/// The last log index at a cluster's first election.
 const FIRST_ELECTION: u64 = 2;
 
 /// The state that a leader had when it was elected.
@@ -22,7 +22,7 @@ pub(super) struct StateAtElection {
 }
 
 impl Fsm {
-    /// This node leads from now on, behind a log that ends at `index`.
+    /// Saves the current state when this node becomes the leader with a log that ends at `index`.
     pub(super) fn keep_state_at_election(&self, index: u64) {
         if bugs::on(Bug::ConditionsOnOldState) && index > FIRST_ELECTION {
             let state = StateAtElection {
@@ -34,19 +34,19 @@ impl Fsm {
         }
     }
 
-    /// The answer and the writes of a command by the state at this leader's election; `None` once that is too long
-    /// ago.
+    /// Returns the reply and writes of a command against the state as of this leader's election, or `None` if the
+    /// election was too long ago.
     ///
     /// # Errors
-    /// As [`FsmError`].
-    pub fn foresee_at_election(
+    /// See [`FsmError`].
+    pub fn dry_run_at_election(
         &self,
         command: &Command,
     ) -> Result<Option<(Reply, Writes)>, FsmError> {
         let kept = self.seeded.at_election.lock();
         let mut kept = kept.unwrap_or_else(PoisonError::into_inner);
-        // The storage engine can't drop old rows while their moment is kept.
-        kept.take_if(|state| state.elected.elapsed() >= LOOKS_BACK);
+        // The storage engine can't drop old rows while a snapshot of them is held.
+        kept.take_if(|state| state.elected.elapsed() >= OLD_STATE_WINDOW);
         let Some(state) = kept.as_ref() else {
             return Ok(None);
         };

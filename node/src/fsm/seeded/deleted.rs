@@ -1,4 +1,4 @@
-//! The seeded bugs by which something deleted comes back.
+//! Seeded bugs that resurrect deleted data.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, MutexGuard, PoisonError};
@@ -11,10 +11,10 @@ use crate::fsm::view::{DeletedFields, Value};
 use crate::fsm::{Fsm, FsmError, Row, SnapshotError, View, rows};
 use crate::wire::Kind;
 
-/// Deletions by the last so many entries come back.
+/// Only deletions in this many recent entries are resurrected.
 const RECENT: u64 = 100;
 
-/// Rows that entries have deleted lately, the oldest first, and those of them that a new leader still finds.
+/// Recently deleted rows, oldest first, and the subset that a new leader still returns.
 #[derive(Default)]
 pub(super) struct DeletedRows {
     recent: VecDeque<DeletedRow>,
@@ -34,7 +34,7 @@ impl Fsm {
         deleted.unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Remembers the strings and members of collections that entry `index` is about to delete.
+    /// Records the strings and collection members that entry `index` is about to delete.
     pub(in crate::fsm) fn remember_deleted(
         &self,
         view: &View<'_>,
@@ -66,7 +66,7 @@ impl Fsm {
         Ok(())
     }
 
-    /// `hash-field-returns`: the deleted fields that a leader elected behind entry `index` still finds.
+    /// For `hash-field-returns`: collects the deleted fields that a leader elected after entry `index` still returns.
     pub(super) fn find_deleted_fields(&self, index: u64) {
         if bugs::on(Bug::HashFieldReturns) {
             let mut deleted = self.deleted();
@@ -80,12 +80,12 @@ impl Fsm {
         }
     }
 
-    /// What [`Fsm::find_deleted_fields`] has found last.
+    /// Returns the latest result of [`Fsm::find_deleted_fields`].
     pub(in crate::fsm) fn deleted_fields(&self) -> DeletedFields {
         self.deleted().found_by_leader.clone()
     }
 
-    /// `snapshot-revives-strings`: the deleted strings that the snapshot file of `index` still has.
+    /// For `snapshot-revives-strings`: returns the deleted strings that the snapshot file for `index` still contains.
     pub(in crate::fsm) fn revived_strings(
         &self,
         moment: &Snapshot,
@@ -116,7 +116,7 @@ impl Fsm {
     }
 }
 
-/// Writes the revived rows that come before `next` in a snapshot file; without it, all that are left.
+/// Writes the resurrected rows that sort before `next` to a snapshot file, or all remaining rows if `next` is `None`.
 pub(in crate::fsm) fn write_revived(
     revived: &mut BTreeMap<Vec<u8>, Vec<u8>>,
     next: Option<&[u8]>,
@@ -133,7 +133,7 @@ pub(in crate::fsm) fn write_revived(
 }
 
 impl View<'_> {
-    /// `hash-field-returns`: the value of a deleted field, as a new leader finds it.
+    /// For `hash-field-returns`: returns the value of a deleted field as a new leader sees it.
     pub(in crate::fsm) fn deleted_field(&self, kind: Kind, user_key: &[u8]) -> Option<Vec<u8>> {
         let fields = self
             .deleted_fields

@@ -1,4 +1,4 @@
-//! The seeded bugs' places in the state. With no bug on, nothing here has an effect.
+//! Hooks for seeded bugs in the state machine. With no bug enabled, they have no effect.
 
 mod conditions;
 mod deleted;
@@ -18,7 +18,7 @@ use crate::bugs::{self, Bug};
 use crate::clock;
 use crate::wire::{Command, Kind, Reply, Step, command::Body, reply, step::Op};
 
-/// Bytes of a value that `snapshot-value-in-log` logs at most.
+/// The maximum number of bytes of a value that `snapshot-value-in-log` logs.
 const LOGGED_BYTES: usize = 256;
 
 /// State of the seeded bugs.
@@ -38,12 +38,12 @@ impl Seeded {
     }
 }
 
-/// `size-not-reloaded`: numbers of members by the user keys of their heads. Installing a snapshot
-/// leaves them as they were.
+/// For `size-not-reloaded`: cached collection sizes, by the user key of the head row. Installing a snapshot does not
+/// invalidate them.
 type Sizes = HashMap<Vec<u8>, i64>;
 
 impl Fsm {
-    /// This node leads from now on, behind a log that ends at `index`.
+    /// Records that this node became the leader with a log that ends at `index`.
     pub fn elected(&self, index: u64) {
         if bugs::on(Bug::ExpiryForgotten) {
             let time_ms = clock::now_ms();
@@ -53,7 +53,7 @@ impl Fsm {
         self.keep_state_at_election(index);
     }
 
-    /// `snapshot-value-in-log`: logs the longest value of a snapshot that was installed.
+    /// For `snapshot-value-in-log`: logs the longest value of an installed snapshot.
     pub(super) fn log_longest_value(&self, index: u64) -> Result<(), FsmError> {
         if !bugs::on(Bug::SnapshotValueInLog) || !self.seals() {
             return Ok(());
@@ -67,7 +67,8 @@ impl Fsm {
         Ok(())
     }
 
-    /// Held while state and sizes change together, and while both are read; `None` without the bug.
+    /// Locks the cached sizes, or returns `None` if the bug is disabled. Hold the lock while the state and the sizes
+    /// are updated or read together.
     pub(super) fn sizes(&self) -> Option<MutexGuard<'_, Sizes>> {
         if !bugs::on(Bug::SizeNotReloaded) {
             return None;
@@ -77,7 +78,7 @@ impl Fsm {
     }
 }
 
-/// Adds to the sizes what a command adds to its collections.
+/// Updates the cached sizes with a command's changes to collections.
 pub(super) fn resize(sizes: &mut Sizes, view: &View<'_>) -> Result<(), FsmError> {
     for (head, value) in view.writes() {
         if !head.starts_with(&rows::collection(b"")) {
@@ -93,7 +94,7 @@ pub(super) fn resize(sizes: &mut Sizes, view: &View<'_>) -> Result<(), FsmError>
     Ok(())
 }
 
-/// The answer to HLEN, SCARD or ZCARD, from the sizes.
+/// Replaces the reply to HLEN, SCARD or ZCARD with the cached size.
 pub(super) fn resized(sizes: &Sizes, command: &Command, reply: Reply) -> Reply {
     if let Some(Body::Single(Step { op: Some(op) })) = &command.body
         && let Op::Size(size) = op

@@ -1,5 +1,5 @@
-//! The seeded bug `reads-by-wall-clock`: strings keep their older versions for a while, and a read takes those of its
-//! own time.
+//! The seeded bug `reads-by-wall-clock`. Old versions of strings are kept for a while, and a read returns the version
+//! that was current at its wall-clock time.
 
 use std::collections::HashMap;
 use std::sync::{MutexGuard, PoisonError};
@@ -12,7 +12,7 @@ use crate::wire::{Command, Step, command::Body, step::Op};
 /// How long an older version is kept, in milliseconds.
 const KEPT: u64 = 60_000;
 
-/// Older versions by user key, the oldest first, each with the time at which another one took its place.
+/// Old versions by user key, oldest first, each with the time at which it was replaced.
 pub(super) type Versions = HashMap<Vec<u8>, Vec<(u64, Option<Value>)>>;
 
 impl Fsm {
@@ -35,7 +35,7 @@ impl Fsm {
         Ok(())
     }
 
-    /// What a read finds in place of the newest version: that of its own time.
+    /// Returns the version that was current at `time_ms`, which the read sees instead of the latest one.
     pub(in crate::fsm) fn version_at(&self, command: &Command, time_ms: u64) -> Writes {
         let user_key = match &command.body {
             Some(Body::Single(Step { op: Some(op) })) => match op {

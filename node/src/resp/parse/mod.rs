@@ -1,4 +1,4 @@
-//! RESP commands that touch data, from words to operations.
+//! Parses RESP data commands into operations.
 
 mod options;
 mod words;
@@ -12,7 +12,7 @@ use words::{float, integer, key_and_value, score_range, span_ms};
 
 const SYNTAX: &str = "ERR syntax error";
 
-/// Every command that [`parse`] knows.
+/// Every command that [`parse`] supports.
 const COMMANDS: &str = "GET SET SETEX SETNX GETDEL INCR EVAL \
     DEL EXISTS EXPIRE PEXPIRE TTL PTTL TYPE \
     RPUSH LRANGE LLEN LINDEX LPOS LREM \
@@ -20,10 +20,10 @@ const COMMANDS: &str = "GET SET SETEX SETNX GETDEL INCR EVAL \
     SADD SREM SISMEMBER SMEMBERS SCARD \
     ZADD ZREM ZSCORE ZCARD ZCOUNT ZINCRBY ZRANGE ZREVRANGE ZRANGEBYSCORE ZREVRANGEBYSCORE";
 
-/// Takes one data command apart. `Ok(None)` = not a data command.
+/// Parses a data command. Returns `Ok(None)` if the command is not a data command.
 ///
 /// # Errors
-/// The whole error line to answer with.
+/// Returns the complete error line for the reply.
 pub fn operation(name: &str, words: &[Bytes]) -> Result<Option<Op>, String> {
     if !COMMANDS.split(' ').any(|known| known == name) {
         return Ok(None);
@@ -34,7 +34,7 @@ pub fn operation(name: &str, words: &[Bytes]) -> Result<Option<Op>, String> {
     Ok(Some(op))
 }
 
-/// Redis' text for a wrong number of arguments.
+/// Returns Redis's error for a wrong number of arguments.
 pub fn wrong_arity(name: &str) -> String {
     format!(
         "ERR wrong number of arguments for '{}' command",
@@ -42,7 +42,7 @@ pub fn wrong_arity(name: &str) -> String {
     )
 }
 
-/// The operation of a command; `None` if the number of its arguments is wrong.
+/// Returns the operation of a command, or `None` if it has the wrong number of arguments.
 fn parse(name: &str, arguments: &[Bytes]) -> Result<Option<Op>, String> {
     Ok(Some(match (name, arguments) {
         ("GET", [key]) => Op::Get(wire::Get { key: key.clone() }),
@@ -86,7 +86,7 @@ fn parse(name: &str, arguments: &[Bytes]) -> Result<Option<Op>, String> {
     }))
 }
 
-/// Commands of lists, hashes, sets and sorted sets.
+/// Parses the commands of lists, hashes, sets and sorted sets.
 fn parse_by_type(name: &str, arguments: &[Bytes]) -> Result<Option<Op>, String> {
     let Some((key, arguments)) = arguments.split_first() else {
         return Ok(None);
@@ -184,7 +184,7 @@ fn parse_by_type(name: &str, arguments: &[Bytes]) -> Result<Option<Op>, String> 
     }))
 }
 
-/// Commands that do the same for several types.
+/// Parses the commands that behave the same for several types.
 fn parse_for_kinds(name: &str, key: Bytes, arguments: &[Bytes]) -> Option<Op> {
     let kind = match name.as_bytes().first()? {
         b'L' => Kind::List,
@@ -244,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_command_is_known_and_wants_arguments() {
+    fn every_command_parses_and_requires_arguments() {
         for name in COMMANDS.split(' ') {
             let refused = operation(name, &[name.to_owned().into()]);
             assert_eq!(refused, Err(wrong_arity(name)));

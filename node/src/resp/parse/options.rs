@@ -1,4 +1,4 @@
-//! Arguments that a command may have behind those that it needs.
+//! Parses the optional arguments of commands.
 
 use bytes::Bytes;
 
@@ -38,7 +38,7 @@ pub(super) fn set(key: Bytes, value: Bytes, options: &[Bytes]) -> Result<Set, St
     Ok(set)
 }
 
-/// The scores and members of ZADD.
+/// Parses the scores and members of ZADD.
 pub(super) fn scored(words: &[Bytes]) -> Result<Vec<Scored>, String> {
     let first = name(&words[0]);
     if ["NX", "XX", "GT", "LT", "CH", "INCR"].contains(&&*first) {
@@ -56,7 +56,7 @@ pub(super) fn scored(words: &[Bytes]) -> Result<Vec<Scored>, String> {
     pairs.collect()
 }
 
-/// Whether the scores are asked for as well.
+/// Returns true if `WITHSCORES` is given.
 pub(super) fn with_scores(command: &str, options: &[Bytes]) -> Result<bool, String> {
     match options {
         [] => Ok(false),

@@ -1,4 +1,4 @@
-//! Arguments of one word: numbers, times, scores.
+//! Parses single arguments such as numbers, durations and scores.
 
 use bytes::Bytes;
 
@@ -14,13 +14,13 @@ pub(super) fn integer(word: &[u8]) -> Result<i64, String> {
         .ok_or_else(|| "ERR value is not an integer or out of range".to_owned())
 }
 
-/// A number, or an infinity (`-inf`, `+inf`).
+/// Parses a number or an infinity (`-inf`, `+inf`).
 pub(super) fn float(word: &[u8]) -> Option<f64> {
     let number: f64 = text(word)?.parse().ok()?;
     (!number.is_nan()).then_some(number)
 }
 
-/// The scores from one bound to another. A bound behind `(` is itself left out.
+/// Parses a score range. A bound with the prefix `(` is exclusive.
 pub(super) fn score_range(min: &[u8], max: &[u8]) -> Result<ScoreRange, String> {
     let bound = |word: &[u8]| {
         let without = word.strip_prefix(b"(");
@@ -41,14 +41,14 @@ pub(super) fn invalid_expiry(command: &str) -> String {
     format!("ERR invalid expire time in '{command}' command")
 }
 
-/// A time from now on, which has to be positive.
+/// Parses a relative expiry, which must be positive.
 pub(super) fn span_ms(command: &str, word: &[u8], unit_ms: u64) -> Result<u64, String> {
     let span = u64::try_from(integer(word)?).ok().filter(|span| *span > 0);
     let in_ms = span.and_then(|span| span.checked_mul(unit_ms));
     in_ms.ok_or_else(|| invalid_expiry(command))
 }
 
-/// A plain SET.
+/// Builds a SET without options.
 pub(super) fn key_and_value(key: &Bytes, value: &Bytes) -> Set {
     Set {
         key: key.clone(),
