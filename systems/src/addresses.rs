@@ -1,9 +1,8 @@
-//! Where nodes listen.
+//! Assigns listen addresses to nodes.
 //!
-//! In namespaces every node has an address of its own and the same ports. On loopback all share
-//! 127.0.0.1, so ports differ and must be free. All ports lie below the range from which the
-//! kernel takes ports for outgoing connections: there, a client that dials a dead node could be
-//! given the node's own port, which keeps the node from coming back.
+//! With network namespaces, every node has its own IP address and the same ports. On loopback, all nodes share
+//! 127.0.0.1, so their ports must be distinct and free. All ports are below the kernel's ephemeral range. Otherwise a
+//! client that dials a dead node could be assigned the node's own port, which would prevent the node from restarting.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -12,9 +11,9 @@ use keyquake_cluster::{NetworkKind, NodeAddresses, NodeSpec, node_name};
 
 use crate::system::SystemError;
 
-/// gRPC, and the address of a node in its Raft group.
+/// gRPC, which is also a node's address in its Raft group.
 pub(super) const GRPC: &str = "grpc";
-/// Redis' protocol.
+/// The Redis protocol.
 pub(super) const RESP: &str = "resp";
 /// HTTP: DynamoDB and health.
 pub(super) const DYNAMO: &str = "dynamo";
@@ -22,16 +21,16 @@ pub(super) const DYNAMO: &str = "dynamo";
 pub(super) const S3: &str = "s3";
 /// HTTP: SQS.
 pub(super) const SQS: &str = "sqs";
-/// HTTP: Prometheus. Always on the node's loopback interface, where it needs no token.
+/// HTTP: Prometheus. It always listens on the node's loopback interface, where it needs no token.
 pub(super) const METRICS: &str = "metrics";
 
 /// The first port of a node in its own namespace.
 const NAMESPACE_FIRST_PORT: u16 = 20_051;
 
-/// Where free ports are looked for on loopback.
+/// The range that is searched for free ports on loopback.
 const SEARCH: std::ops::Range<u16> = 20_000..32_000;
 
-/// The addresses of all nodes, which have a port for each of these services.
+/// Assigns addresses to all nodes, with one port for each service.
 pub(super) fn assign(
     services: &[&str],
     nodes: u16,
@@ -47,7 +46,7 @@ pub(super) fn assign(
 }
 
 pub(super) fn of(node: &NodeSpec, service: &str) -> SocketAddr {
-    // Specs are made here, with all services; port 0 is refused by every peer.
+    // Specs built here always have every service. The fallback, port 0, makes any connection fail.
     let port = node.addresses.ports.get(service).copied().unwrap_or(0);
     SocketAddr::new(node.addresses.ip, port)
 }
@@ -72,7 +71,7 @@ fn on_loopback(
     if let Some(first) = first_port {
         return block(services, nodes, first);
     }
-    // Runs that start at the same moment, in one process or several, begin their search at different places.
+    // Start concurrent runs at different offsets, whether they are in one process or several.
     static SEARCHES: AtomicU32 = AtomicU32::new(0);
     let search = std::process::id().wrapping_add(SEARCHES.fetch_add(1, Ordering::Relaxed));
     let blocks = (SEARCH.end - SEARCH.start) / count;
@@ -87,7 +86,7 @@ fn on_loopback(
         })
 }
 
-/// The block of ports from `first`, if all are free.
+/// Returns the block of ports that starts at `first`, if all of them are free.
 fn block(services: &[&str], nodes: u16, first: u16) -> Result<Vec<NodeAddresses>, SystemError> {
     let ip = IpAddr::V4(Ipv4Addr::LOCALHOST);
     let per_node = services.len() as u16;
@@ -134,8 +133,8 @@ mod tests {
     }
 
     #[test]
-    fn a_taken_port_is_named() {
-        // Away from where other tests look for ports at the same moment.
+    fn error_names_port_in_use() {
+        // Stay clear of the range that concurrent tests search.
         let free = (12_000..19_000)
             .step_by(18)
             .find_map(|first| assign(&SERVICES, 3, &loopback(), Some(first)).ok())

@@ -7,7 +7,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::errors::{self, CONNECT_TIMEOUT};
 
-/// An open connection. The error: why there is none, so that nothing can have been sent.
+/// Opens a connection. An error guarantees that nothing was sent.
 pub(super) async fn open(address: SocketAddr) -> Result<Channel, ClientError> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|error| errors::connect_failed(&error))?

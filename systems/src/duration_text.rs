@@ -13,7 +13,7 @@ pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duratio
     let text = String::deserialize(deserializer)?;
     humantime::parse_duration(&text).map_err(|error| {
         D::Error::custom(format!(
-            "{text:?} is no duration ({error}); write for example \"30s\""
+            "{text:?} is not a valid duration ({error}); use a value such as \"30s\""
         ))
     })
 }

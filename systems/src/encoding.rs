@@ -1,10 +1,10 @@
-//! The wire's spelling of a history's keys and values.
+//! The wire encoding of a history's keys and values.
 
 use elle_rs::history::{Key, Value};
 use keyquake_formats::canary::Canary;
 use keyquake_workloads::{CORRUPT_VALUE, Completion, EMPTY_VALUE, with_letters};
 
-// The audit of the disks must know the same value.
+// The disk audit must use the same constant.
 const _: () = assert!(EMPTY_VALUE == keyquake_formats::canary::EMPTY_VALUE);
 
 const SHOWN_MAX: usize = 64;
@@ -17,7 +17,7 @@ pub(super) fn list(key: Key) -> String {
     format!("kq-a-{key}")
 }
 
-/// The bytes of a value written under a key: its canary, and behind it letters up to its length.
+/// Encodes a value for a key as its canary, padded with characters to the value's length.
 pub(super) fn value(canary: &Canary, key: Key, value: Value) -> Vec<u8> {
     if value == EMPTY_VALUE {
         return Vec::new();
@@ -35,10 +35,10 @@ fn value_of(canary: &Canary, key: Key, bytes: &[u8]) -> Option<Value> {
     (value(canary, key, found) == bytes).then_some(found)
 }
 
-/// Reads values back, and describes bytes that are no value.
+/// Decodes values that were read, and records bytes that are not a valid value.
 ///
-/// Bytes that this suite never writes under that key become [`CORRUPT_VALUE`], which no workload
-/// writes: the checker sees a value from thin air, and the note shows the bytes.
+/// Bytes that the suite never writes to that key become [`CORRUPT_VALUE`], which no workload writes. The checker then
+/// sees a value that was never written, and the note shows the bytes.
 pub(super) struct ValueReader<'a> {
     canary: &'a Canary,
     corrupt: Vec<String>,
@@ -58,14 +58,14 @@ impl<'a> ValueReader<'a> {
         value.unwrap_or_else(|| self.corrupt(bytes))
     }
 
-    /// Reads bytes that only one value was ever written as.
+    /// Checks bytes that must be the encoding of `expected`.
     pub(super) fn expect(&mut self, key: Key, expected: Value, bytes: &[u8]) {
         if value_of(self.canary, key, bytes) != Some(expected) {
             self.corrupt(bytes);
         }
     }
 
-    /// Notes bytes that were never written where they were read.
+    /// Records bytes that were never written to the key they were read from.
     pub(super) fn corrupt(&mut self, bytes: &[u8]) -> Value {
         let shown = String::from_utf8_lossy(&bytes[..bytes.len().min(SHOWN_MAX)]);
         self.corrupt
@@ -73,7 +73,7 @@ impl<'a> ValueReader<'a> {
         CORRUPT_VALUE
     }
 
-    /// The completion of an operation that took effect, with the values that were read.
+    /// Returns the completion of an operation that took effect, with a note if it read corrupt values.
     pub(super) fn completion<A>(self, action: A) -> Completion<A> {
         match self.note() {
             Some(note) => Completion::Corrupt { action, note },
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_spelled_reads_back() {
+    fn values_round_trip() {
         let canary = Canary::of_seed(1);
         for number in [0, 1, 42, CORRUPT_VALUE - 1] {
             let mut reader = ValueReader::new(&canary);
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn values_have_their_length_and_every_byte_counts() {
+    fn detects_corruption_anywhere_in_long_value() {
         let canary = Canary::of_seed(1);
         let read = |bytes: &[u8]| ValueReader::new(&canary).value(3, bytes);
         assert_eq!(read(&value(&canary, 3, EMPTY_VALUE)), EMPTY_VALUE);
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_from_thin_air_and_shown() {
+    fn unknown_bytes_are_reported_as_corrupt() {
         let canary = Canary::of_seed(1);
         let reserved = canary.text(3, CORRUPT_VALUE);
         let elsewhere = canary.text(4, 7);

@@ -1,11 +1,11 @@
-//! Whether an operation that ended with an error may have taken effect.
+//! Decides whether an operation that returned an error may have taken effect.
 //!
-//! One table, by pieces of text, as the store wraps its errors and adds context around them. A
-//! piece that leaves the outcome open wins over one that is definite, wherever they stand together
-//! in one text. A text that the table does not know leaves it open too: `info`.
+//! Errors are matched against a table of substrings, because the store wraps its errors and adds context. If a
+//! message matches both an indeterminate and a definite row, the indeterminate one wins. A message that matches no
+//! row is indeterminate too (`info`).
 //!
-//! Reads: an operation that only reads never takes effect, so any error of it is `fail`, a broken
-//! connection included. A timeout is always `info`; the client loop makes it.
+//! A read-only operation has no effect, so any of its errors is `fail`, including a broken connection. A timeout is
+//! always `info` and is produced by the client loop.
 
 use std::error::Error;
 use std::fmt::Write;
@@ -54,17 +54,17 @@ impl Effect {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Certainty {
-    /// The write certainly had no effect, and never will.
+    /// The write definitely had no effect and never will.
     Definite,
-    /// It may have taken effect, or may yet.
+    /// The write may have taken effect, or may still do so.
     Indeterminate,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub struct ErrorRow {
-    /// In lower case.
+    /// The substring to match, in lowercase.
     pub text: &'static str,
-    /// The word for the error in histories and reports.
+    /// The error class that appears in histories and reports.
     pub class: &'static str,
     pub certainty: Certainty,
 }
@@ -85,9 +85,9 @@ const fn definite(text: &'static str, class: &'static str) -> ErrorRow {
     }
 }
 
-/// The table. The first row that fits decides, and rows that leave the outcome open come first.
+/// The known errors. The first matching row wins, and indeterminate rows come first.
 pub const TABLE: &[ErrorRow] = &[
-    // An entry was proposed, and its fate is not known.
+    // An entry was proposed, and its outcome is unknown.
     open("leadership lost", "leadership-lost"),
     open("leadership transfer in progress", "leadership-transfer"),
     open("raft engine is closed", "engine-closed"),
@@ -99,8 +99,8 @@ pub const TABLE: &[ErrorRow] = &[
     ),
     open("after ambiguous dispatch", "ambiguous-dispatch"),
     open("retry limit exceeded", "retry-limit"),
-    // Definite only if the node itself says so before it proposes. Through a forward, which a
-    // client can't tell apart, the answer may come after the proposal.
+    // These are definite only if the node returns them before it proposes. A client can't distinguish that from a
+    // forwarded request, where the error may come after the proposal.
     open("leader not found", "no-leader"),
     open("not leader", "not-leader"),
     open("notleader", "not-leader"),
@@ -109,24 +109,24 @@ pub const TABLE: &[ErrorRow] = &[
         "exec read fence spans multiple shard leaders",
         "split-leaders",
     ),
-    // The full pool may be the leader's, behind a forward.
+    // The exhausted pool may be the leader's, if the request was forwarded.
     open("busy server overloaded", "overloaded"),
-    // Time and connections.
+    // Timeouts and connection errors.
     open("deadline exceeded", "deadline"),
     open("context canceled", "canceled"),
     open("connection reset", "connection"),
     open("broken pipe", "connection"),
     open("transport is closing", "connection"),
     open("transport error", "connection"),
-    // A follower could not reach the leader; its library may have sent the command before, over
-    // a connection that broke.
+    // A follower could not reach the leader, but its client library may already have sent the command over a
+    // connection that then broke.
     open("dial tcp", "connection"),
     open("propose 0x", "propose-rejected"),
     open("raced a rotatedek", "cutover-race"),
     open("fsm-requested apply halt", "apply-halt"),
-    // The attempt was given up, or stopped by a gate, before it could commit. But the store tries
-    // one request again by itself after an answer was lost, a forwarded one too, and reports only
-    // the last attempt: an earlier one may have taken effect.
+    // The attempt was abandoned or blocked before it could commit. However, the store retries a request internally
+    // after a lost response, even a forwarded request, and reports only the last attempt. An earlier attempt may have
+    // taken effect.
     open("write conflict", "write-conflict"),
     open("txn locked", "txn-locked"),
     open("txn already aborted", "txn-aborted"),
@@ -138,9 +138,9 @@ pub const TABLE: &[ErrorRow] = &[
     open("startup rotation has not completed", "rotation-barrier"),
     open("read timestamp has been compacted", "compacted"),
     open("wrongtype", "wrong-type"),
-    // An earlier attempt may have made the last increment that was possible.
+    // An earlier attempt may have made the last possible increment.
     open("would overflow", "overflow"),
-    // The request itself is at fault: every attempt is refused, before anything is done.
+    // The request itself is invalid, so every attempt is rejected before it has any effect.
     definite("value too large", "invalid-request"),
     definite("invalid request", "invalid-request"),
     definite("raw get with explicit group", "invalid-request"),
@@ -148,10 +148,10 @@ pub const TABLE: &[ErrorRow] = &[
     definite("wrong number of arguments", "invalid-request"),
     definite("exec without multi", "invalid-request"),
     definite("multi calls can not be nested", "invalid-request"),
-    // Redis: a replica, and a node that reads its own files.
+    // Redis errors from a replica and from a node that is loading its data.
     definite("can't write against a read only replica", "read-only"),
     definite("redis is loading the dataset", "loading"),
-    // Administration: refused by a check before the proposal.
+    // Admin calls that are rejected by a check before the proposal.
     definite("proposer is not configured on this node", "not-configured"),
     definite("cluster not bootstrapped", "not-bootstrapped"),
     definite("sidecar file is missing", "no-sidecar"),
@@ -168,8 +168,8 @@ pub fn classify(text: &str) -> Option<&'static ErrorRow> {
     TABLE.iter().find(|row| text.contains(row.text))
 }
 
-/// How long connecting may take. A node that takes longer is unreachable: no operation was sent, so
-/// that is a definite failure, and cheaper to know than by the operation's own timeout.
+/// The connect timeout. A node that takes longer is unreachable. No operation was sent, so this is a definite
+/// failure, and it is detected sooner than by the operation's own timeout.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the error for a failed attempt to connect.
@@ -207,7 +207,7 @@ pub(super) async fn within<T>(
     request: impl Future<Output = Result<T, ClientError>>,
 ) -> Result<T, ClientError> {
     let response = tokio::time::timeout(timeout, request).await;
-    response.unwrap_or_else(|_| Err(Timeout.with(format!("no answer within {timeout:?}"))))
+    response.unwrap_or_else(|_| Err(Timeout.with(format!("no response within {timeout:?}"))))
 }
 
 /// Returns the kind of a gRPC error. Its class is the given one, or else follows from the status code.
@@ -237,27 +237,27 @@ pub(super) fn of_status<A>(status: &Status, effect: Effect) -> Completion<A> {
     by_row(row, kind.with(text), effect)
 }
 
-/// An error that the server sent in place of a reply.
+/// Returns the completion for an error that the server sent instead of a reply.
 pub(super) fn of_reply<A>(text: &str, effect: Effect) -> Completion<A> {
     let row = classify(text);
     let kind = Rejected(row.map_or("unknown", |row| row.class));
     by_row(row, kind.with(text), effect)
 }
 
-/// MULTI was refused, so that the steps behind it ran outside of any transaction.
+/// Returns the completion for a rejected MULTI, whose steps then ran outside a transaction.
 pub(super) fn outside_transaction<A>(text: &str, effect: Effect) -> Completion<A> {
     indeterminate(Rejected("no-transaction").with(text), effect)
 }
 
-/// A step was refused while it was queued, so EXEC discarded the transaction.
+/// Returns the completion for a transaction that EXEC discarded because a step was rejected while being queued.
 pub(super) fn aborted<A>(cause: &str) -> Completion<A> {
     Completion::Fail(Rejected("exec-abort").with(cause))
 }
 
-/// A reply that the command can't have.
+/// Returns the completion for a reply that is invalid for the command.
 pub(super) fn unexpected<A>(reply: &BytesFrame, effect: Effect) -> Completion<A> {
     indeterminate(
-        MalformedResponse.with(format!("the reply was {reply:?}")),
+        MalformedResponse.with(format!("unexpected reply {reply:?}")),
         effect,
     )
 }
@@ -269,7 +269,7 @@ pub(super) fn causes<'a>(
     successors(Some(error), |&error| error.source())
 }
 
-/// An error and what caused it, in one line.
+/// Formats an error and its sources on one line.
 pub(super) fn chain(error: &(dyn Error + 'static)) -> String {
     let texts: Vec<String> = causes(error).map(ToString::to_string).collect();
     texts.join(": ")
@@ -495,23 +495,23 @@ mod tests {
     ];
 
     #[test]
-    fn every_row_decides_about_its_text() {
+    fn every_row_matches_exactly_one_sample() {
         for (text, class, certainty) in SEEN {
             let row = classify(text).unwrap_or_else(|| panic!("no row for {text}"));
             assert_eq!((row.class, row.certainty), (*class, *certainty), "{text}");
         }
-        assert_eq!(SEEN.len(), TABLE.len(), "a row without its line here");
+        assert_eq!(SEEN.len(), TABLE.len(), "every row needs a sample");
         for row in TABLE {
             let lines = SEEN
                 .iter()
                 .filter(|(text, ..)| classify(text).is_some_and(|found| found.text == row.text));
-            assert_eq!(lines.count(), 1, "lines for the row {:?}", row.text);
+            assert_eq!(lines.count(), 1, "samples for the row {:?}", row.text);
             assert_eq!(row.text, row.text.to_lowercase());
         }
     }
 
     #[test]
-    fn the_last_of_several_tries_says_nothing_of_those_before() {
+    fn errors_after_internal_retries_are_indeterminate() {
         for text in [
             "write conflict",
             "txn locked",
@@ -537,7 +537,7 @@ mod tests {
     }
 
     #[test]
-    fn an_open_end_wins_over_a_definite_one() {
+    fn indeterminate_row_wins_over_definite() {
         let row = classify("invalid request: after retry: leadership lost").unwrap();
         assert_eq!(row.certainty, Indeterminate);
         let first_definite = TABLE.iter().position(|row| row.certainty == Definite);
@@ -546,7 +546,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_with_an_unknown_error_is_open_and_a_read_fails() {
+    fn unknown_error_is_info_for_writes_and_fail_for_reads() {
         for status in [
             Status::unknown("something new"),
             Status::internal("h2 protocol error"),

@@ -1,9 +1,9 @@
-//! Folders of nodes.
+//! Helpers for node directories.
 
 use std::path::Path;
 use std::{fs, io};
 
-/// Removes all that is in a folder, if there is one. The folder stays: it may be a disk of its own.
+/// Removes the contents of a directory, if it exists. The directory itself is kept, because it may be a mount point.
 pub(crate) fn clear(folder: &Path) -> io::Result<()> {
     let entries = match fs::read_dir(folder) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

@@ -1,4 +1,4 @@
-//! HTTP requests, each sent at most once: without retries, redirects and proxies.
+//! HTTP requests that are sent at most once, with no retries, redirects or proxies.
 
 use std::time::Duration;
 
@@ -7,18 +7,18 @@ use reqwest::{Client, redirect, retry};
 
 use crate::errors;
 
-/// A client of one node, with a connection that it keeps.
+/// Creates a client for one node that keeps a persistent connection.
 pub(super) fn client(connect_timeout: Duration) -> Client {
     Client::builder()
         .connect_timeout(connect_timeout)
         .pool_max_idle_per_host(1)
         .no_proxy()
         .redirect(redirect::Policy::none())
-        // If the node closed the kept connection before anything of a request was written, the
-        // request still goes over a new one.
+        // If the node closed the idle connection before any of the request was written, the request is still sent
+        // over a new one.
         .retry(retry::never())
         .build()
-        .expect("only TLS, which this build leaves out, can fail to start")
+        .expect("only TLS can fail to initialize, and this build has none")
 }
 
 /// Converts the error of a request that got no complete response.

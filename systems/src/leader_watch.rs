@@ -1,4 +1,4 @@
-//! Knows the leader of a moment ago, for clients and the progress line.
+//! Tracks the most recently known leader, for clients and the progress line.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,13 +14,13 @@ const EVERY: Duration = Duration::from_millis(200);
 
 const NONE: u32 = u32::MAX;
 
-/// A cluster with more changes has no leader worth a name.
+/// The maximum number of recorded changes. A cluster with more has no meaningful leader.
 const CHANGES_MAX: usize = 10_000;
 
-/// The nodes that led, each with the time when it first did.
+/// The leaders so far, each with the time at which it was first seen.
 type Changes = Vec<(Instant, u16)>;
 
-/// Asks the nodes again and again which one leads, until it is dropped.
+/// Polls the nodes for the current leader until it is dropped.
 pub struct LeaderWatch {
     last: Arc<AtomicU32>,
     changes: Arc<Mutex<Changes>>,
@@ -28,8 +28,8 @@ pub struct LeaderWatch {
 }
 
 impl LeaderWatch {
-    /// Starts watching; needs a tokio runtime around it. `leader` counts until the nodes have answered: clients that
-    /// know of none go to any node.
+    /// Starts polling. Must be called inside a Tokio runtime. `leader` is used until the nodes respond, because
+    /// clients that know no leader connect to an arbitrary node.
     pub fn start(system: Arc<dyn System>, nodes: Vec<NodeSpec>, leader: Option<u16>) -> Self {
         let last = Arc::new(AtomicU32::new(leader.map_or(NONE, u32::from)));
         let changes = Arc::<Mutex<Changes>>::default();
@@ -38,8 +38,8 @@ impl LeaderWatch {
             async move {
                 loop {
                     let leader = system.leader(&nodes).await;
-                    // Where only the leader takes changes, a former one may take some that will be lost: clients
-                    // wait at the last known leader until there is another.
+                    // If only the leader accepts writes, a former leader may accept writes that are later lost. Keep
+                    // clients on the last known leader until there is a new one.
                     if leader.is_some() || !system.changes_at_leader_only() {
                         last.store(leader.map_or(NONE, u32::from), Ordering::Relaxed);
                     }
@@ -61,7 +61,7 @@ impl LeaderWatch {
         }
     }
 
-    /// Every node that took over the leadership from another, oldest first.
+    /// Returns the sequence of leaders, oldest first.
     pub fn changes(&self) -> Vec<(Instant, u16)> {
         let changes = self.changes.lock();
         changes.unwrap_or_else(PoisonError::into_inner).clone()
@@ -86,7 +86,7 @@ mod tests {
     use crate::{SystemName, system};
 
     #[tokio::test]
-    async fn the_leader_is_known_before_any_node_has_answered() {
+    async fn initial_leader_is_known_before_first_poll() {
         let watch = LeaderWatch::start(system(SystemName::Reference), Vec::new(), Some(2));
         assert_eq!(watch.leader(), Some(2));
     }

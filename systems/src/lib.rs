@@ -1,8 +1,8 @@
-//! One module per store: launch, readiness, clients, error classes.
+//! The stores under test, with one module each for launch, readiness, clients and error classification.
 //!
-//! The rest of the suite sees a [`System`]: how the store is started, when it is ready, which node
-//! leads, and how clients reach it. What several stores can use (addresses, a client of Redis'
-//! protocol, the meaning of errors) stands beside them.
+//! The rest of the suite uses a [`System`], which defines how a store is started, when it is ready, which node is the
+//! leader and how clients connect. Code that several stores share, such as addresses, the Redis client and error
+//! classification, has its own modules.
 
 mod addresses;
 mod aws;
@@ -37,8 +37,8 @@ pub use programs::Programs;
 pub use slots::{GROUPS_MAX, SLOTS, Sharding, slot_prefix};
 pub use system::{System, SystemError, SystemOptions};
 
-/// The store of this name, started from these programs. The reference store needs none: it is part of
-/// the suite's own executable.
+/// Returns the store with this name, started from these binaries. The reference store needs none, because it is built
+/// into the keyquake binary.
 pub fn system_of(name: SystemName, programs: Programs) -> Arc<dyn System> {
     match name {
         SystemName::Reference => elastickv::reference(programs),
@@ -47,7 +47,7 @@ pub fn system_of(name: SystemName, programs: Programs) -> Arc<dyn System> {
     }
 }
 
-/// The store of this name; without programs it can be reached, but not started.
+/// Returns the store with this name. It has no binaries, so it can be connected to but not started.
 pub fn system(name: SystemName) -> Arc<dyn System> {
     system_of(name, Programs::NONE)
 }

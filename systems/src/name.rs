@@ -16,12 +16,12 @@ pub enum SystemName {
     /// The reference store inside this binary.
     Reference,
     Elastickv,
-    /// A store that a file describes.
+    /// A store described by a store file.
     Described(Store),
 }
 
 impl SystemName {
-    /// All stores that come with the suite.
+    /// Returns all built-in stores.
     pub fn all() -> impl Iterator<Item = SystemName> {
         let described = Store::built_in().iter();
         let described = described.map(|store| SystemName::Described(*store));
@@ -42,16 +42,16 @@ impl SystemName {
         }
     }
 
-    /// A description for the help.
+    /// Returns a description for the help text.
     pub fn about(self) -> &'static str {
         match self {
             SystemName::Reference => "The reference store inside this binary",
-            SystemName::Elastickv => "elastickv's production server (give it with --binary)",
+            SystemName::Elastickv => "elastickv's production server (requires --binary)",
             SystemName::Described(store) => store.about(),
         }
     }
 
-    /// The program on the `PATH` that starts the store if none is given; `None` for a store without such a program.
+    /// Looks up the store's default binary in `PATH`. Returns `None` if the store has no default binary.
     pub fn on_path(self) -> Result<Option<PathBuf>, SystemError> {
         match self {
             SystemName::Described(store) => store.on_path().map(Some),
@@ -59,7 +59,7 @@ impl SystemName {
         }
     }
 
-    /// Whether a program of the user's is its client.
+    /// Returns true if the store's clients use an adapter.
     pub fn has_adapter(self) -> bool {
         matches!(self, SystemName::Described(store) if store.file().clients.command.is_some())
     }
@@ -90,8 +90,8 @@ impl FromStr for SystemName {
     }
 }
 
-/// A store that comes with the suite is written by its name, a user's with its whole description: so a stored run
-/// can be read and repeated when the file has changed, or is gone.
+/// Serializes a built-in store by name and a user's store with its full description, so that a stored run can be read
+/// and replayed even if the file has changed or is gone.
 impl Serialize for SystemName {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_store_is_found_by_its_name() {
+    fn store_names_round_trip() {
         for store in SystemName::all() {
             let name = store.as_str();
             assert_eq!(name.parse::<SystemName>().unwrap(), store);

@@ -1,4 +1,4 @@
-//! Which program is which release of a store.
+//! Maps the releases of a store to their binaries.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
@@ -6,16 +6,15 @@ use std::path::{Path, PathBuf};
 
 use crate::system::SystemError;
 
-/// The program's path in elastickv's own images. An image that names another runs that.
+/// The binary's path in elastickv's own images. An image that specifies another binary runs that one.
 const IN_IMAGE: &str = "/app";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Programs {
     pub by_release: BTreeMap<String, PathBuf>,
-    /// The program for all other releases.
+    /// The binary for all other releases.
     pub other: Option<PathBuf>,
-    /// The nodes are containers, with the programs in their images: no path is checked on this
-    /// machine.
+    /// Whether the nodes are containers whose images contain the binaries. If so, no path is checked on the host.
     pub images: bool,
 }
 
@@ -26,7 +25,7 @@ impl Programs {
         images: false,
     };
 
-    /// The absolute path of the program for this release.
+    /// Returns the absolute path of the binary for this release.
     pub(crate) fn of(&self, name: &'static str, release: &str) -> Result<PathBuf, SystemError> {
         if self.images {
             return Ok(PathBuf::from(IN_IMAGE));
@@ -45,7 +44,7 @@ impl Programs {
     }
 }
 
-/// The absolute path of a program on the `PATH`.
+/// Looks up a binary in `PATH` and returns its absolute path.
 pub(crate) fn on_path(program: &str) -> Option<PathBuf> {
     let folders = std::env::var_os("PATH")?;
     let mut paths = std::env::split_paths(&folders).map(|folder| folder.join(program));
@@ -72,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_release_has_its_own_program_and_the_rest_the_other() {
+    fn uses_release_binary_or_fallback() {
         let own = std::env::current_exe().unwrap();
         let folder = tempfile::tempdir().unwrap();
         let copy = folder.path().join("copy");

@@ -1,10 +1,10 @@
-//! How the keys of a run are shared out among Raft groups.
+//! Distributes the keys of a run across Raft groups.
 
 use elle_rs::history::Key;
 
-/// The number of slots. A key is in the slot of its remainder.
+/// The number of slots. A key's slot is the key modulo this number.
 pub const SLOTS: usize = 4;
-/// The most Raft groups of a cluster: one for each slot.
+/// The maximum number of Raft groups in a cluster, which is one per slot.
 pub const GROUPS_MAX: u16 = SLOTS as u16;
 
 /// The Raft groups of a cluster, numbered from 1, and the group of each slot.
@@ -21,7 +21,7 @@ impl Default for Sharding {
 }
 
 impl Sharding {
-    /// The groups take turns, so that neighbouring keys are in different ones.
+    /// Assigns slots to groups round-robin, so that adjacent keys are in different groups.
     pub fn in_turn(groups: u16) -> Self {
         let slots = std::array::from_fn(|slot| slot as u16 % groups.max(1) + 1);
         Sharding { groups, slots }
@@ -36,13 +36,13 @@ pub(crate) fn slot_of(key: Key) -> usize {
     (key % SLOTS as Key) as usize
 }
 
-/// What the names of a slot's keys begin with, in a cluster of several groups.
+/// Returns the prefix of a slot's key names in a cluster with several groups.
 pub fn slot_prefix(slot: usize) -> String {
     format!("kq-{slot}-")
 }
 
-/// The name of a key in a cluster of several groups: `kq-3-r-7` for `kq-r-7`. Stores route by ranges, so the slot has to
-/// come first. `None` for a word that is no key's name.
+/// Returns a key's name in a cluster with several groups, such as `kq-3-r-7` for `kq-r-7`. The slot comes first
+/// because stores route by range. Returns `None` if `name` is not a key name.
 pub(crate) fn in_slot(name: &[u8]) -> Option<String> {
     let rest = std::str::from_utf8(name.strip_prefix(b"kq-")?).ok()?;
     let key = rest.split('-').nth(1)?.parse().ok()?;
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_names_of_keys_get_a_slot() {
+    fn only_key_names_get_slot_prefix() {
         assert_eq!(in_slot(b"kq-r-7").as_deref(), Some("kq-3-r-7"));
         assert_eq!(in_slot(b"kq-e-6-19").as_deref(), Some("kq-2-e-6-19"));
         assert_eq!((in_slot(b"v7.kq-r-7"), in_slot(b"kq-")), (None, None));

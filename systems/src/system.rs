@@ -1,4 +1,4 @@
-//! The interface of a store to the suite.
+//! The interface between the suite and a store.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -15,30 +15,30 @@ use tokio::time::Instant;
 
 use crate::Sharding;
 
-/// The folder of all nodes' data, in a run's folder.
+/// The subdirectory of a run that contains the data of all nodes.
 pub(crate) const NODES: &str = "nodes";
 
-/// The most nodes that a plan can have.
+/// The maximum number of nodes in a plan.
 const NODES_MAX: u16 = 9;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SystemOptions {
-    /// Nodes besides the members that are prepared, and may be added later.
+    /// The number of non-member nodes to prepare, which may be added later.
     pub spares: u16,
-    /// The first spare's id shares 16 bits with the first member's.
+    /// Whether the first spare's ID has the same low 16 bits as the first member's.
     pub collide: bool,
-    /// The release of all nodes; by default the store's newest.
+    /// The release of all nodes. Defaults to the store's newest.
     pub release: Option<String>,
-    /// The release of single nodes, by name (`n1`).
+    /// Release overrides for individual nodes, by name (`n1`).
     pub node_releases: BTreeMap<String, String>,
-    /// Seeded bugs to switch on, in the reference store only.
+    /// The seeded bugs to enable. Only the reference store has any.
     pub bugs: Vec<String>,
-    /// Start all nodes with the flags of encryption, on the files of
-    /// [`KeyFiles`](crate::elastickv::encryption::KeyFiles) in the run's folder.
+    /// Whether to start all nodes with the encryption flags, using the
+    /// [`KeyFiles`](crate::elastickv::encryption::KeyFiles) in the run directory.
     pub encryption: bool,
-    /// The first port on loopback; by default the suite looks for free ones.
+    /// The first port on loopback. By default, the suite searches for free ports.
     pub first_port: Option<u16>,
-    /// Number of log entries between snapshots; by default the store's own choice.
+    /// The number of log entries between snapshots. Defaults to the store's own setting.
     pub snapshot_every: Option<u64>,
     /// The Raft groups and their keys, for elastickv and the reference store.
     pub sharding: Sharding,
@@ -46,7 +46,7 @@ pub struct SystemOptions {
 }
 
 impl SystemOptions {
-    /// The names of all nodes, the spares behind the members.
+    /// Returns the names of all nodes, members first and then spares.
     pub(crate) fn node_names(&self, members: u16) -> Result<Vec<String>, SystemError> {
         let all = members.saturating_add(self.spares);
         if members == 0 || all > NODES_MAX {
@@ -60,22 +60,23 @@ impl SystemOptions {
         }
     }
 
-    /// The release of this node, or the default `or`.
+    /// Returns the release of this node, or `or` if none is set.
     pub(crate) fn release_of(&self, node: &str, or: &str) -> String {
         let chosen = self.node_releases.get(node).or(self.release.as_ref());
         chosen.cloned().unwrap_or_else(|| or.to_owned())
     }
 }
 
-/// The run's folder, as an absolute path for the nodes' flags.
+/// Makes the run directory absolute, for use in the nodes' flags.
 pub(crate) fn absolute(dir: &Path) -> Result<PathBuf, SystemError> {
     std::path::absolute(dir).map_err(|source| SystemError::Io {
-        what: format!("find the folder {}", dir.display()),
+        what: format!("resolve the directory {}", dir.display()),
         source,
     })
 }
 
-/// What a store offers that has one protocol. Workloads ask for it as [`Protocol::Resp`], whatever it is.
+/// Returns the capabilities of a store with a single protocol. Workloads request that protocol as [`Protocol::Resp`],
+/// whatever it actually is.
 pub(crate) fn own_protocol(protocol: Protocol, all: Capabilities) -> Capabilities {
     match protocol {
         Protocol::Resp => all,
@@ -85,61 +86,63 @@ pub(crate) fn own_protocol(protocol: Protocol, all: Capabilities) -> Capabilitie
 
 #[derive(Debug, thiserror::Error)]
 pub enum SystemError {
-    #[error("there is no store `{name}`; there are {known}, or the path of a file that describes one", known = .known.join(", "))]
+    #[error("unknown store `{name}`; use one of {known}, or the path of a store file", known = .known.join(", "))]
     UnknownSystem {
         name: String,
         known: Vec<&'static str>,
     },
     #[error(
-        "a store that is not built in needs its program: pass --binary PATH, or test the built-in one with --system reference"
+        "this store is not built in and needs a binary: pass --binary PATH, or test the built-in store with \
+         --system reference"
     )]
     BinaryMissing,
-    #[error("the program {path} can't be started: {reason}; pass the path of an executable file", path = .path.display())]
+    #[error("cannot run {path}: {reason}; pass the path of an executable file", path = .path.display())]
     BadBinary { path: PathBuf, reason: String },
-    #[error("system {0} has no seeded bugs: leave out --bug, or use --system reference")]
+    #[error("system {0} has no seeded bugs: remove --bug, or use --system reference")]
     NoBugs(&'static str),
-    #[error("system {0} has no `snapshot-every`: leave it out of the plan")]
+    #[error("system {0} does not support `snapshot-every`: remove it from the plan")]
     NoSnapshots(&'static str),
-    #[error("system {0} can't encrypt its disk: leave out --encryption")]
+    #[error("system {0} does not support disk encryption: remove --encryption")]
     NoEncryption(&'static str),
-    #[error("the store's file {file} can't be used: {reason}")]
+    #[error("cannot use the store file {file}: {reason}")]
     StoreFile { file: String, reason: String },
     #[error(
-        "found no program `{program}` on the PATH to start {system} with: install it, or give it with --binary PATH"
+        "cannot start {system}: `{program}` was not found in PATH; install it, or pass --binary PATH"
     )]
     NotOnPath {
         system: &'static str,
         program: String,
     },
-    /// The store's releases are separate programs, and the user gave none for this one.
+    /// Each release of the store is a separate binary, and the user provided none for this release.
     #[error(
-        "there is no program of {system} for release {release} (there is one for {}): give it with \
-         --binary {release}=PATH, or one for all other releases with --binary PATH",
+        "no {system} binary for release {release} (available: {}): pass --binary {release}=PATH, or --binary PATH \
+         for all other releases",
         .known.join(", ")
     )]
     NoProgram {
         system: &'static str,
         release: String,
-        /// The releases with a program.
+        /// The releases that have a binary.
         known: Vec<String>,
     },
     #[error(
-        "{node} can't be given {flag} on release {release}, whose program doesn't know it; leave \
-         the flag out, or use a later release"
+        "cannot pass {flag} to {node}, because release {release} does not support it; remove the flag, or use a \
+         later release"
     )]
     FlagUnknown {
         node: String,
         flag: &'static str,
         release: String,
     },
-    #[error("the flags of a node can't be read: {0}")]
+    #[error("failed to parse a node's flags: {0}")]
     Flags(String),
-    #[error("there is no node {0:?} to give a release to: nodes are n1 to n{1}")]
+    #[error("cannot set a release: there is no node {0:?}; the nodes are n1 to n{1}")]
     NoSuchNode(String, u16),
-    #[error("a cluster of {0} nodes can't be started: use 1 to 9")]
+    #[error("cannot start a cluster of {0} nodes: use 1 to 9")]
     NodeCount(u16),
     #[error(
-        "port {address} ({service} of {node}) is taken: end the process that has it, or choose another first port ({reason})"
+        "port {address} ({service} of {node}) is in use: stop the process that uses it, or choose another first \
+         port ({reason})"
     )]
     PortTaken {
         address: SocketAddr,
@@ -147,19 +150,19 @@ pub enum SystemError {
         node: String,
         reason: String,
     },
-    #[error("found no {count} free ports in a row on 127.0.0.1 between {first} and {last}")]
+    #[error("failed to find {count} consecutive free ports on 127.0.0.1 between {first} and {last}")]
     NoFreePorts { count: u16, first: u16, last: u16 },
-    #[error("{node} is not ready: {waiting_for} (last seen: {last}); see its log {log}", last = .last.text, log = .log.display())]
+    #[error("{node} is not ready: {waiting_for} (last error: {last}); see its log {log}", last = .last.text, log = .log.display())]
     NotReady {
         node: String,
         /// The condition that the node did not meet.
         waiting_for: &'static str,
-        /// The last observation of the node.
+        /// The last error from the node.
         last: ClientError,
         /// The node's log.
         log: PathBuf,
     },
-    #[error("the cluster has no leader that serves: {0}; see the nodes' logs")]
+    #[error("the cluster has no serving leader: {0}; see the nodes' logs")]
     NoLeader(String),
     #[error("failed to {what}: {source}")]
     Io {
@@ -178,7 +181,7 @@ impl SystemError {
 
 #[async_trait]
 pub trait System: Send + Sync {
-    /// Prepares the nodes, and behind them the spares: programs, flags, addresses, folders under
+    /// Builds the specs of the members, followed by the spares: binaries, flags, addresses and directories under
     /// `dir` (`nodes/<id>` for data, `logs` for logs). Nothing is started or created.
     fn prepare(
         &self,
@@ -188,89 +191,88 @@ pub trait System: Send + Sync {
         options: &SystemOptions,
     ) -> Result<Vec<NodeSpec>, SystemError>;
 
-    /// Waits until a node answers on its administration and client ports. It may not know a leader
-    /// yet.
+    /// Waits until a node responds on its admin and client ports. It may not know a leader yet.
     async fn ready(&self, node: &NodeSpec, deadline: Instant) -> Result<(), SystemError>;
 
-    /// Waits until exactly one node leads, a majority confirms it, and it serves. Returns its
-    /// position.
+    /// Waits until there is exactly one leader, a majority confirms it and it is serving. Returns its index.
     async fn serving(&self, nodes: &[NodeSpec], deadline: Instant) -> Result<u16, SystemError>;
 
-    /// The current leader, as the nodes report it; the highest term wins. Quick: nodes that don't
-    /// answer at once are passed over.
+    /// Returns the current leader as the nodes report it, with the highest term winning. This is fast, because nodes
+    /// that don't respond promptly are skipped.
     async fn leader(&self, nodes: &[NodeSpec]) -> Option<u16>;
 
-    /// Clients of these nodes, which write each value with its canary. They connect with their
-    /// first operation.
+    /// Returns a connector for these nodes. Its clients write each value with its canary and connect on their first
+    /// operation.
     fn connect(&self, nodes: &[NodeSpec], canary: Canary) -> Arc<dyn Connect>;
 
-    /// The operations that the store offers over a protocol.
+    /// Returns the operations that the store supports over a protocol.
     fn capabilities(&self, protocol: Protocol) -> Capabilities;
 
-    /// How long after the last fault operations may still fail.
+    /// Returns how long after the last fault operations may still fail.
     fn recovery_bound(&self) -> Duration;
 
-    /// The longest wait of a node before it tries again to connect to an unreachable peer.
+    /// Returns a node's maximum backoff before it reconnects to an unreachable peer.
     fn max_backoff(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// Whether the store, in all its releases, is part of keyquake's own binary.
+    /// Returns true if all releases of the store are built into the keyquake binary.
     fn is_built_in(&self) -> bool {
         false
     }
 
-    /// Whether the user must provide a binary or image for each release, because the store is neither built in nor
-    /// looked up in `PATH`.
+    /// Returns true if the user must provide a binary or image for each release, because the store is neither built
+    /// in nor looked up in `PATH`.
     fn needs_binaries(&self) -> bool {
         false
     }
 
-    /// Whether the store has the staged encryption rollout, with its releases, encryption levels and operator calls.
+    /// Returns true if the store has the staged encryption rollout, with its releases, encryption levels and operator
+    /// calls.
     fn has_rollout(&self) -> bool {
         false
     }
 
-    /// Whether the store can run several Raft groups.
+    /// Returns true if the store can run several Raft groups.
     fn has_raft_groups(&self) -> bool {
         false
     }
 
-    /// The first release of the rollout in which a member can be replaced.
+    /// Returns the first release of the rollout in which a member can be replaced.
     fn replaces_members_since(&self) -> Release {
         Release::NEWEST
     }
 
-    /// Whether an older release refuses to start on a disk that is past a cutover that it does not know.
+    /// Returns true if an older release refuses to start on a disk that is past a cutover which it does not support.
     fn refuses_downgrades(&self) -> bool {
         false
     }
 
-    /// Whether the number of log entries between snapshots can be chosen.
+    /// Returns true if the number of log entries between snapshots is configurable.
     fn takes_snapshots(&self) -> bool {
         true
     }
 
-    /// Whether the other nodes refuse changes by design, so that this is no outage.
+    /// Returns true if nodes other than the leader reject writes by design, so that this does not count as an outage.
     fn changes_at_leader_only(&self) -> bool {
         false
     }
 
-    /// Whether only the leader promises reads of the latest value.
+    /// Returns true if only the leader guarantees that reads return the latest value.
     fn reads_late_at_followers(&self) -> bool {
         false
     }
 
-    /// Whether a former leader may answer reads with older values, until it hears of the next one.
+    /// Returns true if a former leader may serve stale reads until it learns of the new leader.
     fn reads_late_at_former_leaders(&self) -> bool {
         false
     }
 
-    /// The operator's steps on these nodes; `None` for a store that has no such steps. Needs a
-    /// tokio runtime around it, and connects to nothing yet.
+    /// Returns the operator for these nodes, or `None` if the store has no operator steps. Must be called inside a
+    /// Tokio runtime. Does not connect yet.
     fn operator(&self, nodes: &[NodeSpec]) -> Option<Arc<dyn Operator>>;
 
-    /// Maintenance of these nodes; `None` for a store that no file describes.
+    /// Returns the maintenance interface for these nodes, or `None` if the store is not described by a store file.
     fn maintenance(&self, _nodes: &[NodeSpec]) -> Option<Arc<dyn Maintenance>> {
         None
     }

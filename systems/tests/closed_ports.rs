@@ -106,7 +106,7 @@ async fn reject_requests(service: String, listener: TcpListener) -> std::io::Res
 }
 
 #[tokio::test]
-async fn a_server_error_that_contains_refused_is_not_a_closed_port() {
+async fn server_error_containing_refused_is_not_closed_port() {
     for store in ["nats", "redis", "adapted"] {
         let error = readiness_error(store, Ports::Open).await;
         assert!(error.to_string().contains("refused"), "{store}: {error}");
@@ -115,7 +115,7 @@ async fn a_server_error_that_contains_refused_is_not_a_closed_port() {
 }
 
 #[tokio::test]
-async fn a_closed_port_is_recognized_over_every_protocol() {
+async fn detects_closed_port_over_every_protocol() {
     for store in ["reference", "etcd", "nats", "redis", "adapted"] {
         let error = readiness_error(store, Ports::Closed).await;
         assert!(error.is_port_closed(), "{store}: {error}");

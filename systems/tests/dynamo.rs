@@ -1,5 +1,5 @@
-//! The client over DynamoDB's protocol against a small server: its requests, its reading of the
-//! answers, and that it sends nothing twice.
+//! Tests the DynamoDB client against a mock server: the requests that it sends, how it parses responses, and that it
+//! never sends a request twice.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -14,11 +14,11 @@ use serde_json::{Value as Json, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Requests in order: the operation, and its body.
+/// The received requests in order, as operation and body.
 type Requests = Arc<Mutex<Vec<(String, Json)>>>;
 
-/// The status and the body; `None`: the server closes the connection.
-type Answer = Option<(u16, Json)>;
+/// The status and body of a response. `None` makes the server close the connection.
+type MockResponse = Option<(u16, Json)>;
 
 fn canary() -> Canary {
     Canary::of_seed(1)
@@ -28,12 +28,12 @@ fn text(key: u64, value: u64) -> Json {
     json!({"S": canary().text(key, value)})
 }
 
-/// A client of a server that has a table and gives this answer to everything else.
-async fn client(answer: Answer) -> (Box<dyn Client>, Requests) {
+/// Returns a client of a server that accepts `CreateTable` and sends `answer` to every other request.
+async fn client(answer: MockResponse) -> (Box<dyn Client>, Requests) {
     client_of(move |stream, requests| serve(stream, answer.clone(), requests)).await
 }
 
-/// A client of a server with this handler for connections.
+/// Returns a client of a server that handles each connection with `serve`.
 async fn client_of<F>(
     serve: impl Fn(TcpStream, Requests) -> F + Send + 'static,
 ) -> (Box<dyn Client>, Requests)
@@ -55,7 +55,7 @@ where
     (connect.connect(Protocol::Dynamo, 0), requests)
 }
 
-async fn serve(mut stream: TcpStream, answer: Answer, requests: Requests) {
+async fn serve(mut stream: TcpStream, answer: MockResponse, requests: Requests) {
     while let Some((operation, body)) = next_request(&mut stream).await {
         let answer = match operation.as_str() {
             "CreateTable" => Some((200, json!({"TableDescription": {"TableStatus": "ACTIVE"}}))),
@@ -149,13 +149,13 @@ fn list(key: u64, list: Option<Vec<u64>>) -> Step {
 const WRITE: Action = Action::Write { key: 1, value: 2 };
 const APPEND: Step = Step::Append { key: 1, value: 5 };
 
-fn error(status: u16, kind: &str) -> Answer {
+fn error(status: u16, kind: &str) -> MockResponse {
     let kind = format!("com.amazonaws.dynamodb.v20120810#{kind}");
     Some((status, json!({"__type": kind, "message": "no"})))
 }
 
 #[tokio::test]
-async fn each_action_is_one_request_and_its_answer() {
+async fn each_action_sends_one_request() {
     let item = |value: u64| json!({"k": {"S": "kq-r-1"}, "v": text(1, value), "t": {"NULL": true}});
     let elements = json!({"Item": {"l": {"L": [text(1, 5), text(1, 6)]}}});
     let two = vec![
@@ -205,7 +205,7 @@ async fn each_action_is_one_request_and_its_answer() {
         assert_eq!(client.invoke(&asked).await, Completion::Ok(expected));
         let requests = requests.lock().unwrap();
         let operations: Vec<&str> = requests.iter().map(|(name, _)| name.as_str()).collect();
-        // Two lists are in two tables.
+        // The two lists are in different tables.
         let tables = 1 + usize::from(operation.starts_with("Transact"));
         assert_eq!(
             operations,
@@ -216,7 +216,7 @@ async fn each_action_is_one_request_and_its_answer() {
             assert_eq!(body["ConsistentRead"], json!(true));
         }
         if operation == "TransactWriteItems" {
-            // No two parts are about one item.
+            // Each item appears in only one part.
             let parts = body["TransactItems"].as_array().unwrap();
             let new = |at: usize| &parts[at]["Update"]["ExpressionAttributeValues"][":new"]["L"];
             assert_eq!(parts.len(), 2);
@@ -226,7 +226,7 @@ async fn each_action_is_one_request_and_its_answer() {
 }
 
 #[tokio::test]
-async fn an_error_leaves_a_write_open_and_fails_a_read() {
+async fn error_is_info_for_writes_and_fail_for_reads() {
     let refused = error(400, "ConditionalCheckFailedException");
     let (mut compares, _) = client(refused).await;
     assert_eq!(
@@ -253,14 +253,14 @@ async fn an_error_leaves_a_write_open_and_fails_a_read() {
                 }
                 _ => panic!("{action:?}: {outcome:?}"),
             }
-            // The table was made once, and each was sent once.
+            // The table was created once, and each request was sent once.
             assert_eq!(requests.lock().unwrap().len(), done + 2);
         }
     }
 }
 
 #[tokio::test]
-async fn what_was_never_written_is_shown() {
+async fn reports_unwritten_value_as_corrupt() {
     let answer = json!({"Item": {"v": {"N": "5"}}});
     let (mut client, _) = client(Some((200, answer))).await;
     match client.invoke(&read(None)).await {
@@ -273,16 +273,16 @@ async fn what_was_never_written_is_shown() {
 }
 
 #[tokio::test]
-async fn what_has_no_call_is_not_sent() {
+async fn unsupported_action_is_not_sent() {
     let (mut client, requests) = client(Some((200, json!({})))).await;
     let mixed = txn(vec![APPEND, list(1, None)]);
     assert!(matches!(client.invoke(&mixed).await, Completion::Fail(_)));
     assert!(requests.lock().unwrap().is_empty());
 }
 
-/// The next operation makes a missing table again.
+/// The next operation recreates a missing table.
 #[tokio::test]
-async fn a_missing_table_is_made() {
+async fn recreates_missing_table() {
     let (mut client, requests) = client(error(400, "ResourceNotFoundException")).await;
     for _ in 0..2 {
         assert!(matches!(client.invoke(&WRITE).await, Completion::Info(_)));
@@ -295,8 +295,7 @@ async fn a_missing_table_is_made() {
     );
 }
 
-/// Answers one request, closes the sending side after a varied moment, and records requests that
-/// still arrive.
+/// Responds to one request, closes the write side after a varying delay, and records any requests that still arrive.
 async fn serve_one(mut stream: TcpStream, requests: Requests) {
     let Some(request) = next_request(&mut stream).await else {
         return;
@@ -317,10 +316,10 @@ async fn serve_one(mut stream: TcpStream, requests: Requests) {
 }
 
 #[tokio::test]
-async fn a_write_that_meets_a_closing_connection_is_sent_once() {
+async fn write_on_closing_connection_is_sent_once() {
     let (mut client, requests) = client_of(serve_one).await;
     let mut answered = Vec::new();
-    // These values are put, and none is an update.
+    // All of these values use `PutItem` rather than `UpdateItem`.
     let values = (1..=500).map(|number| 20 * number);
     for value in values.clone() {
         match client.invoke(&Action::Write { key: 1, value }).await {
@@ -331,7 +330,7 @@ async fn a_write_that_meets_a_closing_connection_is_sent_once() {
     }
     assert!(
         answered.contains(&false),
-        "no write met a closing connection"
+        "no write hit a closing connection"
     );
     let requests = requests.lock().unwrap();
     for (value, answered) in values.zip(answered) {

@@ -1,7 +1,7 @@
-//! No client library sends an operation a second time by itself.
+//! Tests that no client library resends an operation on its own.
 //!
-//! A server takes the request and then breaks off, in each way that a library may take for "safe to
-//! try again". The test counts requests over all connections.
+//! A server reads the request and then aborts it, in each of the ways that a library might consider safe to retry.
+//! The test counts the requests across all connections.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -23,9 +23,9 @@ enum Break {
     Close,
     /// Closes the connection with a reset.
     Reset,
-    /// HTTP/2: refuses the stream, which says that the request was not processed.
+    /// HTTP/2: refuses the stream, which signals that the request was not processed.
     RefuseStream,
-    /// HTTP/2: goes away, and says that it has processed no stream.
+    /// HTTP/2: sends GOAWAY, signaling that no stream was processed.
     GoAway,
 }
 
@@ -42,7 +42,7 @@ impl Drop for Server {
 }
 
 impl Server {
-    /// `requests_in` counts the complete requests in what a connection has sent so far.
+    /// Starts a server. `requests_in` counts the complete requests in the bytes received on a connection so far.
     async fn start(how: Break, requests_in: fn(&[u8]) -> usize) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -89,7 +89,7 @@ async fn serve(
                 stream.set_zero_linger().unwrap();
                 return;
             }
-            // Empty SETTINGS, then the frame; the connection stays open.
+            // Send an empty SETTINGS frame and then the error frame. The connection stays open.
             Break::RefuseStream => {
                 let reset = [0, 0, 4, 3, 0, 0, 0, 0, 1, 0, 0, 0, 7];
                 stream
@@ -110,7 +110,7 @@ async fn serve(
     }
 }
 
-/// HTTP/2 frames that open a stream.
+/// Counts the HTTP/2 frames that open a stream.
 fn http2_requests(received: &[u8]) -> usize {
     const PREFACE: usize = 24;
     let mut rest = received.get(PREFACE..).unwrap_or_default();
@@ -145,7 +145,7 @@ fn canary() -> Canary {
     Canary::of_seed(1)
 }
 
-/// A node with all its ports on this server.
+/// Returns a node whose ports all point to this server.
 fn node(address: SocketAddr) -> NodeSpec {
     let services = ["grpc", "resp", "dynamo", "s3", "sqs", "metrics"];
     NodeSpec {
@@ -164,7 +164,7 @@ fn node(address: SocketAddr) -> NodeSpec {
     }
 }
 
-/// Sends one operation to such a server; returns its completion and the number of requests.
+/// Sends one operation to an aborting server, and returns its completion and the number of requests.
 async fn ask(
     protocol: Protocol,
     how: Break,
@@ -176,7 +176,7 @@ async fn ask(
     let mut client = connect.connect(protocol, 0);
     let outcome = tokio::time::timeout(Duration::from_secs(10), client.invoke(action))
         .await
-        .expect("an answer that the operation broke off");
+        .expect("the operation should complete after the server aborts it");
     (outcome, server.requests())
 }
 
@@ -231,7 +231,7 @@ async fn resp_sends_once() {
 }
 
 #[tokio::test]
-async fn a_client_goes_on_after_a_broken_connection() {
+async fn client_reconnects_after_broken_connection() {
     let server = Server::start(Break::Close, sets).await;
     let connect = system(SystemName::Elastickv).connect(&[node(server.address)], canary());
     let mut client = connect.connect(Protocol::Resp, 0);
@@ -242,7 +242,7 @@ async fn a_client_goes_on_after_a_broken_connection() {
 }
 
 #[tokio::test]
-async fn a_second_answer_is_not_taken_for_that_of_the_next_command() {
+async fn duplicate_reply_is_not_matched_to_next_command() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let spec = node(listener.local_addr().unwrap());
     tokio::spawn(async move {
@@ -268,7 +268,7 @@ async fn a_second_answer_is_not_taken_for_that_of_the_next_command() {
 }
 
 #[tokio::test]
-async fn without_a_connection_nothing_was_sent() {
+async fn connect_failure_is_definite() {
     let subnet = keyquake_test_support::LoopbackSubnet::reserve();
     let address = subnet.address(0, 20_051);
     let connect = system(SystemName::Elastickv).connect(&[node(address)], canary());
@@ -280,16 +280,16 @@ async fn without_a_connection_nothing_was_sent() {
     }
 }
 
-/// Health and status questions are no operations; still, each is sent once.
+/// Health and status queries are not operations, but each is still sent only once.
 #[tokio::test]
-async fn a_node_that_only_breaks_off_is_never_ready() {
+async fn node_that_drops_connections_is_never_ready() {
     let server = Server::start(Break::Close, http2_requests).await;
     let spec = node(server.address);
     let store = system(SystemName::Reference);
     let deadline = tokio::time::Instant::now() + Duration::from_millis(200);
     let error = store.ready(&spec, deadline).await.unwrap_err().to_string();
     assert!(
-        error.starts_with("n1 is not ready: its gRPC port does not answer"),
+        error.starts_with("n1 is not ready: its gRPC port does not respond"),
         "{error}"
     );
     assert!(error.contains("see its log n1.log"), "{error}");

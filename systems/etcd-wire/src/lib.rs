@@ -1,4 +1,4 @@
-//! The calls of etcd's gRPC protocol that its clients here use, generated without `protoc`.
+//! The subset of etcd's gRPC protocol that keyquake's clients use, generated without `protoc`.
 #![allow(missing_docs, clippy::all)]
 
 include!("../proto/generated.rs");

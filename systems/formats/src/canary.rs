@@ -1,27 +1,27 @@
-//! The canary in every value the suite writes: random-looking bytes that a disk scan can
-//! recognize, in `v17.` followed by 32 letters and digits.
+//! The canary in every value that the suite writes: random-looking bytes that a disk scan can recognize. A value is,
+//! for example, `v17.` followed by 32 letters and digits.
 //!
-//! They come from the run's seed, the key and the value by ChaCha8, so that every canary follows
-//! from the seed and the history, no two writes of a run share one, and no
-//! compressor makes them shorter than their 160 bits. The key is in it so that a value that
-//! turns up under another key is not mistaken for one that was written there.
+//! Canaries are derived with ChaCha8 from the run's seed, the key and the value. As a result, every canary can be
+//! recomputed from the seed and the history, no two writes of a run share one, and no compressor can shrink one below
+//! its 160 bits. The key is included so that a value that appears under the wrong key is not mistaken for one that
+//! was written there.
 
 use std::fmt;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-/// Stands in a history for the value of no bytes, which has no canary.
+/// Represents the empty value in a history. The empty value has no canary.
 pub const EMPTY_VALUE: u64 = 5_000_000_000;
 
-/// Letters and digits of a canary.
+/// The number of characters in a canary.
 pub const CANARY_BYTES: usize = 32;
 
-/// Keeps these streams apart from all others that a seed feeds.
+/// Separates these streams from all others that are derived from the same seed.
 const DOMAIN: &[u8; 24] = b"keyquake: canaries (v1)\0";
-/// Words of a ChaCha block: each value has a block of its own.
+/// The number of words in a ChaCha block. Each value uses its own block.
 const BLOCK_WORDS: u128 = 16;
-/// RFC 4648's alphabet in lower case: five bits a byte.
+/// The lowercase RFC 4648 base32 alphabet, which encodes five bits per character.
 const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
 
 #[derive(Clone)]
@@ -45,7 +45,7 @@ impl Canary {
         }
     }
 
-    /// The canary of a value written under a key.
+    /// Returns the canary of a value written to a key.
     pub fn canary(&self, key: u64, value: u64) -> [u8; CANARY_BYTES] {
         let mut source = self.source.clone();
         source.set_stream(key);
@@ -64,7 +64,7 @@ impl Canary {
         canary
     }
 
-    /// The whole text of a value written under a key.
+    /// Returns the complete text of a value written to a key.
     pub fn text(&self, key: u64, value: u64) -> String {
         let canary = self.canary(key, value);
         format!(
@@ -73,8 +73,7 @@ impl Canary {
         )
     }
 
-    /// The value that these bytes are the text of, under this key: exactly, with nothing
-    /// around it.
+    /// Parses `bytes` as the text of a value of this key. The bytes must match exactly, with no prefix or suffix.
     pub fn read(&self, key: u64, bytes: &[u8]) -> Option<u64> {
         let text = std::str::from_utf8(bytes).ok()?;
         let (number, _) = text.strip_prefix('v')?.split_once('.')?;
@@ -90,8 +89,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_means_the_same_for_ever_and_to_an_independent_program() {
-        // Computed by an independent ChaCha8 in Python, written after RFC 8439.
+    fn canaries_match_independent_implementation() {
+        // Computed with an independent Python implementation of ChaCha8, based on RFC 8439.
         let text = Canary::of_seed(42).text(3, 17);
         assert_eq!(text, "v17.wzeh5plhe6elhq5ajxeugnhcbsc2nxef");
         let far = Canary::of_seed(u64::MAX).canary((1 << 40) + 1, (1 << 63) + 5);
@@ -99,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_spelled_reads_back_and_nothing_else_does() {
+    fn only_exact_text_reads_back() {
         let canary = Canary::of_seed(7);
         for value in [0, 1, 42, u64::MAX - 1, u64::MAX] {
             for key in [0, 1, 10_000_000, u64::MAX] {
@@ -156,7 +155,7 @@ mod tests {
                 let count = letters[usize::from(*letter)];
                 (least.min(count), most.max(count))
             });
-        // 8192 of each are expected; five standard deviations are 450.
+        // Each character is expected 8192 times, and five standard deviations are 450.
         assert!(least > 7_700 && most < 8_700, "{least} to {most}");
         assert_eq!(
             letters.iter().sum::<u32>(),

@@ -1,7 +1,7 @@
-//! Key-encryption and data-encryption keys: made, kept in a file, wrapped and unwrapped.
+//! Generates, stores, wraps and unwraps key-encryption and data-encryption keys.
 //!
-//! A wrapped key is `nonce(12) ‖ AES-256-GCM(KEK, nonce, key(32), no AAD) ‖ tag(16)`: 60
-//! bytes, safe to leak. Bytes of bare keys are wiped when dropped and never printed.
+//! A wrapped key is `nonce(12) ‖ AES-256-GCM(KEK, nonce, key(32), no AAD) ‖ tag(16)`. It is 60 bytes long and safe to
+//! expose. Unwrapped keys are zeroed on drop and never printed.
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
@@ -33,14 +33,14 @@ pub enum KeyError {
     Read { path: PathBuf, source: io::Error },
     #[error("failed to write KEK to {path}: {source}; an existing key is never replaced")]
     Write { path: PathBuf, source: io::Error },
-    #[error("failed to make the folder {path} for a sidecar: {source}")]
+    #[error("failed to create the sidecar directory {path}: {source}")]
     Folder { path: PathBuf, source: io::Error },
-    #[error("the system gave no random bytes: {0}")]
+    #[error("failed to get random bytes from the operating system: {0}")]
     Random(getrandom::Error),
-    #[error("a wrapped key has exactly 60 bytes, this one has {0}")]
+    #[error("a wrapped key must be exactly 60 bytes, but its length is {0}")]
     WrappedLength(usize),
-    /// The key was wrapped by another KEK, or its bytes were changed.
-    #[error("the wrapped key does not open under this KEK: it is another cluster's, or damaged")]
+    /// The key was wrapped with a different KEK or has been modified.
+    #[error("cannot unwrap the key with this KEK: the key is corrupt or belongs to another cluster")]
     DoesNotOpen,
 }
 
@@ -55,7 +55,7 @@ fn random_key() -> Result<KeyBytes, KeyError> {
 /// A key-encryption key.
 pub struct Kek(KeyBytes);
 
-/// A data-encryption key in the clear.
+/// An unwrapped data-encryption key.
 #[derive(PartialEq, Eq)]
 pub struct Dek(KeyBytes);
 
@@ -72,7 +72,7 @@ impl fmt::Debug for Dek {
 }
 
 impl Dek {
-    /// A key from the system's random source.
+    /// Generates a key from the operating system's RNG.
     pub fn generate() -> Result<Dek, KeyError> {
         random_key().map(Dek)
     }
@@ -81,14 +81,14 @@ impl Dek {
         Dek(Zeroizing::new(*bytes))
     }
 
-    /// The bare bytes, to open envelopes or look for leaks. Drop them soon.
+    /// Returns the raw bytes, for decrypting envelopes or scanning for leaks. Do not keep copies for long.
     pub fn expose(&self) -> &[u8; KEY_BYTES] {
         &self.0
     }
 }
 
 impl Kek {
-    /// A key from the system's random source.
+    /// Generates a key from the operating system's RNG.
     pub fn generate() -> Result<Kek, KeyError> {
         random_key().map(Kek)
     }
@@ -97,15 +97,15 @@ impl Kek {
         Kek(Zeroizing::new(*bytes))
     }
 
-    /// Reads a key file under the store's own rules: a regular file of exactly 32 raw bytes that
-    /// only its owner may read.
+    /// Loads a key file with the same rules as the store: it must be a regular file of exactly 32 raw bytes that only
+    /// its owner can access.
     pub fn load(path: &Path) -> Result<Kek, KeyError> {
         let owned = || path.to_owned();
         let unreadable = |source| KeyError::Read {
             path: path.to_owned(),
             source,
         };
-        // Looked at before it is opened: opening a pipe would wait for its writer.
+        // Check the type before opening, because opening a pipe would block until it has a writer.
         let about = fs::metadata(path).map_err(unreadable)?;
         if !about.is_file() {
             return Err(KeyError::NotRegular { path: owned() });
@@ -130,8 +130,8 @@ impl Kek {
         Ok(Kek(bytes))
     }
 
-    /// Writes the key to a new file that only its owner can read, durably. An existing file is an
-    /// error: a lost KEK is lost data.
+    /// Durably writes the key to a new file that only its owner can read. Fails if the file exists, because
+    /// overwriting a KEK would lose data.
     pub fn store_new(&self, path: &Path) -> Result<(), KeyError> {
         let written = || -> io::Result<()> {
             let mut file = OpenOptions::new()
@@ -150,12 +150,12 @@ impl Kek {
         })
     }
 
-    /// The bare bytes, to look for leaks. Drop them soon.
+    /// Returns the raw bytes, for scanning for leaks. Do not keep copies for long.
     pub fn expose(&self) -> &[u8; KEY_BYTES] {
         &self.0
     }
 
-    /// Wraps a key under a random nonce.
+    /// Wraps a key with a random nonce.
     pub fn wrap(&self, key: &Dek) -> Result<WrappedDek, KeyError> {
         let mut nonce = [0; NONCE_BYTES];
         getrandom::fill(&mut nonce).map_err(KeyError::Random)?;
@@ -188,7 +188,7 @@ impl Kek {
     }
 }
 
-/// A key as it travels and lies on disks: 60 bytes, useless without the KEK.
+/// A wrapped key as it is sent and stored. Its 60 bytes are useless without the KEK.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WrappedDek([u8; WRAPPED_BYTES]);
 
@@ -213,7 +213,7 @@ impl TryFrom<&[u8]> for WrappedDek {
 mod tests {
     use super::*;
 
-    /// KEK 00..1f, nonce f0..fb, key 80..9f, sealed by Python's `cryptography` 48.
+    /// KEK 00..1f, nonce f0..fb and key 80..9f, encrypted with Python's `cryptography` 48.
     const KNOWN: &str = "f0f1f2f3f4f5f6f7f8f9fafbe987c183f8bf54f3177e7d1102c7ec39\
                          8070cb51ac92d90fcecfa93bc5ae4c98a40a7f2fffe45da680f273f2dd450bd3";
 
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn wrapping_agrees_with_an_independent_program() {
+    fn wrapping_matches_independent_implementation() {
         let kek = Kek::from_bytes(&counting(0));
         let key = Dek::from_bytes(&counting(0x80));
         let nonce = std::array::from_fn(|i| 0xf0 + i as u8);
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_bit_or_another_kek_does_not_open() {
+    fn unwrap_rejects_flipped_bit_and_wrong_kek() {
         let kek = Kek::generate().unwrap();
         let wrapped = kek.wrap(&Dek::generate().unwrap()).unwrap();
         for at in 0..WRAPPED_BYTES {
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn one_key_wrapped_twice_has_two_spellings() {
+    fn wrapping_twice_gives_different_bytes() {
         let kek = Kek::generate().unwrap();
         let key = Dek::generate().unwrap();
         let (one, two) = (kek.wrap(&key).unwrap(), kek.wrap(&key).unwrap());
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_prints_a_key() {
+    fn debug_output_hides_keys() {
         let printed = format!(
             "{:?} {:?}",
             Kek::from_bytes(&[0xab; KEY_BYTES]),
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kek_file_is_read_back_and_never_replaced() {
+    fn kek_file_round_trips_and_is_never_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("kek");
         let kek = Kek::generate().unwrap();
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn kek_files_that_break_a_rule_are_refused() {
+    fn rejects_invalid_kek_files() {
         let dir = tempfile::tempdir().unwrap();
         let write = |name: &str, bytes: usize, mode| {
             let path = dir.path().join(name);

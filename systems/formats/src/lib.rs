@@ -1,9 +1,8 @@
-//! The formats that the suite both writes and reads: the canary in every written value, key files
-//! and wrapped keys, sidecars, node ids.
+//! The formats that the suite both writes and reads: canaries, key files, wrapped keys, sidecars and node IDs.
 //!
-//! A crate of its own, without clients and without async code, because two crates that must not know
-//! each other need it: `systems` writes values and makes keys, the auditor looks for the values
-//! and opens the keys. Nothing here is shared with the reference store.
+//! This is a separate crate, without clients or async code, because two crates that must not depend on each other
+//! need it. `systems` writes values and generates keys, and the auditor scans for the values and unwraps the keys. No
+//! code is shared with the reference store.
 
 pub mod canary;
 pub mod keys;
@@ -13,7 +12,7 @@ pub mod text_file;
 
 use std::fmt;
 
-/// What a data-encryption key is for.
+/// The purpose of a data-encryption key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
     /// Values in the storage engine.

@@ -1,19 +1,19 @@
-//! Node ids as the store computes them from `--raftId`.
+//! Node IDs as the store derives them from `--raftId`.
 
 use std::collections::HashMap;
 use std::hash::Hasher;
 
 use fnv::FnvHasher;
 
-/// The 64-bit id: FNV-1a of the Raft id, never 0.
+/// Returns the 64-bit node ID, which is the FNV-1a hash of the Raft ID and never 0.
 pub fn full_node_id(raft_id: &str) -> u64 {
     let mut hasher = FnvHasher::default();
     hasher.write(raft_id.as_bytes());
-    // To the store 0 means no node.
+    // The store uses 0 to mean "no node".
     hasher.finish().max(1)
 }
 
-/// The 16 bits of a full id that fit a nonce and key the writer registry.
+/// Returns the 16 bits of a full node ID that are used in nonces and as the writer registry key.
 pub fn node_id(full_node_id: u64) -> u16 {
     full_node_id as u16
 }
@@ -25,7 +25,7 @@ pub struct Collision {
     pub node_id: u16,
 }
 
-/// Every member with a 16-bit id that an earlier one has already.
+/// Returns every member whose 16-bit ID collides with that of an earlier member.
 pub fn collisions<'a>(raft_ids: impl IntoIterator<Item = &'a str>) -> Vec<Collision> {
     let mut first = HashMap::new();
     let mut found = Vec::new();
@@ -42,10 +42,10 @@ pub fn collisions<'a>(raft_ids: impl IntoIterator<Item = &'a str>) -> Vec<Collis
     found
 }
 
-/// A Raft id that begins with `begins` and has the same 16-bit id as `raft_id`.
+/// Returns a Raft ID with the prefix `begins` that has the same 16-bit ID as `raft_id`.
 pub fn colliding_id(raft_id: &str, begins: &str) -> String {
     let wanted = node_id(full_node_id(raft_id));
-    // One in 65536 collides, so the range of numbers holds far more than one.
+    // One in 65,536 IDs collides, so this range contains many matches.
     let mut ids = (0..u32::MAX).map(|number| format!("{begins}-{number:x}"));
     let twin = ids.find(|id| node_id(full_node_id(id)) == wanted);
     twin.unwrap_or_else(|| begins.to_owned())
@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn ids_agree_with_published_and_independent_values() {
-        // The first three are FNV's own test vectors, the others a few lines of Python.
+        // The first three are FNV's published test vectors. The others were computed in Python.
         for (raft_id, full) in [
             ("", 0xcbf2_9ce4_8422_2325),
             ("a", 0xaf63_dc4c_8601_ec8c),
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_colliding_id_is_another_with_the_same_16_bits() {
+    fn colliding_id_differs_but_shares_16_bits() {
         for raft_id in ["n1", "n2", ""] {
             let twin = colliding_id(raft_id, "n4");
             assert!(twin.starts_with("n4-"), "{twin}");
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn members_that_share_16_bits_are_found() {
+    fn finds_16_bit_collisions() {
         assert_eq!(collisions(["n1", "n2", "n3", "n1"]), []);
         let expected = Collision {
             raft_ids: ("n498".to_owned(), "n784".to_owned()),

@@ -1,7 +1,7 @@
-//! A node's key sidecar, read strictly.
+//! A strict parser for a node's key sidecar.
 //!
-//! The reader knows only the documented format and takes nothing for granted: what breaks a rule is
-//! an error that names the file and the field. Fields it does not know are kept by name.
+//! The parser relies only on the documented format. Any violation is an error that names the file and the field. The
+//! names of unknown fields are recorded.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,7 +22,7 @@ const VERSIONS: std::ops::RangeInclusive<u64> = 1..=2;
 pub enum SidecarError {
     #[error("sidecar {file}: {source}")]
     Read { file: PathBuf, source: io::Error },
-    /// The file is not JSON: torn, or another file.
+    /// The file is not valid JSON, for example because it is torn or not a sidecar.
     #[error("parse sidecar {file}: {source}")]
     Parse {
         file: PathBuf,
@@ -31,13 +31,13 @@ pub enum SidecarError {
     #[error("sidecar {file}: field {field}: {problem}")]
     Field {
         file: PathBuf,
-        /// The field's path, as `keys.7.purpose`.
+        /// The path of the field, such as `keys.7.purpose`.
         field: String,
         problem: String,
     },
 }
 
-/// Ids of the keys in use; 0 if there is none.
+/// The IDs of the active keys, where 0 means none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Active {
     pub storage: u32,
@@ -48,28 +48,28 @@ pub struct Active {
 pub struct SidecarKey {
     pub purpose: Purpose,
     pub wrapped: WrappedDek,
-    /// When the node first wrote the key; differs between nodes.
+    /// When the node first wrote the key. Differs between nodes.
     pub created: String,
-    /// How often this node's processes have loaded the key; differs between nodes.
+    /// How many times this node's processes have loaded the key. Differs between nodes.
     pub local_epoch: u16,
 }
 
-/// A sidecar that obeys every rule of its format.
+/// A validated sidecar.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sidecar {
     pub version: u64,
-    /// Log index of the last encryption entry that was applied.
+    /// The log index of the last applied encryption entry.
     pub raft_applied_index: u64,
     pub storage_envelope_active: bool,
-    /// Log index of phase 1's cutover; 0 before it.
+    /// The log index of the phase 1 cutover, or 0 before it.
     pub storage_envelope_cutover_index: u64,
-    /// Log index of phase 2's cutover; 0 before it.
+    /// The log index of the phase 2 cutover, or 0 before it.
     pub raft_envelope_cutover_index: u64,
-    /// Keys in use.
+    /// The active keys.
     pub active: Active,
-    /// All keys, retired ones included.
+    /// All keys, including retired ones.
     pub keys: BTreeMap<u32, SidecarKey>,
-    /// Paths of fields that this reader does not know.
+    /// The paths of fields that this parser does not know.
     pub unknown: Vec<String>,
 }
 
@@ -118,7 +118,7 @@ fn parse(value: Value) -> Result<Sidecar, FieldError> {
         raft_applied_index: top.number("raft_applied_index", u64::MAX)?,
         storage_envelope_active: top.switch("storage_envelope_active")?,
         storage_envelope_cutover_index: match version {
-            // Version 1 is older than the field.
+            // Version 1 predates this field.
             1 => top.number_or_0("storage_envelope_cutover_index")?,
             _ => top.number("storage_envelope_cutover_index", u64::MAX)?,
         },
@@ -138,7 +138,7 @@ fn parse(value: Value) -> Result<Sidecar, FieldError> {
         let key = key(&mut fields)?;
         sidecar.unknown.append(&mut fields.rest());
         if sidecar.keys.insert(id, key).is_some() {
-            return invalid(format!("keys.{name}"), "the key_id is there twice");
+            return invalid(format!("keys.{name}"), "the key_id appears twice");
         }
     }
     check_active(
@@ -207,7 +207,7 @@ fn check_active(
     }
 }
 
-/// The fields of one JSON object, taken out one by one.
+/// The fields of a JSON object, which are removed as they are parsed.
 struct Fields {
     path: String,
     fields: Map<String, Value>,
@@ -268,7 +268,7 @@ impl Fields {
     fn text(&mut self, name: &str) -> Result<String, FieldError> {
         match self.take(name)? {
             Value::String(text) => Ok(text),
-            other => invalid(self.path(name), format!("{other} is not a text")),
+            other => invalid(self.path(name), format!("{other} is not a string")),
         }
     }
 

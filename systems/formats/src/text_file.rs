@@ -1,10 +1,10 @@
-//! Reads and extends the text files of users, in UTF-8 or in UTF-16 as some editors and shells write them.
+//! Reads and appends to users' text files in UTF-8 or UTF-16, which some editors and shells write.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::Path;
 
-/// The text of a file, without its byte-order mark.
+/// Reads a text file and strips its byte-order mark.
 pub fn read(path: &Path) -> io::Result<String> {
     let bytes = fs::read(path)?;
     let pairs = |from: fn([u8; 2]) -> u16| {
@@ -17,7 +17,7 @@ pub fn read(path: &Path) -> io::Result<String> {
         [0xfe, 0xff, ..] => pairs(u16::from_be_bytes),
         [0xef, 0xbb, 0xbf, text @ ..] | text => String::from_utf8(text.to_vec()).ok(),
     };
-    text.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "it is no text in UTF-8 or UTF-16"))
+    text.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "the file is not valid UTF-8 or UTF-16 text"))
 }
 
 /// Appends text in the file's own encoding. A missing file is created in UTF-8.
@@ -37,11 +37,11 @@ pub fn append(path: &Path, text: &str) -> io::Result<()> {
     file.write_all(&bytes)
 }
 
-/// Shortens each line of a parser's error, which quotes the offending line however long it is.
+/// Truncates long source lines in a parser error, which quotes the offending line in full.
 pub fn with_short_lines(error: &str) -> String {
     const CHARACTERS: usize = 400;
     let shortened = |line: &str| match line.char_indices().nth(CHARACTERS) {
-        // Only the quotation and its marker have a gutter.
+        // Only the quoted line and its marker have a gutter.
         Some((end, _)) if line[..end].contains(" | ") => format!("{}…", line[..end].trim_end()),
         _ => line.to_owned(),
     };
@@ -53,14 +53,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_quoted_line_is_shortened_and_the_message_is_not() {
+    fn truncates_quoted_line_but_not_message() {
         let message = "expected one of `a`, ".repeat(50);
         let error = with_short_lines(&format!("1 | a = {}\n{message}", "[".repeat(100_000)));
         assert!(error.len() < 2000 && error.ends_with(&message));
     }
 
     #[test]
-    fn the_encoding_makes_no_difference() {
+    fn reads_and_appends_in_every_encoding() {
         let text = "seed = 1 # größer\n";
         let units = || "\u{feff}".encode_utf16().chain(text.encode_utf16());
         let folder = tempfile::tempdir().unwrap();
@@ -78,6 +78,6 @@ mod tests {
         }
         fs::write(&path, [b'a', 0xff]).unwrap();
         let error = read(&path).unwrap_err().to_string();
-        assert!(error.contains("no text in UTF-8"), "{error}");
+        assert!(error.contains("not valid UTF-8"), "{error}");
     }
 }

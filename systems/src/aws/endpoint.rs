@@ -1,4 +1,4 @@
-//! Signed requests to one service of one node, and the errors that they end with.
+//! Signed requests to one service of one node, and their errors.
 
 use std::net::SocketAddr;
 use std::time::SystemTime;
@@ -23,10 +23,10 @@ pub(super) struct Endpoint {
 
 pub(super) struct HttpRequest {
     pub method: Method,
-    /// Has no letters that need escapes.
+    /// Must not contain characters that need escaping.
     pub path: String,
     pub query: Vec<(&'static str, String)>,
-    /// Names are in lower case.
+    /// Header names are lowercase.
     pub headers: Vec<(&'static str, String)>,
     pub body: Bytes,
 }
@@ -43,29 +43,29 @@ impl HttpRequest {
     }
 }
 
-pub(super) struct HttpAnswer {
+pub(super) struct AwsResponse {
     pub etag: Option<String>,
     pub body: Bytes,
 }
 
-/// Why a request has no successful answer.
+/// The reason why a request failed.
 pub(super) enum RequestError {
     /// The operation was not sent.
     NotSent(ClientError),
-    /// The connection broke.
+    /// The connection failed.
     Broken(String),
-    /// The status says success, and the body does not fit the request.
+    /// The status indicates success, but the body does not match the request.
     Unexpected(String),
     Refused {
         status: u16,
-        /// The protocol's name for the error: `NoSuchKey`.
+        /// The protocol's error code, such as `NoSuchKey`.
         code: String,
         message: String,
     },
 }
 
 impl RequestError {
-    /// Reads the body of an error: JSON, or XML for S3.
+    /// Parses an error response, which is JSON, or XML for S3.
     pub(super) fn refused(status: u16, body: &[u8]) -> Self {
         #[derive(Default, Deserialize)]
         #[serde(default, rename_all = "PascalCase")]
@@ -77,7 +77,7 @@ impl RequestError {
         }
         let said = serde_json::from_slice(body).or_else(|_| quick_xml::de::from_reader(body));
         let ErrorBody { code, message } = said.unwrap_or_default();
-        // AWS puts a name space in front.
+        // AWS prefixes the code with a namespace.
         let code = code.rsplit('#').next().unwrap_or_default().to_owned();
         Self::Refused {
             status,
@@ -86,7 +86,7 @@ impl RequestError {
         }
     }
 
-    /// The protocol's name for the error; empty if the server gave none.
+    /// Returns the protocol's error code, or an empty string if the server sent none.
     pub(super) fn code(&self) -> &str {
         match self {
             Self::Refused { code, .. } => code,
@@ -94,8 +94,8 @@ impl RequestError {
         }
     }
 
-    /// Whether the table, bucket or queue of the request is not there.
-    pub(super) fn is_of_missing_resource(&self) -> bool {
+    /// Returns true if the table, bucket or queue of the request does not exist.
+    pub(super) fn is_missing_resource(&self) -> bool {
         let code = self.code();
         [
             "ResourceNotFoundException",
@@ -106,7 +106,7 @@ impl RequestError {
             || code.ends_with("NonExistentQueue")
     }
 
-    /// The error of a request that only prepares an operation, as that operation's error.
+    /// Converts the error of a preparatory request into an error for the operation, which was never sent.
     pub(super) fn before_operation(self, class: &'static str) -> Self {
         match self {
             Self::NotSent(_) => self,
@@ -123,7 +123,7 @@ impl RequestError {
             Self::Refused { status, code, .. } => {
                 Rejected(match (errors::classify(&text), code.as_str()) {
                     (Some(row), _) => row.class,
-                    _ if self.is_of_missing_resource() => "no-resource",
+                    _ if self.is_missing_resource() => "no-resource",
                     (None, "TransactionCanceledException") => "txn-canceled",
                     (None, "OperationAborted" | "ConditionalRequestConflict") => "write-conflict",
                     (None, _) if *status == 503 => "unavailable",
@@ -166,7 +166,7 @@ impl Endpoint {
         }
     }
 
-    pub(super) async fn send(&self, request: HttpRequest) -> Result<HttpAnswer, RequestError> {
+    pub(super) async fn send(&self, request: HttpRequest) -> Result<AwsResponse, RequestError> {
         let signer = Signer {
             access_key: "keyquake",
             secret_key: "keyquake",
@@ -205,12 +205,12 @@ impl Endpoint {
         let etag = etag.and_then(|etag| Some(etag.to_str().ok()?.to_owned()));
         let body = answer.bytes().await?;
         match status.is_success() {
-            true => Ok(HttpAnswer { etag, body }),
+            true => Ok(AwsResponse { etag, body }),
             false => Err(RequestError::refused(status.as_u16(), &body)),
         }
     }
 
-    /// Makes a call of DynamoDB or SQS, which speak JSON.
+    /// Calls a DynamoDB or SQS operation. Both services use JSON.
     pub(super) async fn call(&self, operation: &str, body: &Json) -> Result<Json, RequestError> {
         let prefix = match self.service {
             Service::Sqs => "AmazonSQS",
@@ -228,7 +228,7 @@ impl Endpoint {
         match answer.body.is_empty() {
             true => Ok(Json::Null),
             false => serde_json::from_slice(&answer.body)
-                .map_err(|error| RequestError::Unexpected(format!("no JSON: {error}"))),
+                .map_err(|error| RequestError::Unexpected(format!("invalid JSON in the response: {error}"))),
         }
     }
 }

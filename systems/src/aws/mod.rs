@@ -1,8 +1,8 @@
-//! Clients of the protocols of AWS: DynamoDB, S3 and SQS.
+//! Clients for the AWS protocols DynamoDB, S3 and SQS.
 //!
-//! Each request is sent once (see `tests/dynamo.rs`). A store may try a write again by itself, and any of its
-//! errors may be about the last try, so an error says nothing of the outcome of a write. The first client that needs a
-//! table, bucket or queue makes it.
+//! Each request is sent exactly once (see `tests/dynamo.rs`). A store may retry a write internally and report only
+//! the error of the last attempt, so any error leaves the outcome of a write indeterminate. The first client that
+//! needs a table, bucket or queue creates it.
 
 mod dynamo;
 mod endpoint;
@@ -32,7 +32,8 @@ pub(crate) enum Service {
 }
 
 impl Service {
-    /// A store with this service alone offers it by the service's name, and as the protocol of all such stores.
+    /// Maps the protocol named after this service to the default protocol. A store with only this service offers it
+    /// under both names.
     pub(crate) fn as_own(self, protocol: Protocol) -> Protocol {
         match (self, protocol) {
             (Service::DynamoDb, Protocol::Dynamo)
@@ -69,7 +70,7 @@ impl Service {
     }
 }
 
-/// Makes the clients of one cluster, which share what they know of its resources.
+/// Creates the clients of one cluster, which share their knowledge of its resources.
 pub(crate) struct AwsClients {
     canary: Canary,
     resources: Arc<Resources>,
@@ -109,7 +110,7 @@ impl AwsClients {
     }
 }
 
-/// Clients of a store with one of these protocols, at these addresses, in the order of their positions.
+/// Returns a connector for a store that speaks one of these protocols. `addresses` is indexed by node.
 pub(crate) fn connector(
     service: Service,
     addresses: Vec<SocketAddr>,
@@ -127,7 +128,7 @@ pub(crate) fn connector(
 struct Connector {
     service: Service,
     addresses: Vec<SocketAddr>,
-    /// What the store can do, and promises.
+    /// The operations and guarantees that the store offers.
     capabilities: Capabilities,
     clients: AwsClients,
 }
@@ -145,6 +146,6 @@ impl Connect for Connector {
 
 fn unsupported<A: std::fmt::Debug>(action: &A) -> Completion<A> {
     Completion::Fail(Unsupported.with(format!(
-        "the protocol has no call for {action:?}; nothing was sent"
+        "the protocol does not support {action:?}; nothing was sent"
     )))
 }

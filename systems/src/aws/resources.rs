@@ -1,16 +1,17 @@
-//! The tables, buckets and queues that the clients of one cluster have made.
+//! The tables, buckets and queues that the clients of one cluster have created.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::endpoint::RequestError;
 
-/// By name: how requests address the resource. Names differ between the services.
+/// Maps each resource name to the address that requests use. Names are unique across services.
 #[derive(Default)]
 pub(super) struct Resources(Mutex<HashMap<String, String>>);
 
 impl Resources {
-    /// The address of a resource. `make` creates the resource and returns its address, unless a client has done that.
+    /// Returns the address of a resource. Unless a client has already created the resource, `make` creates it and
+    /// returns its address.
     pub(super) async fn address(
         &self,
         name: &str,
@@ -25,15 +26,15 @@ impl Resources {
         Ok(address)
     }
 
-    /// Passes on the result of a request. If that lacked a resource, later ones make theirs again: a store may say that
-    /// it made one when it did not.
+    /// Passes the result of a request through. If the resource was missing, this clears the cache so that later
+    /// requests recreate their resources, because a store may acknowledge a creation that did not happen.
     pub(super) fn notice_missing<T>(
         &self,
         result: Result<T, RequestError>,
     ) -> Result<T, RequestError> {
         if result
             .as_ref()
-            .is_err_and(RequestError::is_of_missing_resource)
+            .is_err_and(RequestError::is_missing_resource)
         {
             self.lock().clear();
         }

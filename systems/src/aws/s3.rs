@@ -1,4 +1,4 @@
-//! S3: a register is an object, and a listing the objects with one prefix.
+//! The S3 client. A register is an object, and a listing is the set of objects with a common prefix.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,19 +12,20 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::endpoint::{Endpoint, HttpAnswer, HttpRequest, RequestError};
+use super::endpoint::{Endpoint, AwsResponse, HttpRequest, RequestError};
 use super::resources::Resources;
 use super::unsupported;
 use crate::encoding::{self, ValueReader};
 use crate::errors::Effect;
 
-/// Keys are spread over this many buckets: in elastickv, two writes to one bucket conflict.
+/// The number of buckets. Keys are spread over several because two writes to the same bucket conflict in elastickv.
 pub(crate) const BUCKETS: Key = 8;
-/// The least size of a part that is not the last one. Longer values are uploaded in parts.
+/// The minimum size of every part except the last. Longer values use a multipart upload.
 const PART_BYTES: usize = 5 << 20;
-/// One in this many shorter values is uploaded as a single part, so that uploads meet faults often.
+/// One in this many shorter values uses a multipart upload with a single part, so that uploads often overlap with
+/// faults.
 const IN_PARTS_EVERY: Value = 8;
-/// Number of entity tags that are remembered for each key.
+/// The number of ETags cached for each key.
 const ETAGS_PER_KEY: usize = 1_024;
 const NO_OBJECTS_ETAG: &str = "\"00000000000000000000000000000000\"";
 
@@ -32,8 +33,8 @@ pub(crate) fn bucket_name(key: Key) -> String {
     format!("keyquake-bucket-{}", key % BUCKETS)
 }
 
-/// The entity tags of each key's latest values. A conditional write names the expected value by its tag, which only the
-/// store can tell.
+/// The ETags of each key's latest values. A conditional write identifies the expected value by its ETag, which only
+/// the store can provide.
 #[derive(Default)]
 pub(super) struct Etags(Mutex<HashMap<Key, VecDeque<(Value, String)>>>);
 
@@ -104,7 +105,7 @@ impl S3Client {
                 value,
                 swapped,
             } => {
-                // A value without a known tag was never seen, or was replaced long ago.
+                // A value with no known ETag was either never seen or replaced long ago.
                 let etag = self.etags.of(*key, *expected);
                 let etag = etag.unwrap_or_else(|| NO_OBJECTS_ETAG.to_owned());
                 let request = self.put(*key, encoding::register(*key), *value);
@@ -124,7 +125,7 @@ impl S3Client {
     ) -> Result<Completion<ObjectAction>, RequestError> {
         let mut reader = ValueReader::new(&self.canary);
         let mut answer = action.clone();
-        // An element's name ends with its value, so that a listing shows what was never written.
+        // An element's name ends with its value, so that a listing reveals elements that were never written.
         let name = |key, element| prefix(key) + &self.canary.text(key, element);
         match &mut answer {
             ObjectAction::Add {
@@ -161,8 +162,8 @@ impl S3Client {
         Ok(reader.completion(answer))
     }
 
-    /// Sends a request to the bucket of `key`; its path is relative to that bucket.
-    async fn send(&self, key: Key, request: HttpRequest) -> Result<HttpAnswer, RequestError> {
+    /// Sends a request to the bucket of `key`. The request's path is relative to that bucket.
+    async fn send(&self, key: Key, request: HttpRequest) -> Result<AwsResponse, RequestError> {
         let bucket = format!("/{}", bucket_name(key));
         let make = async {
             let request = HttpRequest::new(Method::PUT, &bucket);
@@ -180,13 +181,13 @@ impl S3Client {
         self.resources.notice_missing(answer)
     }
 
-    /// Sends a write with a condition; `None` if that did not hold.
+    /// Sends a conditional write. Returns `None` if the condition failed.
     async fn send_if(
         &self,
         key: Key,
         mut request: HttpRequest,
         condition: (&'static str, String),
-    ) -> Result<Option<HttpAnswer>, RequestError> {
+    ) -> Result<Option<AwsResponse>, RequestError> {
         request.headers.push(condition);
         match self.send(key, request).await {
             Err(error) if ["PreconditionFailed", "NoSuchKey"].contains(&error.code()) => Ok(None),
@@ -194,7 +195,7 @@ impl S3Client {
         }
     }
 
-    async fn get(&self, key: Key, name: String) -> Result<Option<HttpAnswer>, RequestError> {
+    async fn get(&self, key: Key, name: String) -> Result<Option<AwsResponse>, RequestError> {
         match self.send(key, HttpRequest::new(Method::GET, name)).await {
             Err(error) if error.code() == "NoSuchKey" => Ok(None),
             answer => answer.map(Some),
@@ -208,7 +209,7 @@ impl S3Client {
         }
     }
 
-    /// Writes the object of a `PUT` by a multipart upload, and returns its entity tag. Only the last request can change
+    /// Writes the object of a `PUT` with a multipart upload and returns its ETag. Only the final request can change
     /// the object.
     async fn upload_in_parts(
         &self,
@@ -216,7 +217,7 @@ impl S3Client {
         put: HttpRequest,
     ) -> Result<Option<String>, RequestError> {
         #[derive(Deserialize)]
-        struct UploadAnswer {
+        struct UploadResponse {
             #[serde(rename = "UploadId")]
             id: Option<String>,
             #[serde(rename = "ETag")]
@@ -229,10 +230,10 @@ impl S3Client {
         };
         let upload_parts = async {
             let begin = request(Method::POST, vec![("uploads", String::new())], Bytes::new());
-            let begun: UploadAnswer = xml(&self.send(key, begin).await?.body)?;
+            let begun: UploadResponse = xml(&self.send(key, begin).await?.body)?;
             let upload = ("uploadId", begun.id.unwrap_or_default());
             let mut parts = String::new();
-            // An empty value has one part, too.
+            // Even an empty value needs one part.
             for (number, start) in (1..).zip((0..put.body.len().max(1)).step_by(PART_BYTES)) {
                 let body = put
                     .body
@@ -250,14 +251,14 @@ impl S3Client {
         let body = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
         let complete = request(Method::POST, vec![upload], body.into());
         let answer = self.send(key, complete).await?;
-        // This call may send the status 200 first, and an error after it.
-        match xml::<UploadAnswer>(&answer.body)?.etag {
+        // This call may return status 200 and then report an error in the body.
+        match xml::<UploadResponse>(&answer.body)?.etag {
             None => Err(RequestError::refused(200, &answer.body)),
             etag => Ok(etag),
         }
     }
 
-    /// The elements of a listing, which fits one page.
+    /// Returns the elements of a listing, which must fit on one page.
     async fn list(
         &self,
         key: Key,
@@ -282,7 +283,7 @@ impl S3Client {
         };
         let page: ListingPage = xml(&self.send(key, request).await?.body)?;
         if page.is_truncated {
-            let text = format!("the listing of {prefix} has several pages");
+            let text = format!("the listing of {prefix} returned more than one page");
             return Err(RequestError::Unexpected(text));
         }
         let element = |ListedObject { name }: &ListedObject| {
@@ -298,5 +299,5 @@ fn prefix(listing: Key) -> String {
 
 fn xml<T: DeserializeOwned>(body: &[u8]) -> Result<T, RequestError> {
     let read = quick_xml::de::from_reader(body);
-    read.map_err(|error| RequestError::Unexpected(format!("not the XML of this call: {error}")))
+    read.map_err(|error| RequestError::Unexpected(format!("unexpected XML in the response: {error}")))
 }

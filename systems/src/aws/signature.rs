@@ -1,18 +1,18 @@
-//! AWS' signature of a request, version 4.
+//! AWS Signature Version 4.
 
 use std::time::SystemTime;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sha2::{Digest, Sha256};
 
-/// The letters that a query escapes.
+/// The characters that must be escaped in a query string.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')
     .remove(b'~');
 
-/// The account that requests are signed for, and the service they go to.
+/// The credentials that requests are signed with, and the target service.
 pub(super) struct Signer {
     pub access_key: &'static str,
     pub secret_key: &'static str,
@@ -20,23 +20,23 @@ pub(super) struct Signer {
     pub service: &'static str,
 }
 
-/// The time as it stands in requests: `20150830T123600Z`.
+/// Formats a timestamp for a request, such as `20150830T123600Z`.
 pub(super) fn date(now: SystemTime) -> String {
     let text = humantime::format_rfc3339_seconds(now).to_string();
     text.replace(['-', ':'], "")
 }
 
-/// The parts of a request that its signature covers, as they are sent.
+/// The parts of a request that the signature covers, exactly as they are sent.
 pub(super) struct SignedParts<'a> {
     pub method: &'a str,
     pub path: &'a str,
     pub query: &'a str,
-    /// By names in lower case, in order. One of them is the date.
+    /// The headers, sorted by their lowercase names. They must include the date.
     pub headers: &'a [(&'a str, String)],
     pub body_hash: &'a str,
 }
 
-/// A query in the one form that can be signed.
+/// Builds the canonical query string.
 pub(super) fn query(mut pairs: Vec<(&str, String)>) -> String {
     pairs.sort();
     let pair =
@@ -49,7 +49,7 @@ pub(super) fn hash(bytes: &[u8]) -> String {
 }
 
 impl Signer {
-    /// The header `Authorization` of a request.
+    /// Returns the `Authorization` header of a request.
     pub(super) fn authorization(&self, date: &str, parts: &SignedParts<'_>) -> String {
         let SignedParts {
             method,
@@ -82,7 +82,7 @@ impl Signer {
     }
 }
 
-/// HMAC-SHA256 (RFC 2104), with a key that fits a block.
+/// Computes HMAC-SHA256 (RFC 2104). The key must fit in one block.
 fn hmac(key: &[u8], message: &[u8]) -> [u8; 32] {
     const BLOCK: usize = 64;
     let padded = |with: u8| {
@@ -109,9 +109,9 @@ mod tests {
 
     use super::*;
 
-    /// From AWS' test suite for this signature: `post-vanilla` and `post-x-www-form-urlencoded`.
+    /// Uses `post-vanilla` and `post-x-www-form-urlencoded` from the AWS signature test suite.
     #[test]
-    fn the_published_examples_have_their_signatures() {
+    fn matches_aws_test_vectors() {
         let signer = Signer {
             access_key: "AKIDEXAMPLE",
             secret_key: "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY",
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_query_is_sorted_and_escaped() {
+    fn query_is_sorted_and_escaped() {
         let pairs = vec![("uploads", String::new()), ("prefix", "a-b/c+".to_owned())];
         assert_eq!(query(pairs), "prefix=a-b%2Fc%2B&uploads=");
     }

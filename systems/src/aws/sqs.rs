@@ -1,4 +1,4 @@
-//! SQS, by its JSON protocol: standard queues, FIFO queues, and FIFO queues with partitions.
+//! The SQS client, which uses the JSON protocol. It supports standard, FIFO and partitioned FIFO queues.
 
 use std::sync::Arc;
 
@@ -101,7 +101,7 @@ impl SqsClient {
         self.resources.notice_missing(answer)
     }
 
-    /// Makes a queue, unless there is one, and returns its URL.
+    /// Creates a queue if it does not exist, and returns its URL.
     async fn make(&self, name: &str, kind: QueueKind) -> Result<String, RequestError> {
         let mut body = json!({"QueueName": name});
         if kind != QueueKind::Standard {
@@ -113,7 +113,7 @@ impl SqsClient {
             body["Attributes"]["PartitionCount"] = json!("4");
         }
         let mut made = self.endpoint.call("CreateQueue", &body).await;
-        // elastickv has this attribute. Other servers choose the partitions themselves.
+        // Only elastickv supports `PartitionCount`. Other servers choose the partitions themselves.
         if made
             .as_ref()
             .is_err_and(|error| error.code() == "InvalidAttributeName")
@@ -124,6 +124,6 @@ impl SqsClient {
         }
         let made = made?;
         let url = made["QueueUrl"].as_str().map(str::to_owned);
-        url.ok_or_else(|| RequestError::Unexpected(format!("CreateQueue was answered {made}")))
+        url.ok_or_else(|| RequestError::Unexpected(format!("unexpected response to CreateQueue: {made}")))
     }
 }

@@ -1,6 +1,7 @@
-//! Clients that are a program of the store's team: it reads operations as JSON lines, and answers.
+//! Clients implemented by an adapter, which is an external process that reads operations as JSON lines and writes
+//! responses.
 //!
-//! One process serves all clients of a run. `docs/your-store.md` has the protocol.
+//! One adapter process serves all clients of a run. `docs/your-store.md` specifies the protocol.
 
 use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};
@@ -27,16 +28,16 @@ use crate::encoding::{self, ValueReader};
 use crate::errors::{self, Effect};
 use crate::system::own_protocol;
 
-/// The program, which all clients of a run share.
+/// The adapter that all clients of a run share.
 pub(super) struct Adapter {
     words: Vec<String>,
-    /// The folder of the store's file.
+    /// The directory of the store file.
     folder: PathBuf,
-    /// Where its error output goes.
+    /// The file that receives the adapter's stderr.
     log: PathBuf,
-    /// The running process, once there is a client.
+    /// The running process, which is started for the first client.
     process: Mutex<Option<Arc<Process>>>,
-    /// The number of clients so far, which numbers the next one.
+    /// The number of clients so far, used to number the next one.
     clients: AtomicU64,
 }
 
@@ -51,7 +52,7 @@ impl Adapter {
         })
     }
 
-    /// The running process, or a new one if it has ended.
+    /// Returns the running process, or starts a new one if it has exited.
     fn process(&self) -> io::Result<Arc<Process>> {
         let mut process = self.process.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(running) = process.as_ref().filter(|process| !process.has_ended()) {
@@ -63,10 +64,10 @@ impl Adapter {
     }
 }
 
-/// Makes clients of these nodes.
+/// Creates adapter clients for a set of nodes.
 pub(super) struct AdapterConnect {
     adapter: Arc<Adapter>,
-    /// By position: the name of each node, and the addresses of its ports.
+    /// The name and port addresses of each node, by node index.
     nodes: Vec<(String, Json)>,
     canary: Canary,
     capabilities: Capabilities,
@@ -111,7 +112,7 @@ impl Connect for AdapterConnect {
     }
 }
 
-/// The process, and the operations that wait for its answer.
+/// The adapter process and the operations that are waiting for its responses.
 struct Process {
     lines: mpsc::UnboundedSender<String>,
     waiting: Mutex<Waiting>,
@@ -120,14 +121,14 @@ struct Process {
 
 #[derive(Default)]
 struct Waiting {
-    /// By the number of the operation.
-    answers: HashMap<u64, oneshot::Sender<Answer>>,
+    /// The response channels by operation ID.
+    answers: HashMap<u64, oneshot::Sender<AdapterResponse>>,
     has_ended: bool,
 }
 
-/// One answer: exactly one of the three.
+/// A response from the adapter. Exactly one of `ok`, `fail` and `info` must be set.
 #[derive(Debug, Deserialize)]
-struct Answer {
+struct AdapterResponse {
     id: u64,
     #[serde(default, deserialize_with = "present")]
     ok: Option<Json>,
@@ -135,7 +136,7 @@ struct Answer {
     info: Option<String>,
 }
 
-/// `null` is an answer, a missing field is none.
+/// Deserializes a field so that `null` is distinguishable from a missing field.
 fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
     Json::deserialize(deserializer).map(Some)
 }
@@ -181,8 +182,8 @@ impl Process {
         self.waiting().has_ended
     }
 
-    /// Sends an operation. `None` if the process ends before it answers.
-    async fn ask(&self, mut operation: Json) -> Option<Answer> {
+    /// Sends an operation. Returns `None` if the process exits before it responds.
+    async fn ask(&self, mut operation: Json) -> Option<AdapterResponse> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         operation["id"] = json!(id);
         let (sender, answer) = oneshot::channel();
@@ -199,7 +200,7 @@ impl Process {
     }
 }
 
-/// Forgets an operation once its client does not wait any more.
+/// Removes a pending operation when its client stops waiting.
 struct Forget<'a> {
     process: &'a Process,
     id: u64,
@@ -218,7 +219,7 @@ fn log(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).open(path)
 }
 
-/// Ends, and with it the adapter's input, once no client is left.
+/// Writes lines to the adapter's stdin, and closes it once no client is left.
 async fn write(mut stdin: ChildStdin, mut lines: mpsc::UnboundedReceiver<String>) {
     while let Some(mut line) = lines.recv().await {
         line.push('\n');
@@ -228,7 +229,7 @@ async fn write(mut stdin: ChildStdin, mut lines: mpsc::UnboundedReceiver<String>
     }
 }
 
-/// Hands out the answers. The process is ended when this is.
+/// Dispatches responses to the waiting clients, and kills the process when done.
 async fn read(
     mut child: Child,
     stdout: ChildStdout,
@@ -240,15 +241,15 @@ async fn read(
         let Some(process) = process.upgrade() else {
             break;
         };
-        match serde_json::from_str::<Answer>(&line) {
+        match serde_json::from_str::<AdapterResponse>(&line) {
             Ok(answer) => {
                 let waiting = process.waiting().answers.remove(&answer.id);
-                // Its client may have given up.
+                // The client may have timed out.
                 waiting.map(|sender| sender.send(answer));
             }
             Err(error) => note(
                 &log_path,
-                &format!("this line is no answer ({error}): {line}"),
+                &format!("invalid response line ({error}): {line}"),
             ),
         }
     }
@@ -262,17 +263,17 @@ async fn read(
 
 fn note(path: &Path, text: &str) {
     use std::io::Write;
-    // The log of an adapter is for its author; the run goes on without it.
+    // The adapter log is only for the adapter's author, so the run continues if it cannot be written.
     let _ = log(path).and_then(|mut log| writeln!(log, "keyquake: {text}"));
 }
 
 struct AdapterClient {
     adapter: Arc<Adapter>,
     number: u64,
-    /// The name of its node, and the addresses of the node's ports.
+    /// The name and port addresses of the client's node.
     node: (String, Json),
     canary: Canary,
-    /// The process that knows this client.
+    /// The adapter process that this client has used.
     used: Option<Arc<Process>>,
 }
 
@@ -282,7 +283,7 @@ impl AdapterClient {
             Ok(process) => process,
             Err(error) => {
                 let program = self.adapter.words.join(" ");
-                let text = format!("`{program}` can't be started: {error}");
+                let text = format!("failed to start `{program}`: {error}");
                 return Err(Completion::Fail(ClientErrorKind::Adapter.with(text)));
             }
         };
@@ -292,13 +293,13 @@ impl AdapterClient {
         operation["node"] = json!(name);
         operation["at"] = addresses.clone();
         match process.ask(operation).await {
-            Some(Answer {
+            Some(AdapterResponse {
                 ok: Some(answer),
                 fail: None,
                 info: None,
                 ..
             }) => Ok(answer),
-            Some(Answer {
+            Some(AdapterResponse {
                 ok: None,
                 fail: Some(text),
                 info: None,
@@ -306,7 +307,7 @@ impl AdapterClient {
             }) => Err(Completion::Fail(
                 ClientErrorKind::Rejected("refused").with(text),
             )),
-            Some(Answer {
+            Some(AdapterResponse {
                 ok: None,
                 fail: None,
                 info: Some(text),
@@ -316,14 +317,14 @@ impl AdapterClient {
                 effect,
             )),
             Some(other) => {
-                let text = format!("an answer needs one of `ok`, `fail` and `info`: {other:?}");
+                let text = format!("a response must have exactly one of `ok`, `fail` and `info`: {other:?}");
                 Err(errors::indeterminate(
                     ClientErrorKind::Adapter.with(text),
                     effect,
                 ))
             }
             None => Err(errors::indeterminate(
-                ClientErrorKind::Adapter.with("it ended before it answered"),
+                ClientErrorKind::Adapter.with("the adapter exited before it responded"),
                 effect,
             )),
         }
@@ -334,7 +335,7 @@ impl Drop for AdapterClient {
     fn drop(&mut self) {
         if let Some(process) = &self.used {
             let farewell = json!({"client": self.number, "do": "close"});
-            // An adapter that has ended knows no client.
+            // An adapter that has exited has no clients to close.
             let _ = process.lines.send(farewell.to_string());
         }
     }
@@ -352,16 +353,16 @@ impl Client for AdapterClient {
             Err(ended) => return ended.map(|()| action.clone()),
         };
         let mut reader = ValueReader::new(&self.canary);
-        match answered(action, &answer, &mut reader) {
+        match apply_response(action, &answer, &mut reader) {
             Some(action) => reader.completion(action),
             None => {
-                let text = format!("this is no answer to the operation: {answer}");
+                let text = format!("the response does not match the operation: {answer}");
                 errors::indeterminate(ClientErrorKind::Adapter.with(text), effect)
             }
         }
     }
 
-    /// Late reads are reads like others for an adapter.
+    /// Sends a late read to the adapter as an ordinary read.
     async fn invoke_object(&mut self, action: &ObjectAction) -> Completion<ObjectAction> {
         let plain = match *action {
             ObjectAction::Write { key, value } => Action::Write { key, value },
@@ -375,7 +376,7 @@ impl Client for AdapterClient {
     }
 }
 
-/// The operation in the adapter's words; `None` for one that adapters don't have.
+/// Encodes an operation in the adapter protocol. Returns `None` if the protocol does not support it.
 fn operation(canary: &Canary, action: &Action) -> Option<Json> {
     let value = |key: Key, value| {
         let bytes = encoding::value(canary, key, value);
@@ -410,8 +411,8 @@ fn operation(canary: &Canary, action: &Action) -> Option<Json> {
     })
 }
 
-/// The action with the answer's results; `None` if these are no results of it.
-fn answered(action: &Action, answer: &Json, reader: &mut ValueReader<'_>) -> Option<Action> {
+/// Returns the action with the results from the response, or `None` if the response does not match the action.
+fn apply_response(action: &Action, answer: &Json, reader: &mut ValueReader<'_>) -> Option<Action> {
     let mut done = action.clone();
     match &mut done {
         Action::Read { key, value } => {

@@ -1,4 +1,4 @@
-//! Asks a node a question of the store's file, and compares the answer.
+//! Sends the queries that a store file defines to a node, and evaluates the responses.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,14 +9,14 @@ use keyquake_workloads::ClientErrorKind::{Rejected, Unsupported};
 use redis_protocol::resp2::types::BytesFrame;
 use serde_json::Value as Json;
 
-use super::file::{Pairs, Question};
+use super::file::{Pairs, NodeQuery};
 use super::text::{Names, fill};
 use crate::resp::{Command, Connection};
 use crate::{addresses, errors, http};
 
-/// The answer as JSON. A text that is no JSON is a string.
+/// Sends a query and returns the response as JSON. A response that is not valid JSON becomes a string.
 pub(super) async fn ask(
-    question: &Question,
+    question: &NodeQuery,
     first_port: &str,
     node: &NodeSpec,
     names: &Names,
@@ -29,20 +29,20 @@ pub(super) async fn ask(
                 let port = question.port.as_deref().unwrap_or(first_port);
                 over_redis(addresses::of(node, port), words).await
             }
-            (None, None) => Err(Unsupported.with("the question has neither `url` nor `redis`")),
+            (None, None) => Err(Unsupported.with("the request has neither `url` nor `redis`")),
         }
     };
     errors::within(within, asking).await
 }
 
-/// The names were checked when the file was read.
+/// Fills in a template. Its placeholders were validated when the store file was read.
 fn filled(text: &str, names: &Names) -> Result<String, ClientError> {
-    fill(text, names).map_err(|name| Unsupported.with(format!("there is no name {{{name}}}")))
+    fill(text, names).map_err(|name| Unsupported.with(format!("unknown placeholder {{{name}}}")))
 }
 
 async fn over_http(
     url: &str,
-    question: &Question,
+    question: &NodeQuery,
     names: &Names,
     within: Duration,
 ) -> Result<Json, ClientError> {
@@ -55,7 +55,7 @@ async fn over_http(
     let status = answer.status();
     let text = answer.text().await.map_err(http::error)?;
     if !status.is_success() {
-        return Err(Rejected("unknown").with(format!("it answered {status}: {}", text.trim())));
+        return Err(Rejected("unknown").with(format!("the node responded with {status}: {}", text.trim())));
     }
     Ok(serde_json::from_str(&text).unwrap_or(Json::String(text)))
 }
@@ -77,7 +77,7 @@ fn json(reply: &BytesFrame) -> Result<Json, ClientError> {
     })
 }
 
-/// Whether the two sides of each pair are the same.
+/// Returns true if both sides of every pair are equal.
 pub(super) fn all_same(pairs: &Pairs, answer: &Json, names: &Names) -> bool {
     let mut pairs = pairs.iter();
     pairs.all(|(left, right)| {
@@ -86,7 +86,7 @@ pub(super) fn all_same(pairs: &Pairs, answer: &Json, names: &Names) -> bool {
     })
 }
 
-/// The text that one side of a pair stands for.
+/// Evaluates one side of a pair.
 fn side(text: &str, answer: &Json, names: &Names) -> Option<String> {
     match text.starts_with('/') {
         true => part(answer, text),
@@ -94,8 +94,8 @@ fn side(text: &str, answer: &Json, names: &Names) -> Option<String> {
     }
 }
 
-/// The text at this place of an answer: a JSON pointer, in which the entry of a list can also be named by a text that
-/// only this entry has.
+/// Returns the text at the JSON pointer `place` in a response. In an array, a pointer segment may also be a substring
+/// that exactly one element contains.
 pub(super) fn part(answer: &Json, place: &str) -> Option<String> {
     let mut parts = place.split('/').skip(1);
     let found = parts.try_fold(answer, |value, part| match value {
@@ -121,7 +121,7 @@ fn has_text(value: &Json, text: &str) -> bool {
     }
 }
 
-/// The number at this place of an answer, which may be spelled as text.
+/// Returns the number at the JSON pointer `place` in a response. The number may be encoded as a string.
 pub(super) fn number(answer: &Json, place: &str) -> Option<u64> {
     let found = answer.pointer(place)?;
     found.as_u64().or_else(|| found.as_str()?.parse().ok())
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_of_a_list_is_named_by_its_text() {
+    fn selects_array_element_by_substring() {
         let member = |id, port| json!({"ID": id, "peerURLs": [format!("http://127.0.0.1:{port}")]});
         let answer = json!({"members": [member(7, 2380), member(8, 2381)]});
         let found = |place| part(&answer, place);
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_compared_as_text() {
+    fn responses_are_compared_as_text() {
         let answer = json!({"leader": "7", "header": {"member_id": 7}, "raftTerm": "3"});
         let names = Names::from([("id".to_owned(), "n1".to_owned())]);
         let same = |left: &str, right: &str| {

@@ -1,20 +1,20 @@
-//! Refuses a store's file that contradicts itself, with the line of the mistake where a text is wrong.
+//! Validates a store file. Errors in templates include the line number.
 
 use std::path::PathBuf;
 
 use keyquake_cluster::{NodeAddresses, node_name};
 
-use super::file::{Can, FORMAT, LeaderQuestion, Lookup, Members, Question, StoreFile, Task};
+use super::file::{Can, FORMAT, LeaderQuery, Lookup, Members, NodeQuery, StoreFile, Task};
 use super::launch::launch;
 use super::names::{NodeText, names};
 use super::text::{Names, fill};
 
-/// `text` is the file, for the line of an unknown name.
+/// Validates a store file. `text` is its source, which is used to find the line of an unknown placeholder.
 pub(super) fn check(file: &StoreFile, text: Option<&str>) -> Result<(), String> {
     let ensure = |holds: bool, error: &str| if holds { Ok(()) } else { Err(error.to_owned()) };
     if file.format != FORMAT {
         return Err(format!(
-            "it has format {}, and this keyquake reads format {FORMAT}",
+            "the file has format {}, but this version of keyquake only reads format {FORMAT}",
             file.format
         ));
     }
@@ -25,27 +25,28 @@ pub(super) fn check(file: &StoreFile, text: Option<&str>) -> Result<(), String> 
     };
     ensure(
         is_word(&file.name),
-        "`name` must consist of small letters, digits and `-`",
+        "`name` must consist of lowercase letters, digits and `-`",
     )?;
     ensure(
         !file.ports.is_empty() && file.ports.iter().all(is_word),
-        "`ports` needs the names of a node's ports, in small letters: [\"client\"]",
+        "`ports` must list the names of a node's ports in lowercase, for example [\"client\"]",
     )?;
     let is_program = |words: &Vec<String>| words.first().is_some_and(|first| !first.is_empty());
     ensure(
         is_program(&file.start.command) && file.start.beside.iter().all(is_program),
-        "[start] has an empty command: begin it with \"{binary}\"",
+        "[start] has an empty command; start it with \"{binary}\"",
     )?;
     let is_file = |name: &String| !name.is_empty() && !name.contains('/') && name != "..";
     ensure(
         file.files.keys().all(is_file),
-        "a name in [files] can't have a `/`: the files of a node lie in one folder, {files}",
+        "a name in [files] must not contain `/`, because all files of a node are in one directory, {files}",
     )?;
     check_clients(file)?;
-    if let Some(LeaderQuestion { itself, names, .. }) = &file.leader {
+    if let Some(LeaderQuery { itself, names, .. }) = &file.leader {
         ensure(
             itself.is_some() != names.is_some(),
-            "[leader] needs either `itself` (the node that is asked leads) or `names` (the answer names the leader)",
+            "[leader] needs either `itself` (the queried node is the leader) or `names` (the response identifies \
+             the leader)",
         )?;
     }
     for (place, question) in questions(file) {
@@ -66,7 +67,7 @@ pub(super) fn check(file: &StoreFile, text: Option<&str>) -> Result<(), String> 
     check_names(file).map_err(|(name, known)| {
         let line = text.and_then(|text| line_of(text, &name));
         let line = line.map_or_else(String::new, |line| format!("line {line}: "));
-        format!("{line}there is no name {{{name}}} here; there are {known}")
+        format!("{line}unknown placeholder {{{name}}}; available here: {known}")
     })
 }
 
@@ -82,10 +83,12 @@ fn check_clients(file: &StoreFile) -> Result<(), String> {
     match (&clients.speaks, &clients.command) {
         (Some(_), None) if clients.can.is_empty() => Ok(()),
         (Some(_), None) => Err(
-            "`can` in [clients] is for an adapter: leave it out, as built-in clients know what they can".to_owned(),
+            "`can` in [clients] only applies to adapters; remove it, because built-in clients have fixed \
+             capabilities".to_owned(),
         ),
         (None, Some(words)) if words.is_empty() => {
-            Err("`command` in [clients] is empty: name the adapter, [\"python3\", \"adapter.py\"]".to_owned())
+            Err("`command` in [clients] is empty; set it to the adapter's command, for example [\"python3\", \
+                 \"adapter.py\"]".to_owned())
         }
         (None, Some(_)) if ![Can::Read, Can::Write].iter().all(|one| clients.can.contains(one)) => {
             Err("`can` in [clients] needs at least \"read\" and \"write\"".to_owned())
@@ -97,7 +100,7 @@ fn check_clients(file: &StoreFile) -> Result<(), String> {
     }
 }
 
-/// All tasks, and the requests for changes of members, with their places.
+/// Returns all tasks and membership requests, each with its location in the file.
 fn tasks(file: &StoreFile) -> impl Iterator<Item = (String, &Task)> {
     let tasks = file.tasks.iter();
     let tasks = tasks.map(|(name, task)| (format!("[tasks.{name}]"), task));
@@ -105,8 +108,8 @@ fn tasks(file: &StoreFile) -> impl Iterator<Item = (String, &Task)> {
     tasks.chain(requests.map(|(change, task)| (format!("`{change}` in [members]"), task)))
 }
 
-/// All questions with their places.
-fn questions(file: &StoreFile) -> Vec<(String, &Question)> {
+/// Returns all queries, each with its location in the file.
+fn questions(file: &StoreFile) -> Vec<(String, &NodeQuery)> {
     let ready = file
         .ready
         .iter()
@@ -125,12 +128,12 @@ fn questions(file: &StoreFile) -> Vec<(String, &Question)> {
     ready.chain(leader).chain(tasks).chain(find).collect()
 }
 
-/// The texts of a question in which names may stand.
-fn texts(question: &Question) -> impl Iterator<Item = &String> {
+/// Returns the parts of a query that may contain placeholders.
+fn texts(question: &NodeQuery) -> impl Iterator<Item = &String> {
     question.url.iter().chain(&question.send)
 }
 
-/// Fills in every text for a made-up cluster. The error is an unknown name, with all known ones.
+/// Fills in every template for a dummy cluster. The error holds an unknown placeholder and the list of known ones.
 fn check_names(file: &StoreFile) -> Result<(), (String, String)> {
     let nodes = (0..2).map(|index| NodeText {
         id: node_name(index),
@@ -149,7 +152,7 @@ fn check_names(file: &StoreFile) -> Result<(), (String, String)> {
         Err(name) => {
             return Err((
                 name,
-                "{id}, {ip} and the ports, as these texts are about each node".to_owned(),
+                "{id}, {ip} and the ports, because this template is expanded for each node".to_owned(),
             ));
         }
     };
@@ -196,7 +199,7 @@ fn check_names(file: &StoreFile) -> Result<(), (String, String)> {
     Ok(())
 }
 
-/// Fills in the texts of a task. The error is an unknown name.
+/// Fills in the templates of a task. The error is an unknown placeholder.
 fn check_task(task: &Task, mut known: Names) -> Result<(), String> {
     if let Some(first) = &task.first {
         known = check_lookup(first, known)?;
@@ -206,7 +209,7 @@ fn check_task(task: &Task, mut known: Names) -> Result<(), String> {
     all.try_for_each(|text| fill(text, &known).map(drop))
 }
 
-/// The same for a question that finds names: gives all names that are known after it.
+/// Fills in the templates of a lookup, and returns all placeholders that are known after it.
 fn check_lookup(lookup: &Lookup, mut known: Names) -> Result<Names, String> {
     let mut all = texts(&lookup.ask).chain(lookup.names.values());
     all.try_for_each(|text| fill(text, &known).map(drop))?;
@@ -215,7 +218,7 @@ fn check_lookup(lookup: &Lookup, mut known: Names) -> Result<Names, String> {
     Ok(known)
 }
 
-/// The first line with this name in braces, from 1.
+/// Returns the 1-based number of the first line that contains this placeholder.
 fn line_of(text: &str, name: &str) -> Option<usize> {
     let place = text.find(&format!("{{{name}}}"))?;
     Some(1 + text[..place].matches('\n').count())

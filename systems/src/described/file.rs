@@ -1,4 +1,4 @@
-//! The file that describes a store: format 1.
+//! The store file format (version 1), which describes a store.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,19 +10,19 @@ use serde::{Deserialize, Serialize};
 use crate::aws::Service;
 use crate::duration_text;
 
-/// The version of the format that is read here.
+/// The supported format version.
 pub(super) const FORMAT: u32 = 1;
 
-/// Texts may have `{names}`: [`super::names`] has all of them.
+/// A store file. Its strings may contain `{placeholders}`, which [`super::names`] defines.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct StoreFile {
     pub format: u32,
     pub name: String,
-    /// The store in a few words, for the help.
+    /// A short description of the store for the help text.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub about: String,
-    /// Where the commands of adapters run: the folder of the file.
+    /// The working directory of adapter commands, which is the directory of the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub folder: Option<PathBuf>,
     /// The names of a node's ports.
@@ -31,25 +31,25 @@ pub struct StoreFile {
     #[serde(default = "five_seconds", with = "duration_text")]
     pub recovers_within: Duration,
     pub start: Start,
-    /// Texts that are made of all nodes.
+    /// Placeholders that join one string per node.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub all: BTreeMap<String, Joined>,
-    /// Files that a node needs at its start, by name.
+    /// Files that a node needs at startup, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, FileText>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<Ready>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub leader: Option<LeaderQuestion>,
+    pub leader: Option<LeaderQuery>,
     pub clients: Clients,
     #[serde(default, skip_serializing_if = "Promises::is_default")]
     pub promises: Promises,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<EncryptedBy>,
-    /// Work that an operator does on a running node, by name: `compact`, `defragment`.
+    /// Maintenance tasks that an operator runs on a live node, by name, such as `compact` or `defragment`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tasks: BTreeMap<String, Task>,
-    /// How members are added and removed, if the store can do that.
+    /// How members are added and removed, if the store supports that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<Members>,
 }
@@ -57,18 +57,18 @@ pub struct StoreFile {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Start {
-    /// The program that is looked for on the `PATH` if none is given.
+    /// The binary to look up in `PATH` if none is given.
     pub program: String,
     pub command: Vec<String>,
-    /// Added to the command of all nodes but the first.
+    /// Arguments that are appended to the command of every node except the first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub others: Vec<String>,
-    /// Commands of further processes that belong to the node.
+    /// The commands of additional processes that belong to the node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub beside: Vec<Vec<String>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
-    /// How long a node that has ended stays down at least, as under a supervisor that waits.
+    /// The minimum time that a node stays down after it exits, like a supervisor's restart delay.
     #[serde(
         default,
         skip_serializing_if = "Duration::is_zero",
@@ -82,7 +82,7 @@ pub struct Start {
 pub struct Joined {
     pub each: String,
     pub between: String,
-    /// Leaves the first node out.
+    /// Whether to skip the first node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub others: bool,
 }
@@ -91,46 +91,47 @@ pub struct Joined {
 #[serde(deny_unknown_fields)]
 pub struct FileText {
     pub text: String,
-    /// Written for all nodes but the first in place of `text`.
+    /// Written instead of `text` for every node except the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub others: Option<String>,
-    /// Written in place of `text` if the cluster has a single node.
+    /// Written instead of `text` if the cluster has a single node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alone: Option<String>,
-    /// Whether the store changes the file itself, so that it is written before the first start only.
+    /// Whether to write the file only before the first start, because the store modifies it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub once: bool,
 }
 
-/// A question to a node: over HTTP, or as a command of Redis' protocol.
+/// A request to a node, either over HTTP or as a Redis command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Question {
+pub struct NodeQuery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
-    /// The body of a POST; without one it is a GET.
+    /// The body of a POST request. Without a body, the request is a GET.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub send: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redis: Option<Vec<String>>,
-    /// The port for `redis`; by default the first one.
+    /// The port for `redis`. Defaults to the first port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<String>,
 }
 
-/// Pairs that must be the same. A text with `/` in front is looked up in the answer (a JSON pointer).
+/// Pairs of strings that must be equal. A string that starts with `/` is a JSON pointer into the response.
 pub type Pairs = BTreeMap<String, String>;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Ready {
-    pub ask: Question,
-    /// The node is ready if all pairs of one group are the same.
+    pub ask: NodeQuery,
+    /// The node is ready if all pairs of any one group are equal.
     pub any: Vec<Pairs>,
 }
 
 impl Ready {
-    /// Whether a text has the name of the present leader: `{leader.id}`, `{leader.ip}`, or one of its ports.
+    /// Returns true if any pair refers to the current leader through `{leader.id}`, `{leader.ip}` or one of its
+    /// ports.
     pub(super) fn names_leader(&self) -> bool {
         let mut texts = self.any.iter().flatten();
         texts.any(|(left, right)| [left, right].iter().any(|text| text.contains("{leader.")))
@@ -139,20 +140,20 @@ impl Ready {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct LeaderQuestion {
-    pub ask: Question,
-    /// The asked node leads if all pairs are the same.
+pub struct LeaderQuery {
+    pub ask: NodeQuery,
+    /// The queried node is the leader if all pairs are equal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub itself: Option<Pairs>,
-    /// The answer names the leader: the node with the names for which all pairs are the same.
+    /// The response identifies the leader, which is the node whose placeholders make all pairs equal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<Pairs>,
-    /// The place of a number that grows with each election: the highest counts.
+    /// A JSON pointer to a number that increases with each election. The highest number wins.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term: Option<String>,
 }
 
-/// The clients: built in, or a program.
+/// The clients, which are either built in or provided by an adapter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Clients {
@@ -160,10 +161,10 @@ pub struct Clients {
     pub speaks: Option<Speaks>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<Vec<String>>,
-    /// The operations of an adapter.
+    /// The operations that the adapter supports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub can: Vec<Can>,
-    /// The port that clients use; by default the first one.
+    /// The port that clients use. Defaults to the first port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<String>,
 }
@@ -196,11 +197,11 @@ pub enum Can {
     Read,
     Write,
     Cas,
-    /// Appends to lists and reads of them in one transaction.
+    /// Transactions that append to lists and read them.
     Txn,
 }
 
-/// What the store does not promise by design.
+/// The store's guarantees, including what it deliberately does not guarantee.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Promises {
@@ -217,14 +218,14 @@ impl Promises {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reads {
-    /// Each read sees all writes that were acknowledged before it.
+    /// Every read sees all writes that were acknowledged before it.
     #[default]
     Latest,
-    /// Only the leader's reads do.
+    /// Only reads on the leader see all acknowledged writes.
     LatestAtLeader,
-    /// A node that has led may give an older value until it hears of the next leader.
+    /// A former leader may return stale values until it learns of the new leader.
     LateAtFormerLeader,
-    /// A read may give an older value.
+    /// Any read may return a stale value.
     Late,
 }
 
@@ -233,7 +234,7 @@ pub enum Reads {
 pub enum Changes {
     #[default]
     Anywhere,
-    /// The other nodes refuse them.
+    /// Nodes other than the leader reject writes.
     AtLeader,
 }
 
@@ -241,38 +242,39 @@ pub enum Changes {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EncryptedBy {
-    /// Stands for `{encryption}` in other texts, and has `{key}` and `{previous-key}`. Without encryption nothing does.
+    /// The value of `{encryption}` in other templates. It may use `{key}` and `{previous-key}`. Without encryption,
+    /// `{encryption}` is empty.
     pub text: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Task {
-    /// Asked before the task: parts of the answer are names for it.
+    /// A query that runs before the task. Parts of its response become placeholders for the task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first: Option<Lookup>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ask: Option<Question>,
+    pub ask: Option<NodeQuery>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<Vec<String>>,
 }
 
-/// A question, and the names for parts of its answer.
+/// A query, and the placeholders that are extracted from its response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Lookup {
-    pub ask: Question,
-    /// By name: the place in the answer (a JSON pointer).
+    pub ask: NodeQuery,
+    /// The JSON pointer into the response for each placeholder.
     pub names: BTreeMap<String, String>,
 }
 
-/// How members are added to a running cluster, and removed from it. The leader is asked for each change.
+/// How members are added to and removed from a running cluster. Each change is sent to the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Members {
-    /// Finds a node among the members: its names are there for a member only.
+    /// Looks up a node among the members. Its placeholders are defined only if the node is a member.
     pub find: Lookup,
-    /// Added to the command of a node that joins.
+    /// Arguments that are appended to the command of a joining node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub joins: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -286,7 +288,7 @@ pub struct Members {
 }
 
 impl Members {
-    /// The requests for changes, with their names in the file. Nodes are replaced by several of them.
+    /// Returns the membership requests with their names in the file. Replacing a node combines several of them.
     pub fn requests(&self) -> impl Iterator<Item = (MemberChange, &Task)> {
         let all = [
             (MemberChange::AddLearner, &self.add_learner),

@@ -1,4 +1,4 @@
-//! What starts a node, by the store's file.
+//! Builds a node's launch configuration from the store file.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,8 @@ use super::file::StoreFile;
 use super::names::{NodeText, names};
 use super::text::fill;
 
-/// The launch of the node at this place, with the key of this number. The error is an unknown name.
+/// Builds the launch configuration for the node at index `place` and the given key number. The error is an unknown
+/// placeholder.
 pub(super) fn launch(
     file: &StoreFile,
     nodes: &[NodeText],
@@ -42,7 +43,7 @@ pub(super) fn launch(
         files: written.collect::<Result<_, String>>()?,
         env: env.collect::<Result<_, String>>()?,
         beside: beside.map(|one| words(one)).collect::<Result<_, _>>()?,
-        // Checked when the file is read: there is a first word.
+        // Validation of the store file guarantees that the command is not empty.
         program: PathBuf::from(command.remove(0)),
         args: command,
         restarts_after: file.start.restarts_after,

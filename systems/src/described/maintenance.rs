@@ -1,4 +1,4 @@
-//! Maintenance by the store's file: the next key, and the tasks. Members are changed in [`super::members`].
+//! Maintenance as defined by the store file: key rotation and tasks. Membership changes are in [`super::members`].
 
 use std::path::Path;
 use std::process::Stdio;
@@ -15,31 +15,31 @@ use super::launch::launch;
 use super::names::{NodeText, key_text, names};
 use super::text::{Names, fill};
 
-/// No run turns its keys more often.
+/// An upper bound on the number of key rotations in a run.
 const KEYS_MAX: u32 = 10_000;
-/// How long a task may take.
-const DONE_WITHIN: Duration = Duration::from_secs(30);
-/// The evidence of a task has at most so many letters of its answer.
-const ANSWER_MAX: usize = 200;
+/// The timeout for a task.
+const TASK_TIMEOUT: Duration = Duration::from_secs(30);
+/// The maximum number of characters of a task's response that are kept as evidence.
+const RESPONSE_CHARS_MAX: usize = 200;
 
-pub(super) struct ByFile {
+pub(super) struct FileMaintenance {
     pub file: &'static StoreFile,
-    /// All nodes, as they are when the run begins.
+    /// All nodes as of the start of the run.
     pub nodes: Vec<NodeText>,
 }
 
-impl ByFile {
+impl FileMaintenance {
     fn place(&self, node: &NodeSpec) -> Result<usize, String> {
         let place = self.nodes.iter().position(|one| one.id == node.id);
-        place.ok_or_else(|| format!("{} is no node of this cluster", node.id))
+        place.ok_or_else(|| format!("{} is not a node of this cluster", node.id))
     }
 
-    /// The names for requests about a node.
+    /// Returns the placeholders for requests about a node.
     pub fn names(&self, node: &NodeSpec) -> Result<Names, String> {
         names(self.file, &self.nodes, self.place(node)?, None).map_err(unknown)
     }
 
-    /// The number of the key that a node was started with; `None` without encryption.
+    /// Returns the number of the key that a node was started with, or `None` without encryption.
     pub fn key_of(&self, node: &NodeSpec) -> Option<u32> {
         self.file.encryption.as_ref()?;
         let launch = &node.launch;
@@ -51,12 +51,12 @@ impl ByFile {
                 .chain(files)
                 .any(|text| text.contains(&key))
         };
-        // The previous key may be there, too.
+        // The launch configuration may also contain the previous key, so take the highest match.
         let first = (1..KEYS_MAX).find(has)?;
         (first..KEYS_MAX).take_while(has).last()
     }
 
-    /// The node as it is started among these members, given by position, with the key of this number.
+    /// Returns the node's spec for a cluster of `members`, given as node indexes, and the given key number.
     pub fn launched(
         &self,
         node: &NodeSpec,
@@ -73,27 +73,28 @@ impl ByFile {
         Ok(node)
     }
 
-    /// Asks the first question of a task; gives the parts of its answer by name, or says which one is not there.
+    /// Runs a task's lookup and returns the extracted placeholders. The inner error names a part that is missing from
+    /// the response.
     pub async fn look_up(
         &self,
         lookup: &Lookup,
         node: &NodeSpec,
         names: &Names,
     ) -> Result<Result<Names, String>, String> {
-        let answer = ask(&lookup.ask, &self.file.ports[0], node, names, DONE_WITHIN)
+        let answer = ask(&lookup.ask, &self.file.ports[0], node, names, TASK_TIMEOUT)
             .await
             .map_err(|error| error.text)?;
         let found = lookup.names.iter().map(|(name, place)| {
             let place = fill(place, names).map_err(unknown)?;
             let found = part(&answer, &place);
-            let found = found.ok_or_else(|| format!("nothing is at {place} of {answer}"))?;
+            let found = found.ok_or_else(|| format!("the response has nothing at {place}: {answer}"))?;
             Ok((name.clone(), found))
         });
         Ok(found.collect())
     }
 
-    /// Carries out a task; gives its answer.
-    pub async fn carry_out(
+    /// Runs a task and returns its response.
+    pub async fn run_task(
         &self,
         task: &Task,
         node: &NodeSpec,
@@ -103,7 +104,7 @@ impl ByFile {
             names.extend(self.look_up(first, node, &names).await??);
         }
         if let Some(question) = &task.ask {
-            let answer = ask(question, &self.file.ports[0], node, &names, DONE_WITHIN)
+            let answer = ask(question, &self.file.ports[0], node, &names, TASK_TIMEOUT)
                 .await
                 .map_err(|error| error.text)?;
             return Ok(shortened(answer.to_string()));
@@ -115,21 +116,21 @@ impl ByFile {
     }
 }
 
-/// The names were checked when the file was read.
+/// Formats the error for an unknown placeholder. Validation of the store file should have caught it.
 pub(super) fn unknown(name: String) -> String {
-    format!("there is no name {{{name}}}")
+    format!("unknown placeholder {{{name}}}")
 }
 
-/// An answer as evidence. That of a backup is as long as the data.
+/// Truncates a response for use as evidence. The response to a backup is as large as the data.
 fn shortened(answer: String) -> String {
-    match answer.char_indices().nth(ANSWER_MAX) {
+    match answer.char_indices().nth(RESPONSE_CHARS_MAX) {
         Some((end, _)) => format!("{}… ({} bytes)", &answer[..end], answer.len()),
         None => answer,
     }
 }
 
 #[async_trait]
-impl Maintenance for ByFile {
+impl Maintenance for FileMaintenance {
     fn has_keys(&self) -> bool {
         self.file.encryption.is_some()
     }
@@ -137,7 +138,7 @@ impl Maintenance for ByFile {
     fn with_next_key(&self, node: &NodeSpec) -> Result<NodeSpec, String> {
         let key = self
             .key_of(node)
-            .ok_or("it was started without encryption")?;
+            .ok_or("the node was started without encryption")?;
         let members = (0..).zip(&self.nodes).filter(|(_, node)| node.is_member);
         let members: Vec<u16> = members.map(|(position, _)| position).collect();
         self.launched(node, &members, Some(key + 1))
@@ -149,8 +150,8 @@ impl Maintenance for ByFile {
 
     async fn perform(&self, task: &str, node: &NodeSpec) -> Result<String, String> {
         let known = self.file.tasks.get(task);
-        let task = known.ok_or_else(|| format!("the store's file has no task `{task}`"))?;
-        self.carry_out(task, node, self.names(node)?).await
+        let task = known.ok_or_else(|| format!("the store file has no task `{task}`"))?;
+        self.run_task(task, node, self.names(node)?).await
     }
 
     fn membership(&self) -> Option<&dyn MemberRequests> {
@@ -159,15 +160,15 @@ impl Maintenance for ByFile {
     }
 }
 
-/// Runs a command to its end; gives what it says.
+/// Runs a command to completion and returns its output.
 async fn command(words: &[String], folder: &Path) -> Result<String, String> {
-    let (program, words) = words.split_first().ok_or("its command is empty")?;
+    let (program, words) = words.split_first().ok_or("the task's command is empty")?;
     let mut command = Command::new(program);
     command.args(words).current_dir(folder);
     command.stdin(Stdio::null()).kill_on_drop(true);
-    let output = tokio::time::timeout(DONE_WITHIN, command.output()).await;
-    let output = output.map_err(|_| format!("it took longer than {DONE_WITHIN:?}"))?;
-    let output = output.map_err(|error| format!("{program} can't be started: {error}"))?;
+    let output = tokio::time::timeout(TASK_TIMEOUT, command.output()).await;
+    let output = output.map_err(|_| format!("the command timed out after {TASK_TIMEOUT:?}"))?;
+    let output = output.map_err(|error| format!("failed to start {program}: {error}"))?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
     match output.status.success() {
         true => Ok(text(&output.stdout)),
@@ -182,8 +183,8 @@ mod tests {
     use super::super::store::Store;
     use super::*;
 
-    /// A node of a cluster of so many, started with the key of this number.
-    fn started(nodes: u16, key: Option<u32>) -> (ByFile, NodeSpec) {
+    /// Returns the first node of a cluster of the given size, started with the given key number.
+    fn started(nodes: u16, key: Option<u32>) -> (FileMaintenance, NodeSpec) {
         let store = Store::built_in().iter().find(|one| one.name() == "nats");
         let file = store.unwrap().file();
         let node = |index| NodeText {
@@ -207,17 +208,17 @@ mod tests {
             addresses: nodes[0].addresses.clone(),
             launch: launch(file, &nodes, 0, key).unwrap(),
         };
-        (ByFile { file, nodes }, spec)
+        (FileMaintenance { file, nodes }, spec)
     }
 
-    /// The line of the node's files that begins so.
+    /// Returns the rest of the first line in the node's files that starts with `begin`.
     fn line<'a>(node: &'a NodeSpec, begin: &str) -> Option<&'a str> {
         let mut lines = node.launch.files.iter().flat_map(|file| file.text.lines());
         lines.find_map(|line| line.trim().strip_prefix(begin))
     }
 
     #[test]
-    fn the_key_before_the_next_one_stays_known() {
+    fn rotation_keeps_previous_key() {
         let (maintenance, first) = started(3, Some(1));
         assert_eq!(line(&first, "prev_key: "), Some(r#""""#));
         let second = maintenance.with_next_key(&first).unwrap();
@@ -231,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_single_node_has_files_of_its_own() {
+    fn single_node_gets_standalone_config() {
         let is_clustered = |nodes| line(&started(nodes, None).1, "cluster {").is_some();
         assert!(is_clustered(2) && !is_clustered(1));
     }

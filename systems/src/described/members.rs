@@ -1,28 +1,28 @@
-//! Members are changed by the requests of the store's file ([`Members`]).
+//! Changes membership with the requests that the store file defines ([`Members`]).
 
 use async_trait::async_trait;
 use keyquake_cluster::NodeSpec;
 use keyquake_operator::{MemberChange, MemberRequests};
 
 use super::file::{Members, Task};
-use super::maintenance::{ByFile, unknown};
+use super::maintenance::{FileMaintenance, unknown};
 use super::names::NodeText;
 use super::text::{Names, fill};
 use crate::folder;
 
-impl ByFile {
+impl FileMaintenance {
     fn changes(&self) -> Result<&'static Members, String> {
         let members = self.file.members.as_ref();
-        members.ok_or_else(|| "the store's file has no [members]".to_owned())
+        members.ok_or_else(|| "the store file has no [members] section".to_owned())
     }
 
-    /// The request for a change.
+    /// Returns the request for a change.
     fn request_for(&self, change: MemberChange) -> Option<&'static Task> {
         let mut requests = self.file.members.as_ref()?.requests();
         requests.find_map(|(known, task)| (known == change).then_some(task))
     }
 
-    /// The names for a request to the leader about a node.
+    /// Returns the placeholders for a request to the leader about a node.
     fn names_about(&self, node: &NodeSpec, leader: &NodeSpec) -> Result<Names, String> {
         let mut names = self.names(node)?;
         names.extend(NodeText::of(leader).names_as("leader"));
@@ -31,7 +31,7 @@ impl ByFile {
 }
 
 #[async_trait]
-impl MemberRequests for ByFile {
+impl MemberRequests for FileMaintenance {
     fn has(&self, change: MemberChange) -> bool {
         self.request_for(change).is_some()
     }
@@ -43,12 +43,12 @@ impl MemberRequests for ByFile {
         leader: &NodeSpec,
     ) -> Result<(), String> {
         let task = self.request_for(change);
-        let task = task.ok_or_else(|| format!("the store's file has no `{change}`"))?;
+        let task = task.ok_or_else(|| format!("the store file does not define `{change}`"))?;
         let mut names = self.names_about(node, leader)?;
-        // Only a member has names there, such as its number.
+        // The lookup only yields placeholders, such as the member ID, for an existing member.
         let found = self.look_up(&self.changes()?.find, node, &names).await?;
         names.extend(found.unwrap_or_default());
-        self.carry_out(task, node, names).await.map(drop)
+        self.run_task(task, node, names).await.map(drop)
     }
 
     async fn is_member(&self, node: &NodeSpec, asked: &NodeSpec) -> Result<bool, String> {
@@ -69,7 +69,7 @@ impl MemberRequests for ByFile {
     fn wipe(&self, node: &NodeSpec) -> Result<(), String> {
         for path in [&node.data_dir, &NodeText::of(node).files] {
             let cleared = folder::clear(path);
-            cleared.map_err(|error| format!("{} can't be emptied: {error}", path.display()))?;
+            cleared.map_err(|error| format!("failed to clear {}: {error}", path.display()))?;
         }
         Ok(())
     }

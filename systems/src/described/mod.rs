@@ -1,7 +1,8 @@
-//! Stores that a file describes: how a node is started, which one leads, what clients can do.
+//! Stores described by a store file, which defines how to start a node, how to find the leader and what clients can
+//! do.
 //!
-//! [`file`] is the format, [`check`] refuses mistakes in it, [`names`] and [`text`] fill in the values
-//! of a node. [`DescribedSystem`] is then a [`System`] like those in code.
+//! [`file`] defines the format, [`check`] validates it, and [`names`] and [`text`] fill in a node's values.
+//! [`DescribedSystem`] then implements [`System`] like the stores that are defined in code.
 
 mod adapter;
 mod ask;
@@ -41,24 +42,24 @@ use crate::{addresses, aws, errors, etcd, nats, resp};
 pub(crate) use store::named;
 pub use store::{Store, in_folder};
 
-/// The release, unless the run names one: the program may be of any.
+/// The release name if the run does not specify one. The binary may be of any release.
 const UNNAMED: &str = "unnamed";
-/// A node that is paused must not hold up the question to the others.
-const ASK_WITHIN: Duration = Duration::from_millis(400);
-/// How long one write may take before another is tried.
-const WRITES_WITHIN: Duration = Duration::from_secs(1);
-const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// The register that is written to see whether the store serves. No workload uses it.
+/// The timeout for a query. It is short so that a paused node does not delay queries to the others.
+const QUERY_TIMEOUT: Duration = Duration::from_millis(400);
+/// The timeout for one probe write, after which it is retried.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The register that is written to check that the store is serving. No workload uses it.
 const PROBED: Key = Key::MAX;
 
 pub(crate) struct DescribedSystem {
     store: Store,
     programs: Programs,
-    /// The program of the clients, if they are one.
+    /// The adapter, if the clients use one.
     adapter: OnceLock<Arc<Adapter>>,
-    /// All nodes of the run, which texts about one of them may name.
+    /// All nodes of the run, which any node's templates may refer to.
     nodes: Mutex<Vec<NodeSpec>>,
-    /// How many of them are members when the run begins: the first ones.
+    /// The number of initial members, which are the first nodes.
     members: AtomicU16,
 }
 
@@ -77,7 +78,7 @@ impl DescribedSystem {
         self.store.file()
     }
 
-    /// The program for this release: by default the one on the `PATH`.
+    /// Returns the binary for this release. Defaults to the one in `PATH`.
     fn program(&self, release: &str) -> Result<PathBuf, SystemError> {
         match self.programs == Programs::NONE {
             true => self.store.on_path(),
@@ -85,19 +86,19 @@ impl DescribedSystem {
         }
     }
 
-    /// The port that clients use, if the file names no other.
+    /// Returns the port that clients use.
     fn client_port(&self) -> &'static str {
         let file = self.file();
         file.clients.port.as_ref().unwrap_or(&file.ports[0])
     }
 
-    /// All nodes of the run.
+    /// Returns all nodes of the run.
     fn all_nodes(&self) -> Vec<NodeSpec> {
         let nodes = self.nodes.lock();
         nodes.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The nodes as texts see them when the run begins.
+    /// Returns the nodes' template values as of the start of the run.
     fn texts(&self, nodes: &[NodeSpec]) -> Vec<NodeText> {
         let members = self.members.load(Ordering::Relaxed);
         let text = |node: &NodeSpec| NodeText {
@@ -107,7 +108,7 @@ impl DescribedSystem {
         nodes.iter().map(text).collect()
     }
 
-    /// The names for a question to this node; they were checked when the file was read.
+    /// Returns the placeholders for a query to this node. They were validated when the store file was read.
     fn names(&self, node: &NodeSpec) -> Names {
         let nodes = self.all_nodes();
         let texts = self.texts(&nodes);
@@ -127,7 +128,7 @@ impl DescribedSystem {
         Adapter::new(words.collect(), folder, log_dir.join("adapter.log"))
     }
 
-    /// Reads a register through a node, as its clients do.
+    /// Reads a register through a node, as a client would.
     async fn read(&self, node: &NodeSpec) -> Result<(), ClientError> {
         let read = Action::Read {
             key: PROBED,
@@ -144,9 +145,9 @@ impl DescribedSystem {
     ) -> Result<(), ClientError> {
         let connect = self.connect(nodes, Canary::of_seed(0));
         let mut client = connect.connect(Protocol::Resp, place);
-        errors::within(WRITES_WITHIN, async {
+        errors::within(PROBE_TIMEOUT, async {
             let completion = match self.capabilities(Protocol::Resp).queues {
-                // A store of queues has no registers. Each new client makes its queue, which is a write.
+                // A queue store has no registers. Each new client creates its queue, which counts as a write.
                 true => client
                     .invoke_object(&ObjectAction::peek(PROBED))
                     .await
@@ -170,12 +171,12 @@ impl DescribedSystem {
             let stream = TcpStream::connect(addresses::of(node, self.client_port())).await;
             stream.map_err(|error| errors::connect_failed(&error))
         };
-        let connected = errors::within(ASK_WITHIN, connect).await;
+        let connected = errors::within(QUERY_TIMEOUT, connect).await;
         connected.is_err_and(|error| error.kind == ConnectionRefused)
     }
 
-    /// Whether a node says that it is ready, if the file has a question for that.
-    async fn says_ready(&self, node: &NodeSpec) -> Result<(), ClientError> {
+    /// Checks that a node reports being ready, if the store file defines a readiness query.
+    async fn check_reports_ready(&self, node: &NodeSpec) -> Result<(), ClientError> {
         let Some(ready) = &self.file().ready else {
             return Ok(());
         };
@@ -185,7 +186,7 @@ impl DescribedSystem {
             let leader = self
                 .leader(&nodes)
                 .await
-                .ok_or_else(|| Rejected("no-leader").with("no node is known to lead"))?;
+                .ok_or_else(|| Rejected("no-leader").with("no leader is known"))?;
             let leader = nodes.iter().find(|node| node.index == leader);
             names.extend(
                 leader
@@ -193,14 +194,14 @@ impl DescribedSystem {
                     .flat_map(|node| NodeText::of(node).names_as("leader")),
             );
         }
-        let answer = ask::ask(&ready.ask, self.client_port(), node, &names, ASK_WITHIN).await?;
+        let answer = ask::ask(&ready.ask, self.client_port(), node, &names, QUERY_TIMEOUT).await?;
         match ready
             .any
             .iter()
             .any(|pairs| ask::all_same(pairs, &answer, &names))
         {
             true => Ok(()),
-            false => Err(Rejected("not-ready").with(format!("[ready] was answered {answer}"))),
+            false => Err(Rejected("not-ready").with(format!("the response to [ready] does not match: {answer}"))),
         }
     }
 }
@@ -245,7 +246,7 @@ impl System for DescribedSystem {
             let launch = launch::launch(file, &texts, place, options.encryption.then_some(1));
             let mut launch = launch.map_err(|name| SystemError::StoreFile {
                 file: file.name.clone(),
-                reason: format!("there is no name {{{name}}}"),
+                reason: format!("unknown placeholder {{{name}}}"),
             })?;
             launch.env.extend(options.env.iter().cloned());
             Ok(NodeSpec {
@@ -269,7 +270,7 @@ impl System for DescribedSystem {
 
     async fn ready(&self, node: &NodeSpec, deadline: Instant) -> Result<(), SystemError> {
         loop {
-            let seen = match self.says_ready(node).await {
+            let seen = match self.check_reports_ready(node).await {
                 Ok(()) => self.read(node).await,
                 not_ready => not_ready,
             };
@@ -281,12 +282,12 @@ impl System for DescribedSystem {
                 }
                 return Err(SystemError::NotReady {
                     node: node.id.clone(),
-                    waiting_for: "it does not answer a read",
+                    waiting_for: "it does not respond to reads",
                     last,
                     log: node.log_dir.join(format!("{}.log", node.id)),
                 });
             }
-            sleep_until(deadline.min(Instant::now() + LOOK_EVERY)).await;
+            sleep_until(deadline.min(Instant::now() + POLL_INTERVAL)).await;
         }
     }
 
@@ -305,21 +306,21 @@ impl System for DescribedSystem {
                     let written = self.probe(nodes, place, write).await;
                     written.map(|()| leader).map_err(|error| error.text)
                 }
-                None => Err("no node says that it leads".to_owned()),
+                None => Err("no node reports being the leader".to_owned()),
             };
             match written {
                 Ok(leader) => return Ok(leader),
                 Err(last) if Instant::now() >= deadline => return Err(SystemError::NoLeader(last)),
-                Err(_) => sleep_until(deadline.min(Instant::now() + LOOK_EVERY)).await,
+                Err(_) => sleep_until(deadline.min(Instant::now() + POLL_INTERVAL)).await,
             }
         }
     }
 
     async fn leader(&self, nodes: &[NodeSpec]) -> Option<u16> {
-        // A single node leads if it serves, whatever it says of a cluster.
+        // A single node is the leader if it is serving, regardless of what it reports about a cluster.
         let leader = self.file().leader.as_ref();
         let Some(leader) = leader.filter(|_| nodes.len() > 1) else {
-            // Without a leader, the first node that serves is as good as any.
+            // If there is no leader to look for, any node that is serving will do.
             let ready = join_all(nodes.iter().map(|node| self.read(node))).await;
             let first = ready.iter().position(Result::is_ok)?;
             return Some(nodes[first].index);
@@ -327,9 +328,9 @@ impl System for DescribedSystem {
         let names: Vec<Names> = nodes.iter().map(|node| self.names(node)).collect();
         let port = self.client_port();
         let asked = nodes.iter().zip(&names);
-        let asked = asked.map(|(node, names)| ask::ask(&leader.ask, port, node, names, ASK_WITHIN));
+        let asked = asked.map(|(node, names)| ask::ask(&leader.ask, port, node, names, QUERY_TIMEOUT));
         let answers = join_all(asked).await;
-        // For each node: the highest term in which it is said to lead, and how many say so.
+        // For each node, the highest term in which it is reported as the leader, and the number of such reports.
         let mut votes = vec![(0, 0); nodes.len()];
         for (place, answer) in answers.iter().enumerate() {
             let Ok(answer) = answer else { continue };
@@ -358,7 +359,7 @@ impl System for DescribedSystem {
             .copied()
             .enumerate()
             .max_by_key(|(_, votes)| *votes);
-        // A single node may name a leader that the others have replaced.
+        // Require a majority, because a single node may name a leader that the others have replaced.
         let members = self.members.load(Ordering::Relaxed).into();
         let enough = match leader.names {
             Some(_) => nodes.len().min(members) / 2 + 1,
@@ -412,7 +413,7 @@ impl System for DescribedSystem {
         };
         let promised = match file.promises.reads {
             Reads::Latest | Reads::LatestAtLeader | Reads::LateAtFormerLeader => all,
-            // Everything else that reads would be taken for a promise.
+            // Any other workload with reads would be checked against a guarantee that the store does not make.
             Reads::Late => Capabilities {
                 late_reads: true,
                 ..Capabilities::NONE
@@ -450,7 +451,7 @@ impl System for DescribedSystem {
     }
 
     fn maintenance(&self, nodes: &[NodeSpec]) -> Option<Arc<dyn Maintenance>> {
-        Some(Arc::new(maintenance::ByFile {
+        Some(Arc::new(maintenance::FileMaintenance {
             file: self.file(),
             nodes: self.texts(nodes),
         }))

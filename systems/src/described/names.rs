@@ -1,4 +1,4 @@
-//! The names that a store's file can use, with their values for a node.
+//! The placeholders that a store file can use, and their values for a node.
 
 use std::path::PathBuf;
 
@@ -8,19 +8,19 @@ use sha2::{Digest, Sha256};
 use super::file::StoreFile;
 use super::text::{Names, fill};
 
-/// The folder of all files for nodes, in a run's folder.
+/// The subdirectory of a run that contains the files written for the nodes.
 pub(super) const FILES: &str = "files";
 
-/// A node as the texts of a store's file see it.
+/// The values of a node that templates in a store file can use.
 #[derive(Clone)]
 pub(super) struct NodeText {
     pub id: String,
     pub addresses: NodeAddresses,
     pub data_dir: PathBuf,
-    /// The folder of the files that are written for it.
+    /// The directory of the files that are written for the node.
     pub files: PathBuf,
     pub program: PathBuf,
-    /// Whether it belongs to the cluster, rather than being a spare.
+    /// Whether the node is a cluster member rather than a spare.
     pub is_member: bool,
 }
 
@@ -36,7 +36,7 @@ impl NodeText {
         }
     }
 
-    /// The public names with another one in front: `{n1.ip}`.
+    /// Returns the public placeholders with a prefix, such as `{n1.ip}`.
     pub fn names_as(&self, prefix: &str) -> Names {
         let names = self.public().into_iter();
         names
@@ -44,7 +44,7 @@ impl NodeText {
             .collect()
     }
 
-    /// The names that are the same for every reader of the cluster.
+    /// Returns the placeholders that other nodes may refer to: the ID, IP address and ports.
     fn public(&self) -> Names {
         let ports = self.addresses.ports.iter();
         let ports = ports.map(|(name, port)| (name.clone(), port.to_string()));
@@ -54,14 +54,14 @@ impl NodeText {
     }
 }
 
-/// Beside the data and the logs of the run.
+/// Returns the directory of a node's files, which is next to the run's data and logs.
 fn files_of(spec: &NodeSpec) -> PathBuf {
     let run = spec.log_dir.parent().unwrap_or(&spec.log_dir);
     run.join(FILES).join(&spec.id)
 }
 
-/// All names for the node at this place. `key` is the number of the key that it starts with; without
-/// encryption there is none. The error is an unknown name.
+/// Returns all placeholders for the node at index `place`. `key` is the number of the key that the node starts with,
+/// or `None` without encryption. The error is an unknown placeholder.
 pub(super) fn names(
     file: &StoreFile,
     nodes: &[NodeText],
@@ -108,7 +108,7 @@ pub(super) fn names(
     Ok(names)
 }
 
-/// The key of this number, as 64 hexadecimal digits. All runs have the same ones: they protect nothing.
+/// Returns the key with this number as 64 hex digits. All runs use the same keys, because they protect nothing.
 pub(super) fn key_text(number: u32) -> String {
     let digest = Sha256::digest(format!("key {number} of a test"));
     digest.iter().map(|byte| format!("{byte:02x}")).collect()

@@ -1,4 +1,4 @@
-//! The stores that files describe: those that come with the suite, and those of users.
+//! Stores described by store files, both built-in and user-defined.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -12,7 +12,7 @@ use super::file::StoreFile;
 use crate::programs::on_path;
 use crate::system::SystemError;
 
-/// The files of the stores that come with the suite.
+/// The built-in store files.
 const BUILT_IN: &[&str] = &[
     include_str!("redis.toml"),
     include_str!("redis-sentinel.toml"),
@@ -23,13 +23,13 @@ const BUILT_IN: &[&str] = &[
 static STORES: LazyLock<Vec<Store>> = LazyLock::new(|| {
     let stores = BUILT_IN.iter().map(|text| {
         let store = Store::parse(text, None);
-        store.unwrap_or_else(|error| unreachable!("a built-in file is wrong: {error}"))
+        store.unwrap_or_else(|error| unreachable!("a built-in store file is invalid: {error}"))
     });
     stores.collect()
 });
 
-/// A store's file. Each distinct one is kept for as long as the process lives, so that names of stores are
-/// small and can be copied.
+/// A handle to a store file. Each distinct file is interned for the lifetime of the process, so that handles are
+/// small and `Copy`.
 #[derive(Clone, Copy)]
 pub struct Store(&'static StoreFile);
 
@@ -38,7 +38,7 @@ impl Store {
         &STORES
     }
 
-    /// Reads the file of a user's store.
+    /// Reads a user's store file.
     pub fn read(path: &Path) -> Result<Store, SystemError> {
         let failed = |reason: String| SystemError::StoreFile {
             file: path.display().to_string(),
@@ -59,7 +59,7 @@ impl Store {
         Ok(Store::keep(file))
     }
 
-    /// A store that a plan describes.
+    /// Creates a store from a description that is embedded in a plan.
     pub(crate) fn embedded(file: StoreFile) -> Result<Store, String> {
         check(&file, None)?;
         Ok(Store::keep(file))
@@ -123,11 +123,11 @@ impl fmt::Debug for Store {
 }
 
 thread_local! {
-    /// The folder of the file that is being read.
+    /// The directory of the file that is currently being read.
     static FOLDER: RefCell<PathBuf> = RefCell::default();
 }
 
-/// Reads a file that may name stores by paths: these are from its folder.
+/// Runs `read` with store paths resolved relative to `folder`, the directory of the file being read.
 pub fn in_folder<T>(folder: &Path, read: impl FnOnce() -> T) -> T {
     let before = FOLDER.replace(folder.to_owned());
     let read = read();
@@ -135,7 +135,7 @@ pub fn in_folder<T>(folder: &Path, read: impl FnOnce() -> T) -> T {
     read
 }
 
-/// The store that a word names in a plan or on the command line: by the path of its file, or by its name.
+/// Resolves a store given in a plan or on the command line, either by the path of its file or by its name.
 pub(crate) fn named(word: &str) -> Result<Option<Store>, SystemError> {
     let is_path = word.contains('/') || word.ends_with(".toml");
     match is_path {

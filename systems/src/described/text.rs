@@ -1,12 +1,12 @@
-//! Texts of a store's file, in which `{name}` stands for a value of the node.
+//! Templates in a store file, in which `{name}` is a placeholder for one of a node's values.
 
 use std::collections::BTreeMap;
 
-/// The values by name.
+/// The values of placeholders by name.
 pub(super) type Names = BTreeMap<String, String>;
 
-/// Replaces each `{name}`. Braces around anything else stay, as JSON and other formats have them, and so
-/// does `${name}` of a shell. The error is the first unknown name.
+/// Replaces each `{name}` placeholder. Other braces, such as those in JSON, and a shell's `${name}` are left
+/// unchanged. The error is the first unknown placeholder.
 pub(super) fn fill(text: &str, names: &Names) -> Result<String, String> {
     let mut filled = String::with_capacity(text.len());
     let mut rest = text;
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_names_are_replaced() {
+    fn replaces_only_placeholders() {
         let names = [("ip", "127.0.0.1"), ("n1.client", "2379")];
         let names = names.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let names = Names::from(names);

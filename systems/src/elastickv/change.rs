@@ -1,5 +1,4 @@
-//! The flags that a node can change during its life: its release, and those of encryption.
-//! Everything else about a node stays what [`super::launch`] made it.
+//! Changes a node's release and encryption flags during a run. Everything else stays as [`super::launch`] set it up.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -19,11 +18,11 @@ use crate::system::SystemError;
 
 const RELEASE: &str = "--release=";
 
-/// How long a node may take to answer right after it became ready.
-const ASK_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for a query right after the node became ready.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The flags of encryption and release that a node's program takes. A release that names no stage
-/// is an unknown program: it gets all.
+/// Returns the release and encryption flags that a node's binary accepts. If the release is not a known stage, the
+/// binary is unknown and gets all flags.
 pub(super) fn flags(
     name: SystemName,
     id: &str,
@@ -60,7 +59,7 @@ pub(super) fn program(
 ) -> Result<PathBuf, SystemError> {
     if name == SystemName::Reference && programs.other.is_none() {
         return std::env::current_exe().map_err(|source| SystemError::Io {
-            what: "find the suite's own executable, which holds the reference store".to_owned(),
+            what: "find the keyquake binary, which contains the reference store".to_owned(),
             source,
         });
     }
@@ -75,8 +74,8 @@ pub(super) fn changed(
 ) -> Result<NodeSpec, SystemError> {
     let files = key_files(node);
     let mut setup = setup::given(node, &files).map_err(SystemError::Flags)?;
-    // Every release takes the path. A node that has it alone, because its release takes no other flag,
-    // gets the others with the first release that takes them.
+    // Every release accepts the sidecar path. If a node has only that flag because its release accepts no others, it
+    // gets the others with the first release that accepts them.
     let had_all = takes(name, &node.release, EncryptionFlag::Enabled);
     if !had_all && setup.sidecar != SidecarPath::Off {
         (setup.enabled, setup.kek) = (true, KekFile::Own);
@@ -94,7 +93,7 @@ pub(super) fn changed(
     Ok(node)
 }
 
-/// Refuses a flag of the change that the program doesn't take.
+/// Rejects a change that sets a flag which the binary doesn't accept.
 fn check_taken(name: SystemName, node: &NodeSpec, change: &FlagChange) -> Result<(), SystemError> {
     let kek = change.kek.is_some_and(|kek| kek != KekFile::Absent);
     let asked = [
@@ -117,14 +116,14 @@ fn check_taken(name: SystemName, node: &NodeSpec, change: &FlagChange) -> Result
     }
 }
 
-/// Asks the node whether the change is in force.
+/// Queries the node to verify that the change has taken effect.
 pub(super) async fn check(
     name: SystemName,
     node: &NodeSpec,
     change: &Roll,
 ) -> Result<String, String> {
-    let client = AdminClient::new(addresses::of(node, GRPC).to_string(), ASK_TIMEOUT);
-    let no_answer = |error: AdminError| format!("it does not say what it is: {error}");
+    let client = AdminClient::new(addresses::of(node, GRPC).to_string(), QUERY_TIMEOUT);
+    let no_answer = |error: AdminError| format!("failed to query the node's build and flags: {error}");
     let setup = setup::given(node, &key_files(node))?;
     let capability = client.capability().await.map_err(no_answer)?;
     let report = NodeReport {
@@ -141,8 +140,8 @@ struct NodeReport {
     capable: bool,
 }
 
-/// Whether a node was given a sidecar path, by its answer about its keys: the one flag that
-/// every release tells about, with keys and without.
+/// Determines from the response to `GetSidecarState` whether a node was given a sidecar path. This is the only flag
+/// that every release reveals, with or without keys.
 fn has_path(state: AdminResult<SidecarStateReport>) -> AdminResult<bool> {
     match state {
         Ok(_) => Ok(true),
@@ -155,9 +154,8 @@ fn has_path(state: AdminResult<SidecarStateReport>) -> AdminResult<bool> {
     }
 }
 
-/// Whether a node's report fits the change. The reference store names its release in its build.
-/// Only a missing capability counts: a node that claims one without all flags is found by the
-/// cutovers.
+/// Checks that a node's report matches the change. The reference store includes its release in its build name. Only a
+/// missing capability is an error here. A node that claims to be capable without all flags is caught by the cutovers.
 fn check_report(
     name: SystemName,
     report: &NodeReport,
@@ -180,10 +178,10 @@ fn check_report(
         rotate_on_startup: setup.rotate_on_startup,
         ..Setup::full(setup.release)
     };
-    // Releases before the cutovers need not be capable; from then on a node with all three flags is.
+    // Releases that predate the cutovers need not be capable. In later ones, a node with all three flags must be.
     let lacks = *setup == full && setup.release >= Release::R6D && !capable;
     if other_release || other_path || lacks {
-        Err(format!("it says it is {shown}"))
+        Err(format!("the node reports {shown}"))
     } else {
         Ok(shown)
     }

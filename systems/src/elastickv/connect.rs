@@ -1,4 +1,4 @@
-//! Makes clients of running nodes.
+//! Creates clients for running nodes.
 
 use keyquake_cluster::NodeSpec;
 use keyquake_formats::canary::Canary;
@@ -48,7 +48,8 @@ impl Connect for Connector {
     }
 }
 
-/// gRPC has single-key calls only, and the reference store has neither streams nor the protocols of AWS.
+/// Returns what a protocol supports. gRPC has only single-key calls, and the reference store has neither streams nor
+/// the AWS protocols.
 pub(super) fn capabilities(store: SystemName, protocol: Protocol) -> Capabilities {
     let is_reference = store == SystemName::Reference;
     match protocol {

@@ -1,9 +1,9 @@
-//! Keeps, restores and tampers with the files of a stopped node.
+//! Saves, restores and tampers with the files of a stopped node.
 //!
-//! Copies lie in the run's folder, `saved/<id>`: `kept` is what a plan saved, `before` what the
-//! last tampering changed, as it was. Files without tampering are never put back: a log would
-//! forget what its node has acknowledged since. Folders that a node is given stay the same folders
-//! (a container has them mounted); only their contents are replaced.
+//! Copies are stored in `saved/<id>` in the run directory. `kept` holds what a plan saved, and `before` holds the
+//! originals of what the last tampering changed. Files that were not tampered with are never restored, because a log
+//! would lose what its node has acknowledged since. A node's directories are never recreated, because a container has
+//! them mounted. Only their contents are replaced.
 
 mod raft_files;
 
@@ -25,12 +25,12 @@ use crate::folder::clear;
 const SAVED: &str = "saved";
 const KEPT: &str = "kept";
 const BEFORE: &str = "before";
-/// The two parts of every copy.
+/// The two subdirectories of every copy.
 const DATA: &str = "data";
 const KEYS: &str = "keys";
-/// Beside a copy of data in `before`: a summary of the log that the tampering left.
+/// A file next to the data copy in `before` that summarizes the log as the tampering left it.
 const LOG: &str = "log";
-/// With this epoch a node can start once more, and then never again.
+/// With this epoch, a node can start exactly once more.
 const EPOCH_NEAR: u64 = 0xFFFE;
 const EPOCH_LAST: u64 = 0xFFFF;
 
@@ -59,20 +59,20 @@ impl NodeFiles {
         self.run.join(SAVED).join(of).join(which)
     }
 
-    /// Keeps a copy of data and sidecar, in place of an earlier copy.
+    /// Saves a copy of the data and the sidecar, replacing any earlier copy.
     pub fn save(&self) -> Result<String, String> {
         let kept = self.copy(&self.id, KEPT);
         let bytes = self.keep(&kept)?;
-        Ok(format!("{} bytes of {} were copied", bytes, self.id))
+        Ok(format!("copied {} bytes from {}", bytes, self.id))
     }
 
     fn keep(&self, to: &Path) -> Result<u64, String> {
         let copied = replace(&to.join(DATA), &self.data)
             .and_then(|data| Ok(data + replace_keys(&to.join(KEYS), &self.keys)?));
-        copied.map_err(|error| format!("{} can't be copied to {}: {error}", self.id, to.display()))
+        copied.map_err(|error| format!("failed to copy {} to {}: {error}", self.id, to.display()))
     }
 
-    /// Keeps the files that a tampering will change.
+    /// Backs up the files that a tampering will change.
     fn keep_before(&self, what: &[Tamper]) -> Result<(), String> {
         let before = self.copy(&self.id, BEFORE);
         let gone = match fs::remove_dir_all(&before) {
@@ -86,38 +86,38 @@ impl NodeFiles {
         kept.and_then(|_| replace_keys(&before.join(KEYS), &self.keys))
             .map_err(|error| {
                 let to = before.display();
-                format!("{} can't be copied to {to}: {error}", self.id)
+                format!("failed to copy {} to {to}: {error}", self.id)
             })?;
         Ok(())
     }
 
-    /// Notes the state of the log after a tampering with the data.
+    /// Records the state of the log after the data was tampered with.
     fn note_log(&self) -> Result<(), String> {
         let file = self.copy(&self.id, BEFORE).join(LOG);
         let log = RaftFiles::of(&self.data)?.summary();
         fs::write(&file, log).map_err(|error| format!("{}: {error}", file.display()))
     }
 
-    /// Puts back what the last tampering changed.
+    /// Restores what the last tampering changed.
     fn undo(&self) -> Result<String, String> {
         let (id, before) = (&self.id, self.copy(&self.id, BEFORE));
         if !before.exists() {
-            return Err(format!("{id} was not tampered with before"));
+            return Err(format!("nothing to undo: {id} has not been tampered with"));
         }
         if !before.join(DATA).exists() {
             let copied = replace_keys(&self.keys, &before.join(KEYS));
-            copied.map_err(|error| format!("the sidecar of {id} can't be put back: {error}"))?;
-            return Ok(format!("the sidecar of {id} is as it was before"));
+            copied.map_err(|error| format!("failed to restore the sidecar of {id}: {error}"))?;
+            return Ok(format!("restored the sidecar of {id}"));
         }
         let left = fs::read_to_string(before.join(LOG)).unwrap_or_default();
         if RaftFiles::of(&self.data)?.summary() != left {
             return Ok(format!(
-                "data and sidecar of {id} were left as they are: its log has been written to since \
-                 they were tampered with, and would forget that"
+                "did not restore the data and sidecar of {id}, because that would lose log entries written since \
+                 the tampering"
             ));
         }
         self.put_back(&before)?;
-        Ok(format!("data and sidecar of {id} are as they were before"))
+        Ok(format!("restored the data and sidecar of {id}"))
     }
 
     fn put_back(&self, from: &Path) -> Result<u64, String> {
@@ -125,15 +125,15 @@ impl NodeFiles {
             .and_then(|data| Ok(data + replace_keys(&self.keys, &from.join(KEYS))?));
         copied.map_err(|error| {
             format!(
-                "{} can't be put back from {} ({error}); a `save` of it has to come before",
+                "failed to restore {} from {} ({error}); add a `save` step for the node first",
                 self.id,
                 from.display()
             )
         })
     }
 
-    /// Tampers with the files, in this order; `from` is the node that a clone is made of.
-    /// [`Tamper::Undone`] puts the former files back. Returns a description of each change.
+    /// Applies the tamperings in order and returns a description of each change. `from` is the source node for a
+    /// clone. [`Tamper::Undone`] restores the previous files.
     pub fn tamper(&self, what: &[Tamper], from: Option<&str>) -> Result<Vec<String>, String> {
         let is_new = what.first().is_some_and(|first| *first != Tamper::Undone);
         if is_new {
@@ -153,58 +153,57 @@ impl NodeFiles {
         Ok(match what {
             Tamper::SidecarRemoved => {
                 fs::remove_file(&self.sidecar).map_err(io)?;
-                format!("{sidecar} was removed")
+                format!("removed {sidecar}")
             }
             Tamper::SidecarOlder => {
                 let older = kept.join(KEYS).join(file_name(&self.sidecar));
                 if kept.exists() && !older.exists() && !self.sidecar.exists() {
-                    return Ok("there is no sidecar, as when it was saved".to_owned());
+                    return Ok("there is no sidecar, as in the saved copy".to_owned());
                 }
                 if kept.exists() && !older.exists() {
                     fs::remove_file(&self.sidecar).map_err(io)?;
                     return Ok(format!(
-                        "{sidecar} was removed: there was none when it was saved"
+                        "removed {sidecar}, because there was none when the node was saved"
                     ));
                 }
                 fs::copy(&older, &self.sidecar).map_err(|error| {
                     format!("{}: {error}; save the node first", older.display())
                 })?;
-                format!("{sidecar} was replaced by the copy that was saved")
+                format!("replaced {sidecar} with the saved copy")
             }
             Tamper::SidecarCorrupt => {
                 let mut bytes = fs::read(&self.sidecar).map_err(io)?;
-                // A control character is nowhere legal in JSON but between tokens, and these
-                // are too many to fall between two.
+                // NUL is never valid inside a JSON token, and 16 bytes are too many to fit between two tokens.
                 let middle = bytes.len() / 2;
                 let end = bytes.len().min(middle + 16);
                 bytes[middle..end].fill(0);
                 fs::write(&self.sidecar, bytes).map_err(io)?;
-                format!("bytes {middle} to {end} of {sidecar} were overwritten")
+                format!("overwrote bytes {middle} to {end} of {sidecar}")
             }
             Tamper::SidecarEpochLast => self.set_epoch(EPOCH_LAST)?,
             Tamper::SidecarEpochNear => self.set_epoch(EPOCH_NEAR)?,
             Tamper::SidecarCutover => self.edit(|sidecar| {
                 let field = "raft_envelope_cutover_index";
                 let index = sidecar.get(field).and_then(Value::as_u64).unwrap_or(0);
-                let lower = index.checked_sub(1).ok_or("it has no raft cutover")?;
+                let lower = index.checked_sub(1).ok_or("the sidecar has no raft cutover")?;
                 sidecar[field] = lower.into();
                 Ok(format!(
-                    "its raft cutover was lowered from {index} to {lower}"
+                    "lowered the raft cutover index from {index} to {lower}"
                 ))
             })?,
             Tamper::DataOlder => {
                 self.put_back(&kept)?;
-                format!("data and sidecar of {id} are those that were saved")
+                format!("replaced the data and sidecar of {id} with the saved copy")
             }
             Tamper::DataCloned => {
-                let from = from.ok_or("no other node was saved before")?;
+                let from = from.ok_or("no other node was saved; add a `save` step for the node to clone")?;
                 self.put_back(&self.copy(from, KEPT))?;
-                format!("data and sidecar of {id} are those that were saved of {from}")
+                format!("replaced the data and sidecar of {id} with the saved copy of {from}")
             }
             Tamper::DataWiped => {
                 let wiped = clear(&self.data).and_then(|()| clear(&self.keys));
-                wiped.map_err(|error| format!("{id} can't be wiped: {error}"))?;
-                format!("data and sidecar of {id} were removed")
+                wiped.map_err(|error| format!("failed to wipe {id}: {error}"))?;
+                format!("removed the data and sidecar of {id}")
             }
             Tamper::Undone => self.undo()?,
         })
@@ -215,15 +214,15 @@ impl NodeFiles {
             let active = sidecar.pointer("/active/storage").and_then(Value::as_u64);
             let key = active
                 .filter(|&key| key != 0)
-                .ok_or("it has no active storage key")?;
+                .ok_or("the sidecar has no active storage key")?;
             let row = sidecar.pointer_mut(&format!("/keys/{key}"));
-            row.ok_or("its active storage key is not among its keys")?["local_epoch"] =
+            row.ok_or("the active storage key is missing from the sidecar's keys")?["local_epoch"] =
                 epoch.into();
-            Ok(format!("the epoch of key {key} was set to {epoch}"))
+            Ok(format!("set the epoch of key {key} to {epoch}"))
         })
     }
 
-    /// Changes fields of the sidecar, and leaves the others.
+    /// Modifies some fields of the sidecar and preserves the others.
     fn edit(
         &self,
         change: impl FnOnce(&mut Value) -> Result<String, &'static str>,
@@ -238,14 +237,14 @@ impl NodeFiles {
         Ok(format!("{file}: {done}"))
     }
 
-    /// Names, sizes and digests of all files in the sidecar's folder.
+    /// Returns the names, sizes and digests of all files in the sidecar's directory.
     pub fn fingerprint(&self) -> Result<String, String> {
         let folder = self.keys.display();
         let mut files = Vec::new();
         let entries = match fs::read_dir(&self.keys) {
             Ok(entries) => entries,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Ok(format!("{folder} is not there"));
+                return Ok(format!("{folder} does not exist"));
             }
             Err(error) => return Err(format!("{folder}: {error}")),
         };
@@ -258,17 +257,17 @@ impl NodeFiles {
                 .map(|byte| format!("{byte:02x}"))
                 .collect();
             files.push(format!(
-                "{} of {} bytes with SHA-256 {digest}…",
+                "{} ({} bytes, SHA-256 {digest}…)",
                 file_name(&path),
                 bytes.len()
             ));
         }
         files.sort();
-        Ok(format!("{folder} holds [{}]", files.join(", ")))
+        Ok(format!("{folder} contains [{}]", files.join(", ")))
     }
 }
 
-/// Whether the tampering changes more than the sidecar.
+/// Returns true if the tampering changes more than the sidecar.
 fn changes_data(what: &Tamper) -> bool {
     use Tamper::{DataCloned, DataOlder, DataWiped};
     matches!(what, DataOlder | DataCloned | DataWiped)
@@ -279,9 +278,9 @@ fn file_name(path: &Path) -> String {
         .map_or_else(String::new, |name| name.to_string_lossy().into_owned())
 }
 
-/// Makes a folder hold exactly the files of another; returns the bytes copied.
+/// Replaces the contents of `to` with those of `from`, and returns the number of bytes copied.
 fn replace(to: &Path, from: &Path) -> io::Result<u64> {
-    // Read first, so that nothing is lost if the source folder is missing.
+    // List the source first, so that nothing is deleted if it is missing.
     let entries = fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()?;
     fs::create_dir_all(to)?;
     clear(to)?;
@@ -297,7 +296,7 @@ fn replace(to: &Path, from: &Path) -> io::Result<u64> {
     Ok(bytes)
 }
 
-/// Like [`replace`], for the folder of a sidecar, which a run without keys does not have.
+/// Like [`replace`], but for the sidecar directory, which does not exist in a run without keys.
 fn replace_keys(to: &Path, from: &Path) -> io::Result<u64> {
     match from.exists() {
         true => replace(to, from),

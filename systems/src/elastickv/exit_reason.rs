@@ -1,7 +1,7 @@
-//! Why a process ended by itself, from the last lines of its log.
+//! Determines from the last lines of its log why a process exited on its own.
 //!
-//! elastickv logs its errors as sentences, the reference store puts the error's name before them;
-//! both are read alike.
+//! elastickv logs only the message of an error, while the reference store prefixes it with the error's name. Both
+//! forms are supported.
 
 use std::io;
 use std::path::Path;
@@ -10,7 +10,7 @@ use keyquake_operator::ExitReason;
 
 use super::process_log;
 
-/// Sentences of the store, and the name of the error each belongs to.
+/// Error messages of the store, each with the name of its error.
 const SENTENCES: [(&str, &str); 17] = [
     (
         "sidecar present on disk but --encryption-enabled is not set",
@@ -26,7 +26,7 @@ const SENTENCES: [(&str, &str); 17] = [
         "does not support durable directory sync",
         "ErrUnsupportedFilesystem",
     ),
-    // The same probe, if even its file can't be created.
+    // The same probe, when it cannot even create its file.
     ("for fsync support", "ErrUnsupportedFilesystem"),
     (
         "requested index is unavailable due to compaction",
@@ -54,7 +54,7 @@ const SENTENCES: [(&str, &str); 17] = [
     ),
 ];
 
-/// Epoch refusals are worded in several ways; each has these two pieces.
+/// The various wordings of an epoch rollback. A line must contain both parts of a pair.
 const EPOCHS: [(&str, &str); 4] = [
     ("local_epoch rollback", "registry"),
     ("writer-registry has no row", ""),
@@ -62,7 +62,7 @@ const EPOCHS: [(&str, &str); 4] = [
     ("is behind registry last_seen", ""),
 ];
 
-/// Texts of a process that can't apply an entry.
+/// Messages of a process that cannot apply an entry.
 const HALTS: [&str; 5] = [
     "apply requested halt",
     "FSM apply failed; halting apply",
@@ -71,10 +71,10 @@ const HALTS: [&str; 5] = [
     "the node halted at entry",
 ];
 
-/// The text of a process that replaces entries by a snapshot.
+/// The message of a process that installs a snapshot.
 const INSTALLS: &str = "installing a snapshot";
 
-/// Texts before the reason why a process ends or doesn't start.
+/// Phrases that introduce the reason why a process exits or refuses to start.
 const REFUSALS: [&str; 6] = [
     "startup guard",
     "failed to load KEK from",
@@ -84,8 +84,8 @@ const REFUSALS: [&str; 6] = [
     "encryption: ",
 ];
 
-/// Texts of a crash or a refused command line, where a process gives no reason. The first line with
-/// such a text counts: a usage text or a trace follows it.
+/// Messages of a crash or an invalid command line, used if the process gives no other reason. The first matching line
+/// is used, because a usage text or stack trace follows it.
 const CRASHES: [&str; 8] = [
     "flag provided but not defined",
     "unexpected argument",
@@ -97,16 +97,16 @@ const CRASHES: [&str; 8] = [
     "engine stopped: ",
 ];
 
-/// The suite's note in a log before the exit code of a process that ended by itself.
+/// The suite's log marker before the exit code of a process that exited on its own.
 const EXITED: &str = " --- exited with code ";
 
-/// Prefix of every line that the suite writes itself, after the time.
+/// The marker after the timestamp in every line that the suite itself writes.
 const SUITE: &str = " --- ";
 
-/// Separator between an error of elastickv and its trace, as its logger escapes it.
+/// The separator between an elastickv error and its stack trace, as escaped by its logger.
 const TRACE: &str = "\\n(1) attached stack trace";
 
-/// Log levels that never hold a reason, as the stores' loggers write them.
+/// Log levels that never contain an exit reason, in the formats of the stores' loggers.
 const QUIET: [&str; 8] = [
     " INFO ",
     " WARN ",
@@ -118,19 +118,19 @@ const QUIET: [&str; 8] = [
     "\"level\":\"WARN\"",
 ];
 
-/// Reads the reason from a log, beginning at a byte; only lines of the process that was started
-/// last count. If no line gives a known reason and the process has exited with a code, its last
-/// words are the reason.
+/// Reads the exit reason from a log, starting at byte offset `from`. Only the lines of the most recently started
+/// process are considered. If no line has a known reason and the process exited with an error code, its last line is
+/// the reason.
 pub fn exit_reason(log: &Path, from: u64) -> io::Result<Option<ExitReason>> {
     Ok(of_text(&process_log::read(log, from)?))
 }
 
-/// Like [`exit_reason`], for the lines of one process.
+/// Like [`exit_reason`], but for the lines of one process.
 pub fn reason_of(lines: &[String]) -> Option<ExitReason> {
     of_text(&lines.join("\n"))
 }
 
-/// A halt outweighs what the process says while it goes down because of it.
+/// Extracts the exit reason. A halt takes precedence over whatever the process logs while it shuts down.
 fn of_text(text: &str) -> Option<ExitReason> {
     let is_quiet = |line: &&str| QUIET.iter().any(|level| line.contains(level));
     let loud: Vec<_> = text.lines().filter(|line| !is_quiet(line)).collect();
@@ -157,7 +157,7 @@ fn of_text(text: &str) -> Option<ExitReason> {
     let crashed = line.is_none();
     let line = line
         .or_else(|| loud.iter().find(is_crash))
-        .or_else(|| last_words(text, &loud))?;
+        .or_else(|| last_error_line(text, &loud))?;
     Some(ExitReason {
         name: name(line),
         halted: false,
@@ -168,15 +168,14 @@ fn of_text(text: &str) -> Option<ExitReason> {
     })
 }
 
-/// The last line of a process that has exited with an error code. A process that was killed had no
-/// last words.
-fn last_words<'a>(text: &str, loud: &'a [&'a str]) -> Option<&'a &'a str> {
+/// Returns the last line of a process that exited with an error code. Returns `None` for a process that was killed.
+fn last_error_line<'a>(text: &str, loud: &'a [&'a str]) -> Option<&'a &'a str> {
     let (_, code) = text.rsplit_once(EXITED)?;
     let is_own = |line: &&&str| !line.contains(SUITE) && !message(line).is_empty();
     (!code.starts_with("0\n")).then(|| loud.iter().rfind(is_own))?
 }
 
-/// The error's name in a line, or the name for the sentence in it.
+/// Returns the error name in a line, or the name that corresponds to its message.
 fn name(line: &str) -> Option<String> {
     let named = line
         .split(|c: char| !c.is_ascii_alphanumeric())
@@ -198,7 +197,7 @@ fn name(line: &str) -> Option<String> {
         .then(|| "ErrLocalEpochRollback".to_owned())
 }
 
-/// `entry_index=17`, or the same in JSON.
+/// Parses `entry_index=17` or its JSON equivalent.
 fn index(line: &str) -> Option<u64> {
     let (_, after) = line.split_once("entry_index")?;
     let digits = after.trim_start_matches(['"', '=', ':', ' ']);
@@ -212,8 +211,8 @@ fn is_snapshot(text: &str, index: u64) -> bool {
     snapshots.any(|line| line.split_whitespace().any(|word| word == wanted))
 }
 
-/// The line without the suite's prefix (the time and the stream), and without the stack trace that
-/// elastickv writes behind an error, in the same line.
+/// Strips the suite's prefix (the time and the stream) from a line, and the stack trace that elastickv appends to
+/// errors on the same line.
 fn message(line: &str) -> String {
     let (line, _) = line.split_once(TRACE).unwrap_or((line, ""));
     let mut fields = line.trim_start().splitn(3, ' ');
@@ -229,7 +228,7 @@ fn message(line: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Lines as the stores write them, and what they mean.
+    /// Log lines as the stores write them, with the expected error name and entry index.
     const LINES: [(&str, Option<&str>, Option<u64>); 13] = [
         (
             "    1.2 err 2026/11/25 10:26:53 encryption startup guards refused process start: encryption: probe sidecar dir \"/proc/tty/ldisc\" for fsync support: open /proc/tty/ldisc/.encryption-probe-1628351269.tmp: no such file or directory",
@@ -299,7 +298,7 @@ mod tests {
     ];
 
     #[test]
-    fn each_way_to_say_it_is_understood() {
+    fn recognizes_every_log_format() {
         for (line, name, index) in LINES {
             let reason = of_text(&format!("a line before\n{line}\n")).unwrap();
             assert_eq!(reason.name.as_deref(), name, "{line}");
@@ -313,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn a_halt_outweighs_what_is_said_on_the_way_down() {
+    fn halt_takes_precedence_over_later_errors() {
         let text = "apply requested halt entry_index=4 err=KEK not configured on this node\n\
                     ErrSomethingElse: going down\n";
         let reason = of_text(text).unwrap();
@@ -322,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_is_no_entry() {
+    fn distinguishes_snapshot_halt_from_entry_halt() {
         let halt = "apply requested halt entry_index=40 err=KEK not configured on this node\n";
         let installing = "  1.0 err INFO consensus: installing a snapshot index=40\n";
         let reason = of_text(&format!("{installing}{halt}")).unwrap();
@@ -332,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_is_no_reason() {
+    fn no_reason_without_error_lines() {
         assert_eq!(of_text("serving\nbye\n"), None);
         let quiet = "  1.0 err 2026/11/25 10:26:50 INFO local_epoch is behind registry last_seen\n";
         assert_eq!(of_text(quiet), None);
@@ -340,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_usage_text_or_a_trace_the_line_that_counts_is_quoted() {
+    fn quotes_first_line_of_usage_or_trace() {
         let usage = "  0.1 err flag provided but not defined: -sqsAddress\n\
                      \x20 0.1 err Usage of /app:\n  0.1 err   -address string\n";
         let trace = "  9.0 err panic: tocommit(88) is out of range [lastIndex(80)]\n\
@@ -359,14 +358,14 @@ mod tests {
             reason.line,
             "unwrap failed; halting apply err=\"unknown key_id"
         );
-        // A reason that the store gives outweighs how it went down.
+        // A reason that the store gives takes precedence over the crash that follows.
         let both = format!("ErrKEKMismatch: the KEK is another\n{trace}");
         let reason = of_text(&both).unwrap();
         assert!(!reason.crashed && reason.name.is_some());
     }
 
     #[test]
-    fn of_a_process_that_exited_for_an_unknown_reason_the_last_line_is_quoted() {
+    fn quotes_last_line_for_unknown_reason() {
         let log = "  3.1 err raft2026/12/22 08:40:01 INFO: newRaft 5 [peers: [], applied: 0]\n\
                    \x20 3.2 err 2026/12/22 08:40:01 failed to start raft group 1: unsupported etcd raft peers version 3\n\
                    \x20 3.2 err \n";
@@ -379,11 +378,11 @@ mod tests {
         assert!(reason.crashed && !reason.halted && reason.name.is_none());
         assert_eq!(exited("exited with code 0"), None);
         assert_eq!(exited("ended by signal 9"), None);
-        assert_eq!(of_text(log), None, "it still runs");
+        assert_eq!(of_text(log), None, "the process is still running");
     }
 
     #[test]
-    fn only_the_process_that_was_started_last_is_heard() {
+    fn ignores_earlier_processes() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("n1.log");
         let lives =
@@ -393,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_came_after_counts() {
+    fn ignores_lines_before_offset() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("n1.log");
         std::fs::write(&log, "ErrKEKMismatch: before\nserving\n").unwrap();

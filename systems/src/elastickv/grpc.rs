@@ -1,9 +1,8 @@
-//! RawKV over gRPC.
+//! The RawKV client, which uses gRPC.
 //!
-//! One channel per client, made by an explicit connect, so that an unreachable node is a definite
-//! failure: nothing was sent. The channel is dropped after any error. tonic sends a request once:
-//! its reconnecting happens before a request is taken, never after (see
-//! `tests/no_hidden_retry.rs`).
+//! Each client has one channel and connects it explicitly, so that an unreachable node is a definite failure with
+//! nothing sent. The channel is dropped after any error. tonic sends each request once, because it only reconnects
+//! before it takes a request (see `tests/no_hidden_retry.rs`).
 
 use std::net::SocketAddr;
 
@@ -23,13 +22,13 @@ use crate::encoding::{self, ValueReader};
 use crate::errors::{self, Effect};
 use crate::slots::in_slot;
 
-/// The store's own limit.
+/// The store's message size limit.
 const MESSAGE_MAX: usize = 64 << 20;
 
 pub(super) struct GrpcClient {
     address: SocketAddr,
     canary: Canary,
-    /// Whether the names of keys begin with their slot.
+    /// Whether key names are prefixed with their slot.
     in_slots: bool,
     connection: Option<RawKvClient<Channel>>,
 }
@@ -69,7 +68,7 @@ impl Client for GrpcClient {
             }
             _ => {
                 return Completion::Fail(
-                    Unsupported.with(format!("gRPC has no call for {action:?}; nothing was sent")),
+                    Unsupported.with(format!("gRPC does not support {action:?}; nothing was sent")),
                 );
             }
         };
@@ -115,7 +114,7 @@ async fn write(
     let response = connection.raw_put(request).await?.into_inner();
     Ok(match response.success {
         true => Completion::Ok(Action::Write { key, value }),
-        // The protocol gives this answer no meaning, so the outcome is unknown.
-        false => Completion::Info(MalformedResponse.with("RawPut answered success=false")),
+        // The protocol does not define this response, so the outcome is unknown.
+        false => Completion::Info(MalformedResponse.with("RawPut returned success=false")),
     })
 }

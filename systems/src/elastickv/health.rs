@@ -5,19 +5,19 @@ use std::time::Duration;
 
 use crate::{errors, http};
 
-/// Whether a node is the leader and a majority confirms it.
+/// Returns true if a node is the leader and a majority confirms it.
 pub(super) async fn is_verified_leader(
     address: SocketAddr,
     timeout: Duration,
 ) -> Result<bool, String> {
     let url = format!("http://{address}/healthz/leader");
     let asking = tokio::time::timeout(timeout, http::client(timeout).get(url).send()).await;
-    let answer = asking.map_err(|_| format!("no answer within {timeout:?}"))?;
+    let answer = asking.map_err(|_| format!("no response within {timeout:?}"))?;
     let answer = answer.map_err(|error| errors::chain(&error.without_url()))?;
     match answer.status().as_u16() {
         200 => Ok(true),
         503 => Ok(false),
-        other => Err(format!("/healthz/leader answered {other}")),
+        other => Err(format!("/healthz/leader returned status {other}")),
     }
 }
 
@@ -30,7 +30,8 @@ mod tests {
 
     use super::*;
 
-    /// Answers each request with the given bytes and closes. Returns the number of requests, too.
+    /// Runs a health check against a server that responds with `answer` and closes the connection. Also returns the
+    /// number of requests.
     async fn asked(answer: &'static str) -> (Result<bool, String>, usize) {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -55,16 +56,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_question_is_one_request() {
+    async fn health_check_sends_one_request() {
         let ok = "HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nok\n";
         let not = "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n";
         let moved = "HTTP/1.1 307 Moved\r\nLocation: /healthz/leader\r\nContent-Length: 0\r\n\r\n";
         assert_eq!(asked(ok).await, (Ok(true), 1));
         assert_eq!(asked(not).await, (Ok(false), 1));
         let (result, requests) = asked(moved).await;
-        assert!(result.unwrap_err().contains("answered 307"));
+        assert!(result.unwrap_err().contains("returned status 307"));
         assert_eq!(requests, 1);
-        // The server took the request and closed.
+        // The server reads the request and closes the connection without responding.
         let (result, requests) = asked("").await;
         assert!(result.is_err());
         assert_eq!(requests, 1);

@@ -12,21 +12,21 @@ const BOOTSTRAP: &str = "--raftBootstrapMembers=";
 const JOIN: &str = "--raftJoinMembers=";
 const AS_LEARNER: &str = "--raftJoinAsLearner";
 
-/// Whether a node is a member from the beginning.
-pub(super) fn begins(node: &NodeSpec) -> bool {
+/// Returns true if a node is an initial member.
+pub(super) fn is_initial_member(node: &NodeSpec) -> bool {
     let own = entry(node);
     let mut args = node.launch.args.iter();
     let list = args.find_map(|word| word.strip_prefix(BOOTSTRAP));
     list.is_some_and(|list| list.split(',').any(|member| member == own))
 }
 
-/// A node's entry in a list of members.
+/// Returns a node's entry in a member list.
 fn entry(node: &NodeSpec) -> String {
     format!("{}={}", raft_id(node), addresses::of(node, GRPC))
 }
 
-/// The node with the command line for being added by this change to these members. The leader must
-/// be among them: a newcomer asks it for the epochs that its id has had. Its listeners stay closed
+/// Returns the node with the command line for joining `members` through `change`. The leader must be among the
+/// members, because a joining node queries it for the epochs that its ID has used. The node's listeners stay closed
 /// until it is in the configuration.
 pub(super) fn joining(
     name: SystemName,
@@ -36,10 +36,10 @@ pub(super) fn joining(
 ) -> Result<NodeSpec, String> {
     let can_join = takes_join(name, &node.release);
     if change == MemberChange::Replace && !can_join {
-        // A node that is started with all members begins a log of its own, and stands still at its
-        // own removal.
+        // A node that is started with the full member list creates its own log and then stalls at the entry that
+        // removed it.
         return Err(format!(
-            "{} can't be replaced: elastickv of release {} has no flag {}",
+            "cannot replace {}: elastickv release {} does not have the flag {}",
             node.id,
             node.release,
             JOIN.trim_end_matches('=')
@@ -60,8 +60,8 @@ pub(super) fn joining(
     Ok(joining)
 }
 
-/// Whether this change adds a node as a learner first. elastickv documents that for every newcomer,
-/// and has a flag for it at HEAD.
+/// Returns true if this change adds the node as a learner first. elastickv documents that for every joining node, and
+/// has a flag for it at HEAD.
 pub(super) fn joins_as_learner(name: SystemName, node: &NodeSpec, change: MemberChange) -> bool {
     match change {
         MemberChange::AddLearner | MemberChange::Replace => true,
@@ -69,7 +69,8 @@ pub(super) fn joins_as_learner(name: SystemName, node: &NodeSpec, change: Member
     }
 }
 
-/// The node with the command line of a member: the others' addresses come from its disk.
+/// Returns the node with the command line of an existing member, which reads the other members' addresses from its
+/// disk.
 pub(super) fn joined(node: &NodeSpec) -> NodeSpec {
     let is_of_joining =
         |word: &String| word == AS_LEARNER || word.starts_with(BOOTSTRAP) || word.starts_with(JOIN);
@@ -78,8 +79,8 @@ pub(super) fn joined(node: &NodeSpec) -> NodeSpec {
     node
 }
 
-/// Whether the program has a flag for joining. elastickv has it at HEAD; before, a node that is
-/// started with all members waits for them.
+/// Returns true if the binary has a flag for joining. elastickv has one at HEAD. In earlier releases, a node that is
+/// started with the full member list waits for the members.
 fn takes_join(name: SystemName, release: &str) -> bool {
     let is_head = || stage_of(release).is_none_or(|stage| stage >= Release::R6F);
     name == SystemName::Reference || is_head()
@@ -108,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_spare_is_known_to_all_and_a_member_to_none() {
+    fn spare_is_routable_but_not_a_member() {
         let options = SystemOptions {
             spares: 1,
             ..SystemOptions::default()
@@ -144,7 +145,7 @@ mod tests {
                 .any(|word| word.starts_with(BOOTSTRAP))
         );
         assert_eq!(join(&learner, members, MemberChange::AddVoter), voter);
-        // A member that rejoins names itself once, and the nodes that were added since.
+        // A rejoining member lists itself only once, and includes the nodes that were added since.
         let again = join(&specs[1], &specs, MemberChange::Replace);
         let [.., list, last] = &again.launch.args[..] else {
             panic!("{again:?}");
@@ -154,12 +155,12 @@ mod tests {
             (1, AS_LEARNER)
         );
         assert!(list.ends_with(",n4=10.77.0.4:20051"), "{list}");
-        let beginners: Vec<_> = specs.iter().map(begins).collect();
+        let beginners: Vec<_> = specs.iter().map(is_initial_member).collect();
         assert_eq!(beginners, [true, true, true, false]);
     }
 
     #[test]
-    fn elastickv_is_a_learner_first_at_head_and_gets_all_members_before() {
+    fn elastickv_join_flags_depend_on_release() {
         let mut members = nodes(&SystemOptions {
             spares: 1,
             ..SystemOptions::default()
@@ -191,16 +192,16 @@ mod tests {
         let error = join("6d", MemberChange::Replace).unwrap_err();
         assert_eq!(
             error,
-            "n4 can't be replaced: elastickv of release 6d has no flag --raftJoinMembers"
+            "cannot replace n4: elastickv release 6d does not have the flag --raftJoinMembers"
         );
-        // A member's disk names the others.
+        // An existing member reads the other members from its disk.
         let joined = joined(&n4);
         let names_others = |word: &String| word.starts_with("--raft") && word.contains("Members");
         assert!(!joined.launch.args.iter().any(names_others));
     }
 
     #[test]
-    fn a_spare_can_collide_with_a_member() {
+    fn spare_id_can_collide_with_member() {
         let options = SystemOptions {
             spares: 2,
             collide: true,

@@ -1,4 +1,4 @@
-//! The command lines of nodes.
+//! Builds the command lines of nodes.
 
 use std::path::{Path, PathBuf};
 
@@ -14,10 +14,10 @@ use crate::programs::Programs;
 use crate::system::{NODES, SystemError, SystemOptions, absolute};
 use crate::{Sharding, SystemName};
 
-/// The reference store's release, unless the run chooses one.
+/// The default release of the reference store.
 const NEWEST_REFERENCE: &str = "6f";
 
-/// elastickv's release, unless the run names one: the program may be of any.
+/// The default release name of elastickv. The binary may be of any release.
 const UNNAMED: &str = "head";
 
 /// The services of a node, in the order of its ports.
@@ -84,7 +84,7 @@ pub(super) fn prepare(
         .collect()
 }
 
-/// Nodes' names in their Raft group: their own, but the first spare's if it is to collide.
+/// Returns the nodes' Raft IDs. They equal the node names, except for the first spare if `collide` is set.
 fn raft_ids(names: &[String], members: u16, collide: bool) -> Vec<String> {
     let mut ids = names.to_vec();
     let first_spare = usize::from(members);
@@ -94,22 +94,22 @@ fn raft_ids(names: &[String], members: u16, collide: bool) -> Vec<String> {
     ids
 }
 
-/// The common source of all nodes' flags.
+/// The shared inputs for the flags of all nodes.
 struct CommonFlags<'a> {
     name: SystemName,
     ids: &'a [String],
-    /// Number of members; the nodes behind them are spares.
+    /// The number of members. The remaining nodes are spares.
     members: usize,
     addresses: &'a [NodeAddresses],
     sharding: Sharding,
     /// The name of each Raft group's port.
     raft_ports: &'a [&'a str],
-    /// Parent of all nodes' data directories.
+    /// The parent of all nodes' data directories.
     data: PathBuf,
 }
 
 impl CommonFlags<'_> {
-    /// The flags that a node keeps for its whole life.
+    /// Returns the flags that never change during a run.
     fn arguments(&self, place: usize, bugs: &[String]) -> Vec<String> {
         let at = |service| self.address(place, service);
         let mut args = Vec::new();
@@ -123,7 +123,7 @@ impl CommonFlags<'_> {
         flag("dynamoAddress", at(DYNAMO));
         flag("s3Address", at(S3));
         flag("sqsAddress", at(SQS));
-        // On its own loopback interface it needs no token.
+        // The metrics endpoint needs no token on the node's loopback interface.
         let metrics_port = self.addresses[place].ports[METRICS];
         flag("metricsAddress", format!("127.0.0.1:{metrics_port}"));
         flag("pprofAddress", String::new());
@@ -155,13 +155,13 @@ impl CommonFlags<'_> {
         format!("{}:{}", node.ip, node.ports[service])
     }
 
-    /// The members of the group at this port: `n1=host:port,n2=…`, or with another sign.
+    /// Returns the members of the group on this port as `n1=host:port,n2=…`, with `sign` as the separator.
     fn members(&self, port: &str, sign: char) -> String {
         let member = |place| format!("{}{sign}{}", self.ids[place], self.address(place, port));
         Vec::from_iter((0..self.members).map(member)).join(",")
     }
 
-    /// Raft address to service address: without it a follower can't pass a request on.
+    /// Returns the map from Raft addresses to service addresses, which followers need to forward requests.
     fn map_to(&self, service: &str) -> String {
         let ports = self.raft_ports.iter();
         let all = ports.flat_map(|port| (0..self.ids.len()).map(move |place| (place, port)));
@@ -174,12 +174,12 @@ fn list(pairs: impl Iterator<Item = (String, String)>) -> String {
     pairs.collect::<Vec<_>>().join(",")
 }
 
-/// The environment of a node: the store's own needs, then the user's variables.
+/// Returns a node's environment: the variables that the store needs, followed by the user's.
 fn environment(name: SystemName, options: &SystemOptions) -> Vec<(String, String)> {
     let mut env = Vec::new();
     if name == SystemName::Elastickv {
-        // Transactions and scripts beyond this many at once are turned away with `BUSY server
-        // overloaded`; its own default is a few per core, which a small machine hits at once.
+        // elastickv rejects concurrent transactions and scripts beyond this limit with `BUSY server overloaded`. Its
+        // default is a few per core, which a small host reaches immediately.
         env.push((
             "ELASTICKV_REDIS_HEAVY_COMMAND_SLOTS".to_owned(),
             "64".to_owned(),

@@ -1,4 +1,4 @@
-//! elastickv, and the reference store that speaks its wire.
+//! elastickv, and the reference store, which speaks the same protocols.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -35,10 +35,10 @@ pub use encryption::raft_id;
 
 use operator::StoreOperator;
 
-/// elastickv, or the reference store. They differ in their command lines and in their speed.
+/// elastickv or the reference store. They differ in their command lines and their speed.
 struct Elastickv {
     name: SystemName,
-    /// Empty for the reference store, which is part of the suite's own executable.
+    /// Empty for the reference store, which is built into the keyquake binary.
     programs: Programs,
 }
 
@@ -87,7 +87,7 @@ impl System for Elastickv {
     fn recovery_bound(&self) -> Duration {
         Duration::from_secs(match self.name {
             SystemName::Reference => 5,
-            // Its election takes 2 to 4 s, and a lease of 1.7 s must run out before.
+            // An elastickv election takes 2 to 4 s, and a 1.7 s lease must expire first.
             _ => 15,
         })
     }
@@ -95,7 +95,7 @@ impl System for Elastickv {
     fn max_backoff(&self) -> Duration {
         Duration::from_secs(match self.name {
             SystemName::Reference => 0,
-            // gRPC's own: 1 s, then 1.6 times as long from try to try up to 120 s, and a fifth more or less.
+            // gRPC's default backoff starts at 1 s and grows by a factor of 1.6 up to 120 s, with 20% jitter.
             _ => 144,
         })
     }

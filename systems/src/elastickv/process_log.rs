@@ -1,21 +1,20 @@
-//! The lines that a node's last process has written into the node's log.
+//! Reads the log lines of a node's most recent process.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
-/// Only the end of a long log is read.
+/// The maximum number of bytes to read from the end of a log.
 const READ_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
-/// The suite's note in a log when it starts the process anew.
+/// The suite's log marker for the start of a new process.
 const STARTED: &str = " --- started ";
 
-/// The first words of the Raft libraries of both stores, before the log index of the restored
-/// state.
+/// The startup message of both stores' Raft libraries. It includes the log index of the restored state.
 const BEGINS: &str = "newRaft";
 const APPLIED: &str = "applied";
 
-/// The output of the process that was started last, from a byte of the log on.
+/// Returns the output of the most recently started process, from byte offset `from` onward.
 pub(super) fn read(log: &Path, from: u64) -> io::Result<String> {
     let mut file = File::open(log)?;
     let length = file.metadata()?.len();
@@ -29,7 +28,7 @@ pub(super) fn read(log: &Path, from: u64) -> io::Result<String> {
     Ok(text[of_last..].to_owned())
 }
 
-/// The log index of the state that the process began with. The entries above it are applied again.
+/// Returns the log index of the state that the process started with. Later entries are reapplied.
 pub(super) fn resumed_at(text: &str) -> Option<u64> {
     let line = text.lines().find(|line| line.contains(BEGINS))?;
     let (_, after) = line.split_once(BEGINS)?.1.split_once(APPLIED)?;
@@ -43,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_stores_say_where_a_process_goes_on() {
+    fn parses_resume_index_of_both_stores() {
         let elastickv = "   14.2 err raft2026/12/22 08:40:01 INFO: newRaft 5e1 [peers: [5e1,6a2], term: 2, commit: 17, applied: 10, lastindex: 17, lastterm: 2]\n";
         let reference = "    4.1 err 2026-12-22T08:27:02Z  INFO raft: newRaft peers=Configuration { voters: {1} } last term=2 last index=42 applied=41 commit=42 term=2 raft_id=6\n";
         assert_eq!(resumed_at(elastickv), Some(10));
@@ -53,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_process_that_was_started_last_is_read() {
+    fn reads_only_latest_process() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("n1.log");
         let lives =

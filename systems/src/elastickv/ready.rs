@@ -1,4 +1,4 @@
-//! Whether a node is up, and which one leads, asked over the network.
+//! Checks over the network whether a node is up and which node is the leader.
 
 use std::time::Duration;
 
@@ -18,26 +18,26 @@ use crate::errors;
 use crate::resp::{Command, Connection};
 use crate::system::SystemError;
 
-/// Nodes answer a question in a millisecond or two; one that is paused or cut off must not hold up
+/// The timeout for a query. Nodes respond in a millisecond or two, and a paused or partitioned node must not delay
 /// the caller.
-const ASK_TIMEOUT: Duration = Duration::from_millis(400);
+const QUERY_TIMEOUT: Duration = Duration::from_millis(400);
 
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Waits until the administration port answers and the Redis port, which opens last, too.
+/// Waits until both the admin port and the Redis port, which opens last, respond.
 pub(super) async fn ready(node: &NodeSpec, deadline: Instant) -> Result<(), SystemError> {
     let (waiting_for, last) = loop {
         let seen = match status(node, GRPC).await {
-            Err(error) => ("its gRPC port does not answer RaftAdmin.Status", error),
+            Err(error) => ("its gRPC port does not respond to RaftAdmin.Status", error),
             Ok(_) => match ping(node).await {
                 Ok(()) => return Ok(()),
-                Err(error) => ("its Redis port does not answer PING", error),
+                Err(error) => ("its Redis port does not respond to PING", error),
             },
         };
         if Instant::now() >= deadline {
             break seen;
         }
-        tokio::time::sleep_until(deadline.min(Instant::now() + LOOK_EVERY)).await;
+        tokio::time::sleep_until(deadline.min(Instant::now() + POLL_INTERVAL)).await;
     };
     Err(SystemError::NotReady {
         node: node.id.clone(),
@@ -47,33 +47,33 @@ pub(super) async fn ready(node: &NodeSpec, deadline: Instant) -> Result<(), Syst
     })
 }
 
-/// Waits until all nodes are ready, exactly one leads, and it is confirmed by a majority.
+/// Waits until all nodes are ready and there is exactly one leader, confirmed by a majority.
 pub(super) async fn serving(nodes: &[NodeSpec], deadline: Instant) -> Result<u16, SystemError> {
     for result in join_all(nodes.iter().map(|node| ready(node, deadline))).await {
         result?;
     }
     loop {
         let reason = match leaders(nodes).await.as_slice() {
-            [] => "no node says that it leads".to_owned(),
+            [] => "no node reports being the leader".to_owned(),
             [(leader, _)] => {
                 let node = &nodes[usize::from(*leader)];
                 let address = addresses::of(node, DYNAMO);
-                match health::is_verified_leader(address, ASK_TIMEOUT).await {
+                match health::is_verified_leader(address, QUERY_TIMEOUT).await {
                     Ok(true) => return Ok(*leader),
-                    Ok(false) => format!("{} leads, but no majority confirms it", node.id),
-                    Err(text) => format!("{} leads, but its health is unknown: {text}", node.id),
+                    Ok(false) => format!("{} reports being the leader, but no majority confirms it", node.id),
+                    Err(text) => format!("{} reports being the leader, but its health check failed: {text}", node.id),
                 }
             }
-            several => format!("{} nodes say that they lead", several.len()),
+            several => format!("{} nodes report being the leader", several.len()),
         };
         if Instant::now() >= deadline {
             return Err(SystemError::NoLeader(reason));
         }
-        tokio::time::sleep_until(deadline.min(Instant::now() + LOOK_EVERY)).await;
+        tokio::time::sleep_until(deadline.min(Instant::now() + POLL_INTERVAL)).await;
     }
 }
 
-/// The node that says it leads, of the highest term where there are several.
+/// Returns the node that reports being the leader. If there are several, the highest term wins.
 pub(super) async fn leader(nodes: &[NodeSpec]) -> Option<u16> {
     let leaders = leaders(nodes).await;
     leaders
@@ -93,13 +93,13 @@ async fn leaders(nodes: &[NodeSpec]) -> Vec<(u16, u64)> {
         .collect()
 }
 
-/// One node's own view of the Raft group at this port, over a new connection: one that a fault has
-/// cut would stay silent for a while after the fault.
+/// Returns a node's view of the Raft group on this port. It uses a new connection, because one that a fault has cut
+/// would stay unresponsive for a while after the fault.
 pub(super) async fn status(
     node: &NodeSpec,
     port: &str,
 ) -> Result<RaftAdminStatusResponse, ClientError> {
-    errors::within(ASK_TIMEOUT, async {
+    errors::within(QUERY_TIMEOUT, async {
         let channel = channel::open(addresses::of(node, port)).await?;
         let answer = RaftAdminClient::new(channel)
             .status(RaftAdminStatusRequest {})
@@ -112,11 +112,11 @@ pub(super) async fn status(
 }
 
 async fn ping(node: &NodeSpec) -> Result<(), ClientError> {
-    errors::within(ASK_TIMEOUT, async {
+    errors::within(QUERY_TIMEOUT, async {
         let mut connection = Connection::open(addresses::of(node, RESP)).await?;
         match connection.command(Command::new("PING")).await? {
             BytesFrame::SimpleString(text) if text == "PONG" => Ok(()),
-            other => Err(MalformedResponse.with(format!("PING was answered {other:?}"))),
+            other => Err(MalformedResponse.with(format!("unexpected response to PING: {other:?}"))),
         }
     })
     .await

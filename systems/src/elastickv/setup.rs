@@ -1,4 +1,4 @@
-//! The flags of encryption on a node's command line: written from a setup, and read back.
+//! Converts between a setup and the encryption flags on a node's command line.
 
 use std::path::{Path, PathBuf};
 
@@ -13,7 +13,7 @@ const KEK: &str = "--kekFile=";
 const ENABLED: &str = "--encryption-enabled";
 const ROTATES: &str = "--encryption-rotate-on-startup";
 
-/// A folder of the kernel's own in which no file can be created or synced.
+/// A path in a kernel directory where no file can be created or synced.
 const UNDURABLE: &str = "/proc/tty/ldisc/sidecar.json";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,8 +42,8 @@ impl EncryptionFlag {
         start.trim_end_matches('=')
     }
 
-    /// Whether a store's program of this release takes the flag; another ends at once with its
-    /// usage. The reference store takes all flags, and ignores those of later releases.
+    /// Returns true if the store's binary of this release accepts the flag. A binary that doesn't exits immediately
+    /// with its usage text. The reference store accepts all flags and ignores those of later releases.
     pub fn is_taken(self, name: SystemName, release: Release) -> bool {
         match (name, self) {
             (SystemName::Reference, _) | (_, EncryptionFlag::SidecarPath) => true,
@@ -75,7 +75,7 @@ impl EncryptionFlag {
     }
 }
 
-/// The flags of a setup, for the node of this name.
+/// Returns the flags of a setup for the node `id`.
 pub(super) fn flags(id: &str, setup: &Setup, files: &KeyFiles) -> Vec<String> {
     let argument = |flag: EncryptionFlag| flag.argument(id, setup, files);
     let given = EncryptionFlag::ALL.into_iter();
@@ -85,7 +85,7 @@ pub(super) fn flags(id: &str, setup: &Setup, files: &KeyFiles) -> Vec<String> {
         .collect()
 }
 
-/// The stage that a release names; `None` for an unknown program.
+/// Returns the rollout stage of a release name, or `None` for an unknown binary.
 pub(super) fn stage_of(release: &str) -> Option<Release> {
     release.to_ascii_lowercase().parse().ok()
 }
@@ -94,13 +94,13 @@ pub(super) fn is_flag(word: &str) -> bool {
     word == ENABLED || word == ROTATES || word.starts_with(SIDECAR) || word.starts_with(KEK)
 }
 
-/// Reads the setup from a node's command line. Its release must name a stage of the rollout, and
-/// its flags files of the run.
+/// Parses the setup from a node's command line. The node's release must be a rollout stage, and its flags must refer
+/// to files of the run.
 pub(super) fn of(node: &NodeSpec, files: &KeyFiles) -> Result<Setup, String> {
     let release = stage_of(&node.release);
     let release = release.ok_or_else(|| {
         let (id, release) = (&node.id, &node.release);
-        format!("{id} has release {release}, which names no stage of the rollout")
+        format!("{id} has release {release}, which is not a stage of the rollout")
     })?;
     Ok(Setup {
         release,
@@ -108,12 +108,12 @@ pub(super) fn of(node: &NodeSpec, files: &KeyFiles) -> Result<Setup, String> {
     })
 }
 
-/// Like [`of`], for a program of any release: one that names no stage counts as newest.
+/// Like [`of`], but accepts any release. A release that is not a rollout stage is treated as the newest.
 pub(super) fn given(node: &NodeSpec, files: &KeyFiles) -> Result<Setup, String> {
     let mut setup = Setup::bare(stage_of(&node.release).unwrap_or(Release::R6F));
     let unknown_path = |path: &str, flag: EncryptionFlag| {
         format!(
-            "{} has {} {path}, which is no file of the run",
+            "{} has {} {path}, which is not a file of this run",
             node.id,
             flag.name()
         )
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn every_setup_reads_back_as_it_was_written() {
+    fn every_setup_round_trips() {
         let files = KeyFiles::of_run("/run-folder");
         let mut count = 0;
         let keks = [
@@ -199,12 +199,12 @@ mod tests {
         let error = of(&node, &files).unwrap_err();
         assert_eq!(
             error,
-            "n1 has --kekFile /etc/kek, which is no file of the run"
+            "n1 has --kekFile /etc/kek, which is not a file of this run"
         );
     }
 
     #[test]
-    fn programs_take_the_flags_of_their_time() {
+    fn accepted_flags_depend_on_release() {
         let full = Setup::full(Release::R6A).changed(&FlagChange {
             rotate_on_startup: Some(Switch::On),
             ..FlagChange::default()

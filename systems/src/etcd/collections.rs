@@ -1,4 +1,4 @@
-//! Collections: ranges of keys, with a key for each element.
+//! Collections, which are key ranges with one key per element.
 
 use bytes::Bytes;
 use elle_rs::history::Value as Element;
@@ -8,11 +8,11 @@ use etcd_wire::{KeyValue, PutRequest, RangeRequest};
 use keyquake_formats::canary::Canary;
 use keyquake_workloads::{Collection, CollectionKind, PutIf};
 
-use super::connection::{Connection, Unanswered};
+use super::connection::{Connection, FailedRequest};
 use super::messages::{KeyRange, delete, exist, get, get_all, put};
 use crate::encoding::ValueReader;
 
-/// A collection that is read in parts has so many elements in each.
+/// The page size when a collection is read in pages.
 const PART: i64 = 8;
 
 fn name(of: Collection) -> String {
@@ -32,7 +32,7 @@ fn key(of: Collection, element: Element) -> String {
     format!("{}/{element}", name(of))
 }
 
-/// All keys that a collection can have: `0` comes next after `/`.
+/// Returns the key range of a collection. `0` is the character after `/`.
 fn keys(of: Collection) -> KeyRange {
     KeyRange {
         first: format!("{}/", name(of)).into(),
@@ -45,14 +45,15 @@ pub(super) fn put_element(canary: &Canary, to: Collection, element: Element) -> 
     put(key(to, element), canary.text(to.key, element))
 }
 
-/// Returns whether the element was new. A lifetime is rounded up to whole seconds, as leases have those.
+/// Adds an element and returns true if it was new. The lifetime is rounded up to whole seconds, the granularity of
+/// leases.
 pub(super) async fn add(
     connection: &mut Connection,
     canary: &Canary,
     to: Collection,
     element: Element,
     lifetime_ms: Option<u64>,
-) -> Result<bool, Unanswered> {
+) -> Result<bool, FailedRequest> {
     let lease = match lifetime_ms {
         Some(lifetime_ms) => connection.lease(lifetime_ms.div_ceil(1_000) as i64).await?,
         None => 0,
@@ -65,12 +66,12 @@ pub(super) async fn add(
     Ok(connection.put(request).await?.prev_kv.is_none())
 }
 
-/// Returns whether the element was there.
+/// Removes an element and returns true if it existed.
 pub(super) async fn remove(
     connection: &mut Connection,
     from: Collection,
     element: Element,
-) -> Result<bool, Unanswered> {
+) -> Result<bool, FailedRequest> {
     let first = Bytes::from(key(from, element));
     let own = KeyRange {
         end: behind(&first),
@@ -79,28 +80,28 @@ pub(super) async fn remove(
     Ok(connection.delete(delete(own)).await? > 0)
 }
 
-/// Returns whether there were any elements.
+/// Deletes all elements and returns true if there were any.
 pub(super) async fn delete_all(
     connection: &mut Connection,
     of: Collection,
-) -> Result<bool, Unanswered> {
+) -> Result<bool, FailedRequest> {
     Ok(connection.delete(delete(keys(of))).await? > 0)
 }
 
-/// Makes a collection hold this element alone, if the condition holds. Returns whether it did.
+/// Replaces the contents of a collection with this element if the condition holds. Returns true if it did.
 pub(super) async fn replace(
     connection: &mut Connection,
     canary: &Canary,
     to: Collection,
     element: Element,
     condition: PutIf,
-) -> Result<bool, Unanswered> {
+) -> Result<bool, FailedRequest> {
     let compare = match condition {
         PutIf::Always => Vec::new(),
         PutIf::Absent => vec![exist(keys(to), false)],
         PutIf::Present => vec![exist(keys(to), true)],
     };
-    // etcd refuses a transaction that deletes and writes the same key.
+    // Delete around the element, because etcd rejects a transaction that deletes and writes the same key.
     let (all, own) = (keys(to), Bytes::from(key(to, element)));
     let before = KeyRange {
         first: all.first,
@@ -121,7 +122,7 @@ pub(super) async fn contains(
     of: Collection,
     element: Element,
     way: u64,
-) -> Result<bool, Unanswered> {
+) -> Result<bool, FailedRequest> {
     let request = RangeRequest {
         count_only: way % 2 == 1,
         ..get(key(of, element))
@@ -131,7 +132,7 @@ pub(super) async fn contains(
     Ok(answer.count > 0)
 }
 
-pub(super) async fn size(connection: &mut Connection, of: Collection) -> Result<u64, Unanswered> {
+pub(super) async fn size(connection: &mut Connection, of: Collection) -> Result<u64, FailedRequest> {
     let request = RangeRequest {
         count_only: true,
         ..get_all(keys(of))
@@ -139,14 +140,14 @@ pub(super) async fn size(connection: &mut Connection, of: Collection) -> Result<
     Ok(connection.range(request).await?.count.unsigned_abs())
 }
 
-/// Reads all elements, in one of three ways: as they are sorted, backwards, or in parts. The later parts are read at
-/// the revision of the first.
+/// Reads all elements in one of three ways: ascending, descending or in pages. Later pages are read at the revision
+/// of the first.
 pub(super) async fn elements(
     connection: &mut Connection,
     reader: &mut ValueReader<'_>,
     of: Collection,
     way: u64,
-) -> Result<Vec<Element>, Unanswered> {
+) -> Result<Vec<Element>, FailedRequest> {
     let mut request = get_all(keys(of));
     match way % 3 {
         0 => {}
@@ -167,20 +168,21 @@ pub(super) async fn elements(
     }
 }
 
-/// The elements that these keys stand for.
+/// Decodes the elements from these key-value pairs.
 fn read_elements(reader: &mut ValueReader<'_>, of: Collection, pairs: &[KeyValue]) -> Vec<Element> {
     let read = |pair: &KeyValue| {
         let element = reader.value(of.key, &pair.value);
         match pair.key == key(of, element) {
             true => element,
-            // The value of another element. No value looks like a key, so the reader notes it.
+            // The value belongs to another element. A key is never a valid value, so decoding the key makes the
+            // reader record corruption.
             false => reader.value(of.key, &pair.key),
         }
     };
     pairs.iter().map(read).collect()
 }
 
-/// The first key that sorts after this one.
+/// Returns the first key that sorts after this one.
 fn behind(key: &[u8]) -> Bytes {
     [key, &[0]].concat().into()
 }

@@ -1,4 +1,4 @@
-//! A connection that sends each request once: tonic connects anew only before it takes a request.
+//! A connection that sends each request once. tonic only reconnects before it takes a request.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -20,10 +20,10 @@ use super::messages::get;
 use crate::channel;
 use crate::errors::{self, Effect};
 
-/// The end of an operation without an answer to its request.
-pub(super) type Unanswered = Completion<Infallible>;
+/// The completion of an operation whose request got no usable response.
+pub(super) type FailedRequest = Completion<Infallible>;
 
-/// A response may hold a whole collection.
+/// The maximum message size, which is large because a response may contain an entire collection.
 const MESSAGE_MAX: usize = 64 << 20;
 
 pub(super) struct Connection {
@@ -42,16 +42,16 @@ impl Connection {
         })
     }
 
-    pub async fn range(&mut self, request: RangeRequest) -> Result<RangeResponse, Unanswered> {
+    pub async fn range(&mut self, request: RangeRequest) -> Result<RangeResponse, FailedRequest> {
         answer(self.keys.range(request).await, Effect::None)
     }
 
-    pub async fn put(&mut self, request: PutRequest) -> Result<PutResponse, Unanswered> {
+    pub async fn put(&mut self, request: PutRequest) -> Result<PutResponse, FailedRequest> {
         answer(self.keys.put(request).await, Effect::Possible)
     }
 
     /// Returns the number of deleted keys.
-    pub async fn delete(&mut self, request: Request) -> Result<i64, Unanswered> {
+    pub async fn delete(&mut self, request: Request) -> Result<i64, FailedRequest> {
         match self
             .transaction(Vec::new(), vec![request])
             .await?
@@ -59,19 +59,19 @@ impl Connection {
         {
             Some([Response::ResponseDeleteRange(DeleteRangeResponse { deleted })]) => Ok(*deleted),
             other => Err(etcd_errors::unexpected(
-                &format!("a deletion was answered {other:?}"),
+                &format!("unexpected response to a delete: {other:?}"),
                 Effect::Possible,
             )),
         }
     }
 
-    /// Does all steps at once if every comparison holds, and returns their answers. `None`: one did not hold, and
-    /// nothing was written.
+    /// Runs all steps atomically if every comparison holds, and returns their responses. Returns `None` if a
+    /// comparison failed, in which case nothing was written.
     pub async fn transaction(
         &mut self,
         compare: Vec<Compare>,
         steps: Vec<Request>,
-    ) -> Result<Option<Vec<Response>>, Unanswered> {
+    ) -> Result<Option<Vec<Response>>, FailedRequest> {
         let reads = |step: &Request| matches!(step, Request::RequestRange(_));
         let effect = match steps.iter().all(reads) {
             true => Effect::None,
@@ -92,17 +92,17 @@ impl Connection {
         match answers.len() == count {
             true => Ok(Some(answers)),
             false => Err(etcd_errors::unexpected(
-                &format!("{count} steps got the answers {answers:?}"),
+                &format!("expected one response per step ({count}), but got {answers:?}"),
                 effect,
             )),
         }
     }
 
-    /// Reads several keys at one moment.
+    /// Reads several keys atomically.
     pub async fn get_each(
         &mut self,
         keys: impl IntoIterator<Item = String>,
-    ) -> Result<Vec<Option<KeyValue>>, Unanswered> {
+    ) -> Result<Vec<Option<KeyValue>>, FailedRequest> {
         let reads = keys.into_iter().map(|key| Request::RequestRange(get(key)));
         match self.transaction(Vec::new(), reads.collect()).await? {
             Some(answers) => {
@@ -112,38 +112,38 @@ impl Connection {
                 found.collect()
             }
             None => Err(etcd_errors::unexpected(
-                "a comparison did not hold, in a transaction without any",
+                "a transaction without comparisons reported a failed comparison",
                 Effect::None,
             )),
         }
     }
 
-    /// A lease of at least so many seconds. A key under it is deleted when it ends.
-    pub async fn lease(&mut self, seconds: i64) -> Result<i64, Unanswered> {
+    /// Grants a lease of at least `seconds`. Keys that are attached to it are deleted when it expires.
+    pub async fn lease(&mut self, seconds: i64) -> Result<i64, FailedRequest> {
         let request = LeaseGrantRequest { ttl: seconds };
         let lease = answer(self.leases.lease_grant(request).await, Effect::None)?;
         match lease.error.is_empty() && lease.ttl >= seconds {
             true => Ok(lease.id),
             false => Err(etcd_errors::unexpected(
-                &format!("a lease of {seconds} s was asked for, and answered {lease:?}"),
+                &format!("requested a lease of {seconds} s, but got {lease:?}"),
                 Effect::None,
             )),
         }
     }
 }
 
-/// The key that a read found, within a transaction with this effect.
-pub(super) fn found(answer: Response, effect: Effect) -> Result<Option<KeyValue>, Unanswered> {
+/// Extracts the result of a read step. `effect` is the effect of the enclosing transaction.
+pub(super) fn found(answer: Response, effect: Effect) -> Result<Option<KeyValue>, FailedRequest> {
     match answer {
         Response::ResponseRange(mut range) => Ok(range.kvs.pop()),
         other => Err(etcd_errors::unexpected(
-            &format!("a read was answered {other:?}"),
+            &format!("unexpected response to a read: {other:?}"),
             effect,
         )),
     }
 }
 
-fn answer<T>(result: Result<tonic::Response<T>, Status>, effect: Effect) -> Result<T, Unanswered> {
+fn answer<T>(result: Result<tonic::Response<T>, Status>, effect: Effect) -> Result<T, FailedRequest> {
     match result {
         Ok(response) => Ok(response.into_inner()),
         Err(status) => Err(etcd_errors::of_status(&status, effect)),

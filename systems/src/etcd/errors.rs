@@ -1,8 +1,8 @@
-//! Whether a request that ended with an error may have taken effect.
+//! Decides whether a request that returned an error may have taken effect.
 //!
-//! etcd checks some requests before it proposes them to the cluster: their errors are definite. Everything else leaves
-//! the effect of a write open. That includes the error for a full disk quota, which a node also sends after it has
-//! written, and `Unavailable`, which covers proposals without an answer.
+//! etcd validates some requests before it proposes them, and those errors are definite. Every other error leaves a
+//! write indeterminate. That includes the error for an exceeded disk quota, which a node may also send after writing,
+//! and `Unavailable`, which covers proposals that got no response.
 
 use std::convert::Infallible;
 
@@ -12,7 +12,7 @@ use tonic::{Code, ConnectError, Status};
 
 use crate::errors::{self, Effect};
 
-/// The beginnings of the errors with which a request is refused before it is proposed, and their class in histories.
+/// The code, message prefix and history class of each error that rejects a request before it is proposed.
 const REFUSED: [(Code, &str, &str); 6] = [
     (
         Code::InvalidArgument,
@@ -61,12 +61,12 @@ pub(super) fn of_status(status: &Status, effect: Effect) -> Completion<Infallibl
     errors::indeterminate(errors::status_kind(status, None).with(text), effect)
 }
 
-/// An answer that the request can't have.
+/// Returns the completion for a response that is invalid for the request.
 pub(super) fn unexpected(answer: &str, effect: Effect) -> Completion<Infallible> {
     errors::indeterminate(MalformedResponse.with(answer), effect)
 }
 
-/// Another client has written since this one read.
+/// Returns the completion for a conflict with a write that happened after this client's read.
 pub(super) fn conflict<A>(what: &str) -> Completion<A> {
     Completion::Fail(Aborted("conflict").with(format!(
         "another client changed {what} after it was read; nothing was written"
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_refusal_before_the_proposal_is_definite() {
+    fn only_rejections_before_proposal_are_definite() {
         for (code, text) in [
             (Code::InvalidArgument, "etcdserver: request is too large"),
             (Code::ResourceExhausted, "etcdserver: too many requests"),
@@ -125,7 +125,7 @@ mod tests {
             (Code::Cancelled, "etcdserver: request canceled"),
             (Code::DeadlineExceeded, "context deadline exceeded"),
             (Code::Internal, "h2 protocol error"),
-            // The code and the text must both be those of the refusal.
+            // Both the code and the message must match.
             (Code::Unavailable, "etcdserver: too many requests"),
             (Code::Unknown, "wrapped: etcdserver: request is too large"),
         ] {
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_that_was_never_made_is_definite_however_it_is_wrapped() {
+    fn connect_error_is_definite_even_if_wrapped() {
         #[derive(Debug, thiserror::Error)]
         #[error("transport error")]
         struct Wrapped(#[source] ConnectError);

@@ -1,4 +1,4 @@
-//! New keys, each added in a transaction that compares a hundred others.
+//! Inserts of new keys, each in a transaction that compares a hundred other keys.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -9,16 +9,17 @@ use keyquake_workloads::ClientErrorKind::Aborted;
 use keyquake_workloads::{Collection, Completion};
 
 use super::collections::put_element;
-use super::connection::{Connection, Unanswered};
+use super::connection::{Connection, FailedRequest};
 use super::messages::{KeyRange, exist, put};
 
-/// The number of the other keys: etcd allows 128 steps in one transaction.
+/// The number of other keys. etcd allows 128 steps per transaction.
 const OTHERS: u64 = 100;
-/// How often each insert compares all of them. A kill within that time shows a node that saves the index of an entry
-/// before the entry. More comparisons widen it, at 0.16 ms of processor time each, which the other clients lack.
+/// How many times each insert compares all other keys. A kill during the comparisons exposes a node that persists an
+/// entry's index before the entry itself. More comparisons widen that window, but each takes 0.16 ms of CPU time away
+/// from the other clients.
 const COMPARISONS: usize = 5;
 
-/// The other keys: `.` comes next after `-`.
+/// Returns the range of the other keys. `.` is the character after `-`.
 fn others() -> KeyRange {
     KeyRange {
         first: "kq-o-".into(),
@@ -26,14 +27,14 @@ fn others() -> KeyRange {
     }
 }
 
-/// Adds an element. `has_others` tells all clients of a run that the other keys were written.
+/// Adds an element. `has_others` is shared by all clients of a run and records that the other keys have been written.
 pub(super) async fn insert(
     connection: &mut Connection,
     canary: &Canary,
     has_others: &AtomicBool,
     to: Collection,
     element: Element,
-) -> Result<Completion<()>, Unanswered> {
+) -> Result<Completion<()>, FailedRequest> {
     if !has_others.load(Ordering::Relaxed) {
         write_others(connection, canary).await?;
         has_others.store(true, Ordering::Relaxed);
@@ -43,13 +44,13 @@ pub(super) async fn insert(
     Ok(match connection.transaction(compare, steps).await? {
         Some(_) => Completion::Ok(()),
         None => Completion::Fail(Aborted("missing-keys").with(format!(
-            "{OTHERS} keys that were written are not there; nothing was written"
+            "the {OTHERS} keys that were written earlier are missing; nothing was written"
         ))),
     })
 }
 
-/// Writes the other keys, unless another client has. On an error the insert is not sent.
-async fn write_others(connection: &mut Connection, canary: &Canary) -> Result<(), Unanswered> {
+/// Writes the other keys unless another client already has. On error, the insert is not sent.
+async fn write_others(connection: &mut Connection, canary: &Canary) -> Result<(), FailedRequest> {
     let puts = (0..OTHERS).map(|number| {
         let value = canary.text(Element::MAX, number);
         Request::RequestPut(put(format!("kq-o-{number}"), value))

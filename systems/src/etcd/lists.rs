@@ -1,4 +1,4 @@
-//! Transactions that append to lists and read them whole. A list is the value of one key.
+//! Transactions that append to lists and read them in full. Each list is the value of one key.
 
 use std::collections::BTreeMap;
 
@@ -7,20 +7,20 @@ use etcd_wire::request_op::Request;
 use keyquake_formats::canary::Canary;
 use keyquake_workloads::Completion;
 
-use super::connection::{Connection, Unanswered};
+use super::connection::{Connection, FailedRequest};
 use super::errors;
 use super::messages::{is_unchanged, put};
 use crate::encoding::{self, ValueReader};
 
-/// Stands between two elements; none holds it.
+/// The separator between elements. No element contains it.
 const BETWEEN: u8 = b'\n';
 
-/// Reads all lists at one moment, and writes those with new elements if none has changed since.
+/// Reads all lists atomically, then writes the modified ones if none of the lists has changed since.
 pub(super) async fn transaction(
     connection: &mut Connection,
     canary: &Canary,
     steps: &[Step],
-) -> Result<Completion, Unanswered> {
+) -> Result<Completion, FailedRequest> {
     let mut lists: BTreeMap<Key, List> = BTreeMap::new();
     for step in steps {
         let (Step::Append { key, .. } | Step::Read { key, .. }) = step;
@@ -54,12 +54,12 @@ pub(super) async fn transaction(
 #[derive(Default)]
 struct List {
     elements: Vec<Value>,
-    /// The list as it is stored.
+    /// The stored encoding of the list.
     bytes: Vec<u8>,
     is_changed: bool,
 }
 
-/// Does one step on the lists that were read. Returns it with its result.
+/// Applies one step to the lists that were read, and returns the step with its result.
 fn step_on(lists: &mut BTreeMap<Key, List>, canary: &Canary, step: &Step) -> Step {
     match *step {
         Step::Append { key, value } => {

@@ -1,11 +1,11 @@
-//! Messages of etcd's protocol.
+//! Constructors for etcd's protocol messages.
 
 use bytes::Bytes;
 use etcd_wire::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_wire::request_op::Request;
 use etcd_wire::{Compare, DeleteRangeRequest, KeyValue, PutRequest, RangeRequest};
 
-/// Keys from the first up to the second, which is not among them.
+/// The half-open key range `first..end`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct KeyRange {
     pub first: Bytes,
@@ -41,7 +41,7 @@ pub(super) fn delete(keys: KeyRange) -> Request {
     })
 }
 
-/// Holds while the key is as it was found. A key that was missing has the revision 0.
+/// Builds a comparison that holds if the key is unchanged since it was read. A missing key has revision 0.
 pub(super) fn is_unchanged(key: String, found: Option<&KeyValue>) -> Compare {
     let revision = found.map_or(0, |pair| pair.mod_revision);
     Compare {
@@ -63,7 +63,7 @@ pub(super) fn has_value(key: String, value: Vec<u8>) -> Compare {
     }
 }
 
-/// The comparison holds if no key of the range exists; with `are_there`, if keys exist there.
+/// Builds a comparison that holds if keys exist in the range or, if `are_there` is false, if none do.
 pub(super) fn exist(keys: KeyRange, are_there: bool) -> Compare {
     let result = match are_there {
         true => CompareResult::Greater,

@@ -1,9 +1,9 @@
-//! etcd over its own protocol, gRPC.
+//! The etcd client, which uses etcd's native gRPC protocol.
 //!
-//! Objects are spelled as keys in such a way that one request does each operation. etcd compares and writes in one
-//! atomic step, but can't compute: where a new value depends on the old one, the client reads first, and then writes
-//! in a transaction that compares the revisions of all that it has read. If another client was faster, nothing is
-//! written, and the operation fails.
+//! Objects are mapped to keys so that each operation takes one request. etcd can compare and write atomically, but it
+//! cannot compute. If a new value depends on the old one, the client therefore reads first and then writes in a
+//! transaction that compares the revisions of everything it read. If another client wrote in between, nothing is
+//! written and the operation fails.
 
 mod collections;
 mod connection;
@@ -26,11 +26,11 @@ use keyquake_workloads::{
     Capabilities, Client, ClientError, Completion, Connect, ObjectAction, Protocol,
 };
 
-use self::connection::{Connection, Unanswered};
+use self::connection::{Connection, FailedRequest};
 use self::watchers::Watcher;
 use crate::system::own_protocol;
 
-/// The operations of the clients.
+/// The operations that the clients support.
 pub const CAPABILITIES: Capabilities = Capabilities {
     lists: true,
     registers: true,
@@ -43,12 +43,12 @@ pub const CAPABILITIES: Capabilities = Capabilities {
     late_reads: true,
     inserts: true,
     watches: true,
-    // A new leader gives all leases their whole time again.
+    // A new leader resets all leases to their full duration.
     late_expiry: true,
     ..Capabilities::NONE
 };
 
-/// Clients of the nodes at these addresses, in the order of their positions.
+/// Returns a connector for the nodes at `addresses`, indexed by node.
 pub fn connector(
     addresses: Vec<SocketAddr>,
     canary: Canary,
@@ -63,12 +63,12 @@ pub fn connector(
 }
 
 struct Connector {
-    /// What the store can do, and promises.
+    /// The operations and guarantees that the store offers.
     capabilities: Capabilities,
-    /// Of each node.
+    /// One watcher per node.
     watchers: Vec<Arc<Watcher>>,
     canary: Canary,
-    /// Whether the keys are there that [inserts] compare.
+    /// Whether the keys that [inserts] compare have been written.
     has_others: Arc<AtomicBool>,
 }
 
@@ -88,7 +88,7 @@ impl Connect for Connector {
 }
 
 struct EtcdClient {
-    /// The watcher at the client's node.
+    /// The watcher of the client's node.
     watcher: Arc<Watcher>,
     canary: Canary,
     has_others: Arc<AtomicBool>,
@@ -96,7 +96,7 @@ struct EtcdClient {
 }
 
 impl EtcdClient {
-    /// The open connection, or a new one. The error: why nothing was sent.
+    /// Returns the open connection or opens a new one. An error means that nothing was sent.
     async fn take_connection(&mut self) -> Result<Connection, ClientError> {
         match self.connection.take() {
             Some(connection) => Ok(connection),
@@ -104,11 +104,11 @@ impl EtcdClient {
         }
     }
 
-    /// Keeps the connection, unless a request on it was not answered.
+    /// Keeps the connection for reuse, unless a request on it failed.
     fn finish<A>(
         &mut self,
         connection: Connection,
-        outcome: Result<Completion<A>, Unanswered>,
+        outcome: Result<Completion<A>, FailedRequest>,
     ) -> Completion<A> {
         match outcome {
             Ok(completion) => {

@@ -9,14 +9,14 @@ use keyquake_workloads::{
     ClientError, Completion, OPENING_BALANCE, ObjectAction, PutIf, RegisterStep,
 };
 
-use super::connection::{Connection, Unanswered, found};
+use super::connection::{Connection, FailedRequest, found};
 use super::messages::{get, is_unchanged, put};
 use super::{collections, errors};
 use crate::encoding::{self, ValueReader};
 use crate::errors::Effect;
 
-/// The number of increments is the counter's version, which etcd raises with each write: so a write that takes
-/// effect twice shows.
+/// Returns the key of a counter. The count is the key's version, which etcd increments on each write, so a write that
+/// is applied twice is detected.
 fn counter_name(key: Key) -> String {
     format!("kq-c-{key}")
 }
@@ -25,7 +25,7 @@ fn account_name(key: Key) -> String {
     format!("kq-b-{key}")
 }
 
-/// A register that transactions read and write.
+/// Returns the key of a register that transactions read and write.
 fn register_name(key: Key) -> String {
     format!("kq-t-{key}")
 }
@@ -34,7 +34,7 @@ pub(super) async fn perform(
     connection: &mut Connection,
     canary: &Canary,
     asked: &ObjectAction,
-) -> Result<Completion<ObjectAction>, Unanswered> {
+) -> Result<Completion<ObjectAction>, FailedRequest> {
     let mut reader = ValueReader::new(canary);
     let mut action = asked.clone();
     match &mut action {
@@ -131,7 +131,7 @@ async fn transaction(
     canary: &Canary,
     reader: &mut ValueReader<'_>,
     steps: &mut [RegisterStep],
-) -> Result<(), Unanswered> {
+) -> Result<(), FailedRequest> {
     let requests = steps.iter().map(|step| match *step {
         RegisterStep::Read { key, .. } => Request::RequestRange(get(register_name(key))),
         RegisterStep::Write { key, value } => {
@@ -148,7 +148,7 @@ async fn transaction(
             }
             (RegisterStep::Write { .. }, Response::ResponsePut(_)) => {}
             (RegisterStep::Write { .. }, other) => {
-                let answer = format!("a write was answered {other:?}");
+                let answer = format!("unexpected response to a write: {other:?}");
                 return Err(errors::unexpected(&answer, Effect::Possible));
             }
         }
@@ -156,13 +156,14 @@ async fn transaction(
     Ok(())
 }
 
-/// Moves money, unless the account holds too little. `false`: another client was faster, and nothing was written.
+/// Transfers money unless the source has insufficient funds. Returns false if another client wrote first, in which
+/// case nothing was written.
 async fn transfer(
     connection: &mut Connection,
     from: Key,
     to: Key,
     amount: i64,
-) -> Result<bool, Unanswered> {
+) -> Result<bool, FailedRequest> {
     let names = [account_name(from), account_name(to)];
     let found = connection.get_each(names.clone()).await?;
     let mut balances = [0; 2];
@@ -181,14 +182,14 @@ async fn transfer(
     Ok(written.await?.is_some())
 }
 
-/// What an account holds. One that was never written has the opening balance.
-fn balance(pair: Option<&KeyValue>) -> Result<i64, Unanswered> {
+/// Parses an account's balance. An account that was never written has the opening balance.
+fn balance(pair: Option<&KeyValue>) -> Result<i64, FailedRequest> {
     let Some(pair) = pair else {
         return Ok(OPENING_BALANCE);
     };
     let text = String::from_utf8_lossy(&pair.value);
     text.parse().map_err(|_| {
-        let answer = format!("an account holds {text:?}, which is no number");
+        let answer = format!("an account contains {text:?}, which is not a number");
         errors::unexpected(&answer, Effect::None)
     })
 }

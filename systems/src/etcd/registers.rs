@@ -6,7 +6,7 @@ use etcd_wire::{KeyValue, PutRequest};
 use keyquake_formats::canary::Canary;
 use keyquake_workloads::{ClientError, Completion};
 
-use super::connection::{Connection, Unanswered};
+use super::connection::{Connection, FailedRequest};
 use super::messages::{get, has_value, put};
 use crate::encoding::{self, ValueReader};
 
@@ -14,7 +14,7 @@ pub(super) async fn perform(
     connection: &mut Connection,
     canary: &Canary,
     action: &Action,
-) -> Result<Completion, Unanswered> {
+) -> Result<Completion, FailedRequest> {
     let mut reader = ValueReader::new(canary);
     let mut read = |key, pair: Option<KeyValue>| pair.map(|pair| reader.value(key, &pair.value));
     let write = |key, value| put(encoding::register(key), encoding::value(canary, key, value));

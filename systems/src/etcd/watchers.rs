@@ -1,4 +1,4 @@
-//! Watchers: each node has one, which is told of all changes from the first on.
+//! Watchers. Each node has one, which receives all changes starting from the first revision.
 
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
@@ -17,19 +17,19 @@ use keyquake_workloads::ClientErrorKind::{Aborted, Unsupported};
 use keyquake_workloads::{Completion, ObjectAction};
 use tokio::sync::watch;
 
-use super::connection::{Connection, Unanswered};
+use super::connection::{Connection, FailedRequest};
 use super::messages::{KeyRange, get_all, put};
 use crate::encoding::ValueReader;
 use crate::{channel, errors};
 
-/// Between two attempts to watch a node that is down.
+/// The retry interval for watching a node that is down.
 const PAUSE: Duration = Duration::from_millis(100);
 
 fn name(key: Key) -> String {
     format!("kq-w-{key}")
 }
 
-/// All watched keys: `.` comes next after `-`.
+/// Returns the range of all watched keys. `.` is the character after `-`.
 fn watched() -> KeyRange {
     KeyRange {
         first: "kq-w-".into(),
@@ -39,44 +39,44 @@ fn watched() -> KeyRange {
 
 pub(super) struct Watcher {
     pub address: SocketAddr,
-    /// What the running watcher was told; it begins with the first question.
-    told: OnceLock<watch::Receiver<KnownChanges>>,
+    /// The changes that the watcher has received. The watcher starts with the first read.
+    known_changes: OnceLock<watch::Receiver<KnownChanges>>,
 }
 
-/// All changes that a watcher was told of.
+/// All changes that a watcher has received.
 #[derive(Default)]
 struct KnownChanges {
     /// The revision of the last change.
     revision: i64,
-    /// The values of each key, in the order in which they came.
+    /// The values of each key, in the order in which they were received.
     values: HashMap<Bytes, Vec<Bytes>>,
-    /// Keys with changes that were compacted while the node was not watched.
+    /// Keys with changes that were compacted while the node was not being watched.
     compacted: HashSet<Bytes>,
 }
 
 impl Watcher {
     pub fn new(address: SocketAddr) -> Arc<Watcher> {
-        let told = OnceLock::new();
-        Arc::new(Watcher { address, told })
+        let known_changes = OnceLock::new();
+        Arc::new(Watcher { address, known_changes })
     }
 
-    fn told(&self) -> watch::Receiver<KnownChanges> {
-        let told = self.told.get_or_init(|| {
-            let (sender, told) = watch::channel(KnownChanges::default());
+    fn known_changes(&self) -> watch::Receiver<KnownChanges> {
+        let known_changes = self.known_changes.get_or_init(|| {
+            let (sender, known_changes) = watch::channel(KnownChanges::default());
             tokio::spawn(watch_on(self.address, sender));
-            told
+            known_changes
         });
-        told.clone()
+        known_changes.clone()
     }
 }
 
-/// Writes keys in one transaction, or reads what the watcher was told of them.
+/// Writes keys in one transaction, or reads the changes that the watcher has received for them.
 pub(super) async fn perform(
     connection: &mut Connection,
     canary: &Canary,
     watcher: &Watcher,
     steps: &[Step],
-) -> Result<Completion<ObjectAction>, Unanswered> {
+) -> Result<Completion<ObjectAction>, FailedRequest> {
     let puts = steps.iter().filter_map(|step| match *step {
         Step::Append { key, value } => {
             Some(Request::RequestPut(put(name(key), canary.text(key, value))))
@@ -86,36 +86,36 @@ pub(super) async fn perform(
     let puts: Vec<_> = puts.collect();
     if !puts.is_empty() {
         if puts.len() < steps.len() {
-            let text = "a watcher can't read in a transaction; nothing was sent";
+            let text = "a watcher cannot read inside a transaction; nothing was sent";
             return Ok(Completion::Fail(Unsupported.with(text)));
         }
         connection.transaction(Vec::new(), puts).await?;
         let steps = steps.to_vec();
         return Ok(Completion::Ok(ObjectAction::Watched { steps }));
     }
-    // The watcher has to know at least what a read finds.
+    // Wait until the watcher has caught up with a direct read of the keys.
     let names = steps.iter().map(|step| match step {
         Step::Append { key, .. } | Step::Read { key, .. } => name(*key),
     });
-    let mut told = watcher.told();
+    let mut known_changes = watcher.known_changes();
     let found = connection.get_each(names.clone()).await?;
     let revisions = found.iter().flatten().map(|pair| pair.mod_revision);
     let last = revisions.max().unwrap_or_default();
-    let Ok(told) = told.wait_for(|told| told.revision >= last).await else {
+    let Ok(known_changes) = known_changes.wait_for(|known_changes| known_changes.revision >= last).await else {
         return Ok(Completion::Fail(
-            Aborted("watch").with("the watcher has ended"),
+            Aborted("watch").with("the watcher has stopped"),
         ));
     };
     let mut reader = ValueReader::new(canary);
     let mut done = Vec::with_capacity(steps.len());
     for (step, name) in steps.iter().zip(names) {
         let (Step::Append { key, .. } | Step::Read { key, .. }) = step;
-        if told.compacted.contains(name.as_bytes()) {
+        if known_changes.compacted.contains(name.as_bytes()) {
             return Ok(Completion::Fail(
-                Aborted("compacted").with("changes were removed before the watcher was told"),
+                Aborted("compacted").with("changes were compacted before the watcher received them"),
             ));
         }
-        let values = told.values.get(name.as_bytes()).into_iter().flatten();
+        let values = known_changes.values.get(name.as_bytes()).into_iter().flatten();
         let list = values.map(|bytes| reader.value(*key, bytes)).collect();
         done.push(Step::Read {
             key: *key,
@@ -125,42 +125,43 @@ pub(super) async fn perform(
     Ok(reader.completion(ObjectAction::Watched { steps: done }))
 }
 
-/// Watches a node until no client is left, over as many connections as that takes.
-async fn watch_on(address: SocketAddr, told: watch::Sender<KnownChanges>) {
+/// Watches a node until no client is left, reconnecting as needed.
+async fn watch_on(address: SocketAddr, known_changes: watch::Sender<KnownChanges>) {
     loop {
         tokio::select! {
-            () = told.closed() => return,
-            // A client that waits for what the watcher was not told gives up by itself.
-            _ = watch_once(address, &told) => {}
+            () = known_changes.closed() => return,
+            // Ignore errors, because a client that waits for a missing change times out on its own.
+            _ = watch_once(address, &known_changes) => {}
         }
         tokio::time::sleep(PAUSE).await;
     }
 }
 
-/// Watches over one connection, from the first change on that the watcher doesn't know. The error: why it ended.
-async fn watch_once(address: SocketAddr, told: &watch::Sender<KnownChanges>) -> Result<(), String> {
+/// Watches over one connection, starting at the first change that the watcher has not seen. The error explains why
+/// the watch stopped.
+async fn watch_once(address: SocketAddr, known_changes: &watch::Sender<KnownChanges>) -> Result<(), String> {
     let KeyRange { first, end } = watched();
     let create = WatchCreateRequest {
         key: first,
         range_end: end,
-        start_revision: told.borrow().revision + 1,
+        start_revision: known_changes.borrow().revision + 1,
     };
     let request = WatchRequest {
         request_union: Some(RequestUnion::CreateRequest(create)),
     };
-    // etcd ends the watch with the stream of requests.
+    // Keep the request stream open, because etcd cancels the watch when it closes.
     let requests = stream::iter([request]).chain(stream::pending());
     let mut client = WatchClient::new(channel::open(address).await.map_err(|error| error.text)?);
     let broken = |status: tonic::Status| errors::chain(&status);
     let mut responses = client.watch(requests).await.map_err(broken)?.into_inner();
     while let Some(response) = responses.message().await.map_err(broken)? {
         if response.compact_revision > 0 {
-            return skip_compacted(address, told).await;
+            return skip_compacted(address, known_changes).await;
         }
         if response.canceled {
             return Err(response.cancel_reason);
         }
-        told.send_modify(|told| told.take(response));
+        known_changes.send_modify(|known_changes| known_changes.take(response));
     }
     Ok(())
 }
@@ -181,25 +182,25 @@ impl KnownChanges {
     }
 }
 
-/// Goes on behind changes that were compacted. A key has some of them if its version is not the number of its known
+/// Resumes after compacted changes. A key has missed changes if its version differs from the number of its known
 /// values.
 async fn skip_compacted(
     address: SocketAddr,
-    told: &watch::Sender<KnownChanges>,
+    known_changes: &watch::Sender<KnownChanges>,
 ) -> Result<(), String> {
-    let text = |unanswered: Unanswered| format!("{unanswered:?}");
+    let text = |unanswered: FailedRequest| format!("{unanswered:?}");
     let mut connection = Connection::open(address)
         .await
         .map_err(|error| error.text)?;
     let found = connection.range(get_all(watched())).await.map_err(text)?;
-    told.send_modify(|told| {
+    known_changes.send_modify(|known_changes| {
         for pair in found.kvs {
-            let known = told.values.get(&pair.key).map_or(0, Vec::len);
+            let known = known_changes.values.get(&pair.key).map_or(0, Vec::len);
             if known as i64 != pair.version {
-                told.compacted.insert(pair.key);
+                known_changes.compacted.insert(pair.key);
             }
         }
-        told.revision = found.header.unwrap_or_default().revision;
+        known_changes.revision = found.header.unwrap_or_default().revision;
     });
     Ok(())
 }

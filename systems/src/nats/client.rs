@@ -1,4 +1,4 @@
-//! A client of one node. The node passes each request on to the leader of the stream.
+//! A client for one node, which forwards each request to the leader of the stream.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ impl NatsClient {
         }
     }
 
-    /// The open connection, or a new one.
+    /// Returns the open connection or opens a new one.
     async fn take_connection(&mut self) -> Result<Connection, ClientError> {
         if let Some(mut connection) = self.connection.take()
             && connection.is_open().await
@@ -41,10 +41,11 @@ impl NatsClient {
         opened.map_err(errors::not_connected)
     }
 
-    /// A connection over which the operation can be sent. The error is the completion of one that was never sent.
+    /// Returns a connection that is ready for the operation. The error is the completion of an operation that was
+    /// never sent.
     async fn prepare<A>(&mut self, effect: Effect) -> Result<Connection, Completion<A>> {
         let mut connection = self.take_connection().await.map_err(Completion::Fail)?;
-        // A read makes no streams, as that would hide that they are lost.
+        // A read must not create the streams, because that would mask their loss.
         if effect == Effect::Possible {
             let made = self.streams.make(&mut connection).await;
             made.map_err(|failure| failure.completion(effect))?;
@@ -52,7 +53,7 @@ impl NatsClient {
         Ok(connection)
     }
 
-    /// After any error the connection is made anew.
+    /// Builds the completion. After any error, the connection is dropped so that the next operation reconnects.
     fn finish<A>(
         &mut self,
         connection: Connection,

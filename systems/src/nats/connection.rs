@@ -1,4 +1,4 @@
-//! A connection that sends each request once, and waits for its answer. It has no reconnect and no retry.
+//! A connection that sends each request once and waits for its response. It never reconnects or retries.
 
 use std::net::SocketAddr;
 
@@ -13,23 +13,23 @@ use tokio_util::codec::Framed;
 use super::frames::{Codec, Frame, publication};
 use crate::errors::{self, CONNECT_TIMEOUT};
 
-/// Headers are on, as requests without a taker are answered in one.
+/// The CONNECT command. It enables headers, because the server reports "no responders" in a header.
 const CONNECT: &str = r#"CONNECT {"verbose":false,"pedantic":false,"headers":true,"no_responders":true,"protocol":1,"lang":"rust","version":"1","name":"keyquake"}"#;
 const PONG: &[u8] = b"PONG\r\n";
-/// The status of a request that no server takes.
+/// The status of a request that no server is subscribed to.
 const NO_RESPONDERS: u16 = 503;
 
-/// The answer to a request.
+/// The response to a request.
 pub(super) enum Reply {
     Payload(Bytes),
-    /// No server takes requests on this subject.
+    /// No server is subscribed to this subject.
     NoResponders,
 }
 
-/// An open connection. Dropping it closes the socket, with a request in flight or not.
+/// An open connection. Dropping it closes the socket, even if a request is in flight.
 pub(super) struct Connection {
     frames: Framed<TcpStream, Codec>,
-    /// Answers come to subjects below this one.
+    /// The subject prefix for responses.
     inbox: String,
     requests: u64,
     max_payload: usize,
@@ -55,11 +55,11 @@ impl Connection {
         };
         match connection.next().await? {
             Frame::Info { max_payload } => connection.max_payload = max_payload,
-            other => return Err(ConnectFailed.with(format!("it greets with {other:?}"))),
+            other => return Err(ConnectFailed.with(format!("expected INFO from the server, but got {other:?}"))),
         }
         let greeting = format!("{CONNECT}\r\nSUB {}.* 1\r\nPING\r\n", connection.inbox);
         connection.send(greeting.into_bytes()).await?;
-        // The answer to the PING says that the server has taken what came before it.
+        // The PONG confirms that the server has processed everything before the PING.
         loop {
             match connection.next().await? {
                 Frame::Pong => return Ok(connection),
@@ -69,7 +69,8 @@ impl Connection {
         }
     }
 
-    /// Whether the connection is open. Takes what the server has sent meanwhile: late answers and news of the cluster.
+    /// Returns true if the connection is open. Drains any late responses and cluster updates that the server has
+    /// sent.
     pub(super) async fn is_open(&mut self) -> bool {
         while let Some(sent) = self.frames.next().now_or_never() {
             match sent {
@@ -81,12 +82,12 @@ impl Connection {
         true
     }
 
-    /// The longest payload that the server takes, in bytes.
+    /// Returns the maximum payload size that the server accepts, in bytes.
     pub(super) fn max_payload(&self) -> usize {
         self.max_payload
     }
 
-    /// Sends a message once, and waits for its answer.
+    /// Sends a message once and waits for its response.
     pub(super) async fn request(
         &mut self,
         subject: &str,

@@ -1,4 +1,5 @@
-//! The frames of NATS' text protocol: a line each, and behind the line of a message its header and payload.
+//! The frames of the NATS text protocol. Each frame is one line, and a message's line is followed by its header and
+//! payload.
 
 use std::fmt::Write;
 use std::io;
@@ -6,19 +7,19 @@ use std::io;
 use bytes::{Buf, Bytes, BytesMut};
 use tokio_util::codec::{Decoder, Encoder};
 
-/// No line of a server is longer.
+/// The maximum length of a line from the server.
 const LINE_BYTES_MAX: usize = 1 << 20;
-/// No message of a server is longer.
+/// The maximum size of a message from the server.
 const MESSAGE_BYTES_MAX: usize = 1 << 28;
 const LINE_END: &[u8] = b"\r\n";
 const HEADER_BEGIN: &str = "NATS/1.0";
 
-/// A frame of the server.
+/// A frame sent by the server.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Frame {
-    /// What the server says of itself: first of all, and when the cluster changes.
+    /// Server information, sent on connect and whenever the cluster changes.
     Info {
-        /// The longest message that the server takes, in bytes.
+        /// The maximum message size that the server accepts, in bytes.
         max_payload: usize,
     },
     Message(Message),
@@ -31,7 +32,7 @@ pub(super) enum Frame {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Message {
     pub(super) subject: String,
-    /// The status in the header, in place of a payload.
+    /// The status in the header, which is sent instead of a payload.
     pub(super) status: Option<u16>,
     pub(super) payload: Bytes,
 }
@@ -46,11 +47,11 @@ impl Decoder for Codec {
         let end = buffer.windows(2).position(|two| two == LINE_END);
         let Some(end) = end else {
             return match buffer.len() > LINE_BYTES_MAX {
-                true => Err(malformed("a line without an end")),
+                true => Err(malformed("unterminated line")),
                 false => Ok(None),
             };
         };
-        let line = std::str::from_utf8(&buffer[..end]).map_err(|_| malformed("no text"))?;
+        let line = std::str::from_utf8(&buffer[..end]).map_err(|_| malformed("invalid UTF-8"))?;
         let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
         let frame = match word {
             "INFO" => info(rest)?,
@@ -82,12 +83,12 @@ fn info(text: &str) -> io::Result<Frame> {
 struct Sizes {
     subject: String,
     header: usize,
-    /// Header and payload.
+    /// The combined length of the header and payload.
     total: usize,
 }
 
 impl Sizes {
-    /// Reads the subject, the subscription, perhaps a subject for answers, and one or two lengths.
+    /// Parses the subject, the subscription ID, an optional reply subject, and one or two lengths.
     fn read(line: &str, has_header: bool) -> Option<Sizes> {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
         let (total, others) = words.split_last()?;
@@ -106,7 +107,7 @@ impl Sizes {
     }
 }
 
-/// Takes a message with a first line that ends at `begin`, once all of it is there.
+/// Takes a message whose first line ends at `begin`, or returns `None` if it is not complete yet.
 fn message(buffer: &mut BytesMut, begin: usize, sizes: Sizes) -> Option<Frame> {
     let whole = begin + sizes.total + LINE_END.len();
     if buffer.len() < whole {
@@ -134,7 +135,7 @@ fn malformed(what: &str) -> io::Error {
     let shown: String = what.chars().take(100).collect();
     io::Error::new(
         io::ErrorKind::InvalidData,
-        format!("it sent what no NATS server sends: {shown:?}"),
+        format!("invalid NATS frame: {shown:?}"),
     )
 }
 
@@ -147,7 +148,7 @@ impl Encoder<Vec<u8>> for Codec {
     }
 }
 
-/// The frame that publishes a message, with one field in its header or none. An answer goes to `reply`.
+/// Builds the frame that publishes a message with at most one header field. The response goes to `reply`.
 pub(super) fn publication(
     subject: &str,
     reply: &str,
@@ -163,7 +164,7 @@ pub(super) fn publication(
         Some(_) => format!("HPUB {subject} {reply} {} {total}", header.len()),
         None => format!("PUB {subject} {reply} {total}"),
     };
-    // Writing to a text can't fail.
+    // Writing to a `String` can't fail.
     let _ = write!(line, "\r\n{header}");
     [line.as_bytes(), payload, LINE_END].concat()
 }
@@ -200,7 +201,7 @@ mod frame_tests {
     }
 
     #[test]
-    fn frames_are_read_however_they_are_cut() {
+    fn decodes_frames_from_any_chunk_size() {
         for piece in [1, 2, 7, SENT.len()] {
             let (mut buffer, mut found) = (BytesMut::new(), Vec::new());
             for bytes in SENT.chunks(piece) {
@@ -215,7 +216,7 @@ mod frame_tests {
     }
 
     #[test]
-    fn what_is_no_frame_is_an_error() {
+    fn rejects_invalid_frames() {
         for sent in [
             "HTTP/1.1 400 Bad Request\r\n",
             "MSG a 1\r\n",
@@ -229,7 +230,7 @@ mod frame_tests {
     }
 
     #[test]
-    fn a_publication_has_its_lengths() {
+    fn publication_has_correct_lengths() {
         let plain = publication("a.b", "in.1", None, b"12345");
         assert_eq!(plain, b"PUB a.b in.1 5\r\n12345\r\n");
         let with_field = publication("a.b", "in.2", Some(("Seq", 17)), b"xy");

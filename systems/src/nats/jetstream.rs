@@ -1,8 +1,8 @@
-//! JetStream: messages that streams keep. A stream's leader stores them, and answers all reads here.
+//! JetStream requests. A stream's leader stores its messages and serves all reads made here.
 //!
-//! Of refusals, only two say for certain that nothing was stored. Where no server takes a subject, the message went
-//! nowhere. And a leader that has a newer message on the subject than the expected one has all that other leaders could
-//! go by. Any other refusal may come from a former leader, while the message has reached the new one too.
+//! Only two rejections prove that nothing was stored. If there are no responders, the message was not delivered. If a
+//! leader has a newer message on the subject than the expected one, no other leader could have accepted the publish
+//! either. Any other rejection may come from a former leader, while the message also reached the new one.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -18,26 +18,26 @@ use crate::errors::{self, Effect};
 /// The stream of the key-value bucket `kq`.
 const BUCKET: &str = "KV_kq";
 const BUCKET_SUBJECTS: &str = "$KV.kq";
-/// The stream with the elements of lists.
+/// The stream that stores the elements of lists.
 const LISTS: &str = "kq";
 const LIST_SUBJECTS: &str = "kq";
 
-/// The field of a publication that names the last message on its subject.
+/// The header that makes a publish conditional on the last message of its subject.
 const EXPECTED_LAST: &str = "Nats-Expected-Last-Subject-Sequence";
 
-/// Error codes of the server.
+/// The server's error codes.
 const NO_MESSAGE: u32 = 10_037;
 const STREAM_EXISTS: u32 = 10_058;
 const NO_STREAM: u32 = 10_059;
 const WRONG_LAST_SEQUENCE: u32 = 10_071;
 
-/// Why a request was not carried out.
+/// The reason why a request failed.
 #[derive(Debug)]
 pub(super) struct Failure {
     error: ClientError,
-    /// Whether certainly nothing was stored.
+    /// Whether nothing was stored for certain.
     is_definite: bool,
-    /// The server's error code; 0 if the failure is not its answer.
+    /// The server's error code, or 0 if the failure did not come from the server.
     code: u32,
 }
 
@@ -68,7 +68,7 @@ impl Failure {
         Failure::definite(ClientError::unsupported())
     }
 
-    /// The same, of a request that changes nothing.
+    /// Marks the failure as definite, because the request was read-only.
     pub(super) fn without_effect(self) -> Self {
         Failure {
             is_definite: true,
@@ -84,11 +84,11 @@ impl Failure {
     }
 }
 
-/// The parts of all answers that matter here.
+/// The fields of any response that this client uses.
 #[derive(Debug, Deserialize)]
-struct Answer {
+struct ApiResponse {
     error: Option<ApiError>,
-    /// Of a publication: where the message stands in the stream.
+    /// For a publish, the message's sequence number in the stream.
     seq: Option<u64>,
     message: Option<StoredMessage>,
 }
@@ -104,12 +104,12 @@ struct ApiError {
 #[derive(Debug, Deserialize)]
 struct StoredMessage {
     seq: u64,
-    /// In base64; left out if there are no bytes.
+    /// The payload in base64. Omitted if it is empty.
     #[serde(default)]
     data: String,
 }
 
-/// A message with its place in the stream.
+/// A message and its sequence number in the stream.
 #[derive(Debug)]
 pub(super) struct Stored {
     pub(super) sequence: u64,
@@ -123,7 +123,7 @@ pub(super) struct Streams {
 }
 
 impl Streams {
-    /// Streams with a replica on each node of a small cluster.
+    /// Configures streams with a replica on every node, if the cluster is small.
     pub(super) fn of_cluster(nodes: usize) -> Self {
         Streams {
             replicas: match nodes {
@@ -136,8 +136,8 @@ impl Streams {
         }
     }
 
-    /// What was found; nothing where the server has no such stream, as long as no client of this run has made it. After
-    /// that its absence is a failure.
+    /// Treats a missing stream as an empty result until a client of this run has created it. After that, a missing
+    /// stream is a failure.
     pub(super) fn found<T: Default>(&self, found: Result<T, Failure>) -> Result<T, Failure> {
         match found {
             Err(failure) if failure.code == NO_STREAM && !self.are_made.initialized() => {
@@ -147,7 +147,7 @@ impl Streams {
         }
     }
 
-    /// Makes the streams, unless a client of this run has. To make one that is there changes nothing.
+    /// Creates the streams unless a client of this run already has. Creating an existing stream has no effect.
     pub(super) async fn make(&self, connection: &mut Connection) -> Result<(), Failure> {
         let made = self.are_made.get_or_try_init(|| self.make_all(connection));
         made.await.copied()
@@ -159,7 +159,7 @@ impl Streams {
         self.make_one(connection, LISTS, LIST_SUBJECTS, -1).await
     }
 
-    /// Makes a stream that keeps so many messages on each subject.
+    /// Creates a stream that keeps `kept` messages per subject.
     async fn make_one(
         &self,
         connection: &mut Connection,
@@ -180,7 +180,7 @@ impl Streams {
             Err(failure) if failure.code != STREAM_EXISTS => {
                 let cause = failure.error.text;
                 let text =
-                    format!("the stream {name} could not be made: {cause}; nothing was sent");
+                    format!("failed to create the stream {name}: {cause}; nothing was sent");
                 Err(Failure::definite(Aborted("no-stream").with(text)))
             }
             _ => Ok(()),
@@ -188,17 +188,17 @@ impl Streams {
     }
 }
 
-/// The subject of a register.
+/// Returns the subject of a register.
 pub(super) fn register(name: &str) -> String {
     format!("{BUCKET_SUBJECTS}.{name}")
 }
 
-/// The subject of a list's elements.
+/// Returns the subject of a list's elements.
 pub(super) fn list(name: &str) -> String {
     format!("{LIST_SUBJECTS}.{name}")
 }
 
-/// Stores a message. With `expected`, only if that is the sequence of the last message on the subject.
+/// Publishes a message. If `expected` is set, it must be the sequence number of the last message on the subject.
 pub(super) async fn publish(
     connection: &mut Connection,
     subject: &str,
@@ -209,7 +209,7 @@ pub(super) async fn publish(
     if payload.len() > longest {
         let bytes = payload.len();
         let text =
-            format!("the value has {bytes} bytes, and the server takes {longest} (`max_payload`)");
+            format!("the value has {bytes} bytes, but the server accepts at most {longest} (`max_payload`)");
         return Err(Failure::definite(
             Aborted("too-large").with(format!("{text}; nothing was sent")),
         ));
@@ -217,20 +217,20 @@ pub(super) async fn publish(
     let field = expected.map(|sequence| (EXPECTED_LAST, sequence));
     let answer = request(connection, subject, field, payload).await?;
     match answer {
-        Answer {
+        ApiResponse {
             error: Some(error), ..
         } => Err(refusal(error, expected)),
-        Answer {
+        ApiResponse {
             seq: Some(sequence),
             ..
         } if sequence > 0 => Ok(()),
         other => Err(Failure::open(
-            MalformedResponse.with(format!("the answer was {other:?}")),
+            MalformedResponse.with(format!("unexpected response {other:?}")),
         )),
     }
 }
 
-/// A refusal by the leader of a stream, or by a former one.
+/// Classifies a rejection, which may come from the stream's current or a former leader.
 fn refusal(error: ApiError, expected: Option<u64>) -> Failure {
     let last = error.description.rsplit(' ').next();
     let last = last.and_then(|last| last.parse::<u64>().ok());
@@ -241,7 +241,7 @@ fn refusal(error: ApiError, expected: Option<u64>) -> Failure {
     }
 }
 
-/// The last message on the subject of a register.
+/// Returns the last message on a register's subject.
 pub(super) async fn last(
     connection: &mut Connection,
     subject: &str,
@@ -249,8 +249,8 @@ pub(super) async fn last(
     get(connection, BUCKET, &json!({"last_by_subj": subject})).await
 }
 
-/// All messages on the subject of a list. They only become more, so those that were there at the last look are a state of
-/// the list. (The server also gives their number, but then any replica may answer.)
+/// Returns all messages on a list's subject. Messages are only ever appended, so those present at the last request
+/// form a valid state of the list. The server can also report their count, but any replica may serve that request.
 pub(super) async fn all(
     connection: &mut Connection,
     subject: &str,
@@ -274,7 +274,7 @@ async fn get(
     let subject = format!("$JS.API.STREAM.MSG.GET.{stream}");
     let answer = request(connection, &subject, None, query.to_string().as_bytes()).await?;
     match answer {
-        Answer {
+        ApiResponse {
             message: Some(message),
             ..
         } => {
@@ -284,18 +284,18 @@ async fn get(
                 bytes: bytes.map_err(|error| unexpected(&error.to_string()))?,
             }))
         }
-        Answer {
+        ApiResponse {
             error: Some(error), ..
         } if error.err_code == NO_MESSAGE => Ok(None),
-        Answer {
+        ApiResponse {
             error: Some(error), ..
         } => Err(Failure::refused(error)),
         _ => Err(unexpected("neither a message nor an error")),
     }
 }
 
-/// Asks for something that is no message. An error of the server is a failure.
-async fn ask(connection: &mut Connection, call: &str, query: &Json) -> Result<Answer, Failure> {
+/// Calls a JetStream API that does not return a message. An error from the server is a failure.
+async fn ask(connection: &mut Connection, call: &str, query: &Json) -> Result<ApiResponse, Failure> {
     let subject = format!("$JS.API.{call}");
     let answer = request(connection, &subject, None, query.to_string().as_bytes()).await?;
     match answer.error {
@@ -309,11 +309,11 @@ async fn request(
     subject: &str,
     field: Option<(&str, u64)>,
     payload: &[u8],
-) -> Result<Answer, Failure> {
+) -> Result<ApiResponse, Failure> {
     let reply = connection.request(subject, field, payload).await;
     match reply.map_err(Failure::open)? {
         Reply::NoResponders => Err(Failure::definite(
-            Rejected("no-responders").with("no server takes this subject; nothing was stored"),
+            Rejected("no-responders").with("no server is subscribed to this subject; nothing was stored"),
         )),
         Reply::Payload(bytes) => {
             serde_json::from_slice(&bytes).map_err(|error| unexpected(&error.to_string()))
@@ -322,7 +322,7 @@ async fn request(
 }
 
 fn unexpected(what: &str) -> Failure {
-    Failure::open(MalformedResponse.with(format!("the answer can't be understood: {what}")))
+    Failure::open(MalformedResponse.with(format!("invalid response: {what}")))
 }
 
 #[cfg(test)]
@@ -330,7 +330,7 @@ mod refusal_tests {
     use super::*;
 
     #[test]
-    fn only_a_newer_message_proves_that_nothing_was_stored() {
+    fn only_newer_message_makes_rejection_definite() {
         let is_definite = |err_code, description: &str, expected| {
             let description = description.to_owned();
             let error = ApiError {
@@ -341,10 +341,10 @@ mod refusal_tests {
         };
         assert!(is_definite(10_071, "wrong last sequence: 8", Some(7)));
         assert!(is_definite(10_071, "wrong last sequence: 8", Some(0)));
-        // A leader of the past has an older one.
+        // A former leader has an older last message.
         assert!(!is_definite(10_071, "wrong last sequence: 6", Some(7)));
         assert!(!is_definite(10_071, "wrong last sequence: 0", Some(7)));
-        // Another message is on its way, and may never be stored.
+        // Another message is in flight and may never be stored.
         assert!(!is_definite(10_164, "wrong last sequence", Some(7)));
         assert!(!is_definite(10_077, "no space left on device", None));
         assert!(!is_definite(10_023, "insufficient resources: 8", Some(7)));

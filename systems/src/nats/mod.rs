@@ -1,5 +1,5 @@
-//! NATS JetStream: registers in a key-value bucket, lists and streams in a stream of their own. The clients speak NATS'
-//! text protocol.
+//! The NATS JetStream client, which uses the NATS text protocol. Registers are stored in a key-value bucket, and
+//! lists and streams in a separate JetStream stream.
 
 mod client;
 mod connection;
@@ -20,7 +20,7 @@ use jetstream::Streams;
 
 use crate::system::own_protocol;
 
-/// The operations that the clients offer.
+/// The operations that the clients support.
 pub const CAPABILITIES: Capabilities = Capabilities {
     registers: true,
     compare_and_set: true,
@@ -29,7 +29,7 @@ pub const CAPABILITIES: Capabilities = Capabilities {
     ..Capabilities::NONE
 };
 
-/// Clients of the nodes at these addresses, in the order of their positions.
+/// Returns a connector for the nodes at `addresses`, indexed by node.
 pub fn connector(
     addresses: Vec<SocketAddr>,
     canary: Canary,
@@ -45,7 +45,7 @@ pub fn connector(
 }
 
 struct Connector {
-    /// What the store can do, and promises.
+    /// The operations and guarantees that the store offers.
     capabilities: Capabilities,
     addresses: Vec<SocketAddr>,
     canary: Canary,

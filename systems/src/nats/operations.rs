@@ -1,5 +1,5 @@
-//! The operations of workloads as requests: a register is the last message on a subject, and a list is all messages on
-//! one.
+//! Maps workload operations to requests. A register is the last message on a subject, and a list is all messages on a
+//! subject.
 
 use elle_rs::history::{Action, Key, Step, Value};
 use keyquake_formats::canary::Canary;
@@ -9,7 +9,7 @@ use super::connection::Connection;
 use super::jetstream::{self, Failure, Streams};
 use crate::encoding::{self, ValueReader};
 
-/// Carries out operations over a connection.
+/// Runs operations over a connection.
 pub(super) struct Operations<'a> {
     connection: &'a mut Connection,
     streams: &'a Streams,
@@ -31,12 +31,12 @@ impl<'a> Operations<'a> {
         }
     }
 
-    /// Describes the bytes that were read and are no value.
+    /// Describes any corrupt values that were read.
     pub(super) fn note(self) -> Option<String> {
         self.reader.note()
     }
 
-    /// Carries out an operation on a register or list; gives it with its results.
+    /// Runs an operation on a register or list, and returns it with its results.
     pub(super) async fn action(&mut self, action: &Action) -> Result<Action, Failure> {
         match action {
             Action::Read { key, .. } => {
@@ -78,7 +78,7 @@ impl<'a> Operations<'a> {
         }
     }
 
-    /// Carries out an operation on a stream; gives it with its results.
+    /// Runs an operation on a stream, and returns it with its results.
     pub(super) async fn object(&mut self, action: &ObjectAction) -> Result<ObjectAction, Failure> {
         match *action {
             ObjectAction::Add {
@@ -103,7 +103,7 @@ impl<'a> Operations<'a> {
         }
     }
 
-    /// Writes the value if the register holds `expected`, and no other message has come since that was read.
+    /// Writes the value if the register holds `expected` and no other message has been published since it was read.
     async fn compare_and_set(
         &mut self,
         key: Key,
@@ -112,7 +112,7 @@ impl<'a> Operations<'a> {
     ) -> Result<bool, Failure> {
         let subject = register(key);
         let last = jetstream::last(self.connection, &subject).await;
-        // Nothing was written yet, so an error leaves nothing open.
+        // Nothing has been written yet, so an error here is definite.
         let Some(last) = last.map_err(Failure::without_effect)? else {
             return Ok(false);
         };
@@ -150,7 +150,7 @@ fn is_stream(collection: Collection) -> bool {
     collection.kind == CollectionKind::Stream
 }
 
-/// The subject of a stream's entries.
+/// Returns the subject of a stream's entries.
 fn stream(key: Key) -> String {
     jetstream::list(&format!("kq-x-{key}"))
 }

@@ -1,4 +1,4 @@
-//! Clients against servers that break off.
+//! Tests of the client against mock servers that disconnect or reject requests.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -28,8 +28,8 @@ fn connect(addresses: Vec<SocketAddr>) -> Arc<dyn Connect> {
     connector(addresses, Canary::of_seed(1), CAPABILITIES)
 }
 
-/// A server that makes streams, and answers each other request with this text. Without a text it hangs up. Gives the number
-/// of messages that were published to the bucket.
+/// Starts a server that creates streams and responds to every other request with `answer`, or disconnects if that
+/// returns `None`. Also returns a counter of the messages published to the bucket.
 async fn mock(answer: fn(&str) -> Option<String>) -> (SocketAddr, Arc<AtomicUsize>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -70,7 +70,7 @@ async fn converse(
                     let Some(text) = made.or_else(|| answer(subject)) else {
                         return;
                     };
-                    // A late answer to another request, and a question, come first.
+                    // Send a PING and a late response to another request first.
                     let others = "PING\r\nMSG _INBOX.old.1 1 2\r\n{}\r\n";
                     let text = format!("{others}MSG {reply} 1 {}\r\n{text}\r\n", text.len());
                     stream.write_all(text.as_bytes()).await.unwrap();
@@ -81,7 +81,7 @@ async fn converse(
     }
 }
 
-/// The value 2 of key 1, as the bucket has it.
+/// Returns the stored message for value 2 of key 1.
 fn holds_two() -> String {
     use base64::Engine;
     let value = Canary::of_seed(1).text(1, 2);
@@ -90,7 +90,7 @@ fn holds_two() -> String {
 }
 
 #[tokio::test]
-async fn a_change_is_sent_once_and_open_without_an_answer() {
+async fn write_is_sent_once_and_indeterminate_without_response() {
     let reads_only = |subject: &str| subject.contains(".MSG.GET.").then(holds_two);
     let (address, published) = mock(reads_only).await;
     let mut client = connect(vec![address]).connect(Protocol::Resp, 0);
@@ -105,7 +105,7 @@ async fn a_change_is_sent_once_and_open_without_an_answer() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_open_unless_a_newer_message_is_there() {
+async fn rejection_is_indeterminate_unless_newer_message_exists() {
     let newer = |subject: &str| Some(refusal(subject, 9));
     let older = |subject: &str| Some(refusal(subject, 6));
     let (newer, older) = (mock(newer).await.0, mock(older).await.0);
@@ -116,7 +116,7 @@ async fn a_refusal_is_open_unless_a_newer_message_is_there() {
     assert!(matches!(outcome, Completion::Info(_)), "{outcome:?}");
 }
 
-/// A bucket that holds the value 2, and refuses changes as its last message is another.
+/// Simulates a bucket that holds the value 2 and rejects writes because its last sequence number is `last`.
 fn refusal(subject: &str, last: u64) -> String {
     match subject.contains(".MSG.GET.") {
         true => holds_two(),
@@ -127,10 +127,10 @@ fn refusal(subject: &str, last: u64) -> String {
 }
 
 #[tokio::test]
-async fn what_was_never_sent_has_certainly_failed() {
+async fn unsent_operation_fails_definitely() {
     let (address, published) = mock(|_| None).await;
     let mut client = connect(vec![address]).connect(Protocol::Resp, 0);
-    // The mock takes 100 bytes; this value has 1024.
+    // The mock accepts 100 bytes, and this value has 1024.
     let long = Action::Write {
         key: 1,
         value: 1_000_000_017,

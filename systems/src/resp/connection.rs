@@ -1,5 +1,4 @@
-//! A connection that sends each command once: it has no reconnect and no retry (see
-//! `tests/no_hidden_retry.rs`).
+//! A connection that sends each command once. It never reconnects or retries (see `tests/no_hidden_retry.rs`).
 
 use std::io;
 use std::net::SocketAddr;
@@ -39,10 +38,10 @@ impl Command {
     }
 }
 
-/// An open connection. Dropping it closes the socket, with a command in flight or not.
+/// An open connection. Dropping it closes the socket, even if a command is in flight.
 pub(crate) struct Connection {
     frames: Framed<TcpStream, Resp2>,
-    /// Whether the names of keys are sent with their slot in front.
+    /// Whether key names are prefixed with their slot.
     in_slots: bool,
 }
 
@@ -64,19 +63,19 @@ impl Connection {
         Self { in_slots, ..self }
     }
 
-    /// Whether the server has sent nothing. Otherwise it has closed the connection, or answered a
-    /// command twice: then the second answer would be taken for that of the next command.
+    /// Returns true if the server has sent nothing unsolicited. Otherwise it has closed the connection or replied to
+    /// a command twice, and the second reply would be mistaken for the reply to the next command.
     pub fn is_silent(&mut self) -> bool {
         self.frames.next().now_or_never().is_none()
     }
 
-    /// Sends a command and reads its reply. An error of the server is a reply.
+    /// Sends a command and reads its reply. A server error is returned as a reply.
     pub async fn command(&mut self, command: Command) -> Result<BytesFrame, ClientError> {
         self.send([command]).await?;
         self.reply().await
     }
 
-    /// Sends several commands in one go, and reads the reply to each.
+    /// Pipelines several commands and reads all their replies.
     pub async fn commands(
         &mut self,
         commands: Vec<Command>,

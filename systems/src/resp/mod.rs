@@ -1,4 +1,4 @@
-//! Redis' protocol, version 2, over one connection per client.
+//! The Redis protocol (RESP2) client, with one connection per client.
 
 mod connection;
 mod names;
@@ -23,7 +23,7 @@ use crate::encoding::{self, ValueReader};
 use crate::errors::{self, Effect};
 use crate::system::own_protocol;
 
-/// elastickv's recommended compare-and-set, to the letter.
+/// elastickv's recommended compare-and-set script, verbatim.
 pub(super) const COMPARE_AND_SET: &str = "if redis.call('GET',KEYS[1])==ARGV[1] then redis.call('SET',KEYS[1],ARGV[2]) return 1 else return 0 end";
 
 pub(super) struct RespClient {
@@ -43,7 +43,7 @@ impl RespClient {
         }
     }
 
-    /// Chooses whether the names of keys begin with their slot.
+    /// Sets whether key names are prefixed with their slot.
     pub(super) fn in_slots(self, in_slots: bool) -> Self {
         Self { in_slots, ..self }
     }
@@ -55,7 +55,7 @@ struct RespConnect {
     capabilities: Capabilities,
 }
 
-/// The operations of Redis itself.
+/// The operations that Redis itself supports.
 pub(super) const CAPABILITIES: Capabilities = Capabilities {
     registers: true,
     swap: true,
@@ -69,7 +69,7 @@ pub(super) const CAPABILITIES: Capabilities = Capabilities {
     ..Capabilities::NONE
 };
 
-/// Clients of the nodes at these addresses, for a store that speaks Redis' protocol only.
+/// Returns a connector for the nodes at `addresses`, for a store that only speaks the Redis protocol.
 pub(super) fn connector(
     addresses: Vec<SocketAddr>,
     canary: Canary,
@@ -94,7 +94,7 @@ impl Connect for RespConnect {
 }
 
 impl RespClient {
-    /// The open connection, or a new one.
+    /// Returns the open connection or opens a new one.
     async fn take_connection(&mut self) -> Result<Connection, ClientError> {
         let is_fine = self.connection.as_mut().is_some_and(Connection::is_silent);
         match self.connection.take() {
@@ -106,7 +106,8 @@ impl RespClient {
         }
     }
 
-    /// After any error the connection is made anew: its state is not worth a guess.
+    /// Keeps the connection only if the operation succeeded. After an error its state is unknown, so the client
+    /// reconnects.
     fn keep_if_fine<A>(&mut self, connection: Connection, outcome: &Completion<A>) {
         if matches!(outcome, Completion::Ok(_) | Completion::Corrupt { .. }) {
             self.connection = Some(connection);
@@ -182,7 +183,7 @@ async fn single(connection: &mut Connection, canary: &Canary, action: &Action) -
     }
 }
 
-/// The completion that a successful reply stands for.
+/// Converts a successful reply into a completion.
 fn single_answer(
     canary: &Canary,
     action: &Action,
@@ -229,7 +230,7 @@ fn single_answer(
     finish(answer, reader)
 }
 
-/// Appends and reads of lists as one transaction.
+/// Runs list appends and reads as one transaction.
 async fn list_transaction(
     connection: &mut Connection,
     canary: &Canary,
@@ -252,7 +253,7 @@ async fn list_transaction(
     }
 }
 
-/// The results in EXEC's reply, step by step.
+/// Converts the results in EXEC's reply into a completion, step by step.
 fn step_answers(
     canary: &Canary,
     steps: &[Step],
@@ -283,7 +284,7 @@ fn step_answers(
     finish(Action::Txn { steps: done }, reader)
 }
 
-/// A follower that passes a SET on gives the leader's "OK" as a bulk string.
+/// Returns true for an OK reply. A follower that forwards a SET returns the leader's "OK" as a bulk string.
 fn is_ok(reply: &BytesFrame) -> bool {
     matches!(reply, BytesFrame::SimpleString(text) | BytesFrame::BulkString(text) if text == "OK")
 }
@@ -395,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_that_ran_gives_its_lists() {
+    fn successful_transaction_returns_lists() {
         let results = BytesFrame::Array(vec![
             BytesFrame::Integer(2),
             BytesFrame::Array(vec![value(1, 4), value(1, 5)]),
@@ -413,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_discarded_transaction_is_a_definite_failure() {
+    fn only_discarded_transaction_fails_definitely() {
         let refused = error("ERR unsupported command 'X'");
         let outcome = answer(&[
             ok(),
@@ -425,7 +426,7 @@ mod tests {
             outcome,
             Completion::Fail(Rejected("exec-abort").with("ERR unsupported command 'X'"))
         );
-        // The steps behind a refused MULTI ran one by one.
+        // The steps after a rejected MULTI ran individually.
         let busy = error("ERR busy");
         info(
             answer(&[
@@ -436,10 +437,10 @@ mod tests {
             ]),
             "no-transaction: ",
         );
-        // EXEC ran in spite of a refused step.
+        // EXEC ran although a step was rejected.
         let partly = BytesFrame::Array(vec![BytesFrame::Array(vec![])]);
         info(answer(&[ok(), refused, queued(), partly]), "unexpected: ");
-        // A missing result, an error in place of a result, and no results at all.
+        // A missing result, an error instead of a result, and no results at all.
         let short = BytesFrame::Array(vec![BytesFrame::Integer(1)]);
         info(answer(&[ok(), queued(), queued(), short]), "unexpected: ");
         let mixed = BytesFrame::Array(vec![BytesFrame::Integer(1), error("WRONGTYPE x")]);
@@ -448,7 +449,7 @@ mod tests {
             answer(&[ok(), queued(), queued(), BytesFrame::Null]),
             "unexpected: ",
         );
-        // EXEC's own errors go by the table.
+        // EXEC's own errors are classified by the error table.
         info(
             answer(&[
                 ok(),

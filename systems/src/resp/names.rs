@@ -1,4 +1,4 @@
-//! The keys and elements of objects, as they are spelled on the wire.
+//! The wire names of the keys and elements of objects.
 
 use elle_rs::history::{Key, Value as Element};
 use keyquake_workloads::{Collection, CollectionKind};
@@ -16,7 +16,7 @@ pub(super) fn name(of: Collection) -> String {
     format!("kq-{kind}-{}", of.key)
 }
 
-/// The string of an element that expires.
+/// Returns the key of the string that represents an expiring element.
 pub(super) fn string(of: Collection, element: Element) -> String {
     format!("{}-{element}", name(of))
 }
@@ -25,7 +25,7 @@ pub(super) fn counter_name(key: Key) -> String {
     format!("kq-c-{key}")
 }
 
-/// The number that a counter begins with. Every third is near the greatest, which no increment may exceed.
+/// Returns a counter's initial value. Every third counter starts near `i64::MAX`, which no increment may exceed.
 pub(super) fn counter_start(key: Key) -> i64 {
     match key % 3 {
         2 => i64::MAX - INCREMENTS_LEFT,
@@ -33,14 +33,14 @@ pub(super) fn counter_start(key: Key) -> i64 {
     }
 }
 
-/// What such a counter has left: a run of half a minute gets beyond it.
+/// The number of increments before such a counter overflows. A 30-second run exceeds it.
 const INCREMENTS_LEFT: i64 = 100;
 
 pub(super) fn account_name(key: Key) -> String {
     format!("kq-b-{key}")
 }
 
-/// Every second register is the last item of a list.
+/// Returns true if the register is stored as the last item of a list, which every second register is.
 pub(super) fn is_list(key: Key) -> bool {
     key % 2 == 1
 }
@@ -49,15 +49,15 @@ pub(super) fn register_name(key: Key) -> String {
     format!("kq-t-{key}")
 }
 
-/// The commands that read whether a string exists.
+/// The commands that check whether a string exists.
 pub(super) const STRING_READS: [&str; 5] = ["GET", "EXISTS", "TYPE", "PTTL", "TTL"];
 
-/// Whether the command counts existing strings, rather than reading a time to live.
-pub(super) fn tells_number(way: u64) -> bool {
+/// Returns true if the command counts existing strings instead of reading a TTL.
+pub(super) fn returns_count(way: u64) -> bool {
     STRING_READS[(way % 5) as usize] == "EXISTS"
 }
 
-/// The text of an element in a set, a hash or a sorted set.
+/// Returns the name of an element in a set, hash or sorted set.
 pub(super) fn member(element: Element) -> String {
     format!("m{element}")
 }

@@ -1,7 +1,6 @@
-//! Counters, collections, accounts and groups of registers over Redis' protocol.
+//! Counters, collections, accounts and groups of registers over the Redis protocol.
 //!
-//! Members of sets and fields of hashes are plain words, as stores keep keys in the clear; values
-//! are canaries.
+//! Values are canaries. Set members and hash fields are plain names, because stores keep keys unencrypted.
 
 use elle_rs::history::{Key, Value as Element};
 use keyquake_formats::canary::Canary;
@@ -20,7 +19,7 @@ use super::{Command, Connection, transaction};
 use crate::encoding;
 use crate::errors::{self, Effect};
 
-/// Moves money, unless the account holds too little.
+/// Transfers money unless the source has insufficient funds.
 const TRANSFER: &str = "local from=tonumber(redis.call('GET',KEYS[1]) or ARGV[2]) \
     local to=tonumber(redis.call('GET',KEYS[2]) or ARGV[2]) local amount=tonumber(ARGV[1]) \
     if from<amount then return 0 end \
@@ -75,7 +74,7 @@ pub(super) async fn invoke(
     }
 }
 
-/// Sets a counter that does not begin with 0, unless it exists. An error leaves the increment unsent.
+/// Initializes a counter with a nonzero start value unless it exists. On error, the increment is not sent.
 async fn begin_counter(
     connection: &mut Connection,
     key: Key,
@@ -92,7 +91,7 @@ async fn begin_counter(
     }
 }
 
-/// The name of the command, for an operation that is a single one.
+/// Returns the command name for an operation that consists of a single command.
 pub(super) fn command_name(canary: &Canary, action: &ObjectAction) -> Option<String> {
     let command = Commands { canary }.single(action);
     command.name().map(str::to_owned)
@@ -161,12 +160,12 @@ impl Commands<'_> {
                     PutIf::Always => words(["SET", &name(to), &value]),
                 }
             }
-            // Sent as several commands, or not at all.
+            // These actions are sent as several commands or are unsupported.
             _ => Command::default(),
         }
     }
 
-    /// Adds the first element of a collection, by a command that every store takes in a transaction.
+    /// Adds the first element of a collection, using a command that every store accepts in a transaction.
     fn begin(&self, to: Collection, element: Element) -> Command {
         match to.kind {
             CollectionKind::SortedSet => {

@@ -1,4 +1,4 @@
-//! Reads the replies about counters, collections, accounts and groups of registers.
+//! Parses the replies for counters, collections, accounts and groups of registers.
 
 use elle_rs::history::{Key, Value as Element};
 use keyquake_formats::canary::Canary;
@@ -9,14 +9,14 @@ use keyquake_workloads::{
 use redis_protocol::resp2::types::BytesFrame;
 
 use super::is_ok;
-use super::names::{counter_start, is_list, member, tells_number};
+use super::names::{counter_start, is_list, member, returns_count};
 use crate::encoding::ValueReader;
 use crate::errors::{self, Effect};
 
-/// Reads the replies to one operation. Elements that were never written become [`CORRUPT_VALUE`].
+/// Parses the replies to one operation. Elements that were never written become [`CORRUPT_VALUE`].
 pub(super) struct Replies<'a> {
     values: ValueReader<'a>,
-    /// Another defect of the replies.
+    /// A description of any other corruption in the replies.
     wrong: Option<String>,
 }
 
@@ -43,7 +43,7 @@ impl<'a> Replies<'a> {
         }
     }
 
-    /// The action with its results; `None` for replies that no such command gives.
+    /// Returns the action with its results, or `None` if the replies are invalid for the command.
     fn answer(&mut self, asked: &ObjectAction, replies: &[BytesFrame]) -> Option<ObjectAction> {
         let mut action = asked.clone();
         match &mut action {
@@ -125,7 +125,7 @@ impl<'a> Replies<'a> {
                 present,
             } => {
                 *present = Some(match (of.kind, reply) {
-                    (CollectionKind::Strings, BytesFrame::Integer(count)) if tells_number(*way) => {
+                    (CollectionKind::Strings, BytesFrame::Integer(count)) if returns_count(*way) => {
                         *count == 1
                     }
                     _ => self.contains(*of, *element, reply)?,
@@ -179,12 +179,12 @@ impl<'a> Replies<'a> {
         Some(())
     }
 
-    /// How often a counter with this number was incremented.
+    /// Returns how many times a counter with this value has been incremented.
     fn count(&mut self, key: Key, number: i64) -> i64 {
         let start = counter_start(key);
         if start > 0 && number < start {
             self.wrong = Some(format!(
-                "corrupt-value: a counter that began with {start} is at {number}"
+                "corrupt-value: a counter that started at {start} is at {number}"
             ));
             return number;
         }
@@ -194,7 +194,7 @@ impl<'a> Replies<'a> {
     fn contains(&mut self, of: Collection, element: Element, reply: &BytesFrame) -> Option<bool> {
         Some(match (of.kind, reply) {
             (_, BytesFrame::Null) => false,
-            // The time to live: -2 for a missing string, -1 without an end.
+            // The TTL is -2 for a missing string and -1 for one without an expiry.
             (CollectionKind::Strings, BytesFrame::Integer(ttl)) => *ttl != -2,
             (CollectionKind::Strings, BytesFrame::SimpleString(kind)) => kind != "none",
             (CollectionKind::List, BytesFrame::Integer(_)) => true,
@@ -230,7 +230,7 @@ impl<'a> Replies<'a> {
             (CollectionKind::String, BytesFrame::BulkString(bytes)) => {
                 return Some(vec![self.values.value(of.key, bytes)]);
             }
-            // XREAD gives the stream's name with its entries.
+            // XREAD wraps the entries with the stream's name.
             (CollectionKind::Stream, BytesFrame::Array(streams)) => match streams.as_slice() {
                 [BytesFrame::Array(stream)] => match stream.as_slice() {
                     [BytesFrame::BulkString(name), BytesFrame::Array(entries)]
@@ -290,7 +290,7 @@ impl<'a> Replies<'a> {
         Some(elements)
     }
 
-    /// An entry of a stream: its id, and its fields with their values.
+    /// Parses a stream entry, which consists of an ID and its field-value pairs.
     fn entry(&mut self, key: Key, entry: &BytesFrame) -> Option<Element> {
         let BytesFrame::Array(parts) = entry else {
             return None;
@@ -304,7 +304,7 @@ impl<'a> Replies<'a> {
         }
     }
 
-    /// The element with this text.
+    /// Parses the name of an element.
     fn member(&mut self, word: &[u8]) -> Element {
         let text = String::from_utf8_lossy(word);
         let number = text.strip_prefix('m').and_then(|text| text.parse().ok());
@@ -331,12 +331,13 @@ impl<'a> Replies<'a> {
     }
 }
 
-/// A note on an element that a client added once. The element in its class is data for the checker.
+/// Returns the note for a duplicate of an element that was added once. The checker parses the element from the class
+/// before the colon.
 fn several_times(element: Element, count: i64) -> String {
-    format!("duplicate-elements {element}: element {element} is there {count} times")
+    format!("duplicate-elements {element}: element {element} appears {count} times")
 }
 
-/// The number in a string; `absent` for a missing string.
+/// Parses the number in a string, or returns `absent` if the string is missing.
 fn number(reply: &BytesFrame, absent: i64) -> Option<i64> {
     match reply {
         BytesFrame::Null => Some(absent),
@@ -369,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn every_way_to_ask_for_an_element_gives_the_same_answer() {
+    fn all_contains_commands_agree() {
         use CollectionKind::{Hash, List, Set, SortedSet, Strings};
         let contains = |kind, way, present| ObjectAction::Contains {
             of: of(kind),
@@ -413,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn a_condition_held_or_not_and_a_deletion_found_something_or_not() {
+    fn parses_conditional_put_and_delete_replies() {
         let put = |condition, done| ObjectAction::Put {
             to: of(CollectionKind::String),
             element: 5,
@@ -453,13 +454,13 @@ mod tests {
         ] {
             assert_eq!(completion(&asked, reply), Completion::Ok(answered));
         }
-        // Without a condition, a string is always replaced.
+        // An unconditional put must always replace the string.
         let refused = completion(&put(PutIf::Always, None), BytesFrame::Null);
         assert!(matches!(refused, Completion::Fail(_)), "{refused:?}");
     }
 
     #[test]
-    fn a_counter_near_the_greatest_number_tells_how_often_it_was_incremented() {
+    fn counter_near_max_reports_increments() {
         let (key, start) = (5, counter_start(5));
         let count = |count| ObjectAction::Count { key, count };
         let increment = |count| ObjectAction::Increment { key, count };
@@ -484,7 +485,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_never_written_is_corrupt() {
+    fn unwritten_elements_are_corrupt() {
         use CollectionKind::{Hash, List, SortedSet};
         let elements = |kind, elements| ObjectAction::Elements {
             of: of(kind),
@@ -505,7 +506,7 @@ mod tests {
         let swapped = completion(&elements(Hash, None), swapped);
         for (outcome, note) in [
             (unsorted, "not sorted"),
-            (twice, "duplicate-elements 5: element 5 is there 2 times"),
+            (twice, "duplicate-elements 5: element 5 appears 2 times"),
             (swapped, "has the value of 6"),
         ] {
             match outcome {

@@ -1,4 +1,4 @@
-//! MULTI, some commands and EXEC, sent in one go.
+//! Transactions that pipeline MULTI, the commands and EXEC.
 
 use keyquake_workloads::Completion;
 use redis_protocol::resp2::types::BytesFrame;
@@ -6,7 +6,8 @@ use redis_protocol::resp2::types::BytesFrame;
 use super::{Command, Connection, is_ok};
 use crate::errors::{self, Effect};
 
-/// Runs the commands as one transaction: the result of each, or the completion of a failed one.
+/// Runs the commands as one transaction. Returns the result of each command, or the completion if the transaction
+/// failed.
 pub(super) async fn run<A>(
     connection: &mut Connection,
     commands: Vec<Command>,
@@ -21,10 +22,10 @@ pub(super) async fn run<A>(
     }
 }
 
-/// The results in the replies to a transaction.
+/// Extracts the results from the replies to a transaction.
 ///
-/// EXEC's own answer decides. A refused MULTI is never definite: the steps behind it were on their
-/// way already, and ran one by one.
+/// The reply to EXEC determines the outcome. A rejected MULTI is never a definite failure, because the following
+/// steps were already sent and ran individually.
 pub(super) fn results<A>(
     mut replies: Vec<BytesFrame>,
     effect: Effect,

@@ -1,4 +1,4 @@
-//! All operations on a real etcd: one node on loopback, which ends with the test.
+//! Tests all operations against a real single-node etcd on loopback, which exits with the test.
 
 use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
@@ -13,8 +13,8 @@ use keyquake_workloads::{
     RegisterStep, Validated, with_letters,
 };
 
-/// Long enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// A timeout that is long enough for a busy host.
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Node {
     process: Child,
@@ -29,7 +29,7 @@ impl Node {
         let [client, peer] = [22_379, 22_380].map(|port| subnet.address(0, port));
         let folder = tempfile::tempdir().unwrap();
         let (client_url, peer_url) = (format!("http://{client}"), format!("http://{peer}"));
-        // The kernel ends etcd with this thread, also when the test is killed.
+        // Make the kernel kill etcd when this thread exits, even if the test is killed.
         let process = Command::new("setpriv")
             .args(["--pdeathsig", "KILL", "--"])
             .arg(require_program("etcd"))
@@ -54,7 +54,7 @@ impl Node {
         let write = Action::Write { key: 0, value: 1 };
         let began = Instant::now();
         while !matches!(node.client().invoke(&write).await, Completion::Ok(_)) {
-            assert!(began.elapsed() < PATIENCE, "etcd does not serve");
+            assert!(began.elapsed() < TEST_TIMEOUT, "etcd did not start serving");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         node
@@ -115,7 +115,7 @@ async fn registers_and_lists() {
     ] {
         assert_eq!(ok(client.invoke(&asked).await), answer);
     }
-    // Beyond what etcd takes: refused, and nothing is written.
+    // A value over etcd's size limit is rejected, and nothing is written.
     let refused = client.invoke(&write(4_000_000_001)).await;
     let Completion::Fail(error) = &refused else {
         panic!("{refused:?}");
@@ -154,10 +154,10 @@ async fn registers_and_lists() {
     }
 }
 
-/// Clients that append to one list at the same time: each element is there once if its transaction was acknowledged,
-/// and else not at all.
+/// Clients append to one list concurrently. Each element must appear exactly once if its transaction was
+/// acknowledged, and not at all otherwise.
 #[tokio::test]
-async fn a_failed_comparison_writes_nothing() {
+async fn failed_comparison_writes_nothing() {
     let node = Node::start().await;
     let clients = (0..8).map(|client| {
         let mut connection = node.client();
@@ -182,7 +182,7 @@ async fn a_failed_comparison_writes_nothing() {
         steps: vec![Step::Read { key: 1, list: None }],
     };
     let Action::Txn { steps } = ok(node.client().invoke(&read).await) else {
-        panic!("a transaction is answered by one");
+        panic!("expected a transaction");
     };
     let [
         Step::Read {
@@ -376,7 +376,7 @@ async fn other_objects() {
 }
 
 #[tokio::test]
-async fn watchers_are_told_of_each_change_once() {
+async fn watchers_receive_each_change_once() {
     let node = Node::start().await;
     let mut client = node.client();
     let watched = |steps: &[Step]| ObjectAction::Watched {
@@ -406,7 +406,7 @@ async fn watchers_are_told_of_each_change_once() {
     ] {
         assert_eq!(ok(client.invoke_object(&asked).await), answer);
     }
-    // A watcher that begins late is told of all changes, too.
+    // A watcher that starts late also receives all changes.
     let all = watched(&[read(1, Some(&[1, 3]))]);
     let late = node
         .client()
@@ -416,7 +416,7 @@ async fn watchers_are_told_of_each_change_once() {
 }
 
 #[tokio::test]
-async fn what_expires_is_there_first_and_gone_at_last() {
+async fn element_expires_after_its_lifetime() {
     let node = Node::start().await;
     let mut client = node.client();
     let to = Collection {
@@ -439,14 +439,14 @@ async fn what_expires_is_there_first_and_gone_at_last() {
             _ if began.elapsed() >= Duration::from_millis(1_500) => return,
             other => panic!("{other:?} after {asked:?}"),
         }
-        assert!(asked < PATIENCE, "still there after {asked:?}");
+        assert!(asked < TEST_TIMEOUT, "not expired after {asked:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
-/// After its connection broke while it was idle, a client knows that nothing was sent.
+/// If its connection broke while it was idle, a client knows that nothing was sent.
 #[tokio::test]
-async fn a_node_that_is_down_refuses_definitely() {
+async fn write_to_stopped_node_fails_definitely() {
     let mut node = Node::start().await;
     let mut client = node.client();
     let write = Action::Write { key: 1, value: 1 };
@@ -459,10 +459,10 @@ async fn a_node_that_is_down_refuses_definitely() {
                 assert!(error.text.ends_with("nothing was sent"), "{error}");
                 return;
             }
-            // The connection had not noticed its end yet.
+            // The client had not noticed the closed connection yet.
             Completion::Info(error) => println!("{error}"),
             other => panic!("{other:?}"),
         }
-        assert!(began.elapsed() < PATIENCE);
+        assert!(began.elapsed() < TEST_TIMEOUT);
     }
 }

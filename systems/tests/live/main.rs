@@ -1,4 +1,4 @@
-//! The clients against real servers, run by `./test --live`.
+//! Tests the clients against real servers. Run with `./test --live`.
 
 mod etcd;
 mod nats;

@@ -1,4 +1,4 @@
-//! All operations on a real NATS server.
+//! Tests all operations against a real NATS server.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -20,7 +20,7 @@ const READ: Action = Action::Read {
 };
 const WRITE: Action = Action::Write { key: 1, value: 2 };
 
-/// A real server; it ends with this value, and with the thread of the test.
+/// A real server, which is killed when this value is dropped or the test's thread exits.
 struct Server {
     process: Child,
     address: SocketAddr,
@@ -66,18 +66,18 @@ impl Server {
     }
 }
 
-async fn answers(client: &mut dyn Client, asked: Action, expected: Action) {
+async fn assert_completes(client: &mut dyn Client, asked: Action, expected: Action) {
     assert_eq!(client.invoke(&asked).await, Completion::Ok(expected));
 }
 
 #[tokio::test]
-async fn a_real_server_keeps_registers_lists_and_streams() {
+async fn registers_lists_and_streams() {
     let server = Server::start(&require_program("nats-server")).await;
     let connect = connector(vec![server.address], Canary::of_seed(1), CAPABILITIES);
     let mut first = connect.connect(Protocol::Resp, 0);
     let mut second = connect.connect(Protocol::Resp, 0);
-    answers(&mut *first, READ, READ).await;
-    // Both need the bucket, and neither has it.
+    assert_completes(&mut *first, READ, READ).await;
+    // Both clients race to create the bucket.
     let other = Action::Write { key: 4, value: 8 };
     let (one, two) = tokio::join!(first.invoke(&WRITE), second.invoke(&other));
     assert_eq!((one, two), (Completion::Ok(WRITE), Completion::Ok(other)));
@@ -89,30 +89,30 @@ async fn a_real_server_keeps_registers_lists_and_streams() {
         value,
         swapped,
     };
-    answers(&mut *second, READ, read(Some(2))).await;
-    answers(&mut *second, cas(2, 3, false), cas(2, 3, true)).await;
-    answers(&mut *first, cas(2, 4, false), cas(2, 4, false)).await;
-    answers(&mut *first, READ, read(Some(3))).await;
+    assert_completes(&mut *second, READ, read(Some(2))).await;
+    assert_completes(&mut *second, cas(2, 3, false), cas(2, 3, true)).await;
+    assert_completes(&mut *first, cas(2, 4, false), cas(2, 4, false)).await;
+    assert_completes(&mut *first, READ, read(Some(3))).await;
     let empty = Action::Write {
         key: 1,
         value: EMPTY_VALUE,
     };
-    answers(&mut *first, empty.clone(), empty).await;
-    answers(&mut *first, READ, read(Some(EMPTY_VALUE))).await;
+    assert_completes(&mut *first, empty.clone(), empty).await;
+    assert_completes(&mut *first, READ, read(Some(EMPTY_VALUE))).await;
     let absent = Action::Read {
         key: 9,
         value: None,
     };
-    answers(&mut *first, absent.clone(), absent).await;
+    assert_completes(&mut *first, absent.clone(), absent).await;
 
     let txn = |step| Action::Txn { steps: vec![step] };
     let list = |list| txn(Step::Read { key: 5, list });
-    answers(&mut *first, list(None), list(Some(vec![]))).await;
+    assert_completes(&mut *first, list(None), list(Some(vec![]))).await;
     for value in 1..=3 {
         let append = txn(Step::Append { key: 5, value });
-        answers(&mut *first, append.clone(), append).await;
+        assert_completes(&mut *first, append.clone(), append).await;
     }
-    answers(&mut *second, list(None), list(Some(vec![1, 2, 3]))).await;
+    assert_completes(&mut *second, list(None), list(Some(vec![1, 2, 3]))).await;
 
     let of = Collection {
         kind: CollectionKind::Stream,

@@ -1,7 +1,7 @@
-//! The adapter against a real store: three nodes on loopback, all its protocols, both workloads, a
-//! node killed and started again under load.
+//! Tests the clients against a real store with three nodes on loopback. It covers all protocols and both workloads,
+//! and kills and restarts a node under load.
 //!
-//! The store is the reference store, or the build of elastickv that `KEYQUAKE_STORE_BINARY` names.
+//! The store is the reference store, or the elastickv binary given by `KEYQUAKE_STORE_BINARY`.
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -34,7 +34,7 @@ fn store() -> (SystemName, PathBuf) {
     }
 }
 
-/// Nodes as children of the test; they die with it.
+/// Nodes that run as child processes of the test and are killed with it.
 struct Nodes {
     specs: Vec<NodeSpec>,
     children: Vec<Child>,
@@ -90,7 +90,7 @@ async fn start(name: SystemName, binary: &Path, dir: &Path) -> (Arc<dyn System>,
     let began = Instant::now();
     let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
     let leader = system.serving(&nodes.specs, deadline).await.unwrap();
-    println!("{name}: leader {leader} serves after {:?}", began.elapsed());
+    println!("{name}: leader {leader} is serving after {:?}", began.elapsed());
     (system, nodes)
 }
 
@@ -125,8 +125,7 @@ fn workloads(name: SystemName) -> Vec<WorkloadOptions> {
     [others, dynamo].concat()
 }
 
-/// Runs all workloads for `time` while the leader is killed and started again, and reads the
-/// history back.
+/// Runs all workloads for `time` while the leader is killed and restarted, and returns the recorded history.
 async fn history_with_a_kill(name: SystemName, binary: &Path, time: Duration) -> Vec<Op> {
     let folder = tempfile::tempdir().unwrap();
     let (system, mut nodes) = start(name, binary, folder.path()).await;
@@ -164,7 +163,7 @@ async fn history_with_a_kill(name: SystemName, binary: &Path, time: Duration) ->
     nodes.restart(victim);
     let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
     system.serving(&nodes.specs, deadline).await.unwrap();
-    println!("{:?}: serves again", recorder.elapsed());
+    println!("{:?}: serving again", recorder.elapsed());
     let summary = load.await.unwrap().unwrap();
     println!("{summary:#?}");
     recorder.phase(Phase::Final).unwrap();
@@ -195,7 +194,7 @@ fn load_all(path: &Path) -> (Vec<Op>, bool) {
     (ops.collect(), torn.is_some())
 }
 
-/// Counts the operations that did not end `ok`, by kind and text.
+/// Prints the number of operations that did not complete `ok`, by kind and error text.
 fn show_errors(ops: &[Op]) {
     let mut texts = BTreeMap::<String, u32>::new();
     for op in ops {
@@ -258,8 +257,7 @@ fn values_written(action: &Action) -> Vec<(u64, u64)> {
     }
 }
 
-/// Operations with a definite error never took effect, and every value that was read is one that a
-/// client wrote.
+/// Asserts that operations with a definite error had no effect, and that every value read was written by a client.
 fn assert_failures_had_no_effect(ops: &[Op]) {
     let written = |kind: Kind| -> HashSet<(u64, u64)> {
         let of_kind = ops.iter().filter(|op| op.kind == kind);
@@ -267,14 +265,14 @@ fn assert_failures_had_no_effect(ops: &[Op]) {
     };
     let (asked, failed) = (written(Kind::Invoke), written(Kind::Fail));
     println!(
-        "{} values written, {} of them in vain",
+        "{} values written, of which {} failed",
         asked.len(),
         failed.len()
     );
     for op in ops.iter().filter(|op| op.kind == Kind::Ok) {
         for read in values_read(op) {
-            assert!(asked.contains(&read), "{read:?} from thin air: {op:?}");
-            assert!(!failed.contains(&read), "{read:?} had failed: {op:?}");
+            assert!(asked.contains(&read), "{read:?} was never written: {op:?}");
+            assert!(!failed.contains(&read), "{read:?} comes from a failed write: {op:?}");
         }
     }
 }
@@ -283,7 +281,7 @@ mod slow {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_real_store_is_driven_through_a_kill_of_its_leader() {
+    async fn workloads_survive_leader_kill() {
         let (name, binary) = store();
         let ops = history_with_a_kill(name, &binary, Duration::from_secs(24)).await;
         show_errors(&ops);
@@ -298,7 +296,7 @@ mod slow {
         for node in 0..NODES {
             assert!(
                 ok.iter().any(|op| op.node == Some(node)),
-                "no answer of node {node}"
+                "no successful operation on node {node}"
             );
         }
     }

@@ -1,12 +1,12 @@
-//! elastickv's gRPC wire, generated from its facts without `protoc`.
+//! elastickv's gRPC protocol, generated without `protoc` from a description of its messages.
 //!
-//! The messages and service names carry no package on the wire, so everything lands in one module.
+//! The message and service names have no package on the wire, so everything is in one module.
 #![allow(missing_docs, clippy::all)]
 
 include!("../proto/generated.rs");
 
 impl RaftAdminStatusResponse {
-    /// Whether the node says that it leads.
+    /// Returns true if the node reports being the leader.
     pub fn leads(&self) -> bool {
         self.state() == RaftAdminState::Leader
     }

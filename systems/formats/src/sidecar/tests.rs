@@ -1,4 +1,4 @@
-//! A good sidecar, and one bad one per rule.
+//! Tests with one valid sidecar, and one invalid sidecar per rule.
 
 use std::path::PathBuf;
 
@@ -38,7 +38,7 @@ fn read(value: &Value) -> Result<Sidecar, String> {
 }
 
 #[test]
-fn a_good_sidecar_is_read_whole() {
+fn reads_valid_sidecar() {
     let sidecar = read(&good()).unwrap();
     assert_eq!(sidecar.version, 2);
     assert_eq!(sidecar.raft_applied_index, 9);
@@ -58,7 +58,7 @@ fn a_good_sidecar_is_read_whole() {
 }
 
 #[test]
-fn version_1_may_lack_the_storage_cutover_and_unknown_fields_are_named() {
+fn version_1_may_omit_storage_cutover_and_lists_unknown_fields() {
     let mut value = good();
     value["version"] = json!(1);
     let fields = value.as_object_mut().unwrap();
@@ -72,7 +72,7 @@ fn version_1_may_lack_the_storage_cutover_and_unknown_fields_are_named() {
 }
 
 #[test]
-fn every_broken_rule_names_file_and_field() {
+fn errors_name_file_and_field() {
     type Change = fn(&mut Value);
     let changes: &[(Change, &str, &str)] = &[
         (
@@ -134,7 +134,7 @@ fn every_broken_rule_names_file_and_field() {
         (
             |v| v["keys"]["7"]["created"] = json!(7),
             "keys.7.created",
-            "not a text",
+            "not a string",
         ),
         (
             |v| v["keys"]["0"] = v["keys"]["7"].clone(),
@@ -183,7 +183,7 @@ fn every_broken_rule_names_file_and_field() {
 }
 
 #[test]
-fn a_torn_or_absent_file_is_an_error() {
+fn rejects_torn_or_missing_file() {
     let whole = good().to_string();
     for bytes in [0, 1, whole.len() / 2, whole.len() - 1] {
         let (_dir, path) = file(&whole[..bytes]);

@@ -1,4 +1,4 @@
-//! The tables, and the attributes of their items.
+//! The tables and the attributes of their items.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -10,8 +10,8 @@ use serde_json::{Value as Json, json};
 use crate::encoding::{self, ValueReader};
 use crate::slots::{SLOTS, slot_of};
 
-/// No name begins with another one. elastickv deletes what is written to the shorter of such tables, which would hide all
-/// other findings.
+/// No table name is a prefix of another. With such a pair, elastickv deletes writes to the table with the shorter
+/// name, which would mask all other findings.
 pub(crate) const TABLES: [&str; SLOTS] = ["keyquake-0", "keyquake-1", "keyquake-2", "keyquake-3"];
 /// The table with a sort key.
 pub(super) const LISTINGS: &str = "keyquake-listings";
@@ -20,21 +20,21 @@ pub(super) const KEY: &str = "k";
 pub(super) const SORT_KEY: &str = "s";
 /// The value of a register, as a string.
 pub(super) const REGISTER: &str = "v";
-/// The same value once more, as one of DynamoDB's ten types.
+/// A second encoding of the same value, as one of DynamoDB's ten types.
 pub(super) const TYPED: &str = "t";
 
-/// A request on the item with this name, in the table of `key`.
+/// Builds a request for the item `name` in the table of `key`.
 pub(super) fn item(key: Key, name: String) -> Json {
     let table = TABLES[slot_of(key)];
     json!({"TableName": table, "Key": {KEY: {"S": name}}})
 }
 
-/// A value as a string attribute; all of its bytes are letters.
+/// Encodes a value as a string attribute. All of its bytes are printable characters.
 pub(super) fn string(canary: &Canary, key: Key, value: Value) -> Json {
     json!({"S": String::from_utf8_lossy(&encoding::value(canary, key, value))})
 }
 
-/// Reads a string attribute. One of another type is shown as JSON.
+/// Reads a string attribute. An attribute of any other type is reported as JSON.
 pub(super) fn read_string(reader: &mut ValueReader<'_>, key: Key, attribute: &Json) -> Value {
     match attribute["S"].as_str() {
         Some(text) => reader.value(key, text.as_bytes()),
@@ -42,9 +42,9 @@ pub(super) fn read_string(reader: &mut ValueReader<'_>, key: Key, attribute: &Js
     }
 }
 
-/// The type's name and the attribute that go with a value. Ten values in a row have all types.
+/// Returns the type name and the typed attribute for a value. Ten consecutive values cover all types.
 pub(super) fn typed(value: Value) -> (&'static str, Json) {
-    // More digits than a float has, and bytes that are no UTF-8.
+    // Use more digits than a float can hold, and bytes that are not valid UTF-8.
     let number = format!("{}123456789012345.25", value + 1);
     let bytes = |first: u8| STANDARD.encode([&[first, 0xff][..], &value.to_be_bytes()].concat());
     let text = format!("\"é\n{value}");
@@ -69,7 +69,7 @@ pub(super) fn typed(value: Value) -> (&'static str, Json) {
     (name, json!({name: content}))
 }
 
-/// The value of a register's item. The typed attribute must go with that value.
+/// Reads the value of a register's item, and checks that the typed attribute matches it.
 pub(super) fn read_register(reader: &mut ValueReader<'_>, key: Key, item: &Json) -> Value {
     let value = read_string(reader, key, &item[REGISTER]);
     if value == CORRUPT_VALUE || sorted(item[TYPED].clone()) == sorted(typed(value).1) {
@@ -78,7 +78,7 @@ pub(super) fn read_register(reader: &mut ValueReader<'_>, key: Key, item: &Json)
     reader.corrupt(item[TYPED].to_string().as_bytes())
 }
 
-/// Sets have no order.
+/// Sorts the members of a set attribute, because sets are unordered.
 fn sorted(mut attribute: Json) -> Json {
     for set in ["SS", "NS", "BS"] {
         if let Some(Json::Array(members)) = attribute.get_mut(set) {
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_of_any_length_and_type_reads_back() {
+    fn values_of_every_length_and_type_round_trip() {
         for value in (10..20).chain([EMPTY_VALUE, 1_000_000_017]) {
             assert_eq!(read(value, &typed(value).1), value);
         }
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn only_sets_may_come_back_in_another_order() {
+    fn only_sets_may_be_reordered() {
         for (value, expected) in [(15, CORRUPT_VALUE), (17, 17), (18, 18), (19, 19)] {
             let (name, mut attribute) = typed(value);
             attribute[name].as_array_mut().unwrap().reverse();

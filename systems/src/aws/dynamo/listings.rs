@@ -1,4 +1,4 @@
-//! Listings: the items of one partition, read by queries and scans of one page.
+//! Listings, which are the items of one partition, read with single-page queries and scans.
 
 use elle_rs::history::{Key, Value};
 use keyquake_workloads::{Completion, ObjectAction};
@@ -54,7 +54,7 @@ pub(super) async fn perform(
         }
         ObjectAction::Size { of, size } => {
             let page = page(client, of.key, false, "COUNT").await?;
-            let no_count = || RequestError::Unexpected(format!("a query was answered {page}"));
+            let no_count = || RequestError::Unexpected(format!("unexpected response to a query: {page}"));
             *size = Some(page["Count"].as_u64().ok_or_else(no_count)?);
         }
         _ => return Ok(unsupported(action)),
@@ -70,7 +70,7 @@ fn primary_key(listing: Key, element: Value) -> Json {
     json!({KEY: partition(listing), SORT_KEY: {"S": element.to_string()}})
 }
 
-/// A whole listing. Only one page is of one snapshot, so an answer with several is an error.
+/// Reads a complete listing. Only a single page is a consistent snapshot, so a paginated response is an error.
 async fn page(
     client: &DynamoClient,
     listing: Key,
@@ -92,7 +92,7 @@ async fn page(
     match page["LastEvaluatedKey"].get(KEY) {
         None => Ok(page),
         Some(_) => Err(RequestError::Unexpected(format!(
-            "the {operation} has several pages"
+            "the {operation} returned more than one page"
         ))),
     }
 }

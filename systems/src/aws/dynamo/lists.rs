@@ -1,4 +1,4 @@
-//! Lists: transactions of reads alone or of appends alone.
+//! Lists, accessed by transactions that contain only reads or only appends.
 
 use elle_rs::history::{Action, Key, Step};
 use keyquake_workloads::Completion;
@@ -49,8 +49,7 @@ pub(super) async fn perform(
     Ok(reader.completion(Action::Txn { steps }))
 }
 
-/// The lists that some steps touch, without repetition: DynamoDB refuses a transaction that names
-/// an item twice.
+/// Returns the distinct lists that the steps access. DynamoDB rejects a transaction that names an item twice.
 fn lists(steps: &[Step]) -> Vec<Key> {
     let mut keys: Vec<Key> = Vec::new();
     for step in steps {
@@ -62,7 +61,7 @@ fn lists(steps: &[Step]) -> Vec<Key> {
     keys
 }
 
-/// Appends all new elements of this list in one update.
+/// Builds a single update that appends all new elements of this list.
 fn append(client: &DynamoClient, list: Key, steps: &[Step]) -> Json {
     let elements = steps.iter().filter_map(|step| match step {
         Step::Append { key, value } if *key == list => Some(string(&client.canary, *key, *value)),

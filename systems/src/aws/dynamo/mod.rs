@@ -1,5 +1,5 @@
-//! DynamoDB: registers, lists and accounts are items of four tables, so that transactions span tables. A listing is a
-//! partition of a fifth one.
+//! The DynamoDB client. Registers, lists and accounts are items in four tables, so that transactions span tables. A
+//! listing is a partition of a fifth table.
 
 mod items;
 mod listings;
@@ -53,14 +53,14 @@ impl Client for DynamoClient {
 }
 
 impl DynamoClient {
-    /// Makes a call on one table.
+    /// Sends a request for a single table.
     async fn call(&self, operation: &str, body: Json) -> Result<Json, RequestError> {
-        self.need_table(&body).await?;
+        self.ensure_table(&body).await?;
         let answer = self.endpoint.call(operation, &body).await;
         self.resources.notice_missing(answer)
     }
 
-    /// Makes a call with a condition; `None` if that did not hold.
+    /// Sends a conditional request. Returns `None` if the condition failed.
     async fn call_if(&self, operation: &str, body: Json) -> Result<Option<Json>, RequestError> {
         match self.call(operation, body).await {
             Err(error) if error.code() == "ConditionalCheckFailedException" => Ok(None),
@@ -68,7 +68,7 @@ impl DynamoClient {
         }
     }
 
-    /// Reads items in one atomic step. Each of the results has the field `Item` if there is one.
+    /// Reads items atomically. Each result has the field `Item` if the item exists.
     async fn get_all(&self, mut parts: Vec<Json>) -> Result<Vec<Json>, RequestError> {
         let asked = parts.len();
         if let [only] = &mut parts[..] {
@@ -79,12 +79,12 @@ impl DynamoClient {
         match answer["Responses"].as_array() {
             Some(items) if items.len() == asked => Ok(items.clone()),
             _ => Err(RequestError::Unexpected(format!(
-                "{asked} items were asked for: {answer}"
+                "expected one result for each requested item ({asked}), but got {answer}"
             ))),
         }
     }
 
-    /// Updates items in one atomic step.
+    /// Updates items atomically.
     async fn update_all(&self, mut parts: Vec<Json>) -> Result<Json, RequestError> {
         match &mut parts[..] {
             [only] => self.call("UpdateItem", only.take()).await,
@@ -99,7 +99,7 @@ impl DynamoClient {
         parts: Vec<Json>,
     ) -> Result<Json, RequestError> {
         for part in &parts {
-            self.need_table(part).await?;
+            self.ensure_table(part).await?;
         }
         let items: Json = parts.into_iter().map(|part| json!({kind: part})).collect();
         let body = json!({"TransactItems": items});
@@ -107,8 +107,8 @@ impl DynamoClient {
         self.resources.notice_missing(answer)
     }
 
-    /// Makes the table of a request, unless there is one.
-    async fn need_table(&self, request: &Json) -> Result<(), RequestError> {
+    /// Creates the table of a request if it does not exist.
+    async fn ensure_table(&self, request: &Json) -> Result<(), RequestError> {
         let table = request["TableName"].as_str().unwrap_or_default();
         let make = async {
             let keys = [(KEY, "HASH"), (SORT_KEY, "RANGE")];

@@ -1,4 +1,4 @@
-//! Registers: single items that are put, updated, and compared by conditions.
+//! Registers, which are single items that are written with puts, updates and conditional writes.
 
 use elle_rs::history::{Action, Key, Value};
 use keyquake_workloads::{Completion, ObjectAction};
@@ -13,7 +13,7 @@ use crate::encoding::{self, ValueReader};
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Consistency {
     Strong,
-    /// An older value is fine too.
+    /// A stale value is acceptable.
     Eventual,
 }
 
@@ -71,7 +71,7 @@ pub(super) async fn perform(
     Ok(reader.completion(answer))
 }
 
-/// Writes a register, or reads it eventually consistent.
+/// Writes a register, or reads it with eventual consistency.
 pub(super) async fn perform_late(
     client: &DynamoClient,
     action: &ObjectAction,
@@ -88,7 +88,8 @@ pub(super) async fn perform_late(
     }))
 }
 
-/// The call that writes a value. Ten values in a row, one of each type, are put, and the next ten are updates.
+/// Builds the request that writes a value. Ten consecutive values, one of each type, use `PutItem`, and the next ten
+/// use `UpdateItem`.
 pub(super) fn write(client: &DynamoClient, key: Key, value: Value) -> (&'static str, Json) {
     let (string, (_, typed)) = (string(&client.canary, key, value), typed(value));
     let mut body = register(key);

@@ -1,4 +1,4 @@
-//! Accounts and groups of registers: transactions over several tables.
+//! Accounts and groups of registers, accessed by transactions that span tables.
 
 use elle_rs::history::Key;
 use keyquake_workloads::{Completion, OPENING_BALANCE, ObjectAction, RegisterStep};
@@ -11,7 +11,7 @@ use crate::aws::endpoint::RequestError;
 use crate::aws::unsupported;
 use crate::encoding::ValueReader;
 
-/// The attribute with what an account has gained since it was opened.
+/// The attribute that holds an account's net change since it was opened.
 const GAIN: &str = "g";
 
 pub(super) async fn perform(

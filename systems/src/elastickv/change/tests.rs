@@ -1,4 +1,4 @@
-//! How command lines change, and what a node reports about itself.
+//! Tests of command-line changes and of what a node reports about itself.
 
 use std::path::{Path, PathBuf};
 
@@ -14,7 +14,7 @@ fn nodes(name: SystemName, options: SystemOptions) -> Vec<NodeSpec> {
     prepare(name, &programs(), 3, run, &network, &options).unwrap()
 }
 
-/// All releases without a program of their own run the test itself.
+/// Returns binaries in which every release without its own binary uses the test executable.
 fn programs() -> Programs {
     Programs {
         by_release: [("6a".to_owned(), PathBuf::from("/bin/sh"))].into(),
@@ -57,7 +57,7 @@ fn encryption(on: bool) -> Roll {
 }
 
 #[test]
-fn a_node_changes_its_release_and_flags_and_nothing_else() {
+fn changes_only_release_and_encryption_flags() {
     let options = SystemOptions {
         release: Some("5d".to_owned()),
         bugs: vec!["stale-read".to_owned()],
@@ -78,7 +78,7 @@ fn a_node_changes_its_release_and_flags_and_nothing_else() {
     assert_eq!(rolled, nodes(SystemName::Reference, started_so)[1]);
     assert!(rolled.launch.args.ends_with(&WITH_KEYS.map(str::to_owned)));
     assert!(rolled.launch.args.contains(&"--bug=stale-read".to_owned()));
-    // A change of the release alone leaves the flags, and a change of the flags can take them away.
+    // Changing only the release keeps the flags, and changing the flags can remove them.
     let later = changed(SystemName::Reference, &rolled, &release("6c")).unwrap();
     assert!(later.launch.args.ends_with(&WITH_KEYS.map(str::to_owned)));
     let off = changed(SystemName::Reference, &rolled, &encryption(false)).unwrap();
@@ -87,7 +87,7 @@ fn a_node_changes_its_release_and_flags_and_nothing_else() {
 }
 
 #[test]
-fn elastickv_changes_its_program_and_has_the_flags_that_its_release_knows() {
+fn elastickv_switches_binary_and_uses_supported_flags() {
     let n2 = &nodes(SystemName::Elastickv, SystemOptions::default())[1];
     let on = changed(SystemName::Elastickv, n2, &encryption(true)).unwrap();
     assert!(on.launch.args.ends_with(&WITH_KEYS.map(str::to_owned)));
@@ -107,7 +107,7 @@ fn elastickv_changes_its_program_and_has_the_flags_that_its_release_knows() {
 }
 
 #[test]
-fn single_flags_change_alone_and_come_back() {
+fn individual_flags_change_and_revert() {
     let n2 = &nodes(SystemName::Reference, SystemOptions::default())[1];
     let change = |flags| Roll {
         release: None,
@@ -142,7 +142,7 @@ fn single_flags_change_alone_and_come_back() {
 }
 
 #[test]
-fn a_program_gets_no_flag_that_it_does_not_know() {
+fn rejects_flag_unsupported_by_release() {
     let options = SystemOptions {
         release: Some("6a".to_owned()),
         ..SystemOptions::default()
@@ -171,7 +171,7 @@ fn a_program_gets_no_flag_that_it_does_not_know() {
 }
 
 #[test]
-fn a_node_that_is_something_else_is_seen() {
+fn detects_report_that_contradicts_change() {
     let report = |build: &str, path, capable| NodeReport {
         build: build.to_owned(),
         path,
@@ -206,13 +206,13 @@ fn a_node_that_is_something_else_is_seen() {
         error.ends_with("5d, no sidecar path, not capable"),
         "{error}"
     );
-    // elastickv's build is a commit, which names no release.
+    // elastickv's build name is a commit hash, which does not identify a release.
     let commit = report("d9a031d0", true, true);
     assert!(super::check_report(SystemName::Elastickv, &commit, &full, &release("6b")).is_ok());
 }
 
 #[test]
-fn the_path_is_known_by_the_answer_about_keys() {
+fn infers_sidecar_path_from_state_response() {
     let refused = |refusal| {
         Err(AdminError::Refused {
             refusal,
@@ -227,10 +227,10 @@ fn the_path_is_known_by_the_answer_about_keys() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_not_there_is_nothing() {
+async fn check_fails_for_unreachable_node() {
     let mut node = nodes(SystemName::Reference, SystemOptions::default()).remove(0);
     node.addresses.ip = std::net::Ipv4Addr::LOCALHOST.into();
     node.addresses.ports.insert(GRPC.to_owned(), 1);
     let error = check(SystemName::Reference, &node, &release("6f")).await;
-    assert!(error.unwrap_err().starts_with("it does not say what it is"));
+    assert!(error.unwrap_err().starts_with("failed to query the node"));
 }

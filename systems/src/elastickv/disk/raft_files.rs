@@ -1,5 +1,5 @@
-//! The files of elastickv's Raft log, byte for byte: its segments (`wal/*.wal`) and its snapshots
-//! (`snap`, `fsm-snap`). Its tables are not among them: they are written anew by being opened.
+//! Fingerprints the files of elastickv's Raft log: its segments (`wal/*.wal`) and snapshots (`snap`, `fsm-snap`). Its
+//! SSTables are excluded, because opening the store rewrites them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,14 +9,14 @@ use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
 
-/// Folders of a data directory, and how the names of files in them end.
+/// The subdirectories of a data directory, each with the extension of its files.
 const KEPT: [(&str, &str); 3] = [("wal", "wal"), ("snap", "snap"), ("fsm-snap", "fsm")];
-/// In a segment each record stands behind its length, 8 bytes of it.
+/// The size of the length prefix of each record in a segment.
 const HEAD_BYTES: usize = 8;
-/// Size of a disk's atomic write: a record with a sector of zeros was not written whole.
+/// The size of an atomic disk write. A record that contains an all-zero sector is torn.
 const SECTOR_BYTES: usize = 512;
 
-/// The used bytes of each file, and their digest.
+/// The used length and the digest of each file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RaftFiles {
     data: PathBuf,
@@ -24,13 +24,13 @@ pub struct RaftFiles {
 }
 
 impl RaftFiles {
-    /// The Raft files below a data directory, at any depth (each group has a folder of its own).
+    /// Reads the Raft files at any depth below a data directory. Each group has its own subdirectory.
     pub fn of(data: &Path) -> Result<Self, String> {
         let mut files = BTreeMap::new();
         for path in paths(data)? {
             let bytes = read(&path)?;
             let length = match is_segment(&path) {
-                true => whole_records(&bytes),
+                true => complete_records_len(&bytes),
                 false => bytes.len(),
             };
             files.insert(path, (length, digest(&bytes[..length])));
@@ -39,7 +39,7 @@ impl RaftFiles {
         Ok(Self { data, files })
     }
 
-    /// A text that is equal exactly for equal records and snapshots.
+    /// Returns a string that is equal if and only if the records and snapshots are equal.
     pub(super) fn summary(&self) -> String {
         let line = |(path, (length, digest)): (&PathBuf, &(usize, [u8; 32]))| {
             let path = path.strip_prefix(&self.data).unwrap_or(path);
@@ -48,31 +48,34 @@ impl RaftFiles {
         self.files.iter().map(line).collect()
     }
 
-    /// The first file that was changed or removed. Records appended to a log are no change.
+    /// Describes the first file that was changed or removed. Appending records to a log does not count as a change.
     pub fn changed(&self) -> Result<Option<String>, String> {
         for (path, (length, was)) in &self.files {
             let shown = path.display();
             if !path.exists() {
-                return Ok(Some(format!("{shown} is gone")));
+                return Ok(Some(format!("{shown} was removed")));
             }
             let bytes = read(path)?;
             let kept = bytes.get(..*length);
             let whole = is_segment(path) || bytes.len() == *length;
             if !whole || kept.is_none_or(|kept| digest(kept) != *was) {
-                return Ok(Some(format!("{shown} has other bytes")));
+                return Ok(Some(format!("{shown} was modified")));
             }
         }
         let is_new = |path: &PathBuf| !self.files.contains_key(path) && !is_segment(path);
         let new = paths(&self.data)?.into_iter().find(is_new);
-        Ok(new.map(|path| format!("{} was not there before", path.display())))
+        Ok(new.map(|path| format!("{} was created", path.display())))
     }
 }
 
 impl fmt::Display for RaftFiles {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bytes: usize = self.files.values().map(|(length, _)| length).sum();
-        let files = self.files.len();
-        write!(f, "{bytes} bytes in {files} files of log and snapshots")
+        let files = match self.files.len() {
+            1 => "1 log or snapshot file".to_owned(),
+            count => format!("{count} log and snapshot files"),
+        };
+        write!(f, "{bytes} bytes in {files}")
     }
 }
 
@@ -110,16 +113,15 @@ fn paths(folder: &Path) -> Result<Vec<PathBuf>, String> {
     Ok(found)
 }
 
-/// Length of the segment's whole records. A record that a killed process had half written doesn't
-/// count: the next process that opens the segment cuts it off.
-fn whole_records(segment: &[u8]) -> usize {
+/// Returns the length of the segment's complete records. A record that a killed process left half-written is
+/// excluded, because the next process to open the segment truncates it.
+fn complete_records_len(segment: &[u8]) -> usize {
     let mut end = 0;
     while let Some(head) = segment.get(end..end + HEAD_BYTES) {
         let mut length = [0; 8];
         length.copy_from_slice(head);
         let field = u64::from_le_bytes(length);
-        // If the highest bit is set, the three lowest bits of that byte give the length of the
-        // padding.
+        // If the highest bit is set, the three lowest bits of that byte are the padding length.
         let filled = match field >> 63 {
             0 => 0,
             _ => (field >> 56) & 0b111,
@@ -145,7 +147,7 @@ fn is_torn(segment: &[u8], begin: usize, end: usize) -> bool {
     while at < end {
         let sector_end = (at / SECTOR_BYTES + 1) * SECTOR_BYTES;
         let upto = sector_end.min(end);
-        // Padding is zero anyway, and shorter than a sector.
+        // Ignore short runs, because padding is also zero.
         if upto - at >= HEAD_BYTES && segment[at..upto].iter().all(|&byte| byte == 0) {
             return true;
         }
@@ -175,19 +177,19 @@ mod tests {
     }
 
     #[test]
-    fn a_segment_ends_behind_its_last_whole_record() {
+    fn segment_length_excludes_torn_record() {
         let (one, two) = (record(b"twelve bytes"), record(&[7; 1000]));
         let whole = segment(&[one.clone(), two.clone()]);
-        assert_eq!(whole_records(&whole), one.len() + two.len());
+        assert_eq!(complete_records_len(&whole), one.len() + two.len());
         let mut torn = whole;
         torn[one.len() + 600..].fill(0);
-        assert_eq!(whole_records(&torn), one.len());
-        assert_eq!(whole_records(&one[..10]), 0);
-        assert_eq!(whole_records(&[0xff; 64]), 0);
+        assert_eq!(complete_records_len(&torn), one.len());
+        assert_eq!(complete_records_len(&one[..10]), 0);
+        assert_eq!(complete_records_len(&[0xff; 64]), 0);
     }
 
     #[test]
-    fn only_a_log_may_grow() {
+    fn only_segments_may_grow() {
         let dir = tempfile::tempdir().unwrap();
         let at = |name: &str| dir.path().join("group-1").join(name);
         for folder in ["wal", "snap", "fsm-snap", "fsm.db"] {
@@ -207,21 +209,21 @@ mod tests {
         write(&at("wal/0.tmp"), &[0; 64]);
         assert_eq!(changed(), None);
         write(&wal, &segment(&records[1..]));
-        assert!(changed().unwrap().ends_with("0-0.wal has other bytes"));
+        assert!(changed().unwrap().ends_with("0-0.wal was modified"));
         write(&wal, &segment(&records));
         for snapshot in [&b"a snapshox"[..], b"a snapshot, longer"] {
             write(&at("fsm-snap/3.fsm"), snapshot);
-            assert!(changed().unwrap().ends_with("3.fsm has other bytes"));
+            assert!(changed().unwrap().ends_with("3.fsm was modified"));
         }
         write(&at("fsm-snap/3.fsm"), b"a snapshot");
         write(&at("snap/1-4.snap"), b"new");
         assert!(
             changed()
                 .unwrap()
-                .ends_with("1-4.snap was not there before")
+                .ends_with("1-4.snap was created")
         );
         fs::remove_file(at("snap/1-4.snap")).unwrap();
         fs::remove_file(&wal).unwrap();
-        assert!(changed().unwrap().ends_with("0-0.wal is gone"));
+        assert!(changed().unwrap().ends_with("0-0.wal was removed"));
     }
 }

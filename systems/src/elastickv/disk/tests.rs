@@ -1,4 +1,4 @@
-//! Every way to tamper, on real files.
+//! Tests every kind of tampering on real files.
 
 use keyquake_cluster::{Launch, NodeAddresses};
 
@@ -59,7 +59,7 @@ impl Run {
 }
 
 #[test]
-fn a_run_without_keys_has_disks_to_keep_and_to_wipe() {
+fn saves_and_wipes_without_keys() {
     let run = Run::new();
     let disk = run.disk("n1");
     fs::remove_dir_all(&disk.keys).unwrap();
@@ -75,7 +75,7 @@ fn a_run_without_keys_has_disks_to_keep_and_to_wipe() {
 }
 
 #[test]
-fn what_was_saved_is_put_back_whole() {
+fn restores_saved_copy_exactly() {
     let run = Run::new();
     let disk = run.disk("n1");
     disk.save().unwrap();
@@ -97,22 +97,22 @@ fn what_was_saved_is_put_back_whole() {
 }
 
 #[test]
-fn an_untouched_log_is_not_put_back() {
+fn undo_keeps_untampered_log() {
     let run = Run::new();
     let disk = run.disk("n1");
     let before = disk.fingerprint().unwrap();
     disk.tamper(&[Tamper::SidecarRemoved], None).unwrap();
-    // Whatever ran since has acknowledged this.
+    // Simulate a write that the node acknowledged after the tampering.
     run.write("n1", "acknowledged since");
     let done = disk.tamper(&[Tamper::Undone], None).unwrap();
-    assert_eq!(done, ["the sidecar of n1 is as it was before"]);
+    assert_eq!(done, ["restored the sidecar of n1"]);
     assert_eq!(run.data("n1"), "acknowledged since of n1");
     assert_eq!(disk.fingerprint().unwrap(), before);
 }
 
 #[test]
-fn data_is_put_back_only_while_its_log_is_the_one_that_was_left() {
-    // A record of eight bytes behind its length, as the store writes it.
+fn undo_restores_data_only_if_log_is_unchanged() {
+    // An 8-byte record with its length prefix, as the store writes it.
     let record = |byte: u8| [8, 0, 0, 0, 0, 0, 0, 0, byte, 1, 1, 1, 1, 1, 1, 1];
     for goes_on in [false, true] {
         let run = Run::new();
@@ -129,8 +129,8 @@ fn data_is_put_back_only_while_its_log_is_the_one_that_was_left() {
         }
         let done = disk.tamper(&[Tamper::Undone], None).unwrap();
         let (log, said) = match goes_on {
-            true => (others, "left as they are"),
-            false => (newer, "as they were before"),
+            true => (others, "did not restore the data"),
+            false => (newer, "restored the data"),
         };
         assert!(done[0].contains(said), "{done:?}");
         assert_eq!(fs::read(&segment).unwrap(), log);
@@ -138,7 +138,7 @@ fn data_is_put_back_only_while_its_log_is_the_one_that_was_left() {
 }
 
 #[test]
-fn a_clone_is_the_disk_of_another() {
+fn clone_copies_another_nodes_disk() {
     let run = Run::new();
     let disk = run.disk("n1");
     let error = disk.tamper(&[Tamper::DataCloned], None).unwrap_err();
@@ -149,7 +149,7 @@ fn a_clone_is_the_disk_of_another() {
 }
 
 #[test]
-fn sidecars_are_changed_in_one_place() {
+fn sidecar_edits_change_only_one_field() {
     let run = Run::new();
     let disk = run.disk("n1");
     for (tamper, epoch) in [
@@ -175,20 +175,20 @@ fn sidecars_are_changed_in_one_place() {
 }
 
 #[test]
-fn what_can_not_be_done_is_said_and_nothing_is_lost() {
+fn impossible_tampering_fails_without_data_loss() {
     let run = Run::new();
     let disk = run.disk("n1");
     let error = disk.tamper(&[Tamper::DataOlder], None).unwrap_err();
-    assert!(error.contains("has to come before"), "{error}");
+    assert!(error.contains("add a `save` step"), "{error}");
     assert_eq!(run.data("n1"), "one of n1");
     fs::write(&disk.sidecar, r#"{"active":{"storage":0}}"#).unwrap();
     for tamper in [Tamper::SidecarEpochLast, Tamper::SidecarCutover] {
         let error = disk.tamper(&[tamper], None).unwrap_err();
-        assert!(error.contains("sidecar.json: it has no"), "{error}");
+        assert!(error.contains("sidecar.json: the sidecar has no"), "{error}");
     }
     fs::remove_file(&disk.sidecar).unwrap();
     assert!(disk.tamper(&[Tamper::SidecarCorrupt], None).is_err());
-    assert!(disk.fingerprint().unwrap().ends_with("holds []"));
+    assert!(disk.fingerprint().unwrap().ends_with("contains []"));
     fs::remove_dir_all(&disk.keys).unwrap();
-    assert!(disk.fingerprint().unwrap().ends_with("is not there"));
+    assert!(disk.fingerprint().unwrap().ends_with("does not exist"));
 }

@@ -1,7 +1,7 @@
-//! A client of a node's administration.
+//! A client for a node's admin API.
 //!
-//! Every call connects anew, so that an unreachable node is a definite failure; has a deadline,
-//! connecting included; and is sent at most once.
+//! Every call opens a new connection, so that an unreachable node is a definite failure. Every call has a deadline
+//! that includes connecting, and is sent at most once.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -32,25 +32,25 @@ pub struct AdminClient {
 
 #[derive(Clone, Copy)]
 pub(super) struct CallOptions {
-    /// Whether the call can change anything: an unanswered one may have done so then.
+    /// Whether the call is mutating. If it is, a call without a response is indeterminate.
     pub(super) changes: bool,
     /// Whether the call is reported while it is in flight.
     pub(super) watched: bool,
-    /// How long the answer may take, counted from the moment when the request leaves; by default
-    /// the client's own time, connecting included.
-    pub(super) patience: Option<Duration>,
+    /// The response timeout, measured from when the request is sent. Defaults to the client's timeout, which includes
+    /// connecting.
+    pub(super) timeout: Option<Duration>,
 }
 
-const QUESTION: CallOptions = CallOptions {
+const READ_ONLY: CallOptions = CallOptions {
     changes: false,
     watched: false,
-    patience: None,
+    timeout: None,
 };
 
 pub(super) type Encryption = EncryptionAdminClient<Channel>;
 
 impl AdminClient {
-    /// A client of the node at `host:port`; each call may take `timeout` in all.
+    /// Creates a client for the node at `host:port`. `timeout` applies to each call as a whole.
     pub fn new(address: impl Into<String>, timeout: Duration) -> Self {
         Self {
             address: address.into(),
@@ -60,7 +60,7 @@ impl AdminClient {
         }
     }
 
-    /// A client with so much time for each call.
+    /// Returns a copy of the client with a different timeout.
     pub(super) fn within(&self, timeout: Duration) -> Self {
         Self {
             timeout,
@@ -76,13 +76,13 @@ impl AdminClient {
         }
     }
 
-    /// The node's epoch under a key, from its sidecar; `None` without a readable one.
+    /// Reads the node's epoch for a key from its sidecar. Returns `None` if the sidecar is unreadable.
     pub fn epoch_on_disk(&self, key: u32) -> Option<u16> {
         let sidecar = Sidecar::read(self.sidecar.as_ref()?).ok()?;
         Some(sidecar.keys.get(&key)?.local_epoch)
     }
 
-    /// A client that reports the calls that change something while they are in flight.
+    /// Returns a copy of the client that reports mutating calls while they are in flight.
     pub fn watched(&self, flight: InFlight) -> Self {
         Self {
             flight: Some(flight),
@@ -96,50 +96,50 @@ impl AdminClient {
 
     pub async fn capability(&self) -> AdminResult<CapabilityReport> {
         let ask = async |channel| Encryption::new(channel).get_capability(Empty {}).await;
-        self.exchange(QUESTION, ask).await
+        self.exchange(READ_ONLY, ask).await
     }
 
-    /// The node's keys and flags.
+    /// Returns the node's keys and flags.
     pub async fn sidecar_state(&self) -> AdminResult<SidecarStateReport> {
         let ask = async |channel| Encryption::new(channel).get_sidecar_state(Empty {}).await;
-        self.exchange(QUESTION, ask).await
+        self.exchange(READ_ONLY, ask).await
     }
 
-    /// The leader's keys, and the epochs that a node has registered.
+    /// Returns the leader's keys and a node's registered epochs.
     pub async fn resync_sidecar(&self, full_node_id: u64) -> AdminResult<ResyncSidecarResponse> {
         let request = ResyncSidecarRequest {
             caller_full_node_id: full_node_id,
         };
         let ask = async |channel| Encryption::new(channel).resync_sidecar(request).await;
-        self.exchange(QUESTION, ask).await
+        self.exchange(READ_ONLY, ask).await
     }
 
-    /// The node's view of its Raft group.
+    /// Returns the node's view of its Raft group.
     pub async fn raft_view(&self) -> AdminResult<RaftAdminStatusResponse> {
         let ask = async |channel| {
             let mut client = RaftAdminClient::new(channel);
             client.status(RaftAdminStatusRequest {}).await
         };
-        self.exchange(QUESTION, ask).await
+        self.exchange(READ_ONLY, ask).await
     }
 
-    /// The cluster's members, voters and learners, as the node knows them.
+    /// Returns the cluster's voters and learners as the node knows them.
     pub async fn members(&self) -> AdminResult<Vec<RaftAdminMember>> {
         let ask = async |channel| {
             let mut client = RaftAdminClient::new(channel);
             client.configuration(RaftAdminConfigurationRequest {}).await
         };
-        Ok(self.exchange(QUESTION, ask).await?.servers)
+        Ok(self.exchange(READ_ONLY, ask).await?.servers)
     }
 
-    /// One connection, one request, one answer.
+    /// Opens a connection, sends one request and waits for the response.
     pub(super) async fn exchange<T>(
         &self,
         options: CallOptions,
         ask: impl AsyncFnOnce(Channel) -> Result<Response<T>, Status>,
     ) -> AdminResult<T> {
         let deadline = Instant::now() + self.timeout;
-        let late = |time| format!("{}: no answer within {}", self.address, seconds(time));
+        let late = |time| format!("{}: no response within {}", self.address, seconds(time));
         let channel = match timeout_at(deadline, self.connect()).await {
             Ok(channel) => channel?,
             Err(_) => {
@@ -153,8 +153,8 @@ impl AdminClient {
             flight.sent();
         }
         let deadline = options
-            .patience
-            .map_or(deadline, |patience| Instant::now() + patience);
+            .timeout
+            .map_or(deadline, |timeout| Instant::now() + timeout);
         // If this thread is preempted, the response may be ready at the first poll. Yielding once lets a `during`
         // trigger see the request in flight even then.
         let let_triggers_run = async {
@@ -166,7 +166,7 @@ impl AdminClient {
         if let Some(flight) = flight {
             flight.answered();
         }
-        let text = late(options.patience.unwrap_or(self.timeout));
+        let text = late(options.timeout.unwrap_or(self.timeout));
         match outcome {
             Ok(Ok(answer)) => Ok(answer.into_inner()),
             Ok(Err(status)) => Err(of_status(&status, options.changes)),

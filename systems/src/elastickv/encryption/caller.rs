@@ -1,5 +1,5 @@
-//! Calls as an operator's step makes them: to a chosen node or to the leader, and repeated for a
-//! bounded time as long as certainly nothing was done.
+//! Makes the admin calls of operator steps, either on a chosen node or on the leader. Calls are retried for a bounded
+//! time, but only if they definitely had no effect.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -10,16 +10,16 @@ use keyquake_cluster::NodeSpec;
 use keyquake_operator::{Answer, Call, CallRequest, InFlight, Outcome, Send};
 use tokio::time::Instant;
 
-use super::node::{ASK_WITHIN, LONGEST, Node, leading};
-use super::reply::{Attempt, answer_of, answer_of_both};
+use super::node::{QUERY_TIMEOUT, MAX_QUERY_TIMEOUT, Node, leading};
+use super::reply::{Attempt, attempt_result, combined_result};
 use super::request::Request;
 use super::{AdminError, Kek, Refusal, SidecarStateReport};
 
-/// How long the search for a leader that takes the call may last.
-const FIND_WITHIN: Duration = Duration::from_secs(20);
-const TRY_AGAIN: Duration = Duration::from_millis(100);
+/// The timeout for finding a leader that accepts the call.
+const FIND_LEADER_TIMEOUT: Duration = Duration::from_secs(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Calls the nodes of a cluster, and remembers what it sent.
+/// Calls the nodes of a cluster and records the requests that it sent.
 pub struct Caller {
     nodes: Vec<Node>,
     kek: Kek,
@@ -29,14 +29,14 @@ pub struct Caller {
 
 #[derive(Clone, Copy)]
 enum RequestSource<'a> {
-    /// A new request, composed for the node that gets it.
+    /// A new request, built for the node that receives it.
     New,
-    /// A request that was sent before, with the same bytes.
+    /// An exact copy of a request that was sent before.
     Earlier(&'a Request),
 }
 
 impl Caller {
-    /// Calls these nodes, by their positions. New keys are wrapped under this KEK.
+    /// Creates a caller for these nodes, which are addressed by index. New keys are wrapped with `kek`.
     pub fn new(nodes: &[NodeSpec], kek: Kek) -> Self {
         Self {
             nodes: nodes.iter().map(Node::of).collect(),
@@ -45,9 +45,9 @@ impl Caller {
         }
     }
 
-    /// Makes a call: once on exactly the node `at`, or on the leader. There it is tried again as long as
-    /// certainly nothing was done, because there was no leader, it was busy or had just changed, or a
-    /// member was about to register. Any other refusal is final.
+    /// Makes a call, either exactly once on the node `at` or on the leader. A call on the leader is retried as long
+    /// as it definitely had no effect, because there was no leader, the leader was busy or had just changed, or a
+    /// member was about to register. Any other rejection is final.
     pub async fn call(
         &self,
         order: &CallRequest,
@@ -68,14 +68,14 @@ impl Caller {
                     attempts.run(RequestSource::New),
                 )
                 .await;
-                answer_of_both(one.0, two.0)
+                combined_result(one.0, two.0)
             }
             Send::Twice => {
                 let (first, request) = attempts.run(RequestSource::New).await;
                 match request {
                     Some(request) => {
                         let second = attempts.run(RequestSource::Earlier(&request)).await.0;
-                        answer_of_both(first, second)
+                        combined_result(first, second)
                     }
                     None => first,
                 }
@@ -83,14 +83,14 @@ impl Caller {
             Send::Late | Send::Older => match self.earlier(order.call, order.send) {
                 Some(request) => attempts.run(RequestSource::Earlier(&request)).await.0,
                 None if order.send == Send::Older => {
-                    Answer::failed(format!("no {} was sent before the last one", order.call))
+                    Answer::failed(format!("there is no {} older than the last one to resend", order.call))
                 }
-                None => Answer::failed(format!("no {} was sent before", order.call)),
+                None => Answer::failed(format!("there is no earlier {} to resend", order.call)),
             },
         }
     }
 
-    /// The request that a late or older sending repeats.
+    /// Returns the request that `Send::Late` or `Send::Older` resends.
     fn earlier(&self, call: Call, send: Send) -> Option<Request> {
         let sent = self.sent.lock().unwrap_or_else(PoisonError::into_inner);
         let back = usize::from(send == Send::Older);
@@ -104,14 +104,14 @@ impl Caller {
             .push(request.clone());
     }
 
-    /// A node's report of its keys; `None` without keys or without an answer in time.
+    /// Returns a node's report of its keys, or `None` if it has no keys or does not respond in time.
     pub async fn state(&self, node: u16) -> Option<SidecarStateReport> {
         let node = self.nodes.get(usize::from(node))?;
         node.queries.sidecar_state().await.ok()
     }
 
-    /// The log index up to which a node's keys are current. For a release that doesn't keep it, the
-    /// node's applied index, which stops before an entry that halts the node.
+    /// Returns the log index up to which a node's keys are current. For a release that doesn't track this, returns
+    /// the node's applied index, which stops before an entry that halts the node.
     async fn applied_index(&self, node: u16) -> Option<u64> {
         let state = self.state(node).await?;
         if !keeps_no_index(&state) {
@@ -121,8 +121,8 @@ impl Caller {
         Some(node.queries.raft_view().await.ok()?.applied_index)
     }
 
-    /// Waits until the keys of these nodes are current up to a log index, at most until `deadline`;
-    /// returns the nodes that are.
+    /// Waits until the keys of the nodes `of` are current up to `index`, or until `deadline`. Returns the nodes that
+    /// have caught up.
     pub async fn caught_up(&self, index: u64, of: &[u16], deadline: Instant) -> Vec<u16> {
         loop {
             let indexes = join_all(of.iter().map(|&node| self.applied_index(node))).await;
@@ -131,17 +131,17 @@ impl Caller {
             if there.len() == of.len() || Instant::now() >= deadline {
                 return there;
             }
-            tokio::time::sleep_until(deadline.min(Instant::now() + TRY_AGAIN)).await;
+            tokio::time::sleep_until(deadline.min(Instant::now() + RETRY_INTERVAL)).await;
         }
     }
 }
 
-/// Release 6B of elastickv leaves the index in its sidecar at 0, keys or not.
+/// Detects elastickv's release 6B, which leaves the index in its sidecar at 0 even if it has keys.
 fn keeps_no_index(state: &SidecarStateReport) -> bool {
     state.latest_applied_index == 0 && state.active_storage_id != 0
 }
 
-/// The attempts that one call is made of.
+/// The attempts of one call.
 struct CallAttempts<'a> {
     caller: &'a Caller,
     order: &'a CallRequest,
@@ -150,18 +150,18 @@ struct CallAttempts<'a> {
 }
 
 impl CallAttempts<'_> {
-    /// Repeats the call until an answer is final. Returns the last request that was sent, too.
+    /// Retries the call until the outcome is final. Also returns the last request that was sent.
     async fn run(&self, source: RequestSource<'_>) -> (Answer, Option<Request>) {
-        let until = Instant::now() + FIND_WITHIN;
-        let (mut request, mut patience) = (None, ASK_WITHIN);
+        let until = Instant::now() + FIND_LEADER_TIMEOUT;
+        let (mut request, mut timeout) = (None, QUERY_TIMEOUT);
         loop {
-            let attempt = self.once(source, patience, &mut request).await;
-            // A machine that is too busy for the first attempt needs more time for the next one.
-            patience = (patience * 2).min(LONGEST);
-            let again = self.at.is_none() && self.nothing_done_yet(&attempt, source);
+            let attempt = self.once(source, timeout, &mut request).await;
+            // Back off, because a host that was too busy for this attempt needs more time for the next.
+            timeout = (timeout * 2).min(MAX_QUERY_TIMEOUT);
+            let again = self.at.is_none() && self.is_retryable(&attempt, source);
             if !again || Instant::now() >= until {
-                let answer = answer_of(&attempt, request.as_ref());
-                // Only a new request that was sent can be sent again later.
+                let answer = attempt_result(&attempt, request.as_ref());
+                // Only record new requests that were actually sent, for resending later.
                 if let (RequestSource::New, Some(request)) = (source, &request)
                     && answer.outcome != Outcome::Failed
                 {
@@ -169,15 +169,15 @@ impl CallAttempts<'_> {
                 }
                 return (answer, request);
             }
-            tokio::time::sleep_until(until.min(Instant::now() + TRY_AGAIN)).await;
+            tokio::time::sleep_until(until.min(Instant::now() + RETRY_INTERVAL)).await;
         }
     }
 
-    /// Each question that the request takes may last as long as `patience`.
+    /// Makes one attempt. `timeout` applies to each query that is needed to build the request.
     async fn once(
         &self,
         source: RequestSource<'_>,
-        patience: Duration,
+        timeout: Duration,
         sent: &mut Option<Request>,
     ) -> Attempt {
         let node = match self.at {
@@ -186,13 +186,13 @@ impl CallAttempts<'_> {
         };
         let Some(node) = node else {
             return Attempt::Unsent(match self.at {
-                Some(at) => format!("there is no node at position {at}"),
-                None => "no node says that it leads".to_owned(),
+                Some(at) => format!("there is no node with index {at}"),
+                None => "no node reports being the leader".to_owned(),
             });
         };
         let request = match source {
             RequestSource::Earlier(request) => request.clone(),
-            RequestSource::New => match (node.within(patience))
+            RequestSource::New => match (node.within(timeout))
                 .compose(self.order, &self.caller.kek)
                 .await
             {
@@ -216,9 +216,9 @@ impl CallAttempts<'_> {
         }
     }
 
-    /// Whether certainly nothing was done, and a later attempt may succeed.
-    fn nothing_done_yet(&self, attempt: &Attempt, source: RequestSource<'_>) -> bool {
-        // A new request would name another epoch.
+    /// Returns true if the attempt definitely had no effect and a retry may succeed.
+    fn is_retryable(&self, attempt: &Attempt, source: RequestSource<'_>) -> bool {
+        // Epoch errors are only worth retrying if the next request looks up the epoch again.
         let own_epoch = matches!(source, RequestSource::New) && self.order.epoch.is_none();
         let refusal = match attempt {
             Attempt::Unsent(_) => return true,
@@ -235,7 +235,7 @@ impl CallAttempts<'_> {
             | Refusal::AnotherChangePending
             | Refusal::WritesNotDrained
             | Refusal::RotationPending => true,
-            // A node that has just started registers its epoch anew.
+            // A node that has just started re-registers its epoch.
             Refusal::EpochBehindRegistry
             | Refusal::EpochNotRegistered
             | Refusal::WriterNotRegistered

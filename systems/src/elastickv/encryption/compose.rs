@@ -1,4 +1,4 @@
-//! Requests, made from what the node that gets them reports about itself.
+//! Builds requests from what the receiving node reports about itself.
 
 use elastickv_wire::rotate_dek_request::Purpose as WirePurpose;
 use elastickv_wire::{
@@ -14,34 +14,34 @@ use super::refusal::AdminResult;
 use super::request::Request;
 use super::{AdminClient, AdminError, Dek, Kek, KeyError, Purpose, full_node_id};
 
-/// Why no request was made.
+/// The reason why a request could not be built.
 #[derive(Debug, Error)]
 pub enum ComposeError {
-    /// The node does not report what has to be known.
+    /// The node did not provide the required information.
     #[error(transparent)]
     NoAnswer(#[from] AdminError),
-    /// A key could not be made, wrapped or opened.
+    /// A key could not be generated, wrapped or unwrapped.
     #[error(transparent)]
     Keys(#[from] KeyError),
-    /// Neither the node nor its sidecar gives its epoch: a wrong one may halt a whole cluster.
-    #[error("{node} does not say its epoch under key {key}, and its sidecar can't be read")]
+    /// The epoch is available from neither the node nor its sidecar. Guessing could halt the entire cluster.
+    #[error("{node} does not report its epoch for key {key}, and its sidecar cannot be read")]
     EpochUnknown { node: String, key: u32 },
-    /// [`Leader`](super::Leader) refuses it, by a name that scripts may rely on.
+    /// [`Leader`](super::Leader) rejected the request. Scripts may rely on `name`.
     #[error("refused ({name}): {text}; nothing was sent")]
     Refused { name: &'static str, text: String },
 }
 
-/// The node that a request is made for, with its keys as it reports them.
+/// The node that receives a request, and the keys that it reports.
 pub(super) struct Recipient {
     pub(super) id: String,
     pub(super) queries: AdminClient,
-    /// `None` without a sidecar.
+    /// `None` if the node has no sidecar.
     pub(super) state: Option<SidecarStateReport>,
 }
 
 impl Node {
-    /// A request for the node, with the epoch and the mistake that the plan asks for. Nothing is
-    /// refused here: that is left to the store.
+    /// Builds a request for the node, with the epoch and the deliberate mistake that the plan specifies. Validation
+    /// is left to the store.
     pub(super) async fn compose(
         &self,
         order: &CallRequest,
@@ -77,7 +77,7 @@ impl Node {
             Call::RegisterWriter => {
                 let epoch = recipient.epoch(Purpose::Storage, order.epoch)?;
                 let key = match recipient.active(Purpose::Storage) {
-                    // There is no key to name; 0 would only be a wrong argument.
+                    // There is no key yet, and 0 would only be rejected as an invalid argument.
                     0 => new_id(&[0])?,
                     id => id,
                 };
@@ -89,7 +89,8 @@ impl Node {
         }
     }
 
-    /// A node without keys refuses to report them, which is no error; a node that doesn't answer is one.
+    /// Returns the node's keys. A node without keys rejects the query, which is not an error. A node that doesn't
+    /// respond is one.
     async fn state(&self) -> AdminResult<Option<SidecarStateReport>> {
         match self.queries.sidecar_state().await {
             Ok(state) => Ok(Some(state)),
@@ -100,7 +101,7 @@ impl Node {
 }
 
 impl Recipient {
-    /// The id of the active key; 0 if there is none.
+    /// Returns the ID of the active key, or 0 if there is none.
     pub(super) fn active(&self, purpose: Purpose) -> u32 {
         self.state.as_ref().map_or(0, |state| match purpose {
             Purpose::Storage => state.active_storage_id,
@@ -108,13 +109,14 @@ impl Recipient {
         })
     }
 
-    /// The epoch that a leader reports as registered under a key. Releases before 5E report none.
+    /// Returns the registered epoch for a key, as reported by a leader. Releases before 5E do not report it.
     pub(super) fn registered(&self, key: u32) -> Option<u32> {
         let state = self.state.as_ref()?;
         state.writer_registry_for_caller.get(&key).copied()
     }
 
-    /// The epoch that a request names: the node's own under the active key, unless another is chosen.
+    /// Returns the epoch for a request. Unless `choice` overrides it, this is the node's own epoch for the active
+    /// key.
     fn epoch(&self, purpose: Purpose, choice: Option<EpochChoice>) -> Result<u32, ComposeError> {
         if let Some(EpochChoice::Number(epoch)) = choice {
             return Ok(epoch);
@@ -135,7 +137,7 @@ impl Recipient {
         Ok(choice.map_or(own, |relative| relative.beside(own)))
     }
 
-    /// Two new keys, and every member that the node knows, at this epoch.
+    /// Builds a bootstrap request with two new keys, registering every known member at `local_epoch`.
     pub(super) async fn bootstrap(
         &self,
         kek: &Kek,
@@ -157,7 +159,7 @@ impl Recipient {
         })
     }
 
-    /// Phase 1 for the storage, phase 2 for the Raft log.
+    /// Builds a cutover request: phase 1 for storage, or phase 2 for the Raft log.
     pub(super) fn enable(
         &self,
         purpose: Purpose,
@@ -177,7 +179,7 @@ impl Recipient {
         })
     }
 
-    /// A new key that takes the active one's place, with a new id unless one is given.
+    /// Builds a request that replaces the active key with a new one. The key gets a fresh ID unless `id` is given.
     pub(super) fn rotate(
         &self,
         kek: &Kek,
@@ -198,7 +200,7 @@ impl Recipient {
         })
     }
 
-    /// Ids that are taken, 0 included.
+    /// Returns the key IDs that are in use, plus 0.
     fn used(&self) -> Vec<u32> {
         let keys = self
             .state
@@ -208,7 +210,7 @@ impl Recipient {
     }
 }
 
-/// A writer's epoch under a key.
+/// Builds a request that registers a writer's epoch for a key.
 pub(super) fn register(
     dek_id: u32,
     raft_id: &str,
@@ -229,7 +231,7 @@ fn new_key(kek: &Kek) -> Result<bytes::Bytes, KeyError> {
     Ok(wrapped.as_bytes().to_vec().into())
 }
 
-/// A random id that is not used yet.
+/// Returns a random key ID that is not in use.
 fn new_id(used: &[u32]) -> Result<u32, KeyError> {
     loop {
         let id = getrandom::u32().map_err(KeyError::Random)?;

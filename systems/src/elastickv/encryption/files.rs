@@ -1,5 +1,5 @@
-//! Where the files of encryption lie in a run's folder: the KEK beside the nodes' data, never
-//! in it, and a folder for each node's sidecar, so that a copy of a data directory holds no key.
+//! The locations of the encryption files in a run directory. The KEK and each node's sidecar directory are outside
+//! the nodes' data directories, so that a copy of a data directory contains no keys.
 
 use std::fs::{self, DirBuilder, OpenOptions, Permissions};
 use std::io::Write;
@@ -13,8 +13,7 @@ use super::keys::{Kek, KeyError};
 use crate::system::NODES;
 
 const KEK: &str = "kek";
-/// The kinds of file for `--kekFile`, each with a name of its own beside the KEK. The first is
-/// never made.
+/// The file name for each kind of `--kekFile`, in the same directory as the KEK. The first one is never created.
 const KEKS: [(KekFile, &str); 5] = [
     (KekFile::Missing, "kek-missing"),
     (KekFile::Own, KEK),
@@ -25,13 +24,13 @@ const KEKS: [(KekFile, &str); 5] = [
 const WRONG_BYTES: usize = 31;
 const GROUP_READABLE: u32 = 0o640;
 
-/// The folder of the run that a node's data lies in: `<run>/nodes/<id>`.
+/// Returns the run directory, given a node's data directory `<run>/nodes/<id>`.
 pub(in crate::elastickv) fn run_folder(data_dir: &Path) -> &Path {
     let run = data_dir.parent().and_then(Path::parent);
     run.unwrap_or(data_dir)
 }
 
-/// The key files of the node's run, whether or not its flags name them.
+/// Returns the key files of the node's run, whether or not its flags refer to them.
 pub fn key_files(node: &NodeSpec) -> KeyFiles {
     KeyFiles::of_run(run_folder(&node.data_dir))
 }
@@ -42,29 +41,29 @@ pub struct KeyFiles {
 }
 
 impl KeyFiles {
-    /// The key files of the run in this folder. Nothing is created.
+    /// Returns the key files of the run in this directory, without creating them.
     pub fn of_run(run: impl Into<PathBuf>) -> KeyFiles {
         KeyFiles { run: run.into() }
     }
 
-    /// The key-encryption key, the same for all nodes.
+    /// Returns the path of the key-encryption key that all nodes share.
     pub fn kek(&self) -> PathBuf {
         self.run.join(KEK)
     }
 
-    /// The path for this kind of KEK file. An absent KEK file has the KEK's own path.
+    /// Returns the path for this kind of KEK file. `KekFile::Absent` maps to the path of the real KEK.
     pub fn kek_as(&self, kek: KekFile) -> PathBuf {
         let named = KEKS.iter().find(|(known, _)| *known == kek);
         self.run.join(named.map_or(KEK, |(_, name)| name))
     }
 
-    /// The kind of KEK file that has this path.
+    /// Returns the kind of KEK file at this path.
     pub fn kek_at(&self, path: &Path) -> Option<KekFile> {
         let named = KEKS.iter().find(|(_, name)| self.run.join(name) == path);
         named.map(|(kek, _)| *kek)
     }
 
-    /// Creates or corrects the file that `--kekFile` will name.
+    /// Creates the file that `--kekFile` will refer to, unless it exists.
     pub fn provide(&self, kek: KekFile) -> Result<(), KeyError> {
         let path = self.kek_as(kek);
         if path.exists() {
@@ -91,7 +90,7 @@ impl KeyFiles {
                 .mode(0o600)
                 .open(path)?;
             file.write_all(bytes)?;
-            // The umask would restrict the mode of a file that is created with it.
+            // Set the mode afterwards, because the umask would restrict it at creation.
             file.set_permissions(Permissions::from_mode(mode))
         };
         written().map_err(|source| KeyError::Write {
@@ -104,13 +103,13 @@ impl KeyFiles {
         self.folder(node).join("sidecar.json")
     }
 
-    /// A path relative to the run's folder, for notes that stay true when it is moved.
+    /// Makes a path relative to the run directory, so that notes stay valid if the run is moved.
     pub fn relative<'a>(&self, path: &'a Path) -> &'a Path {
         path.strip_prefix(&self.run).unwrap_or(path)
     }
 
-    /// Makes the KEK and a folder for the sidecar of each node. The KEK stays in the run's folder:
-    /// without it no evidence could be opened later.
+    /// Creates the KEK and a sidecar directory for each node. The KEK is kept in the run directory, because the
+    /// evidence could not be decrypted later without it.
     pub fn make<'a>(&self, nodes: impl IntoIterator<Item = &'a str>) -> Result<Kek, KeyError> {
         for node in nodes {
             let folder = self.folder(node);
@@ -128,7 +127,7 @@ impl KeyFiles {
         Ok(kek)
     }
 
-    /// The folder of a node's sidecar, which holds no other file.
+    /// Returns the directory of a node's sidecar, which contains no other files.
     pub fn folder(&self, node: &str) -> PathBuf {
         self.run.join(NODES).join(format!("{node}.keys"))
     }
@@ -139,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_made_once_and_lie_outside_of_every_data_directory() {
+    fn creates_key_files_once_outside_data_directories() {
         let dir = tempfile::tempdir().unwrap();
         let files = KeyFiles::of_run(dir.path());
         files.make(["n1", "n2"]).unwrap();
@@ -160,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_kek_of_this_cluster_is_made_beside_it() {
+    fn provides_every_kind_of_kek_file() {
         let dir = tempfile::tempdir().unwrap();
         let files = KeyFiles::of_run(dir.path());
         let own = files.make(["n1"]).unwrap();
@@ -172,7 +171,7 @@ mod tests {
             let loaded = Kek::load(&path);
             let before = fs::read(&path).ok();
             files.provide(kek).unwrap();
-            assert_eq!(fs::read(&path).ok(), before, "it is made once");
+            assert_eq!(fs::read(&path).ok(), before, "the file must be created only once");
             match kek {
                 KekFile::Own => drop(loaded.unwrap().unwrap(&wrapped).unwrap()),
                 KekFile::Foreign => assert!(loaded.unwrap().unwrap(&wrapped).is_err()),
@@ -187,14 +186,14 @@ mod tests {
                     ));
                     assert_eq!(before, fs::read(files.kek()).ok());
                 }
-                KekFile::Absent => unreachable!("it names no file"),
+                KekFile::Absent => unreachable!("`Absent` has no file"),
             }
         }
         assert_eq!(files.kek_at(Path::new("/etc/kek")), None);
     }
 
     #[test]
-    fn a_folder_that_can_not_be_made_is_named() {
+    fn error_names_uncreatable_directory() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("nodes"), "in the way").unwrap();
         let error = KeyFiles::of_run(dir.path()).make(["n1"]).unwrap_err();

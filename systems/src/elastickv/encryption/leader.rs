@@ -1,7 +1,7 @@
-//! Requests to the leader that `keyquake admin` makes by hand.
+//! Manual requests to the leader, as made by `keyquake admin`.
 //!
-//! A store may take a request that none of its replicas can apply, and halt. So whatever the leader's
-//! report shows to be wrong is refused here, before anything is sent.
+//! A store may accept a request that none of its replicas can apply, and then halt. Therefore, any request that the
+//! leader's report shows to be invalid is rejected here before it is sent.
 
 use elastickv_wire::{
     BootstrapEncryptionRequest, RaftAdminMember, RaftAdminStatusResponse,
@@ -21,16 +21,16 @@ fn refused(refusal: Refusal, text: String) -> ComposeError {
     ComposeError::Refused { name, text }
 }
 
-/// The leader with its keys and members, as it reported them when it was found.
+/// The leader, with the keys and members that it reported when it was found.
 pub struct Leader {
     node: Recipient,
     members: Vec<RaftAdminMember>,
-    /// Whether the leader could have keys, and has no sidecar: the cluster was never bootstrapped.
-    lacks_keys: bool,
+    /// Whether the leader supports keys but has no sidecar, which means that the cluster was never bootstrapped.
+    needs_bootstrap: bool,
 }
 
 impl Leader {
-    /// Finds the node that leads among these.
+    /// Finds the leader among these nodes.
     pub async fn find(clients: &[AdminClient]) -> Result<Leader, ComposeError> {
         let views = join_all(clients.iter().map(AdminClient::raft_view)).await;
         let leaders = clients.iter().zip(&views).filter_map(|(client, view)| {
@@ -41,7 +41,7 @@ impl Leader {
             return Err(no_leader(views));
         };
         let members = client.members().await?;
-        let (state, lacks_keys) = match client.sidecar_state().await {
+        let (state, needs_bootstrap) = match client.sidecar_state().await {
             Ok(state) => (Some(state), false),
             Err(AdminError::Refused { refusal, .. })
                 if [Refusal::SidecarMissing, Refusal::SidecarPathNotConfigured]
@@ -59,38 +59,38 @@ impl Leader {
         Ok(Leader {
             node,
             members,
-            lacks_keys,
+            needs_bootstrap,
         })
     }
 
-    /// Sends a request, once.
+    /// Sends a request without retrying.
     pub async fn send(&self, request: Request) -> AdminResult<CommitInfo> {
         self.node.queries.send(&request, None).await
     }
 
-    /// The leader's keys, and the epochs that a node has registered.
+    /// Returns the leader's keys and a node's registered epochs.
     pub async fn resync(&self, raft_id: &str) -> AdminResult<ResyncSidecarResponse> {
         let id = full_node_id(raft_id);
         self.node.queries.resync_sidecar(id).await
     }
 
-    /// The first two keys, and every member as a writer.
+    /// Builds a bootstrap request with the first two keys and every member as a writer.
     pub async fn bootstrap(&self, kek: &Kek) -> Result<BootstrapEncryptionRequest, ComposeError> {
         let active = self.node.active(Purpose::Storage);
         if active != 0 {
-            let text = format!("the cluster has keys; the storage key is {active}");
+            let text = format!("the cluster already has keys; the storage key is {active}");
             return Err(refused(Refusal::AlreadyBootstrapped, text));
         }
         self.check_collisions(None)?;
         self.node.bootstrap(kek, 0).await
     }
 
-    /// Phase 1 for the storage, phase 2 for the Raft log.
+    /// Builds a cutover request: phase 1 for storage, or phase 2 for the Raft log.
     pub fn enable(&self, purpose: Purpose, epoch: Option<u16>) -> Result<Request, ComposeError> {
         self.node.enable(purpose, self.checked(purpose, epoch)?)
     }
 
-    /// A new key that takes the active one's place.
+    /// Builds a request that replaces the active key with a new one.
     pub fn rotate(
         &self,
         kek: &Kek,
@@ -101,7 +101,7 @@ impl Leader {
             let text = format!("the cluster has no {purpose} key to replace");
             refused(Refusal::NotBootstrapped, text)
         };
-        if self.lacks_keys {
+        if self.needs_bootstrap {
             return Err(no_key());
         }
         if let Some(state) = &self.node.state {
@@ -116,7 +116,7 @@ impl Leader {
         self.node.rotate(kek, purpose, epoch, None)
     }
 
-    /// A node's epoch under a key.
+    /// Builds a request that registers a node's epoch for a key.
     pub async fn register(
         &self,
         key: u32,
@@ -128,7 +128,7 @@ impl Leader {
             let known = self.resync(raft_id).await?;
             let registered = known.writer_registry_for_caller.get(&key);
             if registered.is_some_and(|&last| u32::from(epoch) < last) {
-                let text = format!("epoch {epoch} is behind what is registered for {raft_id}");
+                let text = format!("epoch {epoch} is lower than the registered epoch of {raft_id}");
                 return Err(refused(Refusal::EpochBehindRegistry, text));
             }
             if !known.wrapped_deks_by_id.contains_key(&key) {
@@ -139,7 +139,7 @@ impl Leader {
         Ok(register(key, raft_id, epoch.into()))
     }
 
-    /// An epoch that is given must not be behind the one that the leader has registered.
+    /// Checks that an explicit epoch is not lower than the leader's registered epoch.
     fn checked(
         &self,
         purpose: Purpose,
@@ -149,7 +149,7 @@ impl Leader {
         match (given, registered) {
             (Some(given), Some(registered)) if u32::from(given) < registered => {
                 let text = format!(
-                    "epoch {given} is behind epoch {registered} that the leader registered"
+                    "epoch {given} is lower than the leader's registered epoch {registered}"
                 );
                 Err(refused(Refusal::EpochBehindRegistry, text))
             }
@@ -157,14 +157,14 @@ impl Leader {
         }
     }
 
-    /// Refuses members, and a newcomer, that would share nonces.
+    /// Fails if any two of the members and the joining node would share nonces.
     fn check_collisions(&self, newcomer: Option<&str>) -> Result<(), ComposeError> {
         let members = self.members.iter().map(|member| member.id.as_str());
         match collisions(members.chain(newcomer)).first() {
             None => Ok(()),
             Some(twins) => {
                 let (one, two) = &twins.raft_ids;
-                let text = format!("{one} and {two} share the node id {:#06x}", twins.node_id);
+                let text = format!("{one} and {two} have the same node id {:#06x}", twins.node_id);
                 Err(refused(Refusal::NodeIdCollision, text))
             }
         }
@@ -175,7 +175,7 @@ fn no_leader(views: Vec<AdminResult<RaftAdminStatusResponse>>) -> ComposeError {
     let mut known = views.iter().flatten();
     if let Some(view) = known.find(|view| !view.leader_id.is_empty()) {
         let text = format!(
-            "none of the endpoints leads; the leader is {} at {}",
+            "none of the endpoints is the leader; the leader is {} at {}",
             view.leader_id, view.leader_address
         );
         return refused(Refusal::NotLeader, text);
@@ -184,7 +184,7 @@ fn no_leader(views: Vec<AdminResult<RaftAdminStatusResponse>>) -> ComposeError {
         Some(error) => error.into(),
         None => refused(
             Refusal::NotLeader,
-            "none of the endpoints leads, and none knows the leader".to_owned(),
+            "none of the endpoints is the leader or knows the leader".to_owned(),
         ),
     }
 }

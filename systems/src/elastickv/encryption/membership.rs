@@ -1,4 +1,5 @@
-//! Changes the members and the leader: asks the leader, and waits until the change is in force.
+//! Changes membership and transfers leadership. Each request goes to the leader, and the caller waits until it has
+//! taken effect.
 
 use std::time::Duration;
 
@@ -18,15 +19,15 @@ use super::refusal::AdminResult;
 use super::{AdminClient, AdminError, Refusal, outcome_of};
 use crate::addresses::GRPC;
 
-/// How long the search for a leader that makes the change may last, and a newcomer's catching up.
-const CHANGE_WITHIN: Duration = Duration::from_secs(20);
-/// How long an accepted change may take until a leader shows it.
-const SHOW_WITHIN: Duration = Duration::from_secs(10);
-/// How long a transfer may take, all tries together.
-const TRANSFER_WITHIN: Duration = Duration::from_secs(10);
-/// How long a leader that is asked only once may take: it may have been paused meanwhile.
-const HAND_OVER_WITHIN: Duration = Duration::from_secs(3);
-const TRY_AGAIN: Duration = Duration::from_millis(100);
+/// The timeout for finding a leader that accepts the change, including the time for a joining node to catch up.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The timeout for an accepted change to appear in a leader's configuration.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
+/// The overall timeout for a leadership transfer, including retries.
+const TRANSFER_DEADLINE: Duration = Duration::from_secs(10);
+/// The timeout for a single transfer request. The leader may have been paused in the meantime.
+const TRANSFER_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 pub struct Membership {
     nodes: Vec<Node>,
@@ -37,27 +38,27 @@ impl Membership {
         Self::at(nodes, GRPC)
     }
 
-    /// The members of the Raft group at this port.
+    /// Creates a handle for the Raft group on this port.
     pub fn at(nodes: &[NodeSpec], port: &str) -> Self {
         Self {
             nodes: nodes.iter().map(|node| Node::at(node, port)).collect(),
         }
     }
 
-    /// Asks a leader once to hand over; whether it says that it has.
+    /// Sends a single transfer request to a leader. Returns true if the leader reports success.
     pub async fn ask_to_transfer(&self, from: u16, to: u16) -> bool {
         let [from, to] = [from, to].map(|node| &self.nodes[usize::from(node)]);
-        let asked = tokio::time::timeout(HAND_OVER_WITHIN, hand_over(from, to));
+        let asked = tokio::time::timeout(TRANSFER_REQUEST_TIMEOUT, hand_over(from, to));
         asked.await.is_ok_and(|answer| answer.is_ok())
     }
 
-    /// Asks the leader for the change, and waits until a leader shows it. Repeats the request, for
-    /// a bounded time, as long as certainly nothing was done and a later attempt may succeed.
+    /// Requests the change from the leader and waits until a leader reports it. The request is retried for a bounded
+    /// time, as long as it definitely had no effect and a retry may succeed.
     pub async fn change(&self, change: MemberChange, node: u16) -> Answer {
         let Some(node) = self.nodes.get(usize::from(node)) else {
-            return Answer::failed(format!("there is no node at position {node}"));
+            return Answer::failed(format!("there is no node with index {node}"));
         };
-        let until = Instant::now() + CHANGE_WITHIN;
+        let until = Instant::now() + CHANGE_TIMEOUT;
         let (leader, index) = loop {
             let (leader, answer) = match leading(&self.nodes).await {
                 Some(leader) => (&leader.id, ask(leader, change, node).await),
@@ -65,8 +66,8 @@ impl Membership {
             };
             match answer {
                 Ok(index) => break (leader, index),
-                Err(error) if nothing_done_yet(&error) && Instant::now() < until => {
-                    tokio::time::sleep_until(until.min(Instant::now() + TRY_AGAIN)).await;
+                Err(error) if is_retryable(&error) && Instant::now() < until => {
+                    tokio::time::sleep_until(until.min(Instant::now() + RETRY_INTERVAL)).await;
                 }
                 Err(error) => {
                     return Answer {
@@ -82,7 +83,7 @@ impl Membership {
     }
 
     async fn show(&self, change: MemberChange, node: &Node, leader: &str, index: u64) -> Answer {
-        let until = Instant::now() + SHOW_WITHIN;
+        let until = Instant::now() + CONFIRM_TIMEOUT;
         let mut seen = "there is no leader".to_owned();
         loop {
             if let Some(leader) = leading(&self.nodes).await
@@ -90,8 +91,8 @@ impl Membership {
             {
                 let member = members.iter().find(|member| member.id == node.id);
                 let suffrage = member.map(|member| member.suffrage.as_str());
-                let shown = suffrage.unwrap_or("no member");
-                seen = format!("{} shows {} as {shown}", leader.id, node.id);
+                let shown = suffrage.unwrap_or("not a member");
+                seen = format!("{} reports {} as {shown}", leader.id, node.id);
                 if suffrage == wanted(change) {
                     return Answer {
                         outcome: Outcome::Accepted,
@@ -106,19 +107,19 @@ impl Membership {
                     outcome: Outcome::Indeterminate,
                     index: Some(index),
                     first_index: None,
-                    evidence: format!("{leader} accepted it at index {index}, but {seen}"),
+                    evidence: format!("{leader} accepted the change at index {index}, but {seen}"),
                 };
             }
-            tokio::time::sleep(TRY_AGAIN).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
 
-    /// Hands the leadership to a node, and waits until it says itself that it leads.
+    /// Transfers leadership to a node, and waits until that node reports being the leader.
     pub async fn transfer(&self, to: u16) -> Answer {
         let Some(to) = self.nodes.get(usize::from(to)) else {
-            return Answer::failed(format!("there is no node at position {to}"));
+            return Answer::failed(format!("there is no node with index {to}"));
         };
-        let until = Instant::now() + TRANSFER_WITHIN;
+        let until = Instant::now() + TRANSFER_DEADLINE;
         let mut last = no_leader();
         loop {
             match leading(&self.nodes).await {
@@ -127,7 +128,7 @@ impl Membership {
                         outcome: Outcome::Accepted,
                         index: None,
                         first_index: None,
-                        evidence: format!("{} leads", to.id),
+                        evidence: format!("{} is the leader", to.id),
                     };
                 }
                 Some(leader) if Instant::now() < until => {
@@ -138,7 +139,7 @@ impl Membership {
                 _ => {}
             }
             if Instant::now() >= until {
-                // Whatever the answer to the request was, the node does not lead.
+                // Regardless of the response to the request, the node is not the leader.
                 let outcome = match outcome_of(&last) {
                     Outcome::Indeterminate => Outcome::Failed,
                     outcome => outcome,
@@ -147,15 +148,15 @@ impl Membership {
                     outcome,
                     index: None,
                     first_index: None,
-                    evidence: format!("{} does not lead: {last}", to.id),
+                    evidence: format!("{} is not the leader: {last}", to.id),
                 };
             }
-            tokio::time::sleep(TRY_AGAIN).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
 }
 
-/// The suffrage that a leader shows for the node once the change is in force; `None` for a removed
+/// Returns the suffrage that a leader reports for the node once the change has taken effect, or `None` for a removed
 /// node.
 fn wanted(change: MemberChange) -> Option<&'static str> {
     match change {
@@ -167,15 +168,14 @@ fn wanted(change: MemberChange) -> Option<&'static str> {
 
 fn no_leader() -> AdminError {
     AdminError::Failed {
-        text: "no node says that it leads".to_owned(),
+        text: "no node reports being the leader".to_owned(),
     }
 }
 
-/// Sends one request; returns the index of the new configuration.
+/// Sends one request and returns the index of the new configuration.
 async fn ask(leader: &Node, change: MemberChange, node: &Node) -> AdminResult<u64> {
     let (id, address) = (node.id.clone(), node.address.to_string());
-    // A learner must have applied what the leader has applied at this moment, before it gets a
-    // vote.
+    // A learner must reach the leader's current applied index before it becomes a voter.
     let min_applied_index = leader.queries.raft_view().await?.applied_index;
     let answer = exchange(&leader.calls, async |mut client| match change {
         MemberChange::AddLearner => {
@@ -233,7 +233,7 @@ async fn exchange<T>(
     let options = CallOptions {
         changes: true,
         watched: false,
-        patience: None,
+        timeout: None,
     };
     client
         .exchange(options, async |channel| {
@@ -242,8 +242,8 @@ async fn exchange<T>(
         .await
 }
 
-/// Whether certainly nothing was done, and a later attempt may succeed.
-fn nothing_done_yet(error: &AdminError) -> bool {
+/// Returns true if the request definitely had no effect and a retry may succeed.
+fn is_retryable(error: &AdminError) -> bool {
     match error {
         AdminError::Failed { .. } => true,
         AdminError::Refused { refusal, .. } => matches!(
@@ -254,7 +254,7 @@ fn nothing_done_yet(error: &AdminError) -> bool {
                 | Refusal::ConfigurationChanged
                 | Refusal::NotCaughtUp
                 | Refusal::RotationPending
-                // A newcomer that is starting does not answer yet.
+                // A joining node does not respond while it is starting.
                 | Refusal::MemberUnreachable
         ),
         _ => false,
@@ -266,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_may_be_possible_later_is_asked_again() {
+    fn retries_only_transient_errors() {
         let refused = |refusal| AdminError::Refused {
             refusal,
             text: String::new(),
@@ -277,7 +277,7 @@ mod tests {
             refused(Refusal::AnotherChangePending),
             AdminError::Failed { text: text() },
         ] {
-            assert!(nothing_done_yet(&again), "{again}");
+            assert!(is_retryable(&again), "{again}");
         }
         for last in [
             refused(Refusal::MemberNotCapable),
@@ -285,12 +285,12 @@ mod tests {
             refused(Refusal::NotALearner),
             AdminError::Indeterminate { text: text() },
         ] {
-            assert!(!nothing_done_yet(&last), "{last}");
+            assert!(!is_retryable(&last), "{last}");
         }
     }
 
     #[test]
-    fn each_change_shows_in_the_configuration() {
+    fn expected_suffrage_per_change() {
         let shown = MemberChange::ALL.map(wanted);
         let voter = Some("voter");
         assert_eq!(shown, [Some("learner"), voter, voter, None, voter]);

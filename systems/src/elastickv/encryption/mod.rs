@@ -1,7 +1,7 @@
-//! The suite's side of encryption: keys, node ids, sidecars, admin calls and their refusals.
+//! The suite's side of encryption: keys, node IDs, sidecars, and admin calls with their errors.
 //!
-//! Nothing here is shared with the reference store: what the store writes is read by code that
-//! knows only the documented formats.
+//! No code is shared with the reference store. The store's output is read by code that relies only on the documented
+//! formats.
 
 mod admin;
 mod caller;

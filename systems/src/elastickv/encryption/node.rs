@@ -1,4 +1,4 @@
-//! A node's clients for the administration.
+//! The admin clients of a node.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -12,15 +12,15 @@ use super::AdminClient;
 use super::files::key_files;
 use crate::addresses::{self, GRPC};
 
-/// Nodes answer a question in a millisecond or two; one that is paused or cut off must not hold up
+/// The timeout for a query. Nodes respond in a millisecond or two, and a paused or partitioned node must not delay
 /// the caller.
-pub(super) const ASK_WITHIN: Duration = Duration::from_secs(1);
-/// How long a node of a busy machine may take to answer a question.
-pub(super) const LONGEST: Duration = Duration::from_secs(8);
-/// How long one call may take: a cutover drains writes first.
-const CALL_WITHIN: Duration = Duration::from_secs(10);
+pub(super) const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+/// The maximum timeout for a query, for nodes on a busy host.
+pub(super) const MAX_QUERY_TIMEOUT: Duration = Duration::from_secs(8);
+/// The timeout for a mutating call. It is long because a cutover drains writes first.
+const ADMIN_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The node's name in its Raft group; differs from its own name if its ids are to collide.
+/// Returns the node's name in its Raft group. It differs from the node's own name if its ID is meant to collide.
 pub fn raft_id(node: &NodeSpec) -> &str {
     let mut args = node.launch.args.iter();
     let id = args.find_map(|word| word.strip_prefix("--raftId="));
@@ -41,21 +41,21 @@ impl Node {
         Self::at(spec, GRPC)
     }
 
-    /// The node as a member of the Raft group at this port.
+    /// Creates the clients for the node's Raft group on this port.
     pub(super) fn at(spec: &NodeSpec, port: &str) -> Self {
         let address = addresses::of(spec, port);
         let sidecar = key_files(spec).sidecar(&spec.id);
         Self {
             id: raft_id(spec).to_owned(),
             address,
-            queries: AdminClient::new(address.to_string(), ASK_WITHIN).with_sidecar(sidecar),
-            calls: AdminClient::new(address.to_string(), CALL_WITHIN),
+            queries: AdminClient::new(address.to_string(), QUERY_TIMEOUT).with_sidecar(sidecar),
+            calls: AdminClient::new(address.to_string(), ADMIN_CALL_TIMEOUT),
         }
     }
 }
 
 impl Node {
-    /// The same node, with so much time for the answer to a question.
+    /// Returns a copy of the node with a different query timeout.
     pub(super) fn within(&self, time: Duration) -> Node {
         Node {
             queries: self.queries.within(time),
@@ -64,10 +64,10 @@ impl Node {
     }
 }
 
-/// The leader, as the nodes report it; the highest term wins.
+/// Returns the node that reports being the leader in the highest term.
 pub(super) async fn leading(nodes: &[Node]) -> Option<&Node> {
     let ask = |node: usize| {
-        let client = nodes[node].queries.within(LONGEST);
+        let client = nodes[node].queries.within(MAX_QUERY_TIMEOUT);
         async move {
             let view = client.raft_view().await.ok()?;
             view.leads().then_some(view.term)
@@ -77,8 +77,8 @@ pub(super) async fn leading(nodes: &[Node]) -> Option<&Node> {
     nodes.get(leader)
 }
 
-/// The node with the highest term. On a busy machine all may be slow to answer: while none is known to lead, the nodes are
-/// asked again, and late answers count too.
+/// Returns the node with the highest term. On a busy host all nodes may be slow, so they are queried again until a
+/// leader is known, and late responses count too.
 async fn latest<A: Future<Output = Option<u64>>>(
     nodes: usize,
     ask: impl Fn(usize) -> A,
@@ -87,13 +87,13 @@ async fn latest<A: Future<Output = Option<u64>>>(
     let mut answers = FuturesUnordered::new();
     loop {
         answers.extend((0..nodes).map(|node| ask(node).map(move |term| (term, node))));
-        let round = Instant::now() + ASK_WITHIN;
+        let round = Instant::now() + QUERY_TIMEOUT;
         let mut leader = (None, 0);
         while let Ok(Some(answer)) = timeout_at(round, answers.next()).await {
             leader = leader.max(answer);
         }
         let (term, node) = leader;
-        if term.is_some() || answers.is_empty() || begun.elapsed() >= LONGEST {
+        if term.is_some() || answers.is_empty() || begun.elapsed() >= MAX_QUERY_TIMEOUT {
             return term.map(|_| node);
         }
     }
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_slow_leader_is_found_and_a_silent_node_is_not_waited_for() {
+    async fn finds_slow_leader_without_waiting_for_silent_node() {
         let ask = |answers: [(u64, Option<u64>); 3]| {
             move |node: usize| async move {
                 let (ms, term) = answers[node];
@@ -119,6 +119,6 @@ mod tests {
         assert_eq!(latest(3, silent).await, Some(2));
         let none = ask([(1, None), (1, None), (1, None)]);
         assert_eq!(latest(3, none).await, None);
-        assert!(begun.elapsed() < 2 * ASK_WITHIN, "{:?}", begun.elapsed());
+        assert!(begun.elapsed() < 2 * QUERY_TIMEOUT, "{:?}", begun.elapsed());
     }
 }

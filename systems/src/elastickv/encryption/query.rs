@@ -1,7 +1,7 @@
-//! Frequent questions to a node: triggers and evidence rest on the answers.
+//! Frequent read-only queries to a node, which triggers and evidence are based on.
 //!
-//! One connection is kept per node, since a question every few milliseconds is too often to connect
-//! for each. It is made again by itself after a node was down; all calls only ask.
+//! One connection is kept per node, because reconnecting for a query every few milliseconds would be too costly. The
+//! connection is re-established automatically after a node was down.
 
 use std::time::Duration;
 
@@ -17,34 +17,33 @@ use tonic::{Code, Response, Status};
 use crate::addresses::{self, GRPC};
 use crate::errors;
 
-const CONNECT_WITHIN: Duration = Duration::from_millis(250);
+const QUERY_CONNECT_TIMEOUT: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug)]
 pub struct QueryClient {
     channel: Channel,
 }
 
-/// `None` if the node answered that it has no value for the question.
+/// The result of a query. `None` means that the node responded but has no value.
 pub type QueryResult<T> = Result<Option<T>, String>;
 
 impl QueryClient {
-    /// A client of this node, which connects with its first question. Needs a tokio runtime around
-    /// it.
+    /// Creates a client that connects on its first query. Must be called inside a Tokio runtime.
     pub fn of(node: &NodeSpec) -> Result<Self, String> {
         let endpoint = Endpoint::from_shared(format!("http://{}", addresses::of(node, GRPC)));
         let endpoint = endpoint.map_err(|error| errors::chain(&error))?;
         Ok(Self {
-            channel: endpoint.connect_timeout(CONNECT_WITHIN).connect_lazy(),
+            channel: endpoint.connect_timeout(QUERY_CONNECT_TIMEOUT).connect_lazy(),
         })
     }
 
-    /// The node's keys and flags; `None` without a sidecar. The caller sets the time limit.
+    /// Returns the node's keys and flags, or `None` if it has no sidecar. The caller must apply a timeout.
     pub async fn sidecar_state(&self) -> QueryResult<SidecarStateReport> {
         let mut client = EncryptionAdminClient::new(self.channel.clone());
         query_result(client.get_sidecar_state(Empty {}).await)
     }
 
-    /// The node's capability, by its own report; `None` if its release has no such call.
+    /// Returns the capability that the node reports, or `None` if its release does not support the call.
     pub async fn capability(&self) -> QueryResult<CapabilityReport> {
         let mut client = EncryptionAdminClient::new(self.channel.clone());
         query_result(client.get_capability(Empty {}).await)
@@ -71,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn to_have_none_is_an_answer_and_silence_is_not() {
+    fn distinguishes_no_value_from_no_response() {
         let none = query_result::<()>(Err(Status::failed_precondition("no sidecar")));
         assert_eq!(none, Ok(None));
         assert!(query_result::<()>(Err(Status::unavailable("refused"))).is_err());

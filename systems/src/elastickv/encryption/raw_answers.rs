@@ -1,4 +1,4 @@
-//! A node's answers about its keys as raw bytes: evidence, to be searched for secrets.
+//! Collects a node's responses about its keys as raw bytes, to be scanned for secrets as evidence.
 
 use std::time::Duration;
 
@@ -7,16 +7,16 @@ use tokio::time::timeout;
 
 use super::{QueryClient, QueryResult};
 
-/// How long each answer may take. A node that is paused or cut off gives none.
-const ANSWER_WITHIN: Duration = Duration::from_millis(400);
+/// The timeout for each response. A paused or partitioned node does not respond.
+const RAW_RESPONSE_TIMEOUT: Duration = Duration::from_millis(400);
 
 impl QueryClient {
-    /// The node's answers by the name of the question, each as its protobuf message. Unanswered
-    /// questions are left out.
+    /// Returns the node's responses as encoded protobuf messages, by RPC name. Queries without a response are
+    /// omitted.
     pub async fn raw_answers(&self) -> Vec<(&'static str, Vec<u8>)> {
         let (sidecar, capability) = tokio::join!(
-            timeout(ANSWER_WITHIN, self.sidecar_state()),
-            timeout(ANSWER_WITHIN, self.capability()),
+            timeout(RAW_RESPONSE_TIMEOUT, self.sidecar_state()),
+            timeout(RAW_RESPONSE_TIMEOUT, self.capability()),
         );
         let sidecar = sidecar.ok().and_then(bytes);
         let capability = capability.ok().and_then(bytes);

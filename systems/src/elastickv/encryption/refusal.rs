@@ -1,19 +1,19 @@
-//! The meaning of each answer to an admin call, by its code and text.
+//! Classifies the error responses of admin calls by status code and message.
 //!
-//! A refusal is definite: nothing was proposed, or the proposal had no effect. After an answer that
-//! is not in the table, the change may have been committed.
+//! A rejection is definite: either nothing was proposed or the proposal had no effect. After a response that is not
+//! in the table, the change may have been committed.
 
 use thiserror::Error;
 use tonic::{Code, Status};
 
 macro_rules! refusals {
     ($($(#[$doc:meta])* $variant:ident = $name:literal,)*) => {
-        /// Why the store refused a call.
+        /// The reason why the store rejected a call.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Refusal { $($(#[$doc])* $variant,)* }
 
         impl Refusal {
-            /// The name that scripts may rely on.
+            /// Returns the stable name that scripts may rely on.
             pub fn name(self) -> &'static str {
                 match self { $(Refusal::$variant => $name,)* }
             }
@@ -22,10 +22,10 @@ macro_rules! refusals {
 }
 
 refusals! {
-    /// The node has not all of flag, KEK and sidecar path, or its release cannot propose.
+    /// The node is missing the flag, the KEK or the sidecar path, or its release cannot propose.
     ProposerNotConfigured = "proposer-not-configured",
     NotLeader = "not-leader",
-    /// The node leads, but no majority confirmed it.
+    /// The node is the leader, but no majority confirmed it.
     LeaderNotVerified = "leader-not-verified",
     NotBootstrapped = "not-bootstrapped",
     /// The node has no sidecar file yet.
@@ -33,54 +33,54 @@ refusals! {
     /// The node was started without `--encryptionSidecarPath`.
     SidecarPathNotConfigured = "sidecar-path-not-configured",
     SidecarUnreadable = "sidecar-unreadable",
-    /// A member did not answer whether it is capable.
+    /// A member did not respond to the capability check.
     MemberUnreachable = "member-unreachable",
     MemberNotCapable = "member-not-capable",
-    /// The members could not be asked whether they are capable.
+    /// The capability check could not be run.
     CapabilityNotChecked = "capability-not-checked",
-    /// A rotation came between; nothing was cut over, and trying again is safe.
+    /// The cutover raced with a rotation. It had no effect and is safe to retry.
     RacedRotation = "raced-rotation",
     SeveralGroups = "several-groups",
-    /// An earlier change did not end in time.
+    /// An earlier change did not finish in time.
     AnotherChangePending = "another-change-pending",
-    /// Writes in flight did not end in time; the barrier is open again.
+    /// In-flight writes did not finish in time, and the barrier was lifted.
     WritesNotDrained = "writes-not-drained",
-    /// An earlier cutover ended in doubt; the node must be restarted.
+    /// An earlier cutover had an unknown outcome, so the node must be restarted.
     CutoverUnsafe = "cutover-unsafe",
-    /// This build of the store keeps the cutover shut.
+    /// The cutover is disabled in this build of the store.
     CutoverNotWired = "cutover-not-wired",
-    /// The cluster has keys, and a bootstrap never replaces them.
+    /// The cluster already has keys, and a bootstrap never replaces them.
     AlreadyBootstrapped = "already-bootstrapped",
-    /// The wrapped key does not open under the cluster's KEK.
+    /// The cluster's KEK cannot unwrap the key.
     KekMismatch = "kek-mismatch",
-    /// The key id stands for other bytes already.
+    /// The key ID is already used for different key material.
     KeyIdUsed = "key-id-used",
     KeyUnknown = "key-unknown",
-    /// The writer has registered a later epoch.
+    /// The writer has already registered a higher epoch.
     EpochBehindRegistry = "epoch-behind-registry",
-    /// The proposer has registered another epoch.
+    /// The proposer is registered with a different epoch.
     EpochNotRegistered = "epoch-not-registered",
-    /// The proposer has not registered under the key yet.
+    /// The proposer has not registered for the key yet.
     WriterNotRegistered = "writer-not-registered",
-    /// A member has not registered under the key yet.
+    /// A member has not registered for the key yet.
     MemberNotRegistered = "member-not-registered",
     NotAMember = "not-a-member",
-    /// Two writers share the 16 bits that go into nonces.
+    /// Two writers have the same 16-bit node ID, which is part of their nonces.
     NodeIdCollision = "node-id-collision",
-    /// The bootstrap does not name every member at epoch 0.
+    /// The bootstrap does not list every member at epoch 0.
     WriterBatch = "writer-batch",
-    /// The rotation on startup has not completed.
+    /// The startup rotation has not completed.
     RotationPending = "rotation-pending",
-    /// The membership has changed since the caller looked at it.
+    /// The membership has changed since the caller read it.
     ConfigurationChanged = "configuration-changed",
-    /// A learner's log is not up to date enough for a vote.
+    /// A learner has not caught up enough to become a voter.
     NotCaughtUp = "not-caught-up",
-    /// The node has its vote, or is no member.
+    /// The node is already a voter or is not a member.
     NotALearner = "not-a-learner",
     CallUnknown = "call-unknown",
 }
 
-/// What an answer other than an acceptance means.
+/// The classification of an error response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
     Refused(Refusal),
@@ -91,7 +91,7 @@ pub enum Class {
     Indeterminate,
 }
 
-/// A row of the table: an answer of one of these codes that holds this text.
+/// A row of the table. It matches a response that has one of these codes and contains this text.
 pub struct RefusalRow {
     pub codes: &'static [Code],
     pub text: &'static str,
@@ -123,8 +123,8 @@ const fn refused(codes: &'static [Code], text: &'static str, refusal: Refusal) -
     row(codes, text, Class::Refused(refusal))
 }
 
-/// The store's answers. The first row that fits counts: the store wraps its errors, so what
-/// says "committed" stands above what says "refused".
+/// The store's error responses. The first matching row wins. The store wraps its errors, so rows for "committed" must
+/// come before rows for "refused".
 #[rustfmt::skip]
 pub const ROWS: &[RefusalRow] = &[
     row(ANY, "FSM-requested apply halt", Class::Halts),
@@ -134,7 +134,7 @@ pub const ROWS: &[RefusalRow] = &[
     refused(CUT_SHORT, "VerifyLeader canceled", Refusal::LeaderNotVerified),
     refused(CUT_SHORT, "VerifyLeader deadline exceeded", Refusal::LeaderNotVerified),
     refused(REFUSED_OR_CUT, "encryption: LinearizableRead", Refusal::LeaderNotVerified),
-    // A leader that lost its leadership, or hands it over, may have committed before.
+    // A leader that lost or is transferring its leadership may already have committed the entry.
     row(PRECONDITION, "leadership lost", Class::Indeterminate),
     row(PRECONDITION, "leadership transfer", Class::Indeterminate),
     refused(PRECONDITION, "rejected by raft engine: etcd raft engine is not leader", Refusal::NotLeader),
@@ -169,7 +169,7 @@ pub const ROWS: &[RefusalRow] = &[
     refused(PRECONDITION, "cutover barrier controller is not wired", Refusal::CutoverNotWired),
     refused(PRECONDITION, "latest-applied-index callback is not wired", Refusal::CutoverNotWired),
     refused(PRECONDITION, "cutover semaphore is not configured", Refusal::CutoverNotWired),
-    // What the reference store sees before it proposes, and elastickv only when it applies.
+    // The reference store detects these before it proposes, but elastickv only when it applies.
     refused(PRECONDITION, "cluster already bootstrapped", Refusal::AlreadyBootstrapped),
     refused(PRECONDITION, "ErrKEKMismatch", Refusal::KekMismatch),
     refused(PRECONDITION, "already loaded with different key material", Refusal::KeyIdUsed),
@@ -187,19 +187,19 @@ pub const ROWS: &[RefusalRow] = &[
 
 pub type AdminResult<T> = Result<T, AdminError>;
 
-/// Why an admin call was not accepted.
+/// The reason why an admin call was not accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum AdminError {
     #[error("refused ({}): {text}", refusal.name())]
     Refused { refusal: Refusal, text: String },
     #[error("invalid argument: {text}")]
     InvalidArgument { text: String },
-    /// The request never left, or only asked.
+    /// The request was never sent, or it was read-only.
     #[error("failed, nothing was changed: {text}")]
     Failed { text: String },
     #[error("committed, and every replica that applies it halts: {text}")]
     Halts { text: String },
-    #[error("indeterminate, it may have been committed: {text}")]
+    #[error("indeterminate, the change may have been committed: {text}")]
     Indeterminate { text: String },
 }
 
@@ -222,7 +222,7 @@ impl AdminError {
     }
 }
 
-/// The meaning of a status. `changes` says whether the call could have changed anything.
+/// Classifies a gRPC status. `changes` is true if the call is mutating.
 pub(super) fn of_status(status: &Status, changes: bool) -> AdminError {
     let text = format!("{:?}: {}", status.code(), crate::errors::chain(status));
     match class_of(status.code(), status.message()) {

@@ -1,4 +1,4 @@
-//! Outcomes of calls, in the terms of an operator's steps.
+//! Converts the results of calls into the outcomes of operator steps.
 
 use keyquake_operator::{Answer, Outcome};
 
@@ -14,7 +14,7 @@ pub(super) enum Attempt {
     },
 }
 
-pub(super) fn answer_of(attempt: &Attempt, request: Option<&Request>) -> Answer {
+pub(super) fn attempt_result(attempt: &Attempt, request: Option<&Request>) -> Answer {
     let (node, answer) = match attempt {
         Attempt::Unsent(why) => return Answer::failed(format!("nothing was sent: {why}")),
         Attempt::Answered { node, answer } => (node, answer),
@@ -39,8 +39,8 @@ pub(super) fn answer_of(attempt: &Attempt, request: Option<&Request>) -> Answer 
     }
 }
 
-/// The outcome of a step with two requests: the strongest effect that either may have had.
-pub(super) fn answer_of_both(first: Answer, second: Answer) -> Answer {
+/// Combines the results of a step with two requests into the strongest effect that either may have had.
+pub(super) fn combined_result(first: Answer, second: Answer) -> Answer {
     let evidence = format!("first: {}; second: {}", first.evidence, second.evidence);
     let is = |outcome: &Outcome| first.outcome == *outcome || second.outcome == *outcome;
     let outcome = [
@@ -59,7 +59,7 @@ pub(super) fn answer_of_both(first: Answer, second: Answer) -> Answer {
     }
 }
 
-/// The outcome for an answer other than an acceptance.
+/// Returns the outcome for an error response.
 pub fn outcome_of(error: &AdminError) -> Outcome {
     match error {
         AdminError::Refused { refusal, .. } => Outcome::Refused(Some(refusal.name().to_owned())),
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn two_requests_are_what_either_may_have_done() {
+    fn combined_outcome_is_strongest_effect() {
         let refused = || reply(Outcome::Refused(Some("not-leader".to_owned())), None);
         let accepted = |index| reply(Outcome::Accepted, Some(index));
         let lost = || reply(Outcome::Indeterminate, None);
@@ -100,14 +100,14 @@ mod tests {
             (refused(), failed(), refused().outcome, None),
             (failed(), refused(), Outcome::Failed, None),
         ] {
-            let both = answer_of_both(one, two);
+            let both = combined_result(one, two);
             assert_eq!((both.outcome, both.index), (outcome, index));
             assert_eq!(both.evidence, "first: x; second: x");
         }
     }
 
     #[test]
-    fn a_refusal_keeps_its_name_and_doubt_stays_doubt() {
+    fn maps_admin_errors_to_outcomes() {
         let text = String::new;
         let refused = AdminError::Refused {
             refusal: Refusal::MemberNotCapable,

@@ -1,5 +1,4 @@
-//! A request of the administration as it goes over the wire: kept, so that the very same bytes can
-//! be sent again.
+//! Admin requests in wire format. They are kept so that exactly the same bytes can be resent.
 
 use std::fmt;
 use std::time::Duration;
@@ -17,11 +16,11 @@ use super::refusal::AdminResult;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
-    /// The first two keys, and every member as a writer.
+    /// Installs the first two keys and registers every member as a writer.
     Bootstrap(BootstrapEncryptionRequest),
-    /// Phase 1.
+    /// Starts phase 1.
     EnableStorageEnvelope(EnableStorageEnvelopeRequest),
-    /// Phase 2.
+    /// Starts phase 2.
     EnableRaftEnvelope(EnableRaftEnvelopeRequest),
     Rotate(RotateDekRequest),
     Register(RegisterEncryptionWriterRequest),
@@ -32,7 +31,7 @@ pub enum Request {
 pub struct CommitInfo {
     /// The log index of the change.
     pub index: u64,
-    /// Whether the change was in force before.
+    /// Whether the change was already in effect.
     pub already: bool,
 }
 
@@ -62,21 +61,22 @@ impl Request {
 }
 
 impl fmt::Display for Request {
-    /// What it asks for: `storage key 7, raft key 8, 3 writers`.
+    /// Summarizes the request, for example `storage key 7, raft key 8, 3 writers`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Request::Bootstrap(asked) => write!(
                 f,
-                "storage key {}, raft key {}, {} writers",
+                "storage key {}, raft key {}, {} writer{}",
                 asked.storage_dek_id,
                 asked.raft_dek_id,
-                asked.writer_batch.len()
+                asked.writer_batch.len(),
+                if asked.writer_batch.len() == 1 { "" } else { "s" }
             ),
             Request::Rotate(asked) => write!(f, "key {}", asked.new_dek_id),
             Request::Register(asked) => {
                 let epochs = asked.writers.iter().map(|row| row.local_epoch.to_string());
                 let epochs: Vec<_> = epochs.collect();
-                write!(f, "epoch {} under key {}", epochs.join(", "), asked.dek_id)
+                write!(f, "epoch {} for key {}", epochs.join(", "), asked.dek_id)
             }
             Request::EnableStorageEnvelope(_) | Request::EnableRaftEnvelope(_) => {
                 f.write_str("the envelope")
@@ -87,8 +87,8 @@ impl fmt::Display for Request {
 }
 
 impl AdminClient {
-    /// Sends a request once. The node is told the deadline too, as by any gRPC client; it is
-    /// counted from the moment when the request leaves.
+    /// Sends a request without retrying. Like any gRPC client, it also passes the deadline to the node. The deadline
+    /// is measured from when the request is sent.
     pub async fn send(
         &self,
         request: &Request,
@@ -97,7 +97,7 @@ impl AdminClient {
         let options = CallOptions {
             changes: !matches!(request, Request::Resync(_)),
             watched: true,
-            patience: deadline,
+            timeout: deadline,
         };
         let ask = async |channel| {
             let mut client = Encryption::new(channel);

@@ -1,4 +1,4 @@
-//! The Raft groups of a cluster: their ports, their leaders, and the catalog of their ranges.
+//! The Raft groups of a cluster: their ports, their leaders and the range catalog.
 
 pub(super) mod ranges;
 mod split;
@@ -13,10 +13,10 @@ use super::ready;
 use crate::addresses::GRPC;
 use crate::slots::GROUPS_MAX;
 
-/// The names of the gRPC ports of a node, by group.
+/// The names of a node's gRPC ports, by group.
 pub(super) const PORTS: [&str; GROUPS_MAX as usize] = [GRPC, "grpc-2", "grpc-3", "grpc-4"];
 
-/// The number of groups that a node is in.
+/// Returns the number of groups that a node belongs to.
 pub(super) fn count(node: &NodeSpec) -> usize {
     let ports = &node.addresses.ports;
     PORTS

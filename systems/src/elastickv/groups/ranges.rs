@@ -1,4 +1,4 @@
-//! The ranges of keys that give each slot to its Raft group, as `--shardRanges` has them.
+//! The key ranges that assign each slot to its Raft group, in the format of `--shardRanges`.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -6,13 +6,13 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crate::aws::{BUCKETS, TABLES, bucket_name};
 use crate::slots::{SLOTS, Sharding, slot_of, slot_prefix};
 
-/// The group of all that is in no slot: the store's own rows, queues, and collections of Redis.
+/// The group for everything that is not in a slot: the store's internal rows, queues and Redis collections.
 const DEFAULT: u16 = 1;
 
-/// `START:END=GROUP,…`, without a gap: a key in a gap would read as missing.
+/// Returns `START:END=GROUP,…`. The ranges have no gaps, because a key in a gap would read as missing.
 pub(in crate::elastickv) fn shard_ranges(sharding: &Sharding) -> String {
     let mut starts = vec![(String::new(), DEFAULT)];
-    // DynamoDB is routed by table, and S3 by bucket and object. `~` is behind all letters.
+    // DynamoDB is routed by table, and S3 by bucket and object. `~` sorts after all letters.
     for (table, group) in TABLES.into_iter().zip(sharding.slots) {
         let route = format!("!ddb|route|table|{}", URL_SAFE_NO_PAD.encode(table));
         starts.extend([(route.clone(), group), (route + "~", DEFAULT)]);
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_are_in_order_and_give_each_key_the_group_of_its_slot() {
+    fn ranges_are_contiguous_and_follow_slots() {
         let sharding = Sharding::in_turn(3);
         let text = shard_ranges(&sharding);
         let ranges = text.split(',').map(|range| {

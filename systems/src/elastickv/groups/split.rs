@@ -1,4 +1,4 @@
-//! Splits a range of keys in two, as `elastickv-split` does.
+//! Splits a key range in two, as `elastickv-split` does.
 
 use std::time::Duration;
 
@@ -12,30 +12,30 @@ use crate::addresses::{self, GRPC};
 use crate::elastickv::ready;
 use crate::{channel, errors};
 
-/// How long all tries together may take: a leader may have to be elected first.
-const SPLIT_WITHIN: Duration = Duration::from_secs(15);
-const TRY_WITHIN: Duration = Duration::from_secs(3);
-const TRY_AGAIN: Duration = Duration::from_millis(100);
+/// The overall timeout, including retries. A leader may have to be elected first.
+const SPLIT_TIMEOUT: Duration = Duration::from_secs(15);
+const SPLIT_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Splits the range that has this key, and waits until the catalog shows a range that begins with it.
+/// Splits the range that contains `key`, and waits until the catalog has a range that starts at it.
 pub(super) async fn split(nodes: &[NodeSpec], key: &str) -> Result<String, String> {
-    let until = Instant::now() + SPLIT_WITHIN;
+    let until = Instant::now() + SPLIT_TIMEOUT;
     let mut was_sent = false;
     loop {
-        let tried = timeout(TRY_WITHIN, try_split(nodes, key, &mut was_sent)).await;
-        match tried.unwrap_or_else(|_| Err(format!("no answer within {TRY_WITHIN:?}"))) {
+        let tried = timeout(SPLIT_ATTEMPT_TIMEOUT, try_split(nodes, key, &mut was_sent)).await;
+        match tried.unwrap_or_else(|_| Err(format!("no response within {SPLIT_ATTEMPT_TIMEOUT:?}"))) {
             Ok(Some(shown)) if was_sent => return Ok(shown),
             Ok(Some(shown)) => return Err(format!("there was nothing to split: {shown}")),
             Ok(None) if Instant::now() < until => {}
-            Ok(None) => return Err("it was accepted, and the catalog does not show it".to_owned()),
+            Ok(None) => return Err("the split was accepted, but the catalog does not show it".to_owned()),
             Err(error) if Instant::now() >= until => return Err(error),
-            Err(_) => sleep(TRY_AGAIN).await,
+            Err(_) => sleep(RETRY_INTERVAL).await,
         }
     }
 }
 
-/// Gives the range that begins with the key, or asks for the split. The request names the catalog's version, so it
-/// takes effect once however often it is sent.
+/// Describes the range that starts at `key`, or requests the split if there is none. The request includes the catalog
+/// version, so it takes effect at most once even if it is resent.
 async fn try_split(
     nodes: &[NodeSpec],
     key: &str,
@@ -52,10 +52,10 @@ async fn try_split(
         route.start <= split_key && (route.end.is_empty() || split_key < route.end)
     };
     let route = catalog.routes.iter().find(has_key);
-    let route = route.ok_or_else(|| format!("no range of the catalog has {key:?}"))?;
+    let route = route.ok_or_else(|| format!("no range in the catalog contains {key:?}"))?;
     if route.start == split_key {
         return Ok(Some(format!(
-            "version {} of the catalog of {} has {} ranges; one of group {} begins with {key:?}",
+            "catalog version {} on {} has {} ranges; a range of group {} starts at {key:?}",
             catalog.catalog_version,
             leader.id,
             catalog.routes.len(),

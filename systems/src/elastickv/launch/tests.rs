@@ -1,4 +1,4 @@
-//! The command lines of nodes, word by word.
+//! Tests of the exact command lines of nodes.
 
 use super::*;
 
@@ -26,7 +26,7 @@ fn prepare_from(
 }
 
 #[test]
-fn the_command_line_is_the_recipe() {
+fn builds_expected_command_line() {
     let options = SystemOptions {
         release: Some("6b".to_owned()),
         node_releases: [("n2".to_owned(), "6a".to_owned())].into(),
@@ -80,7 +80,7 @@ fn the_command_line_is_the_recipe() {
 }
 
 #[test]
-fn elastickv_gets_neither_subcommand_nor_flags_of_ours() {
+fn elastickv_gets_no_reference_store_arguments() {
     let specs = prepare_with(SystemName::Elastickv, &SystemOptions::default()).unwrap();
     let args = &specs[0].launch.args;
     assert_eq!(args[0], "--raftId=n1");
@@ -89,7 +89,7 @@ fn elastickv_gets_neither_subcommand_nor_flags_of_ours() {
 }
 
 #[test]
-fn a_program_that_can_not_be_started_is_refused_clearly() {
+fn rejects_unusable_binary() {
     let folder = tempfile::tempdir().unwrap();
     let plain = folder.path().join("plain");
     std::fs::write(&plain, "text").unwrap();
@@ -110,7 +110,7 @@ fn a_program_that_can_not_be_started_is_refused_clearly() {
 }
 
 #[test]
-fn each_node_starts_the_program_of_its_release_with_the_flags_that_it_knows() {
+fn each_node_uses_binary_and_flags_of_its_release() {
     let own = std::env::current_exe().unwrap();
     let programs = Programs {
         by_release: [
@@ -151,7 +151,7 @@ fn each_node_starts_the_program_of_its_release_with_the_flags_that_it_knows() {
 }
 
 #[test]
-fn what_makes_no_cluster_is_refused_clearly() {
+fn rejects_invalid_cluster_options() {
     for (options, expected) in [
         (
             SystemOptions {

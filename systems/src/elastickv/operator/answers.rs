@@ -1,5 +1,4 @@
-//! Answers of nodes that triggers and evidence ask for again and again: keys, capability, leader,
-//! log.
+//! The queries that triggers and evidence poll nodes with: keys, capability, leader and log progress.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -11,13 +10,13 @@ use crate::elastickv::encryption::QueryClient;
 
 const NOTHING: &str = "none";
 
-/// How long a node may take to report its applied index.
-const PROGRESS_WITHIN: Duration = Duration::from_secs(1);
+/// The timeout for a node to report its applied index.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl StoreOperator {
     pub(super) fn query_client(&self, node: u16) -> Result<&QueryClient, String> {
         let queries = self.queries.get(usize::from(node));
-        let queries = queries.ok_or_else(|| format!("there is no node at position {node}"))?;
+        let queries = queries.ok_or_else(|| format!("there is no node with index {node}"))?;
         queries.as_ref().map_err(Clone::clone)
     }
 
@@ -32,8 +31,8 @@ impl StoreOperator {
                 let view = node.raft_view().await?;
                 let leader = view.map(|view| view.leader_id).unwrap_or_default();
                 if leader.is_empty() {
-                    // Between two leaders, a node knows neither.
-                    return Err("it knows no leader".to_owned());
+                    // During an election, a node knows neither the old nor the new leader.
+                    return Err("the node knows no leader".to_owned());
                 }
                 leader
             }
@@ -44,16 +43,16 @@ impl StoreOperator {
                     "active-raft-key" => text_of(state.map(|state| state.active_raft_id)),
                     "storage-cutover" => text_of(state.map(|state| state.storage_envelope_active)),
                     "raft-cutover" => text_of(state.map(|state| state.raft_envelope_cutover_index)),
-                    _ => return Err(format!("there is no question `{question}`")),
+                    _ => return Err(format!("unknown query `{question}`")),
                 }
             }
         })
     }
 
     pub(super) async fn progress_of(&self, node: u16) -> Result<Progress, String> {
-        let asked = tokio::time::timeout(PROGRESS_WITHIN, self.query_client(node)?.raft_view());
-        let view = asked.await.map_err(|_| "no answer in time".to_owned())??;
-        let view = view.ok_or_else(|| "it tells nothing of its log".to_owned())?;
+        let asked = tokio::time::timeout(PROGRESS_TIMEOUT, self.query_client(node)?.raft_view());
+        let view = asked.await.map_err(|_| "the request timed out".to_owned())??;
+        let view = view.ok_or_else(|| "the node does not report its log status".to_owned())?;
         Ok(Progress {
             leads: view.leads(),
             last_log: view.last_log_index,

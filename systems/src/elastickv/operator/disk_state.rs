@@ -1,5 +1,5 @@
-//! The disk of a stopped node: the sidecar's folder byte for byte, and the log, registry and values
-//! as rows.
+//! The disk state of a stopped node. The sidecar directory is compared byte for byte, and the log, registry and
+//! values are compared as rows.
 
 use keyquake_audit::Contents;
 use keyquake_cluster::NodeSpec;
@@ -9,7 +9,7 @@ use crate::SystemName;
 use crate::elastickv::disk::{NodeFiles, RaftFiles};
 
 pub(super) fn of(system: SystemName, node: &NodeSpec) -> Result<Box<dyn DiskState>, String> {
-    // Other nodes' faults and the clients go on while the disk is read.
+    // Let the clients and the faults on other nodes continue while the disk is read.
     tokio::task::block_in_place(|| {
         let sidecar = NodeFiles::of(node).fingerprint()?;
         Ok(Box::new(StoreDiskState {
@@ -26,10 +26,10 @@ struct StoreDiskState {
     rest: StoreFiles,
 }
 
-/// All files but the sidecar.
+/// All files except the sidecar.
 enum StoreFiles {
     Contents(Contents),
-    /// Log and snapshots, as bytes: the store's tables are not read.
+    /// The raw bytes of the log and snapshots. The store's SSTables are not read.
     Files(RaftFiles),
 }
 
@@ -67,7 +67,7 @@ impl DiskState for StoreDiskState {
     fn describe(&self) -> String {
         let rest = match &self.rest {
             StoreFiles::Contents(contents) => contents.to_string(),
-            StoreFiles::Files(files) => format!("{files}; its tables are not compared"),
+            StoreFiles::Files(files) => format!("{files}; the store's tables are not compared"),
         };
         format!("{}; {rest}", self.sidecar)
     }

@@ -1,13 +1,13 @@
-//! The current members, from the changes of this run.
+//! Tracks the current members through the membership changes of this run.
 
 use std::sync::{Mutex, PoisonError};
 
 use keyquake_cluster::NodeSpec;
 use keyquake_operator::MemberChange;
 
-use crate::elastickv::joining::begins;
+use crate::elastickv::joining::is_initial_member;
 
-/// The accepted changes of the membership, in order.
+/// The accepted membership changes, in order.
 #[derive(Debug, Default)]
 pub(super) struct MembershipChanges(Mutex<Vec<(MemberChange, u16)>>);
 
@@ -17,13 +17,13 @@ impl MembershipChanges {
         changes.push((change, node));
     }
 
-    /// The first members and those added since, without those removed.
+    /// Returns the initial members plus the added nodes, minus the removed ones.
     pub(super) fn members(&self, specs: &[NodeSpec]) -> Vec<NodeSpec> {
         let changes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_member = |spec: &&NodeSpec| {
             let last = changes.iter().rfind(|(_, node)| *node == spec.index);
             last.map_or_else(
-                || begins(spec),
+                || is_initial_member(spec),
                 |(change, _)| *change != MemberChange::Remove,
             )
         };

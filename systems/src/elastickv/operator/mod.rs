@@ -1,4 +1,4 @@
-//! An operator's steps on elastickv and the reference store.
+//! Operator steps for elastickv and the reference store.
 
 mod answers;
 mod disk_state;
@@ -25,19 +25,19 @@ use crate::SystemName;
 use crate::programs::Programs;
 use members::MembershipChanges;
 
-/// How long the nodes may take to apply what the leader has accepted.
-const APPLY_WITHIN: Duration = Duration::from_secs(5);
-/// The last lines of a process that has just ended may still be on their way into its log.
-const ARRIVE_WITHIN: Duration = Duration::from_millis(300);
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+/// The timeout for nodes to apply an entry that the leader has accepted.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long to wait for the last lines of a process that just exited to reach its log.
+const LOG_FLUSH_TIMEOUT: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) struct StoreOperator {
     name: SystemName,
     programs: Programs,
     nodes: Vec<NodeSpec>,
-    /// A client for each node; an error for a node without an address.
+    /// A client for each node, or an error if the node has no address.
     queries: Vec<Result<QueryClient, String>>,
-    /// Set once there are keys.
+    /// Set once the run has keys.
     caller: OnceLock<Caller>,
     changes: MembershipChanges,
     groups: StoreGroups,
@@ -60,7 +60,7 @@ impl StoreOperator {
 
     fn caller(&self) -> Result<&Caller, String> {
         let caller = self.caller.get();
-        caller.ok_or_else(|| "the run has no keys to turn".to_owned())
+        caller.ok_or_else(|| "the run has no encryption keys".to_owned())
     }
 
     fn membership(&self) -> Membership {
@@ -82,15 +82,15 @@ impl Operator for StoreOperator {
     }
 
     async fn applied(&self, index: u64, of: &[u16]) -> Result<String, String> {
-        let until = Instant::now() + APPLY_WITHIN;
+        let until = Instant::now() + APPLY_TIMEOUT;
         let applied = self.caller()?.caught_up(index, of, until).await;
         let name = |&node: &u16| Some(self.nodes.get(usize::from(node))?.id.as_str());
         let names: Vec<_> = applied.iter().filter_map(name).collect();
         let (count, of, names) = (names.len(), of.len(), names.join(", "));
         match count * 2 > of {
-            true => Ok(format!("the keys of {names} are at index {index} or later")),
+            true => Ok(format!("the keys on {names} are at index {index} or later")),
             false => Err(format!(
-                "only {count} of {of} nodes show it in their keys [{names}]"
+                "only {count} of {of} nodes have applied the change to their keys [{names}]"
             )),
         }
     }
@@ -191,15 +191,15 @@ impl Operator for StoreOperator {
         disk_state::of(self.name, node)
     }
 
-    /// Waits a moment for a line with a name. A log that can't be read gives no reason.
+    /// Waits briefly for a log line with an error name. Returns `None` if the log cannot be read.
     fn exit_reason(&self, node: &NodeSpec, from: u64) -> Option<ExitReason> {
         let log = log_of(node);
         let read = || exit_reason(&log, from).ok().flatten();
-        let until = Instant::now() + ARRIVE_WITHIN;
+        let until = Instant::now() + LOG_FLUSH_TIMEOUT;
         let mut reason = read();
         while reason.as_ref().is_none_or(|reason| reason.name.is_none()) && Instant::now() < until {
-            // Clients and other faults go on meanwhile.
-            tokio::task::block_in_place(|| std::thread::sleep(LOOK_EVERY));
+            // Let the clients and other faults continue in the meantime.
+            tokio::task::block_in_place(|| std::thread::sleep(POLL_INTERVAL));
             reason = read();
         }
         reason
@@ -219,7 +219,7 @@ impl Operator for StoreOperator {
         let names = self.nodes.iter().map(|node| node.id.as_str());
         let kek = files.make(names).map_err(|error| error.to_string())?;
         let caller = self.caller.set(Caller::new(&self.nodes, kek));
-        caller.map_err(|_| "there are keys already")?;
+        caller.map_err(|_| "the run already has keys")?;
         Ok(KeyPaths {
             kek: files.kek(),
             of_nodes: self

@@ -1,4 +1,4 @@
-//! Which calls are tried again, and which are not.
+//! Tests of which calls are retried.
 
 use std::net::Ipv4Addr;
 
@@ -40,7 +40,7 @@ fn refused(refusal: Refusal) -> Attempt {
 }
 
 #[test]
-fn only_what_certainly_did_nothing_is_tried_again() {
+fn retries_only_definite_failures() {
     let caller = unreachable_caller();
     let attempts = |order| CallAttempts {
         caller: &caller,
@@ -49,7 +49,7 @@ fn only_what_certainly_did_nothing_is_tried_again() {
         flight: None,
     };
     let rotate = CallRequest::once(Call::RotateStorage);
-    let again = |attempt: &Attempt| attempts(&rotate).nothing_done_yet(attempt, RequestSource::New);
+    let again = |attempt: &Attempt| attempts(&rotate).is_retryable(attempt, RequestSource::New);
     let text = String::new;
     assert!(again(&Attempt::Unsent(text())));
     assert!(again(&attempt(Err(AdminError::Failed { text: text() }))));
@@ -70,32 +70,32 @@ fn only_what_certainly_did_nothing_is_tried_again() {
     ] {
         assert!(!again(&last));
     }
-    // An epoch that the plan chose, or that stands in an earlier request, stays wrong.
+    // An epoch that the plan chose, or that is part of a resent request, stays wrong on retry.
     let behind = refused(Refusal::EpochBehindRegistry);
     let register = CallRequest {
         epoch: Some(0.into()),
         ..CallRequest::once(Call::RegisterWriter)
     };
-    assert!(!attempts(&register).nothing_done_yet(&behind, RequestSource::New));
+    assert!(!attempts(&register).is_retryable(&behind, RequestSource::New));
     let bytes = Request::Resync(elastickv_wire::ResyncSidecarRequest::default());
     let same = RequestSource::Earlier(&bytes);
-    assert!(!attempts(&rotate).nothing_done_yet(&behind, same));
-    assert!(attempts(&rotate).nothing_done_yet(&refused(Refusal::NotLeader), same));
+    assert!(!attempts(&rotate).is_retryable(&behind, same));
+    assert!(attempts(&rotate).is_retryable(&refused(Refusal::NotLeader), same));
 }
 
 #[tokio::test]
-async fn what_was_never_sent_can_not_come_late() {
+async fn late_send_requires_earlier_request() {
     let order = CallRequest {
         send: Send::Late,
         ..CallRequest::once(Call::RotateRaft)
     };
     let reply = unreachable_caller().call(&order, None, None).await;
     assert_eq!(reply.outcome, Outcome::Failed);
-    assert_eq!(reply.evidence, "no rotate-raft was sent before");
+    assert_eq!(reply.evidence, "there is no earlier rotate-raft to resend");
 }
 
 #[tokio::test]
-async fn one_node_gets_one_try() {
+async fn call_on_chosen_node_is_not_retried() {
     let caller = unreachable_caller();
     let begun = Instant::now();
     for call in Call::ALL {
@@ -108,11 +108,11 @@ async fn one_node_gets_one_try() {
         );
         assert_eq!(caller.earlier(call, Send::Late), None);
     }
-    assert!(begun.elapsed() < FIND_WITHIN);
+    assert!(begun.elapsed() < FIND_LEADER_TIMEOUT);
     let unknown = caller
         .call(&CallRequest::once(Call::Resync), Some(9), None)
         .await;
-    assert!(unknown.evidence.contains("no node at position 9"));
+    assert!(unknown.evidence.contains("no node with index 9"));
     assert_eq!(
         caller.state(0).await.map(|state| state.active_raft_id),
         None
@@ -124,7 +124,7 @@ async fn one_node_gets_one_try() {
 }
 
 #[test]
-fn a_sidecar_with_keys_and_no_index_is_of_a_release_that_keeps_none() {
+fn detects_release_without_sidecar_index() {
     let state = |latest_applied_index, active_storage_id| SidecarStateReport {
         latest_applied_index,
         active_storage_id,
@@ -132,5 +132,5 @@ fn a_sidecar_with_keys_and_no_index_is_of_a_release_that_keeps_none() {
     };
     assert!(keeps_no_index(&state(0, 7)));
     assert!(!keeps_no_index(&state(5, 7)));
-    assert!(!keeps_no_index(&state(0, 0)), "it has no keys yet");
+    assert!(!keeps_no_index(&state(0, 0)), "the node has no keys yet");
 }

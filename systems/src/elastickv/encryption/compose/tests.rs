@@ -1,4 +1,4 @@
-//! Which epoch a node proposes under.
+//! Tests of which epoch a request uses.
 
 use std::time::Duration;
 
@@ -14,9 +14,9 @@ fn state(registered: &[(u32, u32)]) -> Option<SidecarStateReport> {
     })
 }
 
-/// A sidecar with a storage key of this epoch.
+/// Returns a sidecar whose storage key has this epoch.
 fn sidecar(epoch: u16) -> String {
-    // 60 bytes of zero.
+    // 60 zero bytes in base64.
     let wrapped = "A".repeat(80);
     format!(
         r#"{{"version": 2, "raft_applied_index": 5, "storage_envelope_active": false,
@@ -30,7 +30,7 @@ fn sidecar(epoch: u16) -> String {
 }
 
 #[test]
-fn an_epoch_that_is_not_reported_is_read_from_the_sidecar() {
+fn falls_back_to_sidecar_epoch() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("sidecar.json");
     let client = AdminClient::new("127.0.0.1:1", Duration::from_secs(1));
@@ -44,12 +44,12 @@ fn an_epoch_that_is_not_reported_is_read_from_the_sidecar() {
     };
 
     let unknown = at(state(&[])).unwrap_err().to_string();
-    assert!(unknown.starts_with("n1 does not say its epoch under key 7"));
+    assert!(unknown.starts_with("n1 does not report its epoch for key 7"));
     std::fs::write(&path, sidecar(3)).unwrap();
     assert_eq!(at(state(&[])).unwrap(), 3);
-    // What the registry says of this key goes before.
+    // The registry's epoch for this key takes precedence.
     assert_eq!(at(state(&[(KEY, 4)])).unwrap(), 4);
     assert_eq!(at(state(&[(KEY + 1, 4)])).unwrap(), 3);
-    // Without keys there is no epoch but the first.
+    // Without keys, the epoch is always 0.
     assert_eq!(at(None).unwrap(), 0);
 }

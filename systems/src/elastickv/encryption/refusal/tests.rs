@@ -1,11 +1,11 @@
-//! One answer per row of the table, in the store's full words.
+//! Tests with one complete store response for each row of the table.
 
 use tonic::{Code, Status};
 
 use super::{AdminError, Class, ROWS, Refusal, class_of, of_status};
 
 #[rustfmt::skip]
-const ANSWERS: &[(Code, &str, Class)] = &[
+const SAMPLE_RESPONSES: &[(Code, &str, Class)] = &[
     (Code::Unavailable, "encryption: propose 0x04 failed: FSM-requested apply halt: encryption: FSM apply failed; halting apply", Class::Halts),
     (Code::InvalidArgument, "encryption: ErrNodeIDCollision: writer_batch has a 16-bit node_id collision at 0x1", Class::Refused(Refusal::NodeIdCollision)),
     (Code::InvalidArgument, "encryption: storage_dek_id and raft_dek_id must differ", Class::InvalidArgument),
@@ -63,9 +63,9 @@ const ANSWERS: &[(Code, &str, Class)] = &[
 ];
 
 #[test]
-fn every_row_is_met_by_an_answer_and_by_no_row_above_it() {
-    assert_eq!(ANSWERS.len(), ROWS.len(), "one answer per row, in order");
-    for (at, (code, text, class)) in ANSWERS.iter().enumerate() {
+fn each_sample_matches_its_own_row_first() {
+    assert_eq!(SAMPLE_RESPONSES.len(), ROWS.len(), "expected one response per row, in order");
+    for (at, (code, text, class)) in SAMPLE_RESPONSES.iter().enumerate() {
         let fits = |row: &super::RefusalRow| row.codes.contains(code) && text.contains(row.text);
         assert_eq!(ROWS.iter().position(fits), Some(at), "{text}");
         assert_eq!(class_of(*code, text), *class, "{text}");
@@ -73,8 +73,8 @@ fn every_row_is_met_by_an_answer_and_by_no_row_above_it() {
 }
 
 #[test]
-fn a_text_under_a_code_it_does_not_come_with_is_indeterminate() {
-    for (_, text, class) in ANSWERS {
+fn known_text_with_unexpected_code_is_indeterminate() {
+    for (_, text, class) in SAMPLE_RESPONSES {
         if matches!(class, Class::Halts | Class::Indeterminate) {
             continue;
         }
@@ -87,7 +87,7 @@ fn a_text_under_a_code_it_does_not_come_with_is_indeterminate() {
 }
 
 #[test]
-fn what_is_not_in_the_table_is_indeterminate_unless_it_only_asked() {
+fn unknown_error_is_indeterminate_unless_read_only() {
     for status in [
         Status::unavailable("transport error"),
         Status::deadline_exceeded("context deadline exceeded"),
