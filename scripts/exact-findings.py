@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Measures whether rare findings come back in exact runs: scripts/exact-findings.py PLAN...
+"""Measures how rare findings reproduce in exact runs: scripts/exact-findings.py PLAN...
 
-For each plan it counts how often real runs show a finding, looks for a seed that shows it in an
-emulated machine, and repeats that seed: on the same machine, and on one that is packed anew.
+For each plan, counts how many real-time runs show a finding, and searches for a seed that shows it
+in the VM. Then repeats that seed, both on the same VM image and on a rebuilt one.
 """
 
 import argparse
@@ -22,7 +22,7 @@ PROGRAM = pathlib.Path(__file__).resolve().parent.parent / "target" / "release" 
 
 @dataclasses.dataclass
 class Outcome:
-    """What one command printed, and what it and its children cost."""
+    """The JSON output of a command, and the resource usage of it and its children."""
 
     answer: typing.Any
     processor_s: float
@@ -31,7 +31,7 @@ class Outcome:
 
 @dataclasses.dataclass
 class Measurement:
-    """The commands for one plan."""
+    """Runs the commands that measure one plan."""
 
     options: argparse.Namespace
     plan: pathlib.Path
@@ -52,7 +52,7 @@ class Measurement:
         return Outcome(json.loads(printed or "null"), cost, usage.ru_maxrss / 1000)
 
     def repeat(self, seed: str, results: str, cache: str) -> tuple[str, Outcome]:
-        """Makes an exact run. Gives the digest of all that it left, if it is violated."""
+        """Performs an exact run. Returns its output digest, or "" if it found no violation."""
         words = ["run", "--plan", str(self.plan), "--exact", seed]
         outcome = self.keyquake(*words, results=results, cache=cache)
         runs = (self.folder / self.plan.stem / results).glob("*/run.json")
@@ -82,7 +82,7 @@ class Measurement:
         memory_mb = max(outcome.memory_mb for _, outcome in repeats)
         return (
             f"{row} {seed} | {equal if digest else 0} of {times} | "
-            f"{'equal' if digest and anew == digest else 'another'} | "
+            f"{'equal' if digest and anew == digest else 'different'} | "
             f"{processor_s:.0f} s | {memory_mb:.0f} MB |"
         )
 
@@ -90,13 +90,13 @@ class Measurement:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("plans", nargs="+", type=pathlib.Path)
-    parser.add_argument("--elastickv", type=pathlib.Path, help="the program, for plans of it")
-    parser.add_argument("--trials", type=int, default=20, help="real runs of each plan")
-    parser.add_argument("--times", type=int, default=10, help="exact runs with the seed")
+    parser.add_argument("--elastickv", type=pathlib.Path, help="path to the elastickv binary")
+    parser.add_argument("--trials", type=int, default=20, help="real-time runs per plan")
+    parser.add_argument("--times", type=int, default=10, help="exact runs per seed")
     parser.add_argument("--program", type=pathlib.Path, default=PROGRAM)
-    parser.add_argument("--keep", type=pathlib.Path, help="a folder for the runs and machines")
+    parser.add_argument("--keep", type=pathlib.Path, help="directory to keep runs and VM images in")
     options = parser.parse_args()
-    print("| plan | real runs | seed | equal runs | packed anew | processor time | memory |")
+    print("| plan | real runs | seed | equal runs | rebuilt image | CPU time | memory |")
     print("|---|---|---|---|---|---|---|")
     with tempfile.TemporaryDirectory() as temporary:
         for plan in options.plans:

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Measures whether one bug is one finding: scripts/finding-names.py run|rates FOLDER [options]
+"""Measures whether each bug maps to one finding: scripts/finding-names.py run|rates DIR [options]
 
-`run` makes runs of the seeded bugs, and `rates` compares the findings that `keyquake findings`
-lists for them. Bugs that are one defect are named in docs/matrix.toml.
+`run` runs the seeded bugs, and `rates` compares the findings that `keyquake findings` lists for
+them. `same-as` in docs/matrix.toml marks bugs that are variants of the same defect.
 """
 
 import argparse
@@ -31,13 +31,13 @@ def read_bugs() -> Bugs:
 
 
 def with_bugs(plan: str, bugs: list[str]) -> str:
-    """The plan's text with these bugs."""
+    """Returns the text of the plan with these bugs enabled."""
     text = (ROOT / "docs" / plan).read_text()
     return text.replace("[cluster]\n", f"[cluster]\nbugs = {json.dumps(bugs)}\n", 1)
 
 
 def commands(options: argparse.Namespace) -> list[list[str]]:
-    """The options of each run: plans of the matrix, random runs with one bug, and runs with two."""
+    """Returns each run's options: matrix plans, random runs with one bug, and runs with two."""
     bugs = read_bugs()
     names = options.bugs.split(",") if options.bugs else sorted(bugs)
     draw = random.Random(options.seed)
@@ -57,7 +57,7 @@ def commands(options: argparse.Namespace) -> list[list[str]]:
         encryption = draw.choice(["off", "raft"])
         all_runs.append(["--bug", draw.choice(names), "--encryption", encryption])
     for _ in range(options.pairs):
-        # Both must be able to show under one plan.
+        # Prefer two bugs that the same plan exposes.
         name = draw.choice(names)
         alike = bugs[name]["plans"]
         others = [one for one in names if one != name and bugs[one]["plans"] == alike]
@@ -80,7 +80,7 @@ def run(options: argparse.Namespace) -> None:
 
 @dataclasses.dataclass
 class Run:
-    """A violated run: the defects that were seeded, and the names of its findings."""
+    """A run with a violation: its seeded defects, and the signatures of its findings."""
 
     defects: frozenset[str]
     findings: frozenset[str]
@@ -106,7 +106,7 @@ def read_runs(options: argparse.Namespace) -> list[Run]:
 
 
 def rates(options: argparse.Namespace) -> None:
-    """Prints how often runs with one defect share a finding, and runs with others do not."""
+    """Prints how often the same defect gives the same finding, and different defects do not."""
     runs = read_runs(options)
     single = [run for run in runs if len(run.defects) == 1]
     usual: dict[frozenset[str], frozenset[str]] = {}
@@ -130,14 +130,14 @@ def rates(options: argparse.Namespace) -> None:
     share("pairs of runs with different bugs and different findings", sum(apart), len(apart))
     kinds = list(itertools.combinations(usual, 2))
     told = [usual[one].isdisjoint(usual[other]) for one, other in kinds]
-    share("pairs of bugs that are told apart", sum(told), len(told))
+    share("pairs of bugs with distinct findings", sum(told), len(told))
     both = [run for run in runs if len(run.defects) == 2]
     none: frozenset[str] = frozenset()
     expected = [
         none.union(*(usual.get(frozenset([one]), none) for one in run.defects)) for run in both
     ]
     share(
-        "runs with two bugs, and no finding that neither has alone",
+        "runs with two bugs whose findings all occur with one of the bugs alone",
         sum(run.findings <= names for run, names in zip(both, expected, strict=True)),
         len(both),
     )
@@ -151,7 +151,7 @@ def main() -> None:
     parser.add_argument("action", choices=["run", "rates"])
     parser.add_argument("folder", type=pathlib.Path)
     parser.add_argument("--program", default=PROGRAM, type=pathlib.Path)
-    parser.add_argument("--bugs", help="these alone, separated by commas")
+    parser.add_argument("--bugs", help="only these bugs, separated by commas")
     parser.add_argument("--times", type=int, default=3, help="runs of each bug's plan")
     parser.add_argument("--random", type=int, default=50, help="random runs with one bug")
     parser.add_argument("--pairs", type=int, default=20, help="runs with two bugs")

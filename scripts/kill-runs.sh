@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Kills runs (SIGKILL) at random moments, half of them on Docker, calls `keyquake heal`, and looks for leftovers:
-# processes, containers, networks, links, mounts, namespaces, cgroups, rules, sockets, journals. Every third run's
-# first heal is killed too. Each run's things are noted right before the kill, so that others may use the machine
-# meanwhile. Prints a table; exit code 1 if something was left.
+# Checks that `keyquake heal` cleans up after killed runs. Sends SIGKILL to runs at random times, half of them on
+# Docker, calls `keyquake heal`, and searches for leftover processes, containers, networks, links, mounts, namespaces,
+# cgroups, firewall rules, sockets and journals. In every third run, the first heal is killed too. The resources of a
+# run are recorded right before the kill, so other work can share the host. Prints a table, and exits with code 1 if
+# anything was left over.
 #
-#   scripts/kill-runs.sh [RUNS] [SEED] [FAULTS]      (50 and 1 unless told; as root, with a Docker daemon)
+#   scripts/kill-runs.sh [RUNS] [SEED] [FAULTS]      (default: 50 runs, seed 1; needs root and a Docker daemon)
 #
-# FAULTS are those of every run, as for --faults. Without them, two runs in five have `network,clock`.
+# FAULTS is passed to every run as --faults. By default, two runs in five use `network,clock`.
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 4
 runs=${1:-50}
@@ -16,17 +17,17 @@ keyquake=$(realpath "${KEYQUAKE:-target/release/keyquake}")
 folder=$(mktemp -d)
 results=$folder/results
 trap 'rm -rf "$folder"' EXIT
-run_ms=9000    # workloads
-begin_ms=2500  # what comes before them, about
-heal_ms=3000   # a heal of containers
+run_ms=9000    # duration of the workloads
+begin_ms=2500  # approximate startup time before the workloads
+heal_ms=3000   # duration of a heal on Docker
 
-# Process ids of the run: the processes with its results folder in their arguments or environment.
+# Prints the PIDs of the run, which are those with its results directory in their arguments or environment.
 processes() {
     local file pid
     grep -lsF -e "$results" /proc/[0-9]*/environ /proc/[0-9]*/cmdline | while read -r file; do
         pid=${file#/proc/}
         pid=${pid%%/*}
-        # Leaves out this search itself, and processes that have ended.
+        # Skip this grep itself, and processes that have exited.
         case $(cat "/proc/$pid/comm" 2>/dev/null) in "" | grep) ;; *) echo "$pid" ;; esac
     done | sort -u
 }
@@ -34,7 +35,7 @@ processes() {
 containers() { docker ps -aq --no-trunc --filter "label=keyquake.run=$1"; }
 networks() { docker network ls -q --no-trunc --filter "label=keyquake.run=$1"; }
 
-# The run's processes, namespaces, cgroups, containers, networks and links, as lines of `kind name`.
+# Prints the run's processes, namespaces, cgroups, containers, networks and links, one `kind name` per line.
 note() { # run id
     local pid kind
     for pid in $(processes) $(containers "$1" | xargs -r docker inspect -f '{{.State.Pid}}'); do
@@ -49,8 +50,8 @@ note() { # run id
     networks "$1" | cut -c1-12 | sed 's/^/link br-/'
 }
 
-# The noted things that still exist, and others that name the run.
-left() { # run id, file of notes
+# Prints the recorded resources that still exist, and any others that refer to the run.
+left() { # run id, output of `note`
     local kind name path
     processes | while read -r pid; do
         echo "process $pid: $(tr '\0' ' ' 2>/dev/null <"/proc/$pid/cmdline" | cut -c1-80)"
@@ -60,7 +61,7 @@ left() { # run id, file of notes
     grep -shF -e "$results" /proc/[0-9]*/mountinfo | sort -u | sed 's/^/mount /'
     find "$results/.journal" "$results"/*/agents -type f -o -type s 2>/dev/null | sed 's/^/file /'
     find /sys/fs/cgroup -type d -name "*$1*" 2>/dev/null | sed 's/^/cgroup /'
-    # The namespaces and cgroups of this script are no leftovers.
+    # This script's own namespaces and cgroups are not leftovers.
     sort -u "$2" | grep -vxF -f <(own) | while read -r kind name; do
         case $kind in
             namespace)
@@ -87,12 +88,12 @@ own() {
     sed -n 's/^[0-9]*:\([^:]*\):\(.*\)/cgroup \1 \2/p' /proc/self/cgroup
 }
 
-# By the uptime, as the clock may be set meanwhile.
+# Uses the uptime, because the wall clock may be changed during the measurement.
 millis() { local up rest; read -r up rest </proc/uptime; echo $((10#${up/./} * 10)); }
 declare -A killed=() cut=() early=() over=() there=() healed=() dirty=() noted=()
 count() { eval "$1[\$2]=\$((\${$1[\$2]:-0} + ${3:-1}))"; }
 
-# The machine's clock and packet switches must be as before, too.
+# The host's clock and its number of packet switches must also be unchanged at the end.
 booted() { echo $(($(date +%s) - $(millis) / 1000)); }
 switches() { ip -oneline link show type tun | wc -l; }
 booted_before=$(booted)
@@ -100,7 +101,7 @@ switches_before=$(switches)
 
 run=0
 ids=()
-# A run that ended before the kill is replaced by another one.
+# A run that finishes before the kill does not count, and another run replaces it.
 while [ $((${killed[process]:-0} + ${killed[docker]:-0})) -lt "$runs" ] && [ $run -lt $((runs * 2)) ]; do
     run=$((run + 1))
     runtime=process
@@ -108,7 +109,7 @@ while [ $((${killed[process]:-0} + ${killed[docker]:-0})) -lt "$runs" ] && [ $ru
     [ "${killed[docker]:-0}" -lt $((runs / 2)) ] || runtime=process
     level=off
     [ $((run % 4)) -lt 2 ] || level=raft
-    # With these faults a packet switch connects the nodes, by a device in each network, and nodes have wrong clocks.
+    # These faults connect the nodes through a packet switch, with a TUN device in each network, and skew their clocks.
     faults=()
     [ $((run % 5)) -lt 3 ] || faults=(--faults "network,clock")
     [ -z "${3:-}" ] || faults=(--faults "$3")
@@ -130,9 +131,9 @@ while [ $((${killed[process]:-0} + ${killed[docker]:-0})) -lt "$runs" ] && [ $ru
         count killed "$runtime"
         [ -e "$results/$id/history.kqh" ] || count early "$runtime"
     fi
-    # Checks that the search finds things before the heal: containers outlive the suite, processes end with it.
+    # Confirm that the search finds resources before the heal. Containers outlive keyquake, but processes exit with it.
     count there "$runtime" "$(left "$id" "$folder/notes" | wc -l)"
-    # Kills some heals too: the next heal must finish their work.
+    # Kill some heals too. The next heal must finish their work.
     if [ $((run % 3)) = 0 ]; then
         KEYQUAKE_RESULTS=$results "$keyquake" heal >/dev/null 2>&1 &
         healer=$!
@@ -146,7 +147,7 @@ while [ $((${killed[process]:-0} + ${killed[docker]:-0})) -lt "$runs" ] && [ $ru
     fi
     count healed "$runtime" $(($(millis) - begun))
     count noted "$runtime" "$(sort -u "$folder/notes" | grep -vxFc -f <(own))"
-    # The kernel removes namespaces and cgroups a moment after their last process has ended.
+    # The kernel removes namespaces and cgroups shortly after their last process exits.
     for _ in 1 2 3 4 5 6 7 8 9 10; do
         left "$id" "$folder/notes" >"$folder/left"
         [ -s "$folder/left" ] || break
@@ -154,25 +155,26 @@ while [ $((${killed[process]:-0} + ${killed[docker]:-0})) -lt "$runs" ] && [ $ru
     done
     if [ -s "$folder/left" ]; then
         count dirty "$runtime"
-        echo "run $run ($runtime, $id, killed after $after ms) left:"
+        echo "run $run ($runtime, $id, killed after $after ms) has leftovers:"
         sed 's/^/  /' "$folder/left"
     fi
 done
 
-# A slow engine may create containers after their run was healed.
+# A slow Docker daemon may create containers after their run was healed.
 late=0
 for id in "${ids[@]}"; do
     if [ -n "$(containers "$id")$(networks "$id")" ]; then
-        echo "run $id: a container or network came after it was healed"
+        echo "run $id: a container or network appeared after the heal"
         late=$((late + 1))
     fi
 done
 moved=$(($(booted) - booted_before))
 if [ "${moved#-}" -gt 1 ] || [ "$(switches)" != "$switches_before" ]; then
-    echo "the machine's clock has moved by $moved s; it has $(switches) TUN devices, and had $switches_before"
+    echo "the host changed: its clock moved by $moved s; TUN devices: $switches_before before, $(switches) now"
     late=$((late + 1))
 fi
-echo "| runtime | killed | before its history began | ended before | names noted at the kill | of the run before heal | heals killed first | heal took | left something |"
+echo "| runtime | killed | killed before the history started | finished before the kill | resources at the kill" \
+    "| resources before the heal | heals killed | mean heal time | runs with leftovers |"
 echo "|---|---|---|---|---|---|---|---|---|"
 for runtime in process docker; do
     all=$((${killed[$runtime]:-0} + ${over[$runtime]:-0}))

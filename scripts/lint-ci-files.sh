@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Checks the files in examples by the linters of GitHub Actions, GitLab CI, Kubernetes and
-# Jenkins. They are installed into a temporary folder, and need Go, Python and Node.js. Nomad's file has no linter but
-# Nomad: `nomad job validate -var share=x nomad.hcl`, beside a nightly.toml.
+# Lints the GitHub Actions, GitLab CI, Kubernetes and Jenkins files in examples. The linters are installed into a
+# temporary directory, and need Go, Python and Node.js. Only Nomad itself can check the Nomad file: run
+# `nomad job validate -var share=x nomad.hcl` in a directory that contains a nightly.toml.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$(mktemp -d)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lints all scripts. Installs the linters that are missing, and what scripts/lint-ci-files.sh needs.
+# Lints all scripts. Installs missing linters, and the prerequisites of scripts/lint-ci-files.sh.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Measures `keyquake merge` and the pages of its result, with made-up trials in a folder.
+"""Benchmarks `keyquake merge` and the web pages of the merged results, using synthetic trials.
 
-scripts/merge-speed.py [--trials N] [--nights N] [--shards N] [--place FOLDER]
+scripts/merge-speed.py [--trials N] [--nights N] [--shards N] [--place DIR]
 """
 
 import argparse
@@ -21,7 +21,7 @@ PROGRAM = str(ROOT / "target/release/keyquake")
 BEGIN = datetime.datetime(2026, 1, 1, 22, tzinfo=datetime.timezone.utc)
 SEGMENT = 250
 TIMES = 10
-# So many features of each kind, and so many of them in a trial.
+# For each kind of feature: how many exist, and how many one trial has.
 FEATURES = {
     "release": (5, 1),
     "encryption": (4, 1),
@@ -40,14 +40,14 @@ BUGS = 40
 
 
 def moment(time_of: datetime.datetime) -> str:
-    """As keyquake writes it."""
+    """Formats a timestamp as keyquake does."""
     return f"{time_of:%Y-%m-%dT%H:%M:%S.%f}Z"
 
 
 def trial(
     chance: random.Random, began: datetime.datetime, mark: str, part: dict[str, str]
 ) -> dict[str, Any]:
-    """One in ten shows a bug."""
+    """Generates a trial record. One in ten has a finding."""
     features = [
         f"{kind} {number}"
         for kind, (all_of_kind, count) in FEATURES.items()
@@ -84,7 +84,7 @@ def trial(
 
 
 def session(folder: pathlib.Path, trials: list[dict[str, Any]], about: dict[str, Any]) -> None:
-    """Writes what a shard leaves."""
+    """Writes the files that one session of a shard uploads."""
     folder.mkdir(parents=True)
     for number, first in enumerate(range(0, len(trials), SEGMENT), 1):
         end = first + SEGMENT
@@ -96,7 +96,7 @@ def session(folder: pathlib.Path, trials: list[dict[str, Any]], about: dict[str,
 
 
 def make(place: pathlib.Path, trials: int, nights: int, shards: int) -> None:
-    """The same numbers make the same trials."""
+    """Generates the trials. The same arguments always produce the same trials."""
     chance = random.Random(1)
     each = max(trials // nights // shards, 1)
     for night in range(nights):
@@ -122,7 +122,7 @@ def make(place: pathlib.Path, trials: int, nights: int, shards: int) -> None:
 
 def timed(what: str, command: list[str]) -> None:
     """Runs a command, and prints its time and memory."""
-    measured = ["/usr/bin/time", "-f", "%e s, %M KiB at most", *command]
+    measured = ["/usr/bin/time", "-f", "%e s, peak %M KiB", *command]
     with tempfile.TemporaryFile("w+") as output:
         subprocess.run(measured, stdout=subprocess.DEVNULL, stderr=output, check=False)
         output.seek(0)
@@ -130,7 +130,7 @@ def timed(what: str, command: list[str]) -> None:
 
 
 def get(address: str) -> tuple[float, str]:
-    """The milliseconds that a page takes, and its text."""
+    """Fetches a page. Returns the response time in milliseconds, and the body."""
     began = time.monotonic()
     with urllib.request.urlopen(address) as answer:
         text = answer.read().decode()
@@ -138,29 +138,29 @@ def get(address: str) -> tuple[float, str]:
 
 
 def measure_pages(address: str) -> None:
-    """Prints the time of each page."""
+    """Prints the response time of each page."""
     began = time.monotonic()
     while "being read" in (text := get(address)[1]) or "are missing until then" in text:
         time.sleep(0.2)
-    print(f"all trials were read after {time.monotonic() - began:.1f} s")
+    print(f"loaded all trials in {time.monotonic() - began:.1f} s")
     found = re.search(r"findings/[^\"]*", text)
     pages = {"latest campaign": "", "runs": "runs.html", "a finding": found[0] if found else ""}
     for name, page in pages.items():
         times = []
         for _ in range(TIMES):
             times.append(get(address + page)[0])
-            # The index is looked at again after a second.
+            # Spread the requests out, because the server refreshes its index after one second.
             time.sleep(0.3)
-        print(f"{name:24} median {sorted(times)[TIMES // 2]:4.0f} ms, longest {max(times):4.0f} ms")
+        print(f"{name:24} median {sorted(times)[TIMES // 2]:4.0f} ms, max {max(times):4.0f} ms")
 
 
 def main() -> None:
-    """Makes the trials, merges them twice, and asks for pages."""
+    """Generates the trials, merges them twice, and requests the pages."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--trials", type=int, default=100_000)
     parser.add_argument("--nights", type=int, default=10)
     parser.add_argument("--shards", type=int, default=20)
-    parser.add_argument("--place", type=pathlib.Path, help="keep the made-up trials here")
+    parser.add_argument("--place", type=pathlib.Path, help="keep the synthetic trials here")
     words = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:
         place = words.place or pathlib.Path(folder) / "share"

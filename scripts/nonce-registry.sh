@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Speed and size of a nonce registry: pairs per second while audits of 100,000 pairs each are added and synced, and
-# bytes on the disk. Prints a table; exit code 1 if pairs such as a store makes are added at less than 200,000 per
-# second, or take more than 1 GB for 10 million.
+# Measures the insert rate and the size on disk of the nonce registry. Inserts PAIRS (key, nonce) pairs in batches of
+# BATCH, and syncs after each batch, as an audit does. Prints a table. Exits with code 1 if realistic nonces are
+# inserted at under 200,000 pairs per second, or take more than 1 GB per 10 million pairs.
 #
-#   scripts/nonce-registry.sh [PAIRS] [BATCH]      (10000000 and 100000 unless told)
+#   scripts/nonce-registry.sh [PAIRS] [BATCH]      (default: 10000000 and 100000)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 pairs=${1:-10000000}
@@ -13,7 +13,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 
 status=0
-echo "| nonces | pairs | added in | of it processor | new pairs per second | on the disk | bytes per pair |"
+echo "| nonces | pairs | wall time | CPU time | new pairs per second | size on disk | bytes per pair |"
 echo "|---|---|---|---|---|---|---|"
 for shape in dense again gaps random; do
     read -r spent processor bytes held < <(target/release/examples/nonce_speed "$folder/$shape" "$pairs" "$batch" $shape)

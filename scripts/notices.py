@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Writes the licences of all that a release of keyquake is linked with into a folder: those of its
-crates, of Rust's standard library and of glibc, which the static program holds.
+"""Writes the licence notices for a release of keyquake into a directory. They cover everything that
+is linked into the static binary: its crates, the Rust standard library and glibc.
 
-    scripts/notices.py FOLDER
+    scripts/notices.py DIR
 """
 import json
 import re
@@ -14,7 +14,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 LICENCE_FILE = re.compile(r"(LICEN[CS]E|COPYING|COPYRIGHT|NOTICE|UNLICENSE)", re.IGNORECASE)
-# Licences that ask for no notice in a program.
+# Licences that do not require a notice in binary distributions.
 NO_NOTICE = {"0BSD"}
 
 
@@ -23,10 +23,10 @@ def output(*words: str) -> str:
 
 
 def linked_crates() -> set[tuple[str, str]]:
-    """Name and version of each crate whose code is in the program, macros included."""
+    """Returns the name and version of each crate in the binary, including macro crates."""
     host = re.search(r"^host: (.+)$", output("rustc", "--version", "--verbose"), re.MULTILINE)
     if host is None:
-        sys.exit("notices: `rustc --version --verbose` names no host")
+        sys.exit("notices: `rustc --version --verbose` did not print a host triple")
     tree = output("cargo", "tree", "--locked", "--edges", "normal", "--prefix", "none",
                   "--target", host[1], "--format", "{p}")
     lines = (line.split() for line in tree.splitlines() if line)
@@ -34,7 +34,7 @@ def linked_crates() -> set[tuple[str, str]]:
 
 
 def standard_text(licence: str, authors: list[str]) -> str | None:
-    """The licence text for a crate that was published without one."""
+    """Returns the standard licence text for a crate that was published without one."""
     names = ", ".join(re.sub(r" *<.*?>", "", author) for author in authors)
     if "Apache-2.0" in licence:
         return f"Copyright {names}\n\n" + (ROOT / "LICENSE-APACHE").read_text()
@@ -45,7 +45,7 @@ def standard_text(licence: str, authors: list[str]) -> str | None:
 
 
 def crate_notices() -> str:
-    """Each licence text once, below the crates that it covers."""
+    """Returns each distinct licence text, preceded by the crates that it covers."""
     linked = linked_crates()
     covered: defaultdict[str, list[str]] = defaultdict(list)
     metadata = json.loads(output("cargo", "metadata", "--locked", "--format-version", "1"))
@@ -83,7 +83,7 @@ def main() -> None:
     }
     for name, source in copies.items():
         if not source.exists():
-            sys.exit(f"notices: {source} is missing, and a release has to hold it")
+            sys.exit(f"notices: {source} is missing, but a release must include it")
         shutil.copyfile(source, folder / name)
 
 

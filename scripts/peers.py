@@ -1,4 +1,4 @@
-"""Compares checkers for scripts/peers.sh: draws histories, runs them, writes the page."""
+"""Implements scripts/peers.sh: generates histories, runs the checkers, and updates the page."""
 
 import gzip
 import json
@@ -28,9 +28,9 @@ NAMES = ["PORCUPINE", "PORCUPINE_RUST", "PORCUPINE_RS", "KNOSSOS", "ELLE", "ADYA
 SHOWN = {"PORCUPINE": "Porcupine", "PORCUPINE_RUST": "porcupine-rust",
          "PORCUPINE_RS": "porcupine-rs", "KNOSSOS": "Knossos", "ELLE": "Elle", "ADYA": "adya"}
 PEERS = {SHOWN[name]: os.environ[name].split() for name in NAMES if os.environ.get(name)}
-# No operation in these histories of Knossos succeeded, so keyquake calls them inconclusive.
+# No operation succeeded in these Knossos histories, so keyquake reports them as inconclusive.
 WITHOUT_RESPONSES = ["mongodb-v0-ack-rollback-10.edn", "mongodb-v0-ack-rollback-9.edn"]
-MEASURER_MB = 16  # a child's peak is never told below that of the process it was forked from
+MEASURER_MB = 16  # the peak RSS reported for a child is at least that of its parent
 
 
 Expected = Mapping[Path, str]  # the verdict that each history must get
@@ -48,7 +48,7 @@ def command_of(tool: str, model: str, level: str, files: Sequence[Path]) -> list
 
 
 def verdicts_of(tool: str, output: str, files: Sequence[Path]) -> dict[str, str]:
-    """The verdict on each file. keyquake prints one JSON document per file, a peer one line."""
+    """Parses the verdicts. For each file, keyquake prints a JSON document and a peer one line."""
     if tool in PEERS:
         lines = [line.split() for line in output.splitlines()]
         return {fields[0]: fields[1] for fields in lines if len(fields) > 1}
@@ -64,7 +64,7 @@ def verdicts_of(tool: str, output: str, files: Sequence[Path]) -> dict[str, str]
 
 
 class Run:
-    """One process of a checker: its verdicts, time and memory."""
+    """One execution of a checker, with its verdicts, time and memory."""
 
     def __init__(self, tool: str, model: str, level: str, files: Sequence[Path], limit: float,
                  options: Sequence[str] = (), env: Mapping[str, str] | None = None) -> None:
@@ -99,7 +99,7 @@ def pinned() -> Iterator[None]:
 
 def measure(tools: Sequence[str], model: str, level: str, files: Sequence[Path],
             limit: float = 240) -> dict[str, list[Run]]:
-    """Runs each available checker in turns: up to nine times, and fewer if it takes long."""
+    """Runs the available checkers in turn, up to nine times each. Slow ones run less often."""
     runs: dict[str, list[Run]] = {tool: [] for tool in tools if tool in BUILDS or tool in PEERS}
     for _ in range(9):
         for tool, done in runs.items():
@@ -111,7 +111,7 @@ def measure(tools: Sequence[str], model: str, level: str, files: Sequence[Path],
 
 
 def is_certified(model: str, level: str, file: Path) -> bool:
-    """Whether `keyquake verify` accepts the certificate that `keyquake check` writes."""
+    """Returns whether `keyquake verify` accepts the certificate that `keyquake check` writes."""
     CERTIFICATE.unlink(missing_ok=True)
     Run(OURS, model, level, [file], 150, ["--certificate", str(CERTIFICATE)])
     verify = [BUILDS[OURS], "verify", str(CERTIFICATE), str(file)]
@@ -139,7 +139,7 @@ def short(number: float) -> str:
 
 
 def machine() -> str:
-    """The hardware, for the page."""
+    """Describes the host's hardware."""
     models = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
     memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
     return f"{os.cpu_count()} cores ({models[0] if models else 'unknown'}), {memory:.0f} GB"
@@ -150,13 +150,13 @@ def megabytes(number: float) -> str:
 
 
 def score(run: Run, expected: Expected) -> str:
-    """How many of the expected verdicts came out."""
+    """Summarizes how many verdicts match the expected ones."""
     right = sum(run.verdicts.get(str(file)) == verdict for file, verdict in expected.items())
     wrong = sum(run.verdicts.get(str(file), "undecided") not in (verdict, "undecided")
                 for file, verdict in expected.items())
     if not run.answered:
         until_then = f" ({right} of {len(expected)} right until then)" if right else ""
-        return f"no answer in {run.wall:.0f} s{until_then}"
+        return f"no result in {run.wall:.0f} s{until_then}"
     if len(expected) == 1:
         (file, verdict), = expected.items()
         told = run.verdicts.get(str(file), "undecided")
@@ -167,7 +167,7 @@ def score(run: Run, expected: Expected) -> str:
 
 
 class Section:
-    """One part of the page, which grows with each measurement."""
+    """A section of the page. Each measurement appends lines to it."""
 
     def __init__(self) -> None:
         self.lines: list[str] = []
@@ -180,7 +180,7 @@ class Section:
 
     def head(self) -> None:
         self.add(f"On {machine()}:", "",
-                 "| work | verdict | wall s | peak MB | others: times the wall, times the memory |",
+                 "| workload | verdict | wall s | peak MB | others: relative time, memory |",
                  "|---|---|---|---|---|")
 
     def rows(self, work: str, tools: Sequence[str], model: str, level: str, expected: Expected,
@@ -198,7 +198,7 @@ class Section:
 
     def goal(self, text: str, runs: Mapping[str, Sequence[Run]], tool: str, wall: float,
              memory: float = 0) -> None:
-        """Says whether a checker needs that many times our time and memory."""
+        """Checks that `tool` needs at least these multiples of keyquake's time and memory."""
         if tool not in runs:
             return
         ours = next(iter(runs.values()))
@@ -208,7 +208,7 @@ class Section:
                      f"expected {wall}× and {memory}×", times >= wall and room >= memory)
 
     def require(self, text: str, met: bool) -> None:
-        """A goal stands on the page only if it is not met."""
+        """Reports a goal. Only unmet goals are written to the page."""
         if met:
             print(f"met: {text}", flush=True)
         else:
@@ -216,7 +216,7 @@ class Section:
 
 
 def beside(tool: str, done: Sequence[Run], ours: Sequence[Run], expected: Expected) -> str:
-    """Time and memory of another checker in multiples of ours, and its verdict if it differs."""
+    """Formats a checker's time and memory relative to keyquake, and its verdict if it differs."""
     told = score(done[0], expected)
     if not done[0].answered:
         return f"{tool}: {told}"
@@ -227,7 +227,7 @@ def beside(tool: str, done: Sequence[Run], ours: Sequence[Run], expected: Expect
 
 
 def corpus(name: str) -> Path:
-    """A public history, unpacked: not every checker reads packed files."""
+    """Returns the path of a public history, decompressed because some checkers cannot read gzip."""
     path = CORPORA / name
     if path.suffix != ".gz":
         return path
@@ -240,7 +240,7 @@ def corpus(name: str) -> Path:
 
 
 def drawn(name: str, program: str, *words: str) -> Path:
-    """A drawn history; `transactions` writes its file itself."""
+    """Generates a history unless it is cached. The `transactions` example writes its own file."""
     path = DRAWN / name
     if not path.exists():
         part = f"{path}.part"
@@ -266,7 +266,7 @@ def transactions(model: str, store: str, number: int) -> Path:
 
 
 def groups() -> Iterator[tuple[str, Group]]:
-    """The public histories, by name."""
+    """Yields the groups of public histories, with their names."""
     expected = json.loads((CORPORA / "porcupine/expected.json").read_text())
     word = {True: "valid", False: "violated"}
     for name, folder, model in [("Porcupine's etcd logs", "jepsen/", "cas-register"),
@@ -304,7 +304,7 @@ LINEARIZABILITY = ["Porcupine", "porcupine-rust", "porcupine-rs", "Knossos"]
 
 
 def part_corpora(section: Section) -> None:
-    section.add("| histories | how many | keyquake | certificates that its verifier refuses "
+    section.add("| histories | count | keyquake | certificates rejected by its verifier "
                 "| others |", "|---|---|---|---|---|")
     for name, (model, level, expected) in groups():
         ours = Run(OURS, model, level, list(expected), 150)
@@ -341,7 +341,8 @@ def part_single(section: Section) -> None:
     maps = {}
     for file, verdict in kv.items():
         if "c50" in file.name:
-            # Starting the program takes longer than checking so short a history.
+            # Repeat the check, because process startup takes longer than checking such a short
+            # history.
             maps[file.name] = section.rows(f"kv {file.stem}, 20 times", [OURS, "Porcupine", *ports],
                                            model, level, {file: verdict}, limit=20, times=20)
         elif "c01" not in file.name:
@@ -404,7 +405,7 @@ def part_transactions(section: Section) -> None:
 def part_fit(section: Section) -> None:
     sizes = [10**4, 10**5, 10**6, 10**7]
     section.add(f"On {machine()}:", "",
-                f"| work | {' | '.join(f'{n:,}' for n in sizes)} | time grows as |",
+                f"| workload | {' | '.join(f'{n:,}' for n in sizes)} | time grows as |",
                 "|" + "---|" * (len(sizes) + 2))
     kinds: list[tuple[str, str, str, Callable[[int], Path]]] = [
         ("operations on registers", "register", "linearizable", operations),
@@ -454,7 +455,7 @@ def part_same(section: Section) -> None:
 
 
 def part_exhaustive(section: Section) -> None:
-    section.add("| test | histories | of them good | undecided | disagreements |",
+    section.add("| test | histories | valid | undecided | disagreements |",
                 "|---|---|---|---|---|")
     told = (r"^(?:test .*\.\.\. )?([\w :,-]+): (\d+) of (\d+) (?:valid|linearizable)"
             r"(?:, (\d+) undecided)?")
@@ -466,7 +467,7 @@ def part_exhaustive(section: Section) -> None:
         section.failed |= done.returncode != 0
         counts: dict[str, list[int]] = {}
         for name, good, rounds, rest in re.findall(told, done.stdout, re.M):
-            # The levels of a model together, and all models of linearizability.
+            # Use one row per model for the isolation levels, and a single row for linearizability.
             row = f"{test}: {name.split(',')[0]}" if test == "levels" else test
             found = (int(rounds), int(good), int(rest or 0))
             counts[row] = [sum(pair) for pair in zip(counts.get(row, [0, 0, 0]), found)]
@@ -489,12 +490,12 @@ def main() -> None:
     parts = sys.argv[1:] or ["corpora", "single", "transactions", "fit", "same"]
     unknown = [part for part in parts if f"part_{part}" not in globals()]
     if unknown:
-        sys.exit(f"no such part: {' '.join(unknown)}")
+        sys.exit(f"unknown part: {' '.join(unknown)}")
     if not (CORPORA / "MANIFEST.md").exists():
-        sys.exit(f"no histories of others at {CORPORA}; set KEYQUAKE_CORPORA")
+        sys.exit(f"public histories not found in {CORPORA}; set KEYQUAKE_CORPORA")
     for name in NAMES:
         if SHOWN[name] not in PEERS:
-            print(f"without {SHOWN[name]}: {name} is not set")
+            print(f"skipping {SHOWN[name]}: {name} is not set")
     DRAWN.mkdir(parents=True, exist_ok=True)
     failed = []
     for part in parts:

@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
-# Compares `keyquake check` with other checkers: verdicts, time and memory, in one run. Writes docs/checker-speed.md.
+# Compares the verdicts, time and memory of `keyquake check` with other checkers, and updates docs/checker-speed.md.
 #
-#   scripts/peers.sh [PART...]       corpora single transactions fit same (all unless told), exhaustive
+#   scripts/peers.sh [PART...]       corpora single transactions fit same (the default), or exhaustive
 #
-# A part replaces its section of the page. Other checkers come as commands, each of which is called
-# `COMMAND MODEL LEVEL FILE...` and prints `FILE valid|violated|undecided` a line. Those that are not
-# given are omitted:
+# Each part replaces its section of the page. Other checkers are configured through environment variables, and skipped
+# if theirs is not set. Each is called as `COMMAND MODEL LEVEL FILE...`, and must print one line
+# `FILE valid|violated|undecided` per file:
 #
 #   PORCUPINE=… PORCUPINE_RUST=… PORCUPINE_RS=… KNOSSOS=… ELLE=… ADYA=… scripts/peers.sh
 #
-# Public histories are read from KEYQUAKE_CORPORA, or ../shared/corpora; drawn ones (5 GB)
-# are kept in target/peers. Runs of the checkers take turns; all but `exhaustive` takes a quarter hour.
+# Public histories are read from KEYQUAKE_CORPORA (default: ../shared/corpora). Generated histories (5 GB) are cached in
+# target/peers. The checkers run in turn. The default parts take about 15 minutes.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 cargo build --release --quiet --workspace --bin keyquake --example operations --example transactions

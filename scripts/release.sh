@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Makes the files of a release, in target/release-files or the folder given:
-#   keyquake-VERSION-ARCHITECTURE.tar.gz         the program, its completions and manual pages
+# Builds the release artifacts in the given directory (default: target/release-files):
+#   keyquake-VERSION-ARCHITECTURE.tar.gz         the binary, shell completions and man pages
 #   keyquake_VERSION_ARCHITECTURE.deb            the same as a Debian package
-#   keyquake-image-VERSION-ARCHITECTURE.tar.gz   an image, for `docker load`
-# The program is static and runs on any Linux. Needs cargo, a C compiler, Git, Python and dpkg-deb.
+#   keyquake-image-VERSION-ARCHITECTURE.tar.gz   a container image for `docker load`
+# The binary is statically linked and runs on any Linux. Needs cargo, a C compiler, Git, Python and dpkg-deb.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 out=$(realpath -m "${1:-target/release-files}")
@@ -17,10 +17,10 @@ name=keyquake-$version-$architecture
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir -p "$out"
-# The same sources give the same files.
+# Use the commit time for all timestamps, so that the build is reproducible.
 date=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH=$date
-pack() { # folder, paths in it
+pack() { # directory, paths relative to it
     tar --create --directory "$1" --sort=name --mtime="@$date" --owner=0 --group=0 --numeric-owner "${@:2}"
 }
 
@@ -36,7 +36,7 @@ for shell in bash fish zsh; do
 done
 pack "$work" "$name" | gzip -n >"$out/$name.tar.gz"
 
-# apt takes two packages with the same version for the same package. So the version of an untagged commit has its time.
+# apt treats packages with the same version as identical, so an untagged commit adds its time and hash to the version.
 package_version=$version
 if ! git tag --points-at HEAD | grep -qx "v$version"; then
     package_version+=+git$(date --utc --date="@$date" +%Y%m%d.%H%M%S).$(git rev-parse --short HEAD)
@@ -57,7 +57,7 @@ install -D -m 644 -t "$documents/notices" "$files"/notices/*
 gzip -9n >"$documents/changelog.gz" <<EOF
 keyquake ($package_version) unstable; urgency=medium
 
-  * CHANGELOG.md says what changes for users.
+  * CHANGELOG.md lists the user-visible changes.
 
  -- $maintainer  $(date --utc --rfc-email --date="@$date")
 EOF
@@ -70,14 +70,14 @@ Maintainer: $maintainer
 Section: devel
 Priority: optional
 Description: fault injection for replicated key-value stores
- keyquake starts a cluster, kills, pauses and cuts off its nodes while clients
- write, and judges the history and the disks. It tests stores that encrypt their
- disks.
+ keyquake starts a cluster, and kills, pauses and partitions its nodes while
+ clients write. It then checks the history and audits the disks. It is designed
+ for stores that encrypt their data at rest.
 EOF
-# The usual level takes six times as long, for a package that is a sixth smaller.
+# The default compression level takes six times as long, and makes the package only a sixth smaller.
 dpkg-deb --root-owner-group -z1 --build "$package" "$out/keyquake_${package_version}_$debian.deb" >/dev/null
 
-# The image is packed here and not by Docker, which would put the time of the import into it.
+# Assemble the image without Docker, which would embed the import time in it.
 root=$work/root
 image=$work/image
 install -D -m 755 "$program" "$root/keyquake"

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# What a run costs: seconds beyond the time of its workloads, processor time, memory and disk. Prints a table with the
-# middle value of the runs of each kind. Exit code 1 if a run isn't valid, or takes more than 5 s beyond its time
-# (10 s on Docker, which is left out where no engine answers).
+# Measures the cost of a run: its overhead in seconds on top of the workload duration, CPU time, memory and disk space.
+# Prints a table with the medians for each configuration. Exits with code 1 if a run is not valid, or if its overhead
+# exceeds 5 s (10 s on Docker). The Docker rows are skipped if no daemon responds.
 #
-#   scripts/run-cost.sh [RUNS] [SECONDS]     (3 of each kind, of 30 s, unless told)
+#   scripts/run-cost.sh [RUNS] [SECONDS]     (default: 3 runs of 30 s per configuration)
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 4
 runs=${1:-3}
@@ -12,11 +12,11 @@ keyquake=${KEYQUAKE:-target/release/keyquake}
 [ -x "$keyquake" ] || cargo build --release || exit 4
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
-# By the uptime, as the clock may be set meanwhile.
+# Uses the uptime, because the wall clock may be changed during the measurement.
 millis() { local up rest; read -r up rest </proc/uptime; echo $((10#${up/./} * 10)); }
 middle() { printf '%s\n' "$@" | sort -g | sed -n "$(($# / 2 + 1))p"; }
 
-# Memory of a process and its descendants in KiB. Pages that several of them share count once.
+# Prints the memory use of a process and its descendants in KiB. Shared pages count once.
 memory() {
     local pids
     pids=$(ps -e -o pid=,ppid= | awk -v root="$1" '$1 == root || $2 in tree { tree[$1]; print $1 }')
@@ -24,7 +24,7 @@ memory() {
 }
 
 status=0
-row() { # runtime, longest time beyond that of the workloads, nodes, encryption
+row() { # runtime, maximum overhead in seconds, nodes, encryption
     local beyond=() processor=() peaks=() disks=() valid=0
     for run in $(seq "$runs"); do
         local begun peak=0 now code=0
@@ -45,7 +45,7 @@ row() { # runtime, longest time beyond that of the workloads, nodes, encryption
         disks+=("$(du -sm "$folder/runs" | cut -f 1)")
         rm -rf "$folder/runs"
     done
-    # Processes of containers are no children of keyquake.
+    # CPU time and memory exclude processes in containers, which are not children of keyquake.
     local most
     most=$(printf '%s\n' "${beyond[@]}" | sort -g | tail -1)
     printf '| %s | %d | %s | %.1f s | %.1f s | %s MB | %s MB | %d of %d |\n' "$1" "$3" "$4" "$(middle "${beyond[@]}")" \
@@ -53,7 +53,7 @@ row() { # runtime, longest time beyond that of the workloads, nodes, encryption
     [ $valid = "$runs" ] && awk "BEGIN { exit !($most <= $2) }" || status=1
 }
 
-echo "| runtime | nodes | encryption | beyond the workloads' $seconds s | processor time | memory | disk | valid |"
+echo "| runtime | nodes | encryption | overhead on $seconds s of workload | CPU time | memory | disk | valid |"
 echo "|---|---|---|---|---|---|---|---|"
 row process 5 3 off
 row process 5 3 raft

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Counts what faults and steps brought about in runs: scripts/run-events.py RUN_FOLDER...
+"""Counts the cluster events that faults and steps caused: scripts/run-events.py RUN_DIR...
 
-One line for each run, and the medians. Only nodes that log at debug level tell of their snapshots:
+Prints one line per run, and the medians. Nodes log their snapshots only at debug level:
 
     export RUST_LOG=info,keyquake_node::consensus::driver=debug
 """
@@ -14,7 +14,7 @@ import statistics
 import tomllib
 import typing
 
-# The first releases that know keys, the storage cutover and the raft cutover.
+# The first releases that support keys, the storage cutover and the Raft log cutover.
 KEYS, STORAGE, RAFT = "6b", "6d", "6e"
 
 Record = dict[str, typing.Any]
@@ -22,33 +22,33 @@ Record = dict[str, typing.Any]
 
 @dataclasses.dataclass
 class Events:
-    """The counts of one run."""
+    """The event counts of one run."""
 
     elections: int
     snapshots_taken: int
     snapshots_sent: int
-    # Nodes that were started again and had keys in their sidecar.
+    # Restarts of a node that had keys in its sidecar.
     restarts_with_keys: int
-    # Nodes that were rolled across the release of a cutover that the run came to.
+    # Upgrades or downgrades across the release that introduced a cutover that the run reached.
     rolls_across_cutover: int
-    # Nodes that were away and got the entries they had missed, not a snapshot.
+    # Nodes that caught up from the log after an outage, without a snapshot.
     catch_ups_by_log: int
 
 
 def lines_with(run: pathlib.Path, text: str) -> int:
-    """The number of lines with this text in the logs of all nodes."""
+    """Counts the lines that contain this text in the logs of all nodes."""
     logs = [log.read_text(errors="replace") for log in sorted((run / "logs").glob("*.log"))]
     return sum(text in line for log in logs for line in log.splitlines())
 
 
 def has_keys(sidecars: list[Record], node: str, time_ns: int) -> bool:
-    """Whether the node's sidecar had keys at this time."""
+    """Returns whether the node's sidecar had keys at this time."""
     seen = [one for one in sidecars if one["node"] == node and one["time_ns"] <= time_ns]
     return bool(seen) and any(seen[-1].get("active", []))
 
 
 def cutover_releases(sidecars: list[Record]) -> list[str]:
-    """The release of each cutover that the run came to; the first keys count as one."""
+    """Returns the first release of each cutover that the run reached, including the bootstrap."""
     shown = {
         KEYS: any(any(one.get("active", [])) for one in sidecars),
         STORAGE: any(one.get("storage_on") for one in sidecars),
@@ -87,7 +87,7 @@ def events_of(run: pathlib.Path) -> Events:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0] if __doc__ else None)
-    parser.add_argument("runs", nargs="+", type=pathlib.Path, help="folders of ended runs")
+    parser.add_argument("runs", nargs="+", type=pathlib.Path, help="directories of finished runs")
     runs: list[pathlib.Path] = parser.parse_args().runs
     names = [field.name for field in dataclasses.fields(Events)]
     width = max(len(run.name) for run in runs)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Counts the runs until a seeded bug is found: scripts/runs-until-found.py FOLDER BUG..."""
+"""Counts the runs until a seeded bug is found: scripts/runs-until-found.py DIR BUG..."""
 
 import argparse
 import concurrent.futures
@@ -10,7 +10,7 @@ import shutil
 import subprocess
 
 PROGRAM = pathlib.Path(__file__).resolve().parent.parent / "target" / "release" / "keyquake"
-# Runs as a user starts them: these take turns, each time with another seed.
+# Typical options of a user's run. The search cycles through them, with a new seed for each run.
 ORDINARY: list[list[str]] = [
     [],
     ["--encryption", "raft", "--faults", "kill,operator"],
@@ -21,7 +21,7 @@ ORDINARY: list[list[str]] = [
 
 @dataclasses.dataclass
 class Search:
-    """What the runs with one bug came to."""
+    """The result of the search for one bug."""
 
     bug: str
     runs: int = 0
@@ -64,11 +64,11 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("folder", type=pathlib.Path)
     parser.add_argument("bugs", nargs="+")
-    parser.add_argument("--runs", type=int, default=12, help="at most this many for each bug")
+    parser.add_argument("--runs", type=int, default=12, help="maximum number of runs per bug")
     parser.add_argument("--side-by-side", type=int, default=2)
     parser.add_argument("--program", type=pathlib.Path, default=PROGRAM)
     options = parser.parse_args()
-    print("| bug | took effect in run | found in run | broken |\n|---|---|---|---|")
+    print("| bug | took effect in run | found in run | violated |\n|---|---|---|---|")
     with concurrent.futures.ThreadPoolExecutor(options.side_by_side) as pool:
         searches = list(pool.map(lambda bug: search(bug, options), options.bugs))
     found = sum(one.found_in is not None for one in searches)

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Speed of the auditor's scan for canaries in all encodings and a key, beside `grep -F -f` with the plain canaries.
-# On one core, with files in the page cache, by processor time, so that other programs don't count. Prints a table;
-# exit code 1 if the scan of ciphertext is slower than 1 GB/s, or if it misses a canary that grep finds.
+# Compares the speed of the audit's scan, which searches for a key and for canaries in all encodings, with `grep -F -f`
+# on the plain canaries. Both use one core and read from the page cache. CPU time is measured, so other processes do not
+# affect the result. Prints a table. Exits with code 1 if ciphertext is scanned at under 1 GB/s, or if the scan misses a
+# canary that grep finds.
 #
-#   scripts/scan-speed.sh [MEGABYTES] [CANARIES]      (1000 and 100000 unless told)
+#   scripts/scan-speed.sh [MEGABYTES] [CANARIES]      (default: 1000 and 100000)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 megabytes=${1:-1000}
@@ -17,7 +18,7 @@ TIMEFORMAT='%U %S'
 
 status=0
 rate() { awk "BEGIN { printf \"%.2f\", $megabytes / ($1 > 0 ? $1 : 1) }"; }
-echo "| content, $megabytes MB | scan, GB/s | canaries met | grep -F, GB/s | lines met | ratio |"
+echo "| content, $megabytes MB | scan, GB/s | canaries found | grep -F, GB/s | grep matches | ratio |"
 echo "|---|---|---|---|---|---|"
 for content in ciphertext base64 letters clear; do
     cat "$folder/$content" >/dev/null

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Measures the pages of `keyquake serve` with many runs: scripts/serve-speed.py RUN... [--runs N]
+"""Benchmarks `keyquake serve` with many runs: scripts/serve-speed.py RUN... [--runs N]
 
-The runs are copies of the given run folders at other times. The first of them keeps its history.
+The runs are copies of the given run directories with new timestamps. Only the latest copy includes
+the history.
 """
 
 import argparse
@@ -20,7 +21,7 @@ TIMES = 20
 
 
 def make(results: pathlib.Path, sources: list[pathlib.Path], count: int) -> list[str]:
-    """Copies the runs, one a minute and a campaign each day. Gives their ids, the latest first."""
+    """Creates one run per minute and one campaign per day. Returns the run IDs, latest first."""
     begin = datetime.datetime(2026, 1, 1, tzinfo=datetime.timezone.utc)
     ids = []
     for number in range(count):
@@ -46,7 +47,7 @@ def make(results: pathlib.Path, sources: list[pathlib.Path], count: int) -> list
 
 
 def get(address: str) -> tuple[float, str]:
-    """The seconds that a page takes, and its text."""
+    """Fetches a page. Returns the response time in seconds, and the body."""
     began = time.monotonic()
     with urllib.request.urlopen(address) as answer:
         text = answer.read().decode()
@@ -54,17 +55,17 @@ def get(address: str) -> tuple[float, str]:
 
 
 def measure(address: str, ids: list[str]) -> None:
-    """Prints the time of each page."""
+    """Prints the response time of each page."""
     began = time.monotonic()
     while "being read" in (text := get(address)[1]) or "are missing until then" in text:
         time.sleep(0.2)
-    print(f"all runs were read after {time.monotonic() - began:.1f} s")
+    print(f"loaded all runs in {time.monotonic() - began:.1f} s")
     finding = re.search(r"findings/[^\"]*", text)
     pages = {
         "latest campaign": "",
         "all runs": "runs.html",
-        "last page of them": "runs.html?page=1000000",
-        "runs by words": "runs.html?verdict=violated&text=register%20pause",
+        "last page of runs": "runs.html?page=1000000",
+        "filtered runs": "runs.html?verdict=violated&text=register%20pause",
         "a run": f"runs/{ids[0]}/index.html",
         "two runs": f"compare.html?run={ids[0]}&run={ids[1]}",
     }
@@ -74,13 +75,13 @@ def measure(address: str, ids: list[str]) -> None:
         times = []
         for _ in range(TIMES):
             times.append(get(address + page)[0] * 1000)
-            # The index is looked at again after a second.
+            # Spread the requests out, because the server refreshes its index after one second.
             time.sleep(0.3)
-        print(f"{name:20} median {sorted(times)[TIMES // 2]:4.0f} ms, longest {max(times):4.0f} ms")
+        print(f"{name:20} median {sorted(times)[TIMES // 2]:4.0f} ms, max {max(times):4.0f} ms")
 
 
 def main() -> None:
-    """Makes the runs, and starts the server."""
+    """Creates the runs, starts the server, and measures its pages."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("run", type=pathlib.Path, nargs="+")
     parser.add_argument("--runs", type=int, default=10_000)

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""What the packet switch between nodes costs while no link is impaired.
+"""Measures the overhead of the packet switch between nodes while no link is impaired.
 
-    scripts/switch-cost.py [ROUNDS]     (as root; 3 unless told)
+    scripts/switch-cost.py [ROUNDS]     (default: 3; needs root)
 
-Compares nodes on cables with nodes on the switch, in turns, and prints the middle values: the round
-trip and the speed of a connection between two nodes, and the operations per second of a run, at its
-usual rate and as fast as its clients can. Exit code 1 if the round trip grows by more than 0.2 ms,
-or the operations at the usual rate fall by more than a fifth.
+Alternates between directly connected nodes ("cable") and nodes on the switch. Prints the medians of
+the round-trip time and throughput of a connection between two nodes, and of a run's operations per
+second at the default rate and at the maximum rate. Exits with code 1 if the round-trip time grows
+by more than 0.2 ms, or if operations per second at the default rate drop by more than 20%.
 """
 
 import json
@@ -20,7 +20,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 RELEASE = ROOT / "target/release"
 SECONDS = 8
 WAYS = ("cable", "switch")
-# The switch carries all packets of a plan that has such a fault, also long before it.
+# A plan with such a fault sends all packets through the switch, even long before the fault starts.
 AT_THE_END = f"""
 [[faults]]
 at = "{SECONDS - 0.5}s"
@@ -36,13 +36,13 @@ def output(*words: str | pathlib.Path) -> str:
 
 
 def connection(way: str) -> tuple[float, float]:
-    """The round trip in microseconds, and the megabytes in a second."""
+    """Returns the round-trip time in microseconds and the throughput in MB/s."""
     round_trip, speed = output(RELEASE / "examples/round_trip", way).split(", ")
     return float(round_trip.split()[0]), float(speed.split()[0])
 
 
 def operations(way: str, seed: int, *rate: str) -> float:
-    """The operations per second that succeed in a run without another fault."""
+    """Returns the successful operations per second of a run with no other faults."""
     words = ["--seed", str(seed), "--time", f"{SECONDS}s", "--faults", "none", *rate]
     plan = output(RELEASE / "keyquake", "plan", *words)
     with tempfile.TemporaryDirectory() as name:
@@ -71,9 +71,9 @@ def main() -> int:
                 note("round trip in µs", way, round_trip)
                 note("MB/s of a connection", way, speed)
         for way in WAYS if number % 2 == 0 else WAYS[::-1]:
-            note("operations/s at the usual rate", way, operations(way, number))
+            note("operations/s at the default rate", way, operations(way, number))
             fast = operations(way, number, "--rate", "20000")
-            note("operations/s as fast as possible", way, fast)
+            note("operations/s at the maximum rate", way, fast)
     print("| | cable | switch | ratio |\n|---|---|---|---|")
     middle = {}
     for what, values in seen.items():
@@ -81,7 +81,7 @@ def main() -> int:
         middle[what] = (cable, switch)
         print(f"| {what} | {cable:.0f} | {switch:.0f} | {switch / cable:.2f} |")
     cable, switch = middle["round trip in µs"]
-    before, after = middle["operations/s at the usual rate"]
+    before, after = middle["operations/s at the default rate"]
     return int(switch - cable > 200 or after < 0.8 * before)
 
 

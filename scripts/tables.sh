@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Writes the tables of the manual that come from the program: options, calls, invariants, seeded bugs.
+# Regenerates the tables in the manual that are derived from the binary: options, calls, invariants and seeded bugs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 KEYQUAKE_WRITE_TABLES=1 cargo test --release --workspace --test cli -- docs::tables

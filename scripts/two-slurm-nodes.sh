@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# Runs examples/many-machines/slurm.sh, unchanged, on a Slurm cluster that it makes on this machine, and merges the
-# results.
+# Sets up a Slurm cluster on this host, runs examples/many-machines/slurm.sh on it unchanged, and merges the results.
 #
 #   apt-get install slurm-wlm munge
 #   cargo build --release --workspace --bin keyquake
 #   scripts/two-slurm-nodes.sh --time 15m --kill 5m nightly.toml merged
 #
-# nightly.toml is the campaign, and merged a new folder for the results. Each node has one processor, so `--nodes 1` and
-# `--nodes 2` can be compared. With --kill the last node dies after so long, with all that runs on it, and comes back.
-# Everything else lies in a temporary folder, which is removed at the end. Nodes of Slurm need root.
+# nightly.toml is the campaign file, and merged is a new directory for the results. Each node has one CPU, so
+# `--nodes 1` and `--nodes 2` can be compared. With --kill, the last node and all its jobs are killed after the given
+# time, and the node is then restarted. All other files go into a temporary directory that is removed on exit. Slurm
+# nodes need root.
 set -euo pipefail
 
 time=3m
@@ -19,12 +19,12 @@ while [[ ${1:-} == --* ]]; do
         --time) time=$2 ;;
         --nodes) nodes=$2 ;;
         --kill) kill_after=$2 ;;
-        *) echo "two-slurm-nodes: there is no option $1" >&2 && exit 2 ;;
+        *) echo "two-slurm-nodes: unknown option $1" >&2 && exit 2 ;;
     esac
     shift 2
 done
 if [ $# != 2 ] || [ -e "$2" ]; then
-    echo "two-slurm-nodes: give a campaign file, and a folder that does not exist" >&2
+    echo "two-slurm-nodes: expected a campaign file and a results directory that does not exist yet" >&2
     exit 2
 fi
 campaign=$(realpath "$1")
@@ -39,7 +39,7 @@ done
 dir=$(mktemp -d)
 export SLURM_CONF=$dir/slurm.conf TMPDIR=$dir/local USER=${USER:-$(id -un)}
 
-# The processes that jobs have on the nodes whose names begin with $1, and those of Slurm that watch over them.
+# Prints the PIDs of the jobs on the nodes whose names start with $1, and of the Slurm processes that supervise them.
 job_processes() {
     local environment pid
     for environment in /proc/[0-9]*/environ; do
@@ -57,7 +57,7 @@ end() {
     # shellcheck disable=SC2046
     kill $(jobs -p) 2>/dev/null || true
     wait 2>/dev/null || true
-    # The trials that were under way.
+    # Clean up after the trials that were still running.
     for trials in "$TMPDIR"/keyquake-*/.campaign/now; do
         [ ! -d "$trials" ] || keyquake heal --results "$trials" || true
     done
@@ -96,13 +96,13 @@ for node in $(seq "$nodes"); do
     echo "NodeName=w$node NodeHostname=$host NodeAddr=127.0.0.1 Port=$((17000 + node)) CPUs=1" >>"$SLURM_CONF"
 done
 
-# Until Slurm says that this many nodes are $2.
+# Waits until Slurm reports $1 nodes in state $2.
 await() {
     for _ in $(seq 120); do
         [ "$(sinfo --noheader --Node --states="$2" 2>/dev/null | wc -l)" != "$1" ] || return 0
         sleep 0.5
     done
-    echo "two-slurm-nodes: no $1 nodes are $2; the last words of Slurm:" >&2
+    echo "two-slurm-nodes: timed out waiting for $1 of the nodes to be $2; Slurm's last log lines:" >&2
     tail -n 5 "$dir"/*.log >&2
     exit 4
 }
@@ -119,12 +119,12 @@ cd "$dir/work"
 job=$(sbatch --parsable --array="1-$nodes" "$job_file" "$time")
 echo "job $job runs a campaign of $time; nodes: $nodes"
 if [ -n "$kill_after" ]; then
-    # Beside the shell, so that it can be interrupted.
+    # Sleep in the background, so that a signal can interrupt the wait.
     sleep "$kill_after" &
     wait $!
     # shellcheck disable=SC2046
     kill -KILL "$(cat "$dir/w$nodes.pid")" $(job_processes "w$nodes")
-    echo "node w$nodes died after $kill_after"
+    echo "killed node w$nodes after $kill_after"
     await 1 down
     start_node "$nodes"
 fi

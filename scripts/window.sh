@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# How often a bug with a window of 50 ms inside a rotation is hit: by a kill 20 ms after the
-# request left, and by kills at random instants of the second after it. Prints a table.
+# Measures how often a kill hits a bug with a 50 ms window inside a key rotation. Compares a kill 20 ms after the
+# request is sent with a kill at a random time in the following second. Prints a table.
 #
-#   scripts/window.sh [RUNS]        (20 of each unless told)
+#   scripts/window.sh [RUNS]        (default: 20 of each)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 runs=${1:-20}
@@ -32,7 +32,7 @@ name = "register"
 TOML
 }
 
-row() { # name, function that gives the milliseconds
+row() { # name, function that prints the delay in milliseconds
     local hit=0 missed=0 other=0 code
     for run in $(seq "$runs"); do
         plan "$run" "$($2)" >"$folder/plan.toml"
@@ -52,7 +52,7 @@ row() { # name, function that gives the milliseconds
 at_moment() { echo 20; }
 at_random() { echo $((RANDOM * 1000 / 32768)); }
 
-echo "| kill of the leader                   | found      | call was over | other |"
+echo "| kill of the leader                   | found      | kill too late | other |"
 echo "|---|---|---|---|"
 row "20 ms after rotate-storage was sent" at_moment
-row "at random in the second after" at_random
+row "at a random time within 1 s" at_random

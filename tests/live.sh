@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# The part of `./test --live` and `./test --slow` that needs more than Rust: provides the prerequisites, and runs the
-# targets named `live*` with nextest.
+# Runs the part of `./test --live` and `./test --slow` that needs more than Rust. Installs the prerequisites, and runs
+# the test targets named `live*` with nextest.
 #
 #   tests/live.sh live|slow [NAME]
 #
-# Root on Debian gets missing packages installed. Otherwise the tests that need one are skipped, and the summary says
-# what to install. In CI, a missing package is an error.
+# When run as root on Debian, this script installs missing packages. Otherwise it skips the tests that need them, and
+# the summary lists what to install. In CI, a missing package is an error.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tier=$1
@@ -13,7 +13,7 @@ shift
 
 tools=$PWD/target/tools
 PATH=$PATH:$tools/nextest/bin:$tools/moto/bin
-# The tests to run as a nextest filterset, and one line for each group that it excludes.
+# The nextest filterset of the tests to run, and the reason for each group of tests that it excludes.
 selected='all()'
 skipped=()
 
@@ -41,7 +41,7 @@ missing() { # filterset, what is missing and how to get it
     skip "$@"
 }
 
-need() { # program, Debian package, filterset of the tests that use it
+need() { # binary, Debian package, filterset of the tests that use it
     has "$1" || apt_install "$2" || missing "$3" "$1 is missing (on Debian: apt-get install $2)"
 }
 
@@ -96,7 +96,7 @@ export TMPDIR
 trap clean_up EXIT
 if is_root; then
     # A shared disk can delay a sync for seconds, and clusters then miss their deadlines.
-    mount -t tmpfs keyquake-test "$TMPDIR" || echo "test: no tmpfs; temporary files are written to the disk"
+    mount -t tmpfs keyquake-test "$TMPDIR" || echo "test: cannot mount a tmpfs; writing temporary files to disk"
 fi
 # Some tests switch to another user.
 chmod 1777 "$TMPDIR"
@@ -125,7 +125,7 @@ is_root || skip 'test(as_root::) | package(forgetful-disk)' "some tests need roo
 [ -w /dev/net/tun ] || skip 'test(/^links::/)' "/dev/net/tun is not writable"
 grep -qw xfs /proc/filesystems || modprobe xfs 2>/dev/null || skip 'test(xfs)' "the kernel does not support XFS"
 [ -f "${KEYQUAKE_CORPORA:-../shared/corpora}/MANIFEST.md" ] ||
-    skip 'binary(live-corpora)' "the histories of other projects are missing (set KEYQUAKE_CORPORA)"
+    skip 'binary(live-corpora)' "the public histories are missing (set KEYQUAKE_CORPORA)"
 
 # The global limit on concurrent clusters. A cluster mostly waits, and takes about a third of a core.
 export NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$((3 * $(nproc)))}
@@ -135,7 +135,7 @@ status=0
 cargo nextest run --release --locked --workspace --test 'live*' --profile "$tier" --filterset "$selected" "$@" ||
     status=$?
 
-# Outside of nextest, the executables that test containers remove their images.
+# The container test binaries remove their images only when they run outside nextest, so run them once without tests.
 if [ -z "$dockerd_pid" ] && docker_responds; then
     cargo test --quiet --release --locked --workspace --test live --test live-containers -- --exact no-test >/dev/null
 fi
@@ -144,7 +144,7 @@ if [ "$tier" = slow ] && [ $# = 0 ]; then
     if docker_responds; then
         tests/release.sh || status=$?
     else
-        skipped+=("the release files need Docker")
+        skipped+=("testing the release artifacts needs Docker")
     fi
 fi
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Makes the files of a release and runs the program of each where nothing else is: in an empty image without a
-# network. Needs a Docker engine.
+# Builds the release artifacts, and runs the binary from each in an empty container without a network. Needs a Docker
+# daemon.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 work=$(mktemp -d)
@@ -17,31 +17,31 @@ again=$!
 scripts/release.sh "$work/files"
 wait $again
 diff -r "$work/files" "$work/again" || {
-    echo "release: the same sources gave two different sets of files" >&2
+    echo "release: the build is not reproducible; two builds of the same sources differ" >&2
     exit 1
 }
 commit=$(git rev-parse --short HEAD)
 tagged=$(git tag --points-at HEAD)
 [[ $(dpkg-deb --field "$work"/files/*.deb Version) == *"$commit" || -n $tagged ]] || {
-    echo "release: apt would take the package for that of another commit, as its version lacks $commit" >&2
+    echo "release: the package version does not contain $commit, so apt cannot distinguish it from other commits" >&2
     exit 1
 }
 
-run() { # image, program
+run() { # image, binary
     local log
     log=$(mktemp --tmpdir="$work")
     docker run --rm --network none "$@" run --seed 1 --time 3s --results /tmp/results >"$log" 2>&1 || {
-        echo "release: $* does not run in an empty image:" >&2
+        echo "release: $* failed to run in an empty image:" >&2
         tail -20 "$log" >&2
         exit 1
     }
 }
-image_of() { # folder
+image_of() { # directory
     images+=("keyquake-release-test:$$-${#images[@]}")
     tar --create --directory "$1" . | docker import - "${images[-1]}" >/dev/null
 }
-holds() { # folder, file
-    [ -s "$1/$2" ] || { echo "release: there is no $2" >&2; exit 1; }
+holds() { # directory, file
+    [ -s "$1/$2" ] || { echo "release: $2 is missing or empty" >&2; exit 1; }
 }
 
 images+=("$(docker load --input "$work"/files/keyquake-image-*.tar.gz | sed -n 's/^Loaded image: //p')")
@@ -58,7 +58,7 @@ image_of "$work/archive"
 run "${images[-1]}" /keyquake &
 runs+=($!)
 
-# A Debian system without any package.
+# Install the package into an empty Debian root.
 system=$work/system
 mkdir -p "$system"/{tmp,var/lib/dpkg/info,var/lib/dpkg/updates}
 touch "$system/var/lib/dpkg/status"
@@ -71,4 +71,4 @@ runs+=($!)
 for pid in "${runs[@]}"; do
     wait "$pid"
 done
-echo "release: the image, the archive and the package run where nothing else is"
+echo "release: the image, the archive and the package all run in an empty container"

@@ -1,4 +1,4 @@
-"""moto's S3, SQS and DynamoDB behind a proxy that may falsify answers: moto_server.py IP PORT LIE"""
+"""Serves moto's S3, SQS and DynamoDB through a proxy that can falsify responses: moto_server.py IP PORT LIE"""
 
 import io
 import itertools
@@ -15,10 +15,10 @@ from werkzeug.wrappers import Request, Response
 
 ip, port, lie = sys.argv[1:]
 moto = DomainDispatcherApplication(create_backend_app)
-# moto's conditions and transactions are atomic only if it has one request at a time.
+# moto's conditional writes and transactions are atomic only if it handles one request at a time.
 one_at_a_time = threading.Lock()
 turns = itertools.count(1)
-# moto knows a message only while it is in the queue; SQS does for five minutes.
+# moto deduplicates a message only while it is in the queue, whereas SQS does so for five minutes.
 deduplicated = set()
 late_batches = itertools.count()
 moto_receive = sqs.SQSBackend.receive_message

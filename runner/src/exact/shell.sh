@@ -1,9 +1,9 @@
-# Read by the shell of `keyquake look` in the emulated machine.
+# The startup file for the debug shell that `keyquake look` opens in the VM.
 
 PS1='stopped:\w# '
 cd /cluster/runs/*/ || cd /
 
-nodes() { # the process of each node, with its number
+nodes() { # prints the PID and command line of each node
     local process
     for process in /proc/[0-9]*; do
         if grep -qsE -- 'raftId|/nodes/n[0-9]' "$process/cmdline"; then
@@ -12,11 +12,11 @@ nodes() { # the process of each node, with its number
     done
 }
 
-packets() { # what is under way between the nodes
+packets() { # prints the data in flight between the nodes
     /bin/keyquake emulated packets
 }
 
-go() { # lets all processes run for this many seconds
+go() { # resumes all processes for $1 seconds
     kill -CONT -1
     sleep "${1:?go SECONDS}"
     kill -STOP -1
