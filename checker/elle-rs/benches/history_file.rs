@@ -1,4 +1,5 @@
-//! Events written and read per second on one core: `cargo bench -p elle-rs --bench history_file`.
+//! Measures the events written and read per second on one core. Run it with
+//! `cargo bench -p elle-rs --bench history_file`.
 
 use std::hint::black_box;
 use std::io::Cursor;
@@ -10,7 +11,7 @@ use elle_rs::history::{Action, Event, Kind, Op};
 
 const EVENTS: u64 = 500_000;
 
-/// A register workload of 32 clients: half invocations, half completions.
+/// Returns a register workload of 32 clients. Half of the events are invocations and half are completions.
 fn events() -> Vec<Event> {
     (0..EVENTS)
         .map(|index| {
@@ -53,18 +54,18 @@ fn bench(c: &mut Criterion) {
         .sample_size(10);
     group.bench_function("write", |b| {
         b.iter(|| {
-            let mut writer = Writer::new(std::io::sink()).expect("a sink takes all");
+            let mut writer = Writer::new(std::io::sink()).expect("writing to a sink can't fail");
             for event in &events {
-                writer.append(black_box(event)).expect("a sink takes all");
+                writer.append(black_box(event)).expect("writing to a sink can't fail");
             }
-            writer.finish().expect("a sink takes all")
+            writer.finish().expect("writing to a sink can't fail")
         });
     });
-    let mut writer = Writer::new(Vec::new()).expect("memory takes all");
+    let mut writer = Writer::new(Vec::new()).expect("writing to memory can't fail");
     for event in &events {
-        writer.append(event).expect("memory takes all");
+        writer.append(event).expect("writing to memory can't fail");
     }
-    let bytes = writer.finish().expect("memory takes all");
+    let bytes = writer.finish().expect("writing to memory can't fail");
     println!(
         "{:.1} bytes per event on disk",
         bytes.len() as f64 / EVENTS as f64
@@ -72,7 +73,7 @@ fn bench(c: &mut Criterion) {
     group.bench_function("read", |b| {
         b.iter(|| {
             Reader::from_read(Cursor::new(&bytes), Path::new("bench"))
-                .expect("just written")
+                .expect("the history was just written")
                 .filter(Result::is_ok)
                 .count()
         });

@@ -1,15 +1,14 @@
-//! Histories of concurrent clients of one object, drawn from a seed, and checks of them, to measure
-//! time and memory by:
+//! Generates seeded histories of concurrent clients and checks them, to measure time and memory usage:
 //!
 //! ```text
 //! operations --operations 1000000 --clients 64 --keys 8 --pending 0.2 --seed 1 > FILE
 //! operations check register FILE
 //! ```
 //!
-//! Also `--model`: `register` (reads and writes), `cas-register` (and compare-and-sets), `set` (adds
-//! and full reads), `counter`, `mutex`, `fifo-queue`, `priority-queue`; `--reads` is the share of
-//! operations that read or dequeue. Values are written once. Of the pending operations, which are
-//! answered `info`, half took effect. The text is Jepsen's EDN.
+//! `--model` is one of `register` (reads and writes), `cas-register` (also compare-and-set), `set` (adds and full
+//! reads), `counter`, `mutex`, `fifo-queue` and `priority-queue`. `--reads` is the fraction of operations that read
+//! or dequeue. Each value is written once. Pending operations complete as `info`, and half of them take effect. The
+//! output is Jepsen EDN.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{BufWriter, Write};
@@ -21,7 +20,7 @@ use elle_rs::linear::{Method, ModelName, Options, Outcome};
 
 #[path = "common/mod.rs"]
 mod common;
-use common::{Dice, peak_mb};
+use common::{SplitMix64, peak_mb};
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -29,20 +28,20 @@ fn main() {
     if let ["check", model, file] = words[..] {
         return check(model.parse().expect("a model"), Path::new(file));
     }
-    let mut drawn = Drawn::default();
+    let mut drawn = Parameters::default();
     for pair in words.chunks(2) {
         let &[name, value] = pair else {
-            panic!("{} has no value", pair[0]);
+            panic!("missing value for {}", pair[0]);
         };
         match name {
             "--operations" => drawn.operations = value.parse().expect("a number"),
             "--clients" => drawn.clients = value.parse().expect("a number"),
             "--keys" => drawn.keys = value.parse().expect("a number"),
-            "--pending" => drawn.pending = value.parse().expect("a share"),
-            "--reads" => drawn.reads = value.parse().expect("a share"),
+            "--pending" => drawn.pending = value.parse().expect("a fraction"),
+            "--reads" => drawn.reads = value.parse().expect("a fraction"),
             "--seed" => drawn.seed = value.parse().expect("a number"),
             "--model" => drawn.model = value.parse().expect("a model"),
-            _ => panic!("{name} is no option"),
+            _ => panic!("unknown option {name}"),
         }
     }
     write(
@@ -55,7 +54,7 @@ fn main() {
 fn check(model: ModelName, file: &Path) {
     let began = Instant::now();
     let reader = Reader::open(file, None).expect("a history");
-    let report = elle_rs::linear::check(reader, &Options::new(model)).expect("a history of it");
+    let report = elle_rs::linear::check(reader, &Options::new(model)).expect("a history of this model");
     let count = |is: fn(&Outcome) -> bool| {
         let parts = report.parts.iter();
         parts.filter(|part| is(&part.outcome)).count()
@@ -77,22 +76,22 @@ fn check(model: ModelName, file: &Path) {
     );
 }
 
-/// What is drawn.
-struct Drawn {
+/// The parameters of the generated history.
+struct Parameters {
     model: ModelName,
     operations: u64,
     clients: u64,
     keys: u64,
-    /// Which share of the operations is never known to have ended.
+    /// The fraction of operations that are indeterminate.
     pending: f64,
-    /// Which share of the operations only looks, if the model leaves that open.
+    /// The fraction of operations that are reads, if the model has a choice.
     reads: f64,
     seed: u64,
 }
 
-impl Default for Drawn {
+impl Default for Parameters {
     fn default() -> Self {
-        Drawn {
+        Parameters {
             model: ModelName::Register,
             operations: 1_000_000,
             clients: 64,
@@ -104,7 +103,7 @@ impl Default for Drawn {
     }
 }
 
-/// What is asked, each with what came back.
+/// An operation and its result.
 enum Act {
     Read(Option<u64>),
     Write(u64),
@@ -118,7 +117,7 @@ enum Act {
     Dequeue(Option<u64>),
 }
 
-/// One object, plainly.
+/// A simple sequential implementation of every object type.
 #[derive(Default)]
 struct Object {
     value: Option<u64>,
@@ -137,12 +136,12 @@ struct Open {
     possible: bool,
 }
 
-fn chance(dice: &mut Dice, share: f64) -> bool {
+fn chance(dice: &mut SplitMix64, share: f64) -> bool {
     ((dice.next() >> 11) as f64) < share * (1u64 << 53) as f64
 }
 
-fn write(drawn: &Drawn, out: &mut impl Write) -> std::io::Result<()> {
-    let mut dice = Dice(drawn.seed);
+fn write(drawn: &Parameters, out: &mut impl Write) -> std::io::Result<()> {
+    let mut dice = SplitMix64(drawn.seed);
     let has_keys = matches!(drawn.model, ModelName::Register | ModelName::CasRegister);
     let keys = if has_keys { drawn.keys } else { 1 };
     let mut objects: Vec<Object> = (0..keys).map(|_| Object::default()).collect();
@@ -176,7 +175,7 @@ fn write(drawn: &Drawn, out: &mut impl Write) -> std::io::Result<()> {
                 perform(drawn.model, &mut objects[now.key as usize], &mut now.act);
             }
             line(out, &mut index, "info", has_keys, now, false)?;
-            // As in Jepsen, a client goes on under a new process number after an `info`.
+            // As in Jepsen, a client continues under a new process number after an `info`.
             processes[at] += drawn.clients;
         } else {
             now.possible = perform(drawn.model, &mut objects[now.key as usize], &mut now.act);
@@ -189,7 +188,7 @@ fn write(drawn: &Drawn, out: &mut impl Write) -> std::io::Result<()> {
     out.flush()
 }
 
-fn draw(drawn: &Drawn, dice: &mut Dice, object: &Object, number: u64) -> Act {
+fn draw(drawn: &Parameters, dice: &mut SplitMix64, object: &Object, number: u64) -> Act {
     let looks = chance(dice, drawn.reads);
     match drawn.model {
         ModelName::Set if looks => Act::Elements(Vec::new()),
@@ -201,7 +200,7 @@ fn draw(drawn: &Drawn, dice: &mut Dice, object: &Object, number: u64) -> Act {
         ModelName::FifoQueue if looks => Act::Dequeue(None),
         ModelName::FifoQueue => Act::Enqueue(number),
         ModelName::PriorityQueue | ModelName::UnorderedQueue if looks => Act::Dequeue(None),
-        // Each once, in no order: the multiplier is odd.
+        // Multiplying by an odd number yields unique values in scrambled order.
         ModelName::PriorityQueue | ModelName::UnorderedQueue => {
             Act::Enqueue(number.wrapping_mul(0x9e37_79b1) & 0xffff_ffff)
         }
@@ -213,7 +212,7 @@ fn draw(drawn: &Drawn, dice: &mut Dice, object: &Object, number: u64) -> Act {
     }
 }
 
-/// Lets an operation take effect; `false` if it is impossible now.
+/// Applies an operation to the object. Returns `false` if it is impossible in the current state.
 fn perform(model: ModelName, object: &mut Object, act: &mut Act) -> bool {
     match act {
         Act::Read(value) => *value = object.value,

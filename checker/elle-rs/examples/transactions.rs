@@ -1,15 +1,14 @@
-//! Long histories of simulated stores, and how long it takes to judge them:
+//! Generates long histories of simulated stores and measures how long they take to check:
 //!
 //! ```sh
 //! cargo run --release -p elle-rs --example transactions -- write list-append strict 1000000 10 FILE
 //! cargo run --release -p elle-rs --example transactions -- check list-append strict-serializable FILE
 //! ```
 //!
-//! `write MODEL STORE TRANSACTIONS CLIENTS FILE [WRITES]`: the models are `list-append`,
-//! `rw-register` and `rmw`; the stores `strict` (each transaction takes effect at one instant) and
-//! `snapshot` (it reads at one instant and commits at a later one, if the keys that it writes were
-//! not written in between). Ten keys are in use at a time; each retires after WRITES writes, 32 by
-//! default. The file is Jepsen's EDN.
+//! The arguments are `write MODEL STORE TRANSACTIONS CLIENTS FILE [WRITES]`. MODEL is `list-append`, `rw-register` or
+//! `rmw`. STORE is `strict`, where each transaction takes effect atomically, or `snapshot`, where it reads from a
+//! snapshot and commits later unless the keys that it writes have changed. Ten keys are active at a time, and each is
+//! retired after WRITES writes (32 by default). The output is Jepsen EDN.
 
 use std::collections::HashMap;
 use std::io::{BufWriter, Write};
@@ -21,7 +20,7 @@ use elle_rs::txn::Decision;
 
 #[path = "common/mod.rs"]
 mod common;
-use common::{Dice, peak_mb};
+use common::{SplitMix64, peak_mb};
 
 const KEYS: u64 = 10;
 const WRITES_PER_KEY: &str = "32";
@@ -39,10 +38,10 @@ fn main() {
             file,
             ref writes @ ..,
         ] => {
-            let transactions = transactions.parse().expect("how many transactions");
-            let clients = clients.parse().expect("how many clients");
+            let transactions = transactions.parse().expect("a number of transactions");
+            let clients = clients.parse().expect("a number of clients");
             let writes = writes.first().unwrap_or(&WRITES_PER_KEY);
-            let keys = Keys::new(writes.parse().expect("how many writes per key"));
+            let keys = Keys::new(writes.parse().expect("a number of writes per key"));
             write(
                 model,
                 store == "snapshot",
@@ -51,11 +50,11 @@ fn main() {
                 file,
                 keys,
             )
-            .expect("the file");
+            .expect("failed to write the history");
         }
         ["check", model, level, file] => check(model, level, Path::new(file)),
         _ => panic!(
-            "write MODEL STORE TRANSACTIONS CLIENTS FILE [WRITES], or check MODEL LEVEL FILE"
+            "usage: write MODEL STORE TRANSACTIONS CLIENTS FILE [WRITES], or check MODEL LEVEL FILE"
         ),
     }
 }
@@ -80,7 +79,7 @@ fn check(model: &str, level: &str, file: &Path) {
         Decision::Undecided { reason } => format!("undecided: {reason}"),
     };
     println!(
-        "{} transactions, {} edges: {verdict}; read in {:.3} s, all in {:.3} s, peak {} MB",
+        "{} transactions, {} edges: {verdict}; read in {:.3} s, total {:.3} s, peak {} MB",
         read.store.len(),
         outcome.counts.edges,
         reading.as_secs_f64(),
@@ -92,20 +91,20 @@ fn check(model: &str, level: &str, file: &Path) {
 #[derive(Clone)]
 struct Step {
     key: u64,
-    /// What is written; a read if nothing.
+    /// The value to write, or `None` for a read.
     value: Option<u64>,
     read: Vec<u64>,
 }
 
 struct Open {
     steps: Vec<Step>,
-    /// How many values each key of a writer had when it started.
+    /// For each key that the transaction writes, the number of values it had when the transaction started.
     started: Option<HashMap<u64, usize>>,
     done: bool,
     failed: bool,
 }
 
-/// The keys in use, each with how often it was written.
+/// The active keys and their write counts.
 struct Keys {
     active: Vec<(u64, u64)>,
     next: u64,
@@ -121,7 +120,7 @@ impl Keys {
         }
     }
 
-    /// The value to write to the key in this place, which retires after the last.
+    /// Returns the next value for the active key at this index, and retires the key after its last write.
     fn write(&mut self, place: usize) -> u64 {
         self.active[place].1 += 1;
         let value = self.active[place].1;
@@ -142,7 +141,7 @@ fn write(
     mut keys: Keys,
 ) -> std::io::Result<()> {
     let mut out = BufWriter::new(std::fs::File::create(file)?);
-    let mut dice = Dice(1);
+    let mut dice = SplitMix64(1);
     let mut store: HashMap<u64, Vec<u64>> = HashMap::new();
     let mut open: Vec<Option<Open>> = (0..clients).map(|_| None).collect();
     let mut index = 0u64;
@@ -184,8 +183,9 @@ fn write(
     out.flush()
 }
 
-/// A key retires after some writes; hot ones are likelier, as in Elle's generator.
-fn draw(dice: &mut Dice, model: &str, keys: &mut Keys) -> Vec<Step> {
+/// Generates the steps of a transaction. As in Elle's generator, some keys are hotter than others, and a key is
+/// retired after a number of writes.
+fn draw(dice: &mut SplitMix64, model: &str, keys: &mut Keys) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     let rmw = model == "rmw";
     for _ in 0..1 + dice.below(4) {
@@ -214,7 +214,7 @@ fn draw(dice: &mut Dice, model: &str, keys: &mut Keys) -> Vec<Step> {
     steps
 }
 
-/// Reads everything, with what the transaction itself wrote before.
+/// Performs all reads of a transaction, including those of its own earlier writes.
 fn start(open: &mut Open, store: &HashMap<u64, Vec<u64>>) {
     let mut own: HashMap<u64, Vec<u64>> = HashMap::new();
     for step in &mut open.steps {

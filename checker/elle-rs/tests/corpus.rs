@@ -1,4 +1,4 @@
-//! Our own corpus: each history gets the verdict that stands on top of it.
+//! Checks each history in this crate's corpus against the verdict in its header.
 
 use std::path::{Path, PathBuf};
 
@@ -27,7 +27,7 @@ fn files(folder: &str) -> Vec<PathBuf> {
     files
 }
 
-/// What a comment on top says about `what`.
+/// Returns the value of the header comment `; what: value`.
 fn header(path: &Path, what: &str) -> String {
     let text = std::fs::read_to_string(path).unwrap();
     let line = text
@@ -43,7 +43,7 @@ fn registers() {
         let events = events::read(Reader::open(&path, None).unwrap());
         let reports = register::check(&events).unwrap();
         let [report] = &reports[..] else {
-            panic!("{} is about one register", path.display());
+            panic!("{} must have exactly one register", path.display());
         };
         let verdict = match &report.outcome {
             register::Outcome::Valid { witness } => {
@@ -82,7 +82,7 @@ fn lists() {
 }
 
 #[test]
-fn a_misspelt_level_is_an_error() {
+fn rejects_misspelled_level() {
     let error = "serialisable".parse::<list_append::Level>().unwrap_err();
     assert!(
         error.to_string().contains("\"serialisable\"")

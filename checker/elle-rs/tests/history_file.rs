@@ -1,5 +1,5 @@
-//! The format on disk: what is written is read; a torn end is distinguished from damage;
-//! and no bytes whatever make the reader panic.
+//! Tests of the on-disk format: events round-trip, a torn tail is distinguished from corruption, and no input makes
+//! the reader panic.
 
 use std::io::Cursor;
 use std::path::Path;
@@ -9,7 +9,7 @@ use elle_rs::history::{Action, Event, FaultEvent, FaultStep, Kind, Op, Phase, Ph
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// One of each thing an event can hold.
+/// Returns a sample event. The indexes cycle through the kinds of actions and events.
 fn event(index: u64) -> Event {
     let time_ns = index * 1_000;
     let action = match index % 5 {
@@ -75,7 +75,7 @@ fn event(index: u64) -> Event {
     }
 }
 
-/// A history of `events` events, a chunk cut after every `per_chunk`.
+/// Returns an encoded history of `events` events, with `per_chunk` events in each chunk.
 fn written(events: u64, per_chunk: u64) -> Vec<u8> {
     let mut writer = Writer::new(Vec::new()).unwrap();
     for index in 0..events {
@@ -99,7 +99,7 @@ fn all(events: u64) -> Vec<Event> {
     (0..events).map(event).collect()
 }
 
-/// Where each chunk begins.
+/// Returns the offset of each chunk.
 fn chunk_offsets(bytes: &[u8]) -> Vec<usize> {
     let mut at = 12;
     let mut offsets = Vec::new();
@@ -113,19 +113,19 @@ fn chunk_offsets(bytes: &[u8]) -> Vec<usize> {
 }
 
 #[test]
-fn what_is_written_is_read() {
+fn events_round_trip() {
     for (events, per_chunk) in [(0, 1), (1, 1), (100, 7), (60_000, u64::MAX)] {
         assert_eq!(
             read(&written(events, per_chunk)).unwrap(),
             (all(events), None)
         );
     }
-    // Without a flush, chunks are cut by size.
+    // Without a flush, chunks are split by size.
     assert!(chunk_offsets(&written(60_000, u64::MAX)).len() > 1);
 }
 
 #[test]
-fn the_first_bytes_are_as_documented() {
+fn header_matches_documented_layout() {
     let bytes = written(1, 1);
     assert_eq!(&bytes[..8], b"KQHIST\r\n");
     assert_eq!(bytes[8..12], [2, 0, 0, 0]);
@@ -141,7 +141,7 @@ fn the_first_bytes_are_as_documented() {
 }
 
 #[test]
-fn cut_at_any_byte_it_keeps_every_whole_chunk() {
+fn truncation_keeps_every_complete_chunk() {
     let bytes = written(60, 6);
     let offsets = chunk_offsets(&bytes);
     for end in 12..bytes.len() {
@@ -158,7 +158,7 @@ fn cut_at_any_byte_it_keeps_every_whole_chunk() {
 }
 
 #[test]
-fn a_garbled_last_chunk_is_torn_and_one_before_is_damage() {
+fn damaged_last_chunk_is_torn_and_earlier_chunk_is_corrupt() {
     let bytes = written(60, 6);
     let offsets = chunk_offsets(&bytes);
     let last = *offsets.last().unwrap();
@@ -167,12 +167,12 @@ fn a_garbled_last_chunk_is_torn_and_one_before_is_damage() {
         garbled[at] ^= 0x40;
         match read(&garbled) {
             Ok((events, torn)) => {
-                assert!(at >= last, "damage at {at} passed as torn");
+                assert!(at >= last, "corruption at {at} was reported as a torn tail");
                 assert_eq!(events, all(54));
                 assert_eq!(torn.unwrap().offset, last as u64);
             }
             Err(ReadError::Corrupt { offset, path, .. }) => {
-                assert!(at < last, "the torn tail at {at} passed as damage");
+                assert!(at < last, "the torn tail at {at} was reported as corruption");
                 let chunk = *offsets.iter().rfind(|&&o| o <= at).unwrap();
                 assert_eq!(offset, chunk as u64);
                 assert_eq!(path, Path::new("x.kqh"));
@@ -180,7 +180,7 @@ fn a_garbled_last_chunk_is_torn_and_one_before_is_damage() {
             Err(other) => panic!("byte {at}: {other}"),
         }
     }
-    // Zeros at the end are what some file systems leave after power loss.
+    // Some file systems leave zeros at the end of a file after a power loss.
     let mut zeros = bytes.clone();
     zeros.extend([0; 5000]);
     let torn = TornTail {
@@ -191,13 +191,13 @@ fn a_garbled_last_chunk_is_torn_and_one_before_is_damage() {
 }
 
 #[test]
-fn a_file_that_is_no_history_is_an_error() {
+fn rejects_files_that_are_not_histories() {
     for (bytes, words) in [
         (&b""[..], "the file is empty"),
-        (b"KQH", "it ends within its header"),
-        (b"PK\x03\x04 and so on", "it begins with \"PK\\x03\\x04"),
-        (b"KQHIST\n\x01\0\0\0\0\0\0\0", "it begins with"),
-        (b"KQHIST\r\n\0\0\0\0", "version is 0"),
+        (b"KQH", "the header is truncated"),
+        (b"PK\x03\x04 and so on", "it starts with \"PK\\x03\\x04"),
+        (b"KQHIST\n\x01\0\0\0\0\0\0\0", "it starts with"),
+        (b"KQHIST\r\n\0\0\0\0", "invalid format version 0"),
     ] {
         let message = read(bytes).unwrap_err().to_string();
         assert!(
@@ -218,14 +218,14 @@ fn a_file_that_is_no_history_is_an_error() {
 }
 
 #[test]
-fn version_1_is_read_as_before() {
+fn reads_version_1() {
     let mut older = written(60, 10);
     older[8] = 1;
     assert_eq!(read(&older).unwrap(), (all(60), None));
 }
 
 #[test]
-fn a_whole_chunk_without_events_is_malformed() {
+fn intact_chunk_without_events_is_malformed() {
     let payload = zstd::bulk::compress(&[9, 9, 9], 1).unwrap();
     let mut bytes = MAGIC.to_vec();
     bytes.extend(1u32.to_le_bytes());
@@ -267,9 +267,9 @@ fn a_failed_write_closes_the_writer() {
     assert!(writer.flush().is_err());
 }
 
-/// The events read are a prefix of those written, or there is an error: none is made up, nothing panics.
+/// The reader returns only events that were written, or an error, and never panics.
 #[test]
-fn mutated_histories_never_panic_and_give_no_wrong_event() {
+fn mutated_histories_never_panic_or_yield_wrong_events() {
     let mut rng = ChaCha8Rng::seed_from_u64(4);
     let whole = written(400, 40);
     let truth = all(400);
@@ -280,7 +280,7 @@ fn mutated_histories_never_panic_and_give_no_wrong_event() {
         }
         if let Ok(reader) = Reader::from_read(Cursor::new(&bytes), Path::new("x.kqh")) {
             let read: Vec<Event> = reader.map_while(Result::ok).collect();
-            // Whole chunks may have been moved or repeated by the mutation; each is still true.
+            // The mutation may have moved or duplicated entire chunks, but each event must still be intact.
             for event in &read {
                 assert_eq!(*event, truth[event.index() as usize]);
             }
@@ -318,7 +318,7 @@ fn arbitrary_bytes_never_panic() {
         if round % 2 == 0 {
             bytes.splice(0..0, written(0, 1));
         }
-        // Garbage under right checksums reaches the decoders behind them.
+        // Valid checksums let the garbage reach the decoders.
         if round % 4 == 0 {
             let payload = if round % 8 == 0 {
                 bytes.split_off(12)

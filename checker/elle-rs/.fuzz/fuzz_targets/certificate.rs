@@ -1,4 +1,4 @@
-//! No bytes given as a certificate make a verifier panic.
+//! Checks that no certificate input makes the verifier panic.
 #![no_main]
 
 use std::io::Cursor;
@@ -14,7 +14,7 @@ const LISTS: &[u8] = include_bytes!("../seeds/edn/list-append.edn");
 
 fn read(text: &[u8]) -> Reader {
     let input = Cursor::new(text.to_vec());
-    Reader::from_read(input, Path::new("h"), Some(Format::Edn)).expect("a seed is read")
+    Reader::from_read(input, Path::new("h"), Some(Format::Edn)).expect("the seed history is readable")
 }
 
 fuzz_target!(|bytes: &[u8]| {

@@ -1,5 +1,5 @@
-//! No history makes a checker panic, and each certificate that one writes is accepted by the verifier.
-//! The first byte chooses the model, the second the level; the rest is EDN.
+//! Checks that no history makes a checker panic, and that the verifier accepts every certificate. The first byte
+//! selects the model, the second selects the level, and the rest is EDN.
 #![no_main]
 
 use std::io::Cursor;
@@ -57,8 +57,8 @@ fuzz_target!(|bytes: &[u8]| {
         if let Ok(report) = linear::check(reader, &options)
             && let Some(certificate) = report.certificate()
         {
-            let again = read().expect("it was read before");
-            verify::verify(&certificate, again).expect("what a checker certifies holds");
+            let again = read().expect("the history was readable before");
+            verify::verify(&certificate, again).expect("the verifier accepts the checker's certificate");
         }
         return;
     }
@@ -70,7 +70,7 @@ fuzz_target!(|bytes: &[u8]| {
     if let Ok(report) = transactions::check_from(reader, model, level)
         && let Some(certificate) = report.certificate
     {
-        let again = read().expect("it was read before");
-        verify::verify(&certificate, again).expect("what a checker certifies holds");
+        let again = read().expect("the history was readable before");
+        verify::verify(&certificate, again).expect("the verifier accepts the checker's certificate");
     }
 });

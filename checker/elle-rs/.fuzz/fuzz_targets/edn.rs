@@ -1,4 +1,4 @@
-//! No bytes make the reader of Jepsen's EDN panic.
+//! Checks that no input makes the Jepsen EDN reader panic.
 #![no_main]
 
 use std::io::Cursor;

@@ -1,4 +1,4 @@
-//! No bytes make the reader of JSON panic.
+//! Checks that no input makes the JSON reader panic.
 #![no_main]
 
 use std::io::Cursor;

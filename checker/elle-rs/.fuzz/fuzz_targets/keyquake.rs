@@ -1,4 +1,4 @@
-//! No bytes make the reader of our own format panic.
+//! Checks that no input makes the reader of keyquake's own format panic.
 #![no_main]
 
 use std::io::Cursor;

@@ -1,4 +1,4 @@
-//! No bytes make the reader of Porcupine's logs and lines panic.
+//! Checks that no input makes the Porcupine log reader panic.
 #![no_main]
 
 use std::io::Cursor;

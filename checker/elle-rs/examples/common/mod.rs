@@ -1,9 +1,9 @@
-//! Random numbers and peak memory, for the examples that measure checks.
+//! Random numbers and peak memory usage for the benchmark examples.
 
-/// SplitMix64 (Steele et al. 2014).
-pub struct Dice(pub u64);
+/// The SplitMix64 random number generator (Steele et al. 2014).
+pub struct SplitMix64(pub u64);
 
-impl Dice {
+impl SplitMix64 {
     pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;

@@ -1,36 +1,37 @@
-//! Answers that change the meaning of a request: a refusal, or a value that the store chose.
+//! Interprets responses that change the meaning of a request, such as a rejection or a value chosen by the store.
 
 use crate::history::stream::{Symbol, Token, Value, known};
 
-pub(super) enum Answer<'a> {
-    /// The operation was done as requested, or the answer is missing.
+pub(super) enum Response<'a> {
+    /// The operation was performed as requested, or there is no response.
     Done,
-    /// The store refused the operation.
-    Nothing,
-    /// The answer leaves open whether the operation took effect.
-    Perhaps,
+    /// The store rejected the operation.
+    Rejected,
+    /// The response doesn't show whether the operation took effect.
+    Indeterminate,
     /// The store chose to write this value.
-    Chose(Value<'a>),
+    Chosen(Value<'a>),
 }
 
-/// `seen` is the answer, if there is one. `is_status`: it is only a word such as `ok`.
+/// Classifies a response. `seen` is the response, if any, and `is_status` is whether it is just a status such as
+/// `ok`.
 pub(super) fn answer<'a>(
     model: &str,
     name: Symbol,
     input: Value<'a>,
     seen: Option<Value<'a>>,
     is_status: bool,
-) -> Answer<'a> {
+) -> Response<'a> {
     let Some(seen) = seen else {
-        return Answer::Done;
+        return Response::Done;
     };
     let is_truth = |value: Value<'_>| matches!(value.token(), Token::Bool(_));
     if seen.token() == Token::Bool(false) && !is_truth(input) {
         return match (model, name) {
-            ("mutex", _) | (_, known::ENQUEUE | known::DEQUEUE) => Answer::Nothing,
-            ("set", _) => Answer::Done,
-            (_, known::READ | known::GET | known::CAS | known::DRAIN) => Answer::Done,
-            _ => Answer::Perhaps,
+            ("mutex", _) | (_, known::ENQUEUE | known::DEQUEUE) => Response::Rejected,
+            ("set", _) => Response::Done,
+            (_, known::READ | known::GET | known::CAS | known::DRAIN) => Response::Done,
+            _ => Response::Indeterminate,
         };
     }
     let writes = match name {
@@ -38,7 +39,7 @@ pub(super) fn answer<'a>(
         _ => [known::WRITE, known::PUT, known::ENQUEUE].contains(&name),
     };
     match writes && input.is_nil() && !seen.is_nil() && !is_truth(seen) && !is_status {
-        true => Answer::Chose(seen),
-        false => Answer::Done,
+        true => Response::Chosen(seen),
+        false => Response::Done,
     }
 }

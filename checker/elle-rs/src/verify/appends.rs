@@ -1,8 +1,8 @@
-//! Converts appends to updates, by the prefixes of the texts that were read.
+//! Converts appends to register updates, using the prefixes of the strings that were read.
 //!
-//! If several operations put or append the same text, it is unknown which of them did so at a certain
-//! place. But after a text that existed only once, one of them did so once: an additional operation with
-//! unknown times represents it.
+//! If several operations put or append the same fragment, it is unknown which of them wrote a given occurrence. But
+//! if the occurrence follows a string that existed only once, exactly one of them wrote it. A synthetic operation
+//! with unknown times represents that write.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -13,24 +13,24 @@ use super::history::History;
 use super::operation::{Effect, NIL, Number, Operation};
 use crate::history::stream::{Token, Value};
 
-/// Identifies a text made by operations.
+/// Identifies a string built by puts and appends.
 #[derive(Clone, Copy, PartialEq)]
 enum TextId {
-    /// The number of a text that existed once.
+    /// The number of a string that existed only once.
     Once(Number),
-    /// A text that may have existed several times.
+    /// A string that may have existed several times.
     Unclear,
 }
 
-/// The operations as those of a register: a text is identified by the operation that wrote its last piece.
-/// The additional operations (`stand_ins`) come after all others.
+/// Returns the operations as register operations, identifying each string by the operation that wrote its last
+/// fragment. The synthetic operations (`stand_ins`) come last.
 pub(super) fn as_updates(
     operations: &[Operation],
     history: &History,
 ) -> Result<Vec<Operation>, String> {
     let text = |number: Number| match Value::over(&history.values.all[number as usize]).token() {
         Token::Text(text) => Ok(history.symbols.spelling(text)),
-        _ => Err("something is appended to, or put, that is no text".to_owned()),
+        _ => Err("a put or appended value is not a string".to_owned()),
     };
     let mut pieces: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for (id, operation) in operations.iter().enumerate() {
@@ -45,13 +45,13 @@ pub(super) fn as_updates(
             .is_some_and(|(next, _)| next.starts_with(piece));
         if ambiguous || piece.is_empty() {
             return Err(format!(
-                "the text {piece:?} may be the beginning of another"
+                "the string {piece:?} may be a prefix of another"
             ));
         }
     }
     let first = history.values.all.len() as Number;
     let number = |id: usize| first + id as Number;
-    // By operation: the text before its piece, in any text that was read.
+    // Maps each operation to the string that precedes its fragment in some read.
     let mut behind: FxHashMap<usize, TextId> = FxHashMap::default();
     let mut stand_ins: FxHashMap<(Number, &str), Number> = FxHashMap::default();
     let mut done: FxHashMap<Number, TextId> = FxHashMap::from_iter([(NIL, TextId::Once(NIL))]);
@@ -63,9 +63,9 @@ pub(super) fn as_updates(
             reads.insert(text(seen)?, seen);
         }
     }
-    // Texts are sorted: if two have different text before a piece, the first one counts.
+    // The reads are sorted. If two disagree about what precedes a fragment, the first one wins.
     for (whole, seen) in reads {
-        // A text with an end that no operation wrote keeps its own number, which no operation puts.
+        // A string with a suffix that no operation wrote keeps its own number, which has no writer.
         let (mut rest, mut now) = (whole, TextId::Once(NIL));
         while !rest.is_empty() {
             let is_put = |id: &usize| matches!(operations[*id].did, Effect::Write(_));
@@ -82,11 +82,11 @@ pub(super) fn as_updates(
             };
             now = match (&ids[..], now) {
                 (&[id], _) => {
-                    // Every text before the piece is right, and one is enough.
+                    // Any observed prefix of the fragment is a valid constraint, so one is enough.
                     behind.entry(id).or_insert(now);
                     TextId::Once(number(id))
                 }
-                // The initial state may return, and so may a text after it.
+                // The initial state can recur, and so can a string that follows it.
                 (_, TextId::Unclear | TextId::Once(NIL)) => TextId::Unclear,
                 (_, TextId::Once(old)) => {
                     let next = number(operations.len() + stand_ins.len());
@@ -122,7 +122,7 @@ pub(super) fn as_updates(
                 Some(&TextId::Once(old)) => Effect::Update(old, number(id)),
                 Some(TextId::Unclear) | None => Effect::Write(number(id)),
             },
-            _ => return Err("values are deleted or compared, and texts appended to".to_owned()),
+            _ => return Err("the history mixes appends with deletes or compare-and-sets".to_owned()),
         };
         updates.push(Operation { did, ..*operation });
     }

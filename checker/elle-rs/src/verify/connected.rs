@@ -1,4 +1,5 @@
-//! Splits registers that no transaction connects: orders of the parts make an order of all.
+//! Splits registers into groups that share no transaction. Orders of the groups combine into an order of the entire
+//! history.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +7,10 @@ use rustc_hash::FxHashMap;
 
 use super::operation::{Effect, NIL, Number, Operation};
 
-/// The parts, each with its first register; `None` if there is only one, or if a transaction uses no
-/// register or one named `nil`.
+/// Returns the operations of each group, keyed by its first register. Returns `None` if there is only one group, or
+/// if a transaction uses no register or one named `nil`.
 pub(super) fn split(operations: &[Operation]) -> Option<FxHashMap<Number, Vec<usize>>> {
-    // Registers of the same part, spread until nothing changes.
+    // The adjacency lists of registers that share a transaction. The groups are the connected components.
     let mut same: BTreeMap<Number, Vec<Number>> = BTreeMap::new();
     let mut touched: Vec<Vec<Number>> = Vec::with_capacity(operations.len());
     for operation in operations {

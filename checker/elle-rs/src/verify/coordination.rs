@@ -1,15 +1,15 @@
-//! Checks certificates of locks, permits and versioned registers. A witness is replayed; for a violation,
-//! all orders up to the impossible answer are tried again.
+//! Verifies certificates for locks, semaphores and versioned registers. A witness is replayed. For a violation, all
+//! orders up to the impossible response are searched again.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use super::{Verified, VerifyError, same_length};
+use super::{Verified, VerifyError, plural, same_length};
 use crate::certificate::{Certificate, CertifiedPart};
 use crate::history::stream::conventions::integer;
 use crate::history::stream::{Kind, Reader, Shape, Symbols, Token, Value};
 
 const VERSIONED: &str = "versioned-register";
-/// The limit of situations in a search.
+/// The maximum number of states that a search visits.
 const WAYS_MAX: usize = 5_000_000;
 
 /// An operation of the history.
@@ -17,23 +17,23 @@ const WAYS_MAX: usize = 5_000_000;
 struct Seen {
     key: Option<String>,
     invoked: u64,
-    /// The place of the answer; `None` if the operation is pending.
+    /// The index of the response event, or `None` if the operation is pending.
     completed: Option<u64>,
     function: String,
-    /// The client in the answer, or the process; `None` if unknown.
+    /// The client named in the response, or else the process. `None` if it is unknown.
     client: Option<String>,
-    /// The fence or version in the answer.
+    /// The fence or version in the response.
     number: Option<i64>,
     /// The value read or written, or both values of a compare-and-set.
     values: Vec<String>,
 }
 
-/// The state of a lock, permits or a register.
+/// The state of a lock, a semaphore or a register.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct State {
-    /// The holders of a lock or of permits, each with its number of holds.
+    /// The holders of the lock or permits, with their hold counts.
     holds: BTreeMap<Option<String>, i64>,
-    /// The fence of the current hold, if an answer has it.
+    /// The fence of the current hold, if a response reported it.
     fence: Option<i64>,
     /// The highest fence, or the version.
     number: i64,
@@ -50,7 +50,7 @@ pub fn verify(certificate: &Certificate, reader: Reader) -> Result<Verified, Ver
     }
     let part = |part: &CertifiedPart| by_key.get(&part.key).cloned().unwrap_or_default();
     let rests_on = match certificate.verdict.as_str() {
-        "valid" if torn => return Err(refuted("the history is torn".to_owned())),
+        "valid" if torn => return Err(refuted("the history is truncated".to_owned())),
         "valid" => {
             let keys: BTreeSet<_> = certificate.parts.iter().map(|part| &part.key).collect();
             if let Some(left) = operations.iter().find(|one| !keys.contains(&one.key)) {
@@ -63,26 +63,26 @@ pub fn verify(certificate: &Certificate, reader: Reader) -> Result<Verified, Ver
                 replayed += witness.len();
             }
             if !operations.iter().any(|one| one.completed.is_some()) {
-                return Err(refuted("no operation was answered".to_owned()));
+                return Err(refuted("no operation received a response".to_owned()));
             }
             if certificate.model.contains("fenced")
                 && operations.iter().all(|one| one.number.is_none())
             {
                 return Err(refuted("no response has a fence".to_owned()));
             }
-            format!("replayed {replayed} operations in the order of their witnesses, key by key")
+            format!("replayed {} in witness order, key by key", plural(replayed, "operation"))
         }
         "violated" => {
             let [certified] = &certificate.parts[..] else {
-                return Err(refuted("a violation is shown by one part".to_owned()));
+                return Err(refuted("a violation must have exactly one part".to_owned()));
             };
             let ops = certified.proof.as_ref().map(|proof| &proof.ops[..]);
             let Some([Some(culprit), ..]) = ops else {
-                return Err(refuted("it names no answer that can't be".to_owned()));
+                return Err(refuted("the proof does not identify an impossible response".to_owned()));
             };
             refute(certificate, &part(certified), *culprit).map_err(refuted)?
         }
-        other => return Err(refuted(format!("its verdict, {other:?}, is none"))),
+        other => return Err(refuted(format!("unknown verdict {other:?}"))),
     };
     Ok(Verified {
         verdict: certificate.verdict.clone(),
@@ -90,18 +90,18 @@ pub fn verify(certificate: &Certificate, reader: Reader) -> Result<Verified, Ver
     })
 }
 
-/// Checks that the witness respects time, contains all answered operations, and explains their answers.
+/// Checks that the witness respects real time, contains every acknowledged operation, and explains all responses.
 fn replay(certificate: &Certificate, operations: &[&Seen], witness: &[u64]) -> Result<(), String> {
     let mut left: BTreeMap<u64, &Seen> = operations.iter().map(|one| (one.invoked, *one)).collect();
     let mut states = BTreeSet::from([State::default()]);
     let mut latest = 0;
     for place in witness {
         let one = left.remove(place).ok_or_else(|| {
-            format!("event {place} invokes nothing there, or stands in the witness twice")
+            format!("event {place} is not an invocation on this key, or appears twice in the witness")
         })?;
         if one.completed.is_some_and(|completed| completed < latest) {
             return Err(format!(
-                "event {place} completed before one in front of it began"
+                "event {place} completed before an operation earlier in the witness started"
             ));
         }
         latest = latest.max(one.invoked);
@@ -110,25 +110,25 @@ fn replay(certificate: &Certificate, operations: &[&Seen], witness: &[u64]) -> R
             .flat_map(|state| steps(certificate, state, one))
             .collect();
         if states.is_empty() {
-            return Err(format!("event {place} can't have been answered so"));
+            return Err(format!("the response to event {place} is impossible at its position in the witness"));
         }
     }
     match left.values().find(|one| one.completed.is_some()) {
         Some(one) => Err(format!(
-            "event {} was answered, and is not in the witness",
+            "event {} was acknowledged but is missing from the witness",
             one.invoked
         )),
         None => Ok(()),
     }
 }
 
-/// Tries all orders of the operations up to the answer of the culprit.
+/// Searches all orders of the operations up to the response to `culprit`, and succeeds if none is valid.
 fn refute(certificate: &Certificate, operations: &[&Seen], culprit: u64) -> Result<String, String> {
     let end = operations
         .iter()
         .find(|one| one.invoked == culprit)
         .and_then(|one| one.completed)
-        .ok_or("the operation that it names was not answered")?;
+        .ok_or("the operation in the proof has no response")?;
     let mut moments: Vec<(u64, usize, bool)> = Vec::new();
     for (id, one) in operations
         .iter()
@@ -143,7 +143,7 @@ fn refute(certificate: &Certificate, operations: &[&Seen], culprit: u64) -> Resu
         );
     }
     moments.sort_unstable();
-    // Situations: the open operations that have taken effect, and the state.
+    // Each search state holds the open operations that have taken effect, and the state of the object.
     let mut ways: HashSet<(BTreeSet<usize>, State)> = HashSet::from([Default::default()]);
     let mut open: BTreeSet<usize> = BTreeSet::new();
     let mut tried = 0;
@@ -158,7 +158,7 @@ fn refute(certificate: &Certificate, operations: &[&Seen], culprit: u64) -> Resu
         while let Some((mut effective, state)) = next.pop() {
             tried += 1;
             if tried > WAYS_MAX {
-                return Err(format!("{WAYS_MAX} ways were tried, and that was not all"));
+                return Err(format!("the search exceeded its limit of {WAYS_MAX} states"));
             }
             if effective.remove(&id) {
                 done.insert((effective, state));
@@ -179,14 +179,15 @@ fn refute(certificate: &Certificate, operations: &[&Seen], culprit: u64) -> Resu
         ways = done;
         if ways.is_empty() {
             return Ok(format!(
-                "tried all {tried} ways to come to an answer, and none leads there"
+                "no order explains the responses; searched {}",
+                plural(tried, "state")
             ));
         }
     }
-    Err("the operations have an order".to_owned())
+    Err("the operations have a valid order".to_owned())
 }
 
-/// All states that an operation may lead to.
+/// Returns all states that an operation can result in.
 fn steps(certificate: &Certificate, state: &State, one: &Seen) -> Vec<State> {
     if certificate.model == VERSIONED {
         return version_steps(state, one).into_iter().collect();
@@ -309,7 +310,7 @@ fn read(mut reader: Reader, model: &str) -> Result<Read, VerifyError> {
         }
         let is_ok = entry.kind == Kind::Ok;
         let said = match (is_ok, said, asked) {
-            // A number that only repeats the request is no fence.
+            // A number that just echoes the request is not a fence.
             (true, Some(said), Some(asked)) if said.text == asked.text && model != VERSIONED => {
                 EntryData {
                     fence: None,
@@ -330,13 +331,13 @@ fn read(mut reader: Reader, model: &str) -> Result<Read, VerifyError> {
     Ok((understand(all, model), entries, torn))
 }
 
-/// A value, parsed for all models.
+/// An event's value, parsed into the fields that any of the models needs.
 #[derive(Clone, Debug, Default)]
 struct EntryData {
     key: Option<String>,
     client: Option<String>,
     fence: Option<i64>,
-    /// The text of the value, and the parts of a pair.
+    /// The value as text. If the value is a pair, `pair` holds its two parts.
     text: String,
     pair: Option<Box<[EntryData; 2]>>,
 }
@@ -375,7 +376,7 @@ fn understand(all: Vec<(i64, u64, Option<u64>, String, EntryData)>, model: &str)
     if model == VERSIONED {
         return all.into_iter().filter_map(versioned).collect();
     }
-    // In `[key value]`, the lock is the key.
+    // In `[key value]`, the key identifies the lock.
     let unwrap = |said: EntryData| match (said.key.is_some(), said.pair) {
         (false, Some(pair)) => {
             let [key, value] = *pair;

@@ -1,4 +1,4 @@
-//! Checks patterns that no order of a set or a counter allows. [`crate::certificate`] describes them.
+//! Verifies the patterns that prove a set or counter history non-linearizable. [`crate::certificate`] describes them.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -35,13 +35,13 @@ impl<'a> Set<'a> {
 
     fn elements(&self, read: usize) -> Result<Vec<Value<'a>>, String> {
         let Effect::Read(seen) = self.operations[read].did else {
-            return Err("what should be a read is none".to_owned());
+            return Err("the proof expects a read but refers to another operation".to_owned());
         };
         let seen = Value::over(&self.history.values.all[seen as usize]);
         Ok(seen.parts().into_iter().flatten().collect())
     }
 
-    /// The elements of a read by number; `None` for those that no other operation has.
+    /// Returns the numbers of the elements in a read, with `None` for elements that no other operation uses.
     fn seen(&self, read: usize) -> Result<Vec<Option<Number>>, String> {
         let elements = self.elements(read)?.into_iter();
         Ok(elements
@@ -65,7 +65,7 @@ impl<'a> Set<'a> {
                 Ok(elements.iter().any(|element| !met.insert(element.tokens())))
             }
             ("apart" | "backwards", _) if self.removes => {
-                Err("elements were removed, so what was seen says nothing about time".to_owned())
+                Err("elements were removed, so the reads don't imply an order".to_owned())
             }
             ("apart", &[a, b]) => {
                 let (a, b) = (self.seen(a)?, self.seen(b)?);
@@ -80,7 +80,7 @@ impl<'a> Set<'a> {
                 Ok(before(&self.operations[then], &self.operations[first]))
             }
             ("out-of-bounds", _) if self.removes || self.adds.values().any(|&adds| adds > 1) => {
-                Err("elements were removed, or added twice, so sizes say little".to_owned())
+                Err("elements were removed or added twice, so the size bounds don't apply".to_owned())
             }
             ("out-of-bounds", &[size]) => self.is_size_out_of_bounds(size),
             ("out-of-bounds", &[first, then]) => self.are_sizes_apart(first, then),
@@ -88,7 +88,7 @@ impl<'a> Set<'a> {
         }
     }
 
-    /// The size that an operation saw, and the elements if its answer has them.
+    /// Returns the size that an operation observed, and the elements if its response lists them.
     fn size(&self, id: usize) -> Result<(usize, Option<FxHashSet<Number>>), String> {
         if let Effect::Size(size) = self.operations[id].did {
             return Ok((usize::try_from(size).unwrap_or(usize::MAX), None));
@@ -97,8 +97,8 @@ impl<'a> Set<'a> {
         Ok((seen.len(), Some(seen.into_iter().flatten().collect())))
     }
 
-    /// By element: the latest time at which it was certainly missing, and the earliest at which it was
-    /// certainly present.
+    /// Returns, for each element, the latest time at which it was definitely absent and the earliest time at which it
+    /// was definitely present.
     fn bounds(&self) -> FxHashMap<Number, (u64, u64)> {
         let mut bounds: FxHashMap<Number, (u64, u64)> = FxHashMap::default();
         for operation in self.operations {
@@ -116,22 +116,23 @@ impl<'a> Set<'a> {
         bounds
     }
 
-    /// Whether a size is less than the number of certain elements, or greater than that of possible ones.
+    /// Returns whether a size is below the number of definitely present elements or above the number of possibly
+    /// present ones.
     fn is_size_out_of_bounds(&self, id: usize) -> Result<bool, String> {
         let (size, _) = self.size(id)?;
         let looked = &self.operations[id];
-        let end = looked.completed.ok_or("it never completed")?;
+        let end = looked.completed.ok_or("the operation never completed")?;
         let bounds = self.bounds();
         let surely = bounds.values().filter(|(_, there)| *there < looked.invoked);
         let perhaps = bounds.values().filter(|(not_there, _)| *not_there < end);
         Ok(size < surely.count() || size > perhaps.count())
     }
 
-    /// Whether more elements were added between two operations than the difference of their sizes.
+    /// Returns whether more elements were added between two operations than their sizes differ by.
     fn are_sizes_apart(&self, first: usize, then: usize) -> Result<bool, String> {
         let ((less, not_yet), (more, seen)) = (self.size(first)?, self.size(then)?);
         let (first, then) = (&self.operations[first], &self.operations[then]);
-        let end = first.completed.ok_or("the first never completed")?;
+        let end = first.completed.ok_or("the first operation never completed")?;
         let bounds = self.bounds().into_iter();
         let between = bounds.filter(|(element, (not_there, there))| {
             let is_later =
@@ -144,7 +145,7 @@ impl<'a> Set<'a> {
         Ok((between > 0 || before(first, then)) && less.saturating_add(between) > more)
     }
 
-    /// Whether the answers show that `first` took effect, and before `then` if that did.
+    /// Returns whether the responses prove that `first` took effect, and did so before `then` if `then` took effect.
     fn must_precede(&self, first: usize, then: usize) -> Result<bool, String> {
         Ok(
             match (&self.operations[first].did, &self.operations[then].did) {
@@ -174,7 +175,7 @@ fn is_within(less: &[Option<Number>], more: &[Option<Number>]) -> bool {
         .all(|element| element.is_some() && more.contains(element))
 }
 
-/// The amount of an addition, and the number in its answer.
+/// Returns the amount that an operation adds and the counter value in its response.
 fn counted(operation: &Operation) -> (i128, Option<i128>) {
     match operation.did {
         Effect::Plus(by) => (by.into(), None),
@@ -194,7 +195,7 @@ pub(super) fn counter(
     let adds = || operations.iter().filter(is_add);
     let said = |id: usize| {
         let (by, now) = counted(&operations[id]);
-        let now = now.ok_or("an operation is named that says nothing of the counter")?;
+        let now = now.ok_or("the proof refers to an operation that did not observe the counter")?;
         Ok::<_, String>((now - by, now))
     };
     match (pattern, ids) {
@@ -205,8 +206,7 @@ pub(super) fn counter(
         ("replaced-twice", &[one, other]) => {
             let goes = |up: i128| adds().all(|add| counted(add).0.signum() == up);
             let both_add = [one, other].iter().all(|&id| is_add(&&operations[id]));
-            // A counter that only grows (or only falls) has each value once, so two additions can't have
-            // met the same one.
+            // A monotonic counter has each value only once, so two additions can't have started from the same value.
             Ok(both_add && (goes(1) || goes(-1)) && said(one)?.0 == said(other)?.0)
         }
         ("out-of-bounds", &[ref first @ .., then]) if first.len() < 2 => {
@@ -216,7 +216,7 @@ pub(super) fn counter(
                 .map_or(Ok(0), |&id| said(id).map(|(_, now)| now))?;
             let (here, until) = (&operations[then], said(then)?.0);
             let steps = adds().map(|add| counted(add).0);
-            // If all additions have the same amount, the answer shows the position of each.
+            // If all additions have the same amount, each response reveals the position of its addition.
             let step = match steps.clone().min() == steps.clone().max() {
                 true => steps.min().unwrap_or(0),
                 false => 0,

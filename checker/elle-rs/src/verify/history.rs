@@ -1,10 +1,10 @@
-//! Reads a history for the verifier, with pairing and models of its own.
+//! Reads a history for the verifier, which pairs events and interprets models independently of the checkers.
 
 use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
 
-use super::answers::{self, Answer};
+use super::answers::{self, Response};
 use super::keys::{EntryData, Interpretation, WAYS, object_and_steps, split};
 use super::operation::{Effect, NIL, Number, Operation};
 use crate::certificate::Certificate;
@@ -14,13 +14,13 @@ use crate::history::stream::{
 
 pub(super) struct History {
     parts: FxHashMap<Number, Vec<Operation>>,
-    /// The parts by their names in certificates.
+    /// The parts, by the names that certificates use.
     names: FxHashMap<String, Number>,
-    /// Drains without a final answer: key, place of the invocation, number of values taken.
+    /// The drains without a final response, as (key, invocation index, number of values taken).
     open_drains: Vec<(Number, u64, u32)>,
-    /// Whether the history has drains, which show a queue as a whole.
+    /// Whether the history has drains, which observe an entire queue.
     drained: bool,
-    /// Whether an answer has a version, or a value that the store chose.
+    /// Whether any response has a version, and whether any has a value chosen by the store.
     has_versions: bool,
     has_chosen: bool,
     /// The initial value of registers.
@@ -78,13 +78,13 @@ impl History {
     }
 }
 
-/// The readings of the values that fit the whole history, or the reason why none does.
-struct Ways {
+/// The interpretations of the values that fit the history so far, and the reason why the last one was ruled out.
+struct Interpretations {
     open: Vec<(Interpretation, History)>,
     reason: String,
 }
 
-impl Ways {
+impl Interpretations {
     fn add(
         &mut self,
         model: &str,
@@ -99,7 +99,8 @@ impl Ways {
         });
     }
 
-    /// If any answer has a version, all values have one; else `nil` is a part of a value.
+    /// Decides whether values are versioned. If any response has a version, all values have one. Otherwise, `nil` is
+    /// part of the value.
     fn settle(&mut self) {
         let told = self.open.iter().any(|(_, history)| history.has_versions);
         let plain = self.open.iter().any(|(way, _)| !way.versions);
@@ -110,8 +111,8 @@ impl Ways {
     }
 }
 
-/// Reads a history, once for each possible reading of its values. The inner error: the operations are not
-/// those of the model.
+/// Reads a history once for each possible interpretation of its values. The inner error means that the operations
+/// don't fit the model.
 pub(super) fn read(
     mut reader: Reader,
     certificate: &Certificate,
@@ -124,7 +125,7 @@ pub(super) fn read(
         "register" | "cas-register" | "kv-map" => &WAYS[..],
         _ => &WAYS[..2],
     };
-    let mut ways = Ways {
+    let mut ways = Interpretations {
         open: ways.iter().map(|&way| (way, History::new())).collect(),
         reason: String::new(),
     };
@@ -134,7 +135,7 @@ pub(super) fn read(
             continue;
         };
         entries += 1;
-        // Transactions among operations on single keys belong to another workload.
+        // Transactions that are mixed with single-key operations belong to another workload.
         if model != "multi-register" && entry.function == Some(known::TXN) && entry.key.is_nil() {
             continue;
         }
@@ -151,31 +152,31 @@ pub(super) fn read(
         }
         .with_pairs();
         has_invocations |= entry.kind == Kind::Invoke;
-        // In a history of completions only, each operation has one line.
+        // In a history without invocations, each operation is a single line.
         if !has_invocations {
             open.insert(process, said.clone());
         }
         if entry.kind == Kind::Invoke {
             if open.insert(process, said).is_some() {
-                return Ok(Err(format!("process {process} does two things at once")));
+                return Ok(Err(format!("process {process} has two concurrent operations")));
             }
             continue;
         }
         let Some(mut asked) = open.remove(&process) else {
             return Ok(Err(format!(
-                "process {process} completes what it did not invoke"
+                "process {process} completes an operation that it did not invoke"
             )));
         };
-        // Some clients record the function only at the end, also for unknown outcomes.
+        // Some clients record the function only on completion, even for indeterminate operations.
         asked.function = asked.function.or(said.function);
         match entry.kind {
             Kind::Ok => ways.add(model, &asked, Some(&said), None),
-            // A failed operation still shows how values are meant.
+            // A failed operation still shows how to interpret the values.
             Kind::Fail if model == "multi-register" => {}
             Kind::Fail => ways.open.retain(|&(way, _)| {
                 let makes_sense = split(way, model, &asked, Some(&said), false).is_some();
                 if !makes_sense {
-                    ways.reason = format!("event {} has no key as others have", asked.place);
+                    ways.reason = format!("event {} has no key, but other events do", asked.place);
                 }
                 makes_sense
             }),
@@ -256,7 +257,8 @@ impl History {
             .collect();
     }
 
-    /// If the store chooses the written values, a pending write may have written any value.
+    /// Drops pending writes of `nil`. If the store chooses the written values, such a write may have written
+    /// anything.
     fn forget_unsaid(&mut self) {
         let nothing = [
             Effect::Write(NIL),
@@ -268,7 +270,7 @@ impl History {
         }
     }
 
-    /// If no list was put into a queue, a dequeue of a list took its elements, one after the other.
+    /// Splits each dequeue of a list into consecutive dequeues of its elements, unless lists were enqueued.
     fn take_batches_apart(&mut self) {
         let values = &mut self.values;
         let list = |values: &Numbers, number: Number| {
@@ -304,13 +306,13 @@ impl History {
         }
     }
 
-    /// A drain without a final answer may have taken everything.
+    /// Adds pending dequeues for drains without a final response, which may have taken every value.
     fn give_open_drains(&mut self) {
         self.open_drains
             .sort_unstable_by_key(|&(_, place, _)| place);
         let mut given: Vec<Number> = Vec::new();
         for (key, invoked, took) in std::mem::take(&mut self.open_drains) {
-            // An earlier drain that may take any value can take whatever this one could.
+            // An earlier drain that may take any value can also take whatever this one could.
             if given.contains(&key) {
                 continue;
             }
@@ -332,7 +334,7 @@ impl History {
         }
     }
 
-    /// Splits a drain into dequeues: one for each value, in order, and one that found the queue empty.
+    /// Splits a drain into one dequeue per value, in order, followed by a dequeue that finds the queue empty.
     fn drain(
         &mut self,
         key: Number,
@@ -351,7 +353,7 @@ impl History {
         let operation = |nth: u32, did: Effect| Operation {
             invoked: asked.place,
             nth,
-            // The listed values were taken at some time.
+            // The listed values were definitely taken, even if the drain never completed.
             completed: completed.or(Some(u64::MAX)),
             ok: true,
             did,
@@ -368,7 +370,7 @@ impl History {
 }
 
 impl History {
-    /// Adds an operation: request, answer, and the values listed where the answer may not be final.
+    /// Adds an operation, given its request, its response, and any indeterminate completion that lists values.
     fn add(
         &mut self,
         model: &str,
@@ -377,11 +379,11 @@ impl History {
     ) -> Result<(), String> {
         let name = match (asked.function, model) {
             (Some(name), _) => name,
-            // The steps of transactions have the functions.
+            // In a transaction, each step has its own function.
             (None, "multi-register") => known::READ,
             _ => return Err(format!("event {} has no :f", asked.place)),
         };
-        let unknown = || format!("event {} asks for nothing that a {model} has", asked.place);
+        let unknown = || format!("event {} is not a {model} operation", asked.place);
         let swapped = answer.and_then(|answer| answer.swapped);
         let (key, input, seen) = match model {
             "multi-register" => (Value::NIL, asked.value(), answer.map(EntryData::value)),
@@ -397,10 +399,10 @@ impl History {
         let final_answer = seen.filter(|_| answer.is_some());
         let answered = answers::answer(model, name, input, final_answer, is_status);
         let (answer, input) = match answered {
-            Answer::Nothing => return Ok(()),
-            Answer::Perhaps => (None, input),
-            Answer::Done => (answer, input),
-            Answer::Chose(value) => {
+            Response::Rejected => return Ok(()),
+            Response::Indeterminate => (None, input),
+            Response::Done => (answer, input),
+            Response::Chosen(value) => {
                 self.has_chosen = true;
                 (answer, value)
             }
@@ -414,7 +416,7 @@ impl History {
         let value = |values: &mut Numbers| values.number(input);
         let ok = answer.is_some();
         let whole = |value: Value<'_>| value.int().ok_or_else(unknown);
-        // A set or counter may be missing until its first addition.
+        // A set or counter may be `nil` until its first addition.
         let count = |value: Value<'_>| if value.is_nil() { Ok(0) } else { whole(value) };
         let said = match seen.map(Value::token) {
             Some(Token::Bool(said)) => Some(said),
@@ -497,7 +499,7 @@ impl History {
             }
             _ => return Err(unknown()),
         };
-        // A pending read shows nothing.
+        // A pending read imposes no constraint.
         let Some(did) = did else { return Ok(()) };
         self.parts.entry(key).or_default().push(Operation {
             invoked: asked.place,
@@ -511,7 +513,7 @@ impl History {
 }
 
 impl History {
-    /// Splits sets and queues by element, unless a read shows the whole.
+    /// Splits sets and queues by element, unless an operation observes the entire object.
     fn split(&mut self) {
         let mut whole = self.parts.values().flatten();
         let element = |did: &Effect| match did {
@@ -542,7 +544,7 @@ impl History {
 }
 
 impl History {
-    /// Splits registers that no transaction connects.
+    /// Splits the registers into groups that share no transaction.
     fn split_registers(&mut self) {
         let Some(whole) = self.parts.get_mut(&NIL) else {
             return;
@@ -562,8 +564,8 @@ impl History {
 
 type Steps = Vec<(bool, Number, Number)>;
 
-/// The steps of a transaction; the inner `None`: it wrote nothing, and its reads are unknown. The keys
-/// belong to one object, which `field` names, or the value before the steps.
+/// Returns the steps of a transaction. The inner `None` means that it wrote nothing and its reads are unknown. The
+/// keys belong to the object named by `field` or by the value that precedes the steps.
 fn transaction(
     values: &mut Numbers,
     field: Option<Value<'_>>,

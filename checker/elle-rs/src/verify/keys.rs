@@ -1,7 +1,7 @@
-//! Finds the object of an operation, with the verifier's own reading of keys.
+//! Determines which object an operation uses, independently of the checkers.
 //!
-//! Either a key has a field, or all values of the history are `[key value]`, or there are no keys. To tell
-//! the last two apart, both are tried: one of them contradicts some operation.
+//! A history has a key field, or wraps every value as `[key value]`, or has no keys. To distinguish the last two
+//! cases, the verifier tries both and drops the one that contradicts an operation.
 
 use crate::history::stream::{Shape, Symbol, Token, Value, known};
 
@@ -13,7 +13,7 @@ pub(super) struct EntryData {
     pub key: Option<Vec<Token>>,
     pub value: Vec<Token>,
     pub swapped: Option<bool>,
-    /// Whether the value is only a word such as `ok`.
+    /// Whether the value is just a status such as `ok`.
     pub is_status: bool,
 }
 
@@ -26,7 +26,7 @@ impl EntryData {
         self.key.as_deref().map(Value::over)
     }
 
-    /// Joins the last two parts of an update that is written `[key old new]`.
+    /// Rewrites an update of the form `[key old new]` as `[key [old new]]`.
     pub fn with_pairs(mut self) -> EntryData {
         let updates = matches!(self.function, Some(known::CAS | known::SWAP));
         let is_list = matches!(self.value.first(), Some(Token::Open(Shape::Sequence, _)));
@@ -41,7 +41,7 @@ impl EntryData {
     }
 }
 
-/// The object of a transaction, if the history names one, and the steps.
+/// Returns the object of a transaction, if the history specifies one, and its steps.
 pub(super) fn object_and_steps<'a>(
     field: Option<Value<'a>>,
     said: Value<'a>,
@@ -74,7 +74,8 @@ pub(super) enum ValueForm {
     Alone,
 }
 
-/// A reading of the values: whether they contain keys, and whether they are `[version value]`.
+/// An interpretation of a history's values: whether they contain keys, and whether they have the form
+/// `[version value]`.
 #[derive(Clone, Copy)]
 pub(super) struct Interpretation {
     pub meant: ValueForm,
@@ -85,7 +86,7 @@ const fn way(meant: ValueForm, versions: bool) -> Interpretation {
     Interpretation { meant, versions }
 }
 
-/// All readings. Only registers have versions; with several registers, keys stand in the steps.
+/// All interpretations. Only registers have versions. In `multi-register`, the keys are in the steps.
 pub(super) const WAYS: [Interpretation; 4] = [
     way(ValueForm::Alone, false),
     way(ValueForm::WithKeys, false),
@@ -93,11 +94,11 @@ pub(super) const WAYS: [Interpretation; 4] = [
     way(ValueForm::Alone, true),
 ];
 
-/// The key of an operation, the request without it, and the answer.
+/// The key of an operation, its request without the key, and its response.
 pub(super) type Split<'a> = (Value<'a>, Value<'a>, Option<Value<'a>>);
 
-/// Splits an operation and returns whether its answer has a version; `None` if this reading contradicts it.
-/// `is_final`: the operation was acknowledged.
+/// Splits an operation and returns whether its response has a version. Returns `None` if the operation contradicts
+/// this interpretation. `is_final` is whether the operation was acknowledged.
 pub(super) fn split<'a>(
     way: Interpretation,
     model: &str,
@@ -159,11 +160,11 @@ fn split_key<'a>(
         let names_a_key = match (name, input.pair()) {
             (Some(known::GET), None) => is_map && is_alone && output != Some(input),
             (Some(known::DELETE), None) => is_map && is_alone,
-            // Values that are pairs are compared with pairs, or with `nil`.
+            // If values are pairs, the expected value is also a pair, or `nil`.
             (Some(known::CAS), Some([first, second])) => {
                 second.pair().is_some() && first.pair().is_none() && !first.is_nil()
             }
-            // The answer repeats the request, except for the second half.
+            // The response repeats the key of the request and replaces its second half.
             (Some(known::ADD | known::REMOVE | known::CONTAINS), Some([first, second])) => {
                 let told = output.and_then(Value::pair);
                 told.is_some_and(|[same, said]| {
@@ -204,7 +205,7 @@ fn split_key<'a>(
     };
     match (is_whole, front == key) {
         (true, true) => Some((key, rest, Some(back))),
-        // An answer always has the requested key.
+        // A response always has the key that was requested.
         (true, false) if brings_nothing && is_final => None,
         _ => Some((key, rest, output)),
     }

@@ -1,9 +1,11 @@
-//! Checks verdicts by their certificates and the history. Apart from the reader of histories and the format
-//! of certificates, this module shares no code with the checkers. It interprets entries with code of its
-//! own on purpose: only independent code finds a mistake in how a checker understands a history.
+//! Verifies a verdict, given its certificate and the history.
 //!
-//! A witness is replayed and a pattern of values checked in linear time; the result of a search is searched
-//! again, by a plain search. Transactions have their own checks.
+//! This module shares only the history reader and the certificate format with the checkers. It deliberately
+//! interprets entries with its own code, because only an independent implementation can catch a checker that misreads
+//! a history.
+//!
+//! Replaying a witness and checking a pattern of values take linear time. A violation that was found by search is
+//! confirmed by a simpler search. Transactions have separate checks.
 
 mod answers;
 mod appends;
@@ -26,23 +28,23 @@ use crate::history::stream::{ReadError, Reader, order};
 use history::History;
 use operation::Operation;
 
-/// The reason why a certificate is not accepted.
+/// The reason why a certificate was rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
     /// The history can't be read.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The certificate does not show its verdict.
+    /// The certificate does not prove its verdict.
     #[error("the certificate does not hold: {0}")]
     Refuted(String),
 }
 
-/// The result of a verification.
+/// The result of a successful verification.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verified {
     /// The verdict, `valid` or `violated`.
     pub verdict: String,
-    /// The evidence that was checked, in words.
+    /// A human-readable description of the evidence that was checked.
     pub rests_on: String,
 }
 
@@ -65,7 +67,7 @@ fn verify_as_given(certificate: &Certificate, reader: Reader) -> Result<Verified
         }),
         crate::coordination::KIND => coordination::verify(certificate, reader),
         crate::workloads::KIND => workloads::verify(certificate, reader),
-        other => Err(refuted(format!("its kind, {other:?}, is not known"))),
+        other => Err(refuted(format!("unknown certificate kind {other:?}"))),
     }
 }
 
@@ -74,7 +76,7 @@ fn same_length(certificate: &Certificate, entries: u64) -> Result<(), VerifyErro
         return Ok(());
     }
     Err(VerifyError::Refuted(format!(
-        "it is about a history of {} entries, and this one has {entries}",
+        "the certificate's entry count is {}, but the history's is {entries}",
         certificate.entries
     )))
 }
@@ -89,15 +91,15 @@ fn verify_linearizability(
         _ => reader,
     };
     let histories = history::read(reader, certificate)?.map_err(refuted)?;
-    // Several readings of the values are possible, and the certificate is of one of them.
-    let mut verified = Err(refuted("its values make no sense".to_owned()));
+    // The values may have several interpretations. The certificate has to hold for one of them.
+    let mut verified = Err(refuted("the history's values can't be interpreted".to_owned()));
     for history in &histories {
         same_length(certificate, history.entries)?;
         verified = match certificate.verdict.as_str() {
-            "valid" if history.torn => Err("the history is torn".to_owned()),
+            "valid" if history.torn => Err("the history is truncated".to_owned()),
             "valid" => verify_valid(certificate, history),
             "violated" => verify_violated(certificate, history),
-            other => Err(format!("its verdict, {other:?}, is none")),
+            other => Err(format!("unknown verdict {other:?}")),
         }
         .map_err(refuted);
         if verified.is_ok() {
@@ -122,38 +124,38 @@ fn verify_valid(certificate: &Certificate, history: &History) -> Result<Verified
     keys.sort();
     keys.dedup();
     if keys.len() != certified {
-        return Err("a key stands in it twice".to_owned());
+        return Err("a key appears twice in the certificate".to_owned());
     }
-    // A part without answered operations needs no witness.
+    // A part without acknowledged operations needs no witness.
     let needed = history
         .parts()
         .filter(|operations| operations.iter().any(|op| op.ok));
     let without = needed.count().saturating_sub(certified);
     if without > 0 {
-        return Err(format!("{without} keys of the history have no witness"));
+        let keys = plural(without, "key");
+        return Err(format!("the certificate has no witness for {keys}"));
     }
     if !vacuous::says_something(history, history.initial) {
-        return Err("the history says nothing of what the store held".to_owned());
+        return Err("no operation in the history observed any stored data".to_owned());
     }
+    let replayed: usize = certificate
+        .parts
+        .iter()
+        .filter_map(|part| part.witness.as_ref())
+        .map(Vec::len)
+        .sum();
+    let operations = plural(replayed, "operation");
     Ok(Verified {
         verdict: "valid".to_owned(),
-        rests_on: format!(
-            "replayed {} operations in the order of their witnesses, key by key",
-            certificate
-                .parts
-                .iter()
-                .filter_map(|part| part.witness.as_ref())
-                .map(Vec::len)
-                .sum::<usize>()
-        ),
+        rests_on: format!("replayed {operations} in witness order, key by key"),
     })
 }
 
 fn verify_violated(certificate: &Certificate, history: &History) -> Result<Verified, String> {
     let [part] = &certificate.parts[..] else {
-        return Err("a violation is shown by one part".to_owned());
+        return Err("a violation must have exactly one part".to_owned());
     };
-    let proof = part.proof.as_ref().ok_or("its part has no proof")?;
+    let proof = part.proof.as_ref().ok_or("the violated part has no proof")?;
     let operations = history
         .part(part.key.as_deref())
         .ok_or_else(|| format!("the history has no key {:?}", part.key))?;
@@ -170,13 +172,13 @@ fn verify_violated(certificate: &Certificate, history: &History) -> Result<Verif
     })
 }
 
-/// Finds the operation invoked at a place; for a drain, its first dequeue.
+/// Returns the position of the operation invoked at event `place`. For a drain, this is its first dequeue.
 fn at(operations: &[Operation], place: u64) -> Result<usize, String> {
     let at = operations.partition_point(|operation| operation.invoked < place);
     match operations.get(at) {
         Some(operation) if operation.invoked == place => Ok(at),
         _ => Err(format!(
-            "event {place} invokes nothing there that took effect"
+            "event {place} does not invoke an operation on this key that took effect"
         )),
     }
 }
@@ -186,7 +188,8 @@ fn is_drain(operations: &[Operation], first: usize) -> bool {
     next.is_some_and(|next| next.invoked == operations[first].invoked)
 }
 
-/// All dequeues of the drain that begins with this operation; any other operation alone.
+/// Returns the range of a drain's dequeues, given the first. For any other operation, the range contains only that
+/// operation.
 fn pieces(operations: &[Operation], first: usize) -> std::ops::Range<usize> {
     let place = operations[first].invoked;
     let more = operations[first..].iter();
@@ -199,6 +202,12 @@ fn before(first: &Operation, then: &Operation) -> bool {
         .is_some_and(|completed| completed < then.invoked)
 }
 
+/// Formats a count with a regular noun, such as `1 key` or `2 keys`.
+fn plural(count: usize, noun: &str) -> String {
+    let suffix = if count == 1 { "" } else { "s" };
+    format!("{count} {noun}{suffix}")
+}
+
 fn unknown(pattern: &str) -> String {
-    format!("{pattern:?} is no pattern of this model, or it has other operations")
+    format!("{pattern:?} is not a pattern of this model, or requires different operations")
 }

@@ -1,5 +1,5 @@
-//! Checks patterns that no order of a queue or lock allows. [`crate::certificate`] describes them;
-//! [`super::growing`] checks those of sets and counters.
+//! Verifies the patterns that prove a queue or lock history non-linearizable. [`crate::certificate`] describes them,
+//! and [`super::growing`] verifies those of sets and counters.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -8,7 +8,7 @@ use super::operation::{Effect, Number, Operation};
 use super::{Certificate, Proof, at, before, growing, pieces, unknown};
 use crate::history::stream::Value;
 
-/// Whether this module has the patterns of a model.
+/// Returns whether this module handles the patterns of a model.
 pub(super) fn has(model: &str) -> bool {
     matches!(
         model,
@@ -45,20 +45,20 @@ pub(super) fn refute(
         }
     };
     match refuted {
-        true => Ok(format!("{pattern}: the values and times are as it says")),
+        true => Ok(format!("{pattern}: the values and times match the certificate")),
         false => Err(format!(
-            "the operations named do not make the pattern {pattern:?}"
+            "the listed operations do not form the pattern {pattern:?}"
         )),
     }
 }
 
 fn named(ids: &[Option<usize>]) -> Result<Vec<usize>, String> {
     let whole: Option<Vec<usize>> = ids.iter().copied().collect();
-    let whole = whole.ok_or("the beginning has no part in this pattern")?;
+    let whole = whole.ok_or("this pattern can't refer to the initial state")?;
     let distinct: FxHashSet<usize> = whole.iter().copied().collect();
     match distinct.len() == whole.len() {
         true => Ok(whole),
-        false => Err("an operation is named twice".to_owned()),
+        false => Err("an operation is listed twice".to_owned()),
     }
 }
 
@@ -69,7 +69,7 @@ struct Queue<'a> {
     operations: &'a [Operation],
     puts: FxHashMap<Number, Vec<usize>>,
     takes: FxHashMap<Number, Vec<usize>>,
-    /// The sorted invocations of unanswered dequeues.
+    /// The sorted invocation indexes of the indeterminate dequeues.
     unseen: Vec<u64>,
 }
 
@@ -94,22 +94,22 @@ impl<'a> Queue<'a> {
         queue
     }
 
-    /// The value of an enqueue, if no other operation puts it too.
+    /// Returns the value of an enqueue, or an error if another operation enqueues the same value.
     fn put(&self, id: usize) -> Result<Number, String> {
         match self.operations[id].did {
             Effect::Enqueue(value) if self.puts[&value].len() == 1 => Ok(value),
-            _ => Err("what should be the one enqueue of a value is not".to_owned()),
+            _ => Err("the proof expects the only enqueue of a value but refers to another operation".to_owned()),
         }
     }
 
     fn take(&self, id: usize) -> Result<Number, String> {
         match self.operations[id].did {
             Effect::Dequeue(Some(value)) => Ok(value),
-            _ => Err("what should be a dequeue of a value is not".to_owned()),
+            _ => Err("the proof expects the dequeue of a value but refers to another operation".to_owned()),
         }
     }
 
-    /// The dequeue of this value in a drain, or the single dequeue.
+    /// Returns the dequeue of `value` in the drain that starts at `first`, or else `first` itself.
     fn of_value(&self, first: usize, value: Number) -> usize {
         let takes = self.takes.get(&value).into_iter().flatten().copied();
         let mut same = takes.filter(|&id| self.place(id) == self.place(first));
@@ -120,7 +120,7 @@ impl<'a> Queue<'a> {
         self.operations[id].invoked
     }
 
-    /// Whether both dequeues are of one drain and this one is later.
+    /// Returns whether both dequeues belong to the same drain and `id` is the later one.
     fn is_later(&self, id: usize, than: usize) -> bool {
         self.place(id) == self.place(than) && self.operations[id].nth > self.operations[than].nth
     }
@@ -165,8 +165,8 @@ impl<'a> Queue<'a> {
         }
     }
 
-    /// Checks that all of `stayed` were put in before `put` began, and that not all of them can have been
-    /// taken when `take` had completed.
+    /// Checks that every value in `stayed` was enqueued before `put` started, and that at least one of them must
+    /// still have been in the queue when `take` completed.
     fn overtaken(&self, put: usize, take: usize, stayed: &[usize]) -> Result<bool, String> {
         if self.put(put)? != self.take(take)? {
             return Ok(false);
@@ -189,8 +189,8 @@ impl<'a> Queue<'a> {
         Ok(one_is_taken_later || unseen < stayed.len())
     }
 
-    /// Checks that at every moment at which the culprit can take effect, one of `there` is in the queue and
-    /// makes it impossible.
+    /// Checks that whenever the culprit could take effect, one of the values in `there` is in the queue and makes its
+    /// result impossible.
     fn never_free(
         &self,
         culprit: usize,
@@ -204,7 +204,7 @@ impl<'a> Queue<'a> {
             Effect::Dequeue(None) => {}
             Effect::Dequeue(Some(value)) if self.model == "priority-queue" => {
                 let [put] = self.puts.get(&value).map_or(&[][..], |puts| puts) else {
-                    return Err("its value was put in more than once, or never".to_owned());
+                    return Err("the dequeued value was enqueued more than once, or never".to_owned());
                 };
                 now = now.max(self.operations[*put].invoked);
                 greater_than = number(value);
@@ -216,7 +216,7 @@ impl<'a> Queue<'a> {
             let value = self.put(id)?;
             let start = self.operations[id]
                 .completed
-                .ok_or("what nobody knows to have happened is named")?;
+                .ok_or("the proof refers to an indeterminate enqueue")?;
             if greater_than.is_some_and(|than| number(value).is_none_or(|here| here <= than)) {
                 return Ok(false);
             }
@@ -228,14 +228,14 @@ impl<'a> Queue<'a> {
             intervals.push((start, until));
         }
         intervals.sort_unstable();
-        let end = operation.completed.ok_or("it never completed")?;
+        let end = operation.completed.ok_or("the dequeue never completed")?;
         let mut intervals = intervals.into_iter().peekable();
         let mut reached = now;
         while now <= end {
             while let Some((_, until)) = intervals.next_if(|&(start, _)| start < now) {
                 reached = reached.max(until);
             }
-            // If intervals only touch, the moment between them is free.
+            // If two intervals only touch, the dequeue can take effect between them.
             if reached <= now {
                 return Ok(false);
             }
@@ -244,12 +244,12 @@ impl<'a> Queue<'a> {
         Ok(true)
     }
 
-    /// Ranks the enqueues of values without a known dequeue, by completion.
+    /// Ranks the enqueues of values without a known dequeue by completion time.
     fn ranks(&self) -> Result<FxHashMap<usize, usize>, String> {
         let mut left = Vec::new();
         for (value, puts) in &self.puts {
             let &[put] = &puts[..] else {
-                return Err("a value was put in more than once".to_owned());
+                return Err("a value was enqueued more than once".to_owned());
             };
             if let Some(completed) = self.operations[put].completed
                 && !self.takes.contains_key(value)
@@ -264,9 +264,11 @@ impl<'a> Queue<'a> {
             .collect())
     }
 
-    /// The time until which a value is certainly present. A value without a known dequeue may have been
-    /// taken by an unanswered one: in a priority queue by any of them, else the first value by the first of
-    /// them. Any other assignment leaves values present for longer.
+    /// Returns the time until which a value is definitely in the queue.
+    ///
+    /// A value without a known dequeue may have been taken by an indeterminate one. In a priority queue, any of them
+    /// may have taken it. Otherwise, the nth such value is assigned to the nth indeterminate dequeue, because any
+    /// other assignment keeps values in the queue for longer.
     fn until(&self, value: Number, put: usize, ranks: &FxHashMap<usize, usize>) -> u64 {
         let takes = self.takes.get(&value).into_iter().flatten();
         if let Some(&first) = takes.min_by_key(|&&id| self.operations[id].invoked) {
@@ -281,17 +283,17 @@ impl<'a> Queue<'a> {
     }
 }
 
-/// Checks that too many acquires, or releases, lie in one time window. Between two acquires there is a
-/// release, between two releases an acquire, and before the first release an acquire.
+/// Checks that a time window contains too many acquires or too many releases. Acquires and releases must alternate,
+/// starting with an acquire.
 fn crowded(operations: &[Operation], ids: &[Option<usize>]) -> Result<bool, String> {
     let from_beginning = ids.first() == Some(&None);
     let within = named(&ids[usize::from(from_beginning)..])?;
-    let &first = within.first().ok_or("no operation is named")?;
+    let &first = within.first().ok_or("the proof lists no operations")?;
     let acquires = operations[first].did == Effect::Acquire;
     let mut window = (u64::MAX, 0);
     for &id in &within {
         let operation = &operations[id];
-        let completed = operation.completed.ok_or("one never completed")?;
+        let completed = operation.completed.ok_or("a listed operation never completed")?;
         if (operation.did == Effect::Acquire) != acquires {
             return Ok(false);
         }

@@ -1,28 +1,28 @@
-//! Operations, as the verifier sees them.
+//! The verifier's representation of operations.
 
-/// The number of a value.
+/// The number that identifies an interned value.
 pub(super) type Number = u32;
 
 /// The number of `nil`.
 pub(super) const NIL: Number = 0;
 
-/// The effect of an operation, as its answer shows it.
+/// The effect of an operation, according to its response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Effect {
     /// Read a value.
     Read(Number),
     Write(Number),
-    /// Replaced the first value by the second.
+    /// Replaced the first value with the second.
     Update(Number, Number),
-    /// Found another value.
+    /// A compare-and-set that did not find this expected value.
     Refused(Number),
     Append(Number),
     Delete,
-    /// (is it a write, key, value).
+    /// Holds (is write, key, value) for each step.
     Transaction(Vec<(bool, Number, Number)>),
     Acquire,
     Release,
-    /// Added an element; whether the answer shows that it was missing.
+    /// Added an element. The flag is set if the response shows that the element was absent.
     Insert(Number, bool),
     Remove(Number),
     Contains(Number, bool),
@@ -34,13 +34,13 @@ pub(super) enum Effect {
     DequeueUnseen,
     /// Added to a counter.
     Plus(i64),
-    /// Added to a counter that then had the second number.
+    /// Added the first number to a counter, which resulted in the second.
     PlusTo(i64, i64),
     Count(i64),
 }
 
 impl Effect {
-    /// Whether the operation never changes the state.
+    /// Returns whether the operation is read-only.
     pub fn looks(&self) -> bool {
         match self {
             Effect::Read(_)
@@ -59,7 +59,7 @@ pub(super) struct Operation {
     pub invoked: u64,
     /// The number of earlier dequeues in the same drain.
     pub nth: u32,
-    /// `None` if the operation is pending.
+    /// The index of the completion event, or `None` if the operation is pending.
     pub completed: Option<u64>,
     pub ok: bool,
     pub did: Effect,

@@ -13,7 +13,7 @@ use crate::history::stream::{Token, Value};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Object {
     Register(Number),
-    /// A key of a map: missing, or a text.
+    /// A map entry, which is either absent or a string.
     Text(Option<Vec<u8>>),
     Registers(BTreeMap<Number, Number>),
     Lock(bool),
@@ -26,7 +26,7 @@ pub(super) enum Object {
     Greatest(BTreeMap<i64, usize>),
 }
 
-/// The initial state of a model's object.
+/// Returns the initial state of a model's object.
 pub(super) fn object(certificate: &Certificate, history: &History) -> Result<Object, String> {
     Ok(match certificate.model.as_str() {
         "register" | "cas-register" => Object::Register(history.initial),
@@ -38,11 +38,12 @@ pub(super) fn object(certificate: &Certificate, history: &History) -> Result<Obj
         "fifo-queue" => Object::Fifo(VecDeque::new()),
         "unordered-queue" => Object::Bag(BTreeMap::new()),
         "priority-queue" => Object::Greatest(BTreeMap::new()),
-        other => return Err(format!("its model, {other:?}, is not known")),
+        other => return Err(format!("unknown model {other:?}")),
     })
 }
 
-/// Replays a witness. It must contain each answered operation once, respect real time, and explain every answer.
+/// Replays a witness, which must contain each acknowledged operation once, respect real time, and explain every
+/// response.
 pub(super) fn replay(
     certificate: &Certificate,
     history: &History,
@@ -58,23 +59,23 @@ pub(super) fn replay(
     for (now, &place) in witness.iter().enumerate() {
         let mut id = at(operations, place)?;
         if is_drain(operations, id) {
-            // A drain has one place for each of its dequeues.
+            // A drain appears in the witness once for each of its dequeues.
             let nth = drained.entry(place).or_default();
             id += std::mem::replace(nth, *nth + 1);
         }
         let operation = operations
             .get(id)
             .filter(|operation| operation.invoked == place)
-            .ok_or_else(|| format!("event {place} stands in the witness too often"))?;
+            .ok_or_else(|| format!("event {place} appears too often in the witness"))?;
         if std::mem::replace(&mut used[id], true) {
-            return Err(format!("event {place} stands in the witness twice"));
+            return Err(format!("event {place} appears twice in the witness"));
         }
         if operation
             .completed
             .is_some_and(|completed| completed < latest)
         {
             return Err(format!(
-                "event {place} had completed before one that stands earlier began"
+                "event {place} completed before an operation earlier in the witness started"
             ));
         }
         latest = latest.max(operation.invoked);
@@ -84,12 +85,12 @@ pub(super) fn replay(
         };
         if !went {
             return Err(format!(
-                "event {place} cannot have come back as it did there"
+                "the response to event {place} is impossible at its position in the witness"
             ));
         }
     }
     if !unseen.settle(false) {
-        return Err("a dequeue that was never answered had nothing to take".to_owned());
+        return Err("an indeterminate dequeue in the witness has no value to take".to_owned());
     }
     match operations
         .iter()
@@ -97,7 +98,7 @@ pub(super) fn replay(
         .find(|(operation, used)| operation.ok && !**used)
     {
         Some((operation, _)) => Err(format!(
-            "event {} is missing in the witness",
+            "event {} is missing from the witness",
             operation.invoked
         )),
         None => Ok(()),
@@ -108,7 +109,7 @@ pub(super) fn text(history: &History, number: Number) -> Vec<u8> {
     let value = Value::over(&history.values.all[number as usize]);
     match value.token() {
         Token::Text(text) => history.symbols.spelling(text).as_bytes().to_vec(),
-        // No text begins with these bytes.
+        // 0xff never occurs in UTF-8, so this can't collide with a string.
         _ => [
             b"\xff",
             value.display(&history.symbols).to_string().as_bytes(),
@@ -117,7 +118,7 @@ pub(super) fn text(history: &History, number: Number) -> Vec<u8> {
     }
 }
 
-/// A missing key reads as `nil` or as an empty text.
+/// Returns whether a map entry matches a value. An absent key reads as `nil` or as the empty string.
 fn text_is(now: &Option<Vec<u8>>, history: &History, number: Number) -> bool {
     match now {
         None => number == NIL || text(history, number).is_empty(),
@@ -125,7 +126,7 @@ fn text_is(now: &Option<Vec<u8>>, history: &History, number: Number) -> bool {
     }
 }
 
-/// Applies an operation, if its answer is possible in this state.
+/// Applies an operation. Returns `false` if its response is impossible in this state.
 pub(super) fn step(object: &mut Object, did: &Effect, history: &History, initial: Number) -> bool {
     let int = |number: Number| Value::over(&history.values.all[number as usize]).int();
     match (object, did) {
@@ -233,13 +234,13 @@ pub(super) fn step(object: &mut Object, did: &Effect, history: &History, initial
     }
 }
 
-/// An unordered queue with unanswered dequeues of unknown values. These get their values when the queue is
-/// found empty, and at the end.
+/// An unordered queue in which indeterminate dequeues take unknown values. Their values are assigned when the queue
+/// is found empty, and at the end of the witness.
 #[derive(Default)]
 struct Unseen {
-    /// The positions of the enqueues of each value that is left.
+    /// For each remaining value, the positions of its enqueues in the witness.
     left: BTreeMap<Number, Vec<usize>>,
-    /// The positions of the unanswered dequeues.
+    /// The positions of the indeterminate dequeues in the witness.
     taken: Vec<usize>,
 }
 
@@ -250,7 +251,7 @@ impl Unseen {
                 self.left.entry(*value).or_default().push(now);
                 true
             }
-            // Takes the latest copy, which leaves the most to unanswered dequeues.
+            // Taking the newest copy leaves the most choices for indeterminate dequeues.
             Effect::Dequeue(Some(value)) => self.left.get_mut(value).and_then(Vec::pop).is_some(),
             Effect::Dequeue(None) => self.settle(true),
             Effect::DequeueUnseen => {
@@ -261,8 +262,8 @@ impl Unseen {
         }
     }
 
-    /// Assigns an earlier value to each unanswered dequeue; returns whether that is possible and
-    /// (`to_nothing`) empties the queue.
+    /// Assigns a previously enqueued value to each indeterminate dequeue, and returns whether that is possible. With
+    /// `to_nothing`, the assignment must also empty the queue.
     fn settle(&mut self, to_nothing: bool) -> bool {
         let mut left: Vec<usize> = std::mem::take(&mut self.left)
             .into_values()

@@ -1,23 +1,25 @@
-//! A plain breadth-first search that confirms that conflicting operations have no order. The problem is
-//! co-NP-complete in general, so the work is limited: a proof that needs more is not accepted.
+//! A simple breadth-first search that confirms that conflicting operations have no valid order. The problem is
+//! co-NP-complete in general, so the search is bounded, and a proof that exceeds the bound is rejected.
 
 use std::collections::HashSet;
 
 use super::history::History;
 use super::operation::{Effect, Operation};
 use super::replay::{self, Object};
-use super::{Certificate, Proof, at, pieces};
+use super::{Certificate, Proof, at, pieces, plural};
 
-/// The limit of situations in a search.
+/// The maximum number of states that a search visits.
 const WAYS_MAX: usize = 5_000_000;
 
-/// The open operations that have taken effect, in order of their numbers, and the state.
-type Way = (Vec<usize>, Object);
+/// A search state: the sorted open operations that have taken effect, and the state of the object.
+type SearchState = (Vec<usize>, Object);
 
-/// Checks the proof of a search. The first operation is the one that can't return. All other updates
-/// invoked before it returned must be named, except those on values that no named operation uses. (If all
-/// operations have an order, so have the rest without reads, without operations invoked later, and without
-/// all operations of a value.)
+/// Verifies a proof that was found by search.
+///
+/// The first operation of the proof is the one with the impossible response. The proof must list every other update
+/// that was invoked before that response, except updates of values that no listed operation uses. This is sound
+/// because a linearizable history stays linearizable if reads, later operations, or all operations on a value are
+/// removed.
 pub(super) fn refute(
     certificate: &Certificate,
     history: &History,
@@ -25,7 +27,7 @@ pub(super) fn refute(
     proof: &Proof,
 ) -> Result<String, String> {
     let places: Option<Vec<u64>> = proof.ops.iter().copied().collect();
-    let places = places.ok_or("a place is missing")?;
+    let places = places.ok_or("the proof has an empty event index")?;
     let mut named = places
         .iter()
         .map(|&place| at(operations, place).map(|first| pieces(operations, first)))
@@ -33,10 +35,10 @@ pub(super) fn refute(
         .into_iter()
         .flatten()
         .collect::<Vec<usize>>();
-    let culprit = *named.first().ok_or("no operation is named")?;
+    let culprit = *named.first().ok_or("the proof lists no operations")?;
     let end = operations[culprit]
         .completed
-        .ok_or("the first operation never returned")?;
+        .ok_or("the first operation of the proof never completed")?;
     named.sort_unstable();
     named.dedup();
     let left_out: Vec<&Operation> = (0..)
@@ -56,20 +58,21 @@ pub(super) fn refute(
         && !is_apart(&certificate.model, &left_out, &named)
     {
         return Err(format!(
-            "event {}, which may matter, is left out",
+            "the proof omits event {}, which may affect the result",
             first.invoked
         ));
     }
     let count = named.len();
     match is_possible(certificate, history, &named, end)? {
-        true => Err("the operations have an order".to_owned()),
+        true => Err("the operations have a valid order".to_owned()),
         false => Ok(format!(
-            "searched {count} operations anew: they have no order"
+            "an independent search of {} found no valid order",
+            plural(count, "operation")
         )),
     }
 }
 
-/// Whether the omitted operations are all those of some values: no named operation uses one of these.
+/// Returns whether the omitted operations only involve values that no listed operation uses.
 fn is_apart(model: &str, left_out: &[&Operation], named: &[&Operation]) -> bool {
     let mut gone: HashSet<u32> = HashSet::new();
     let queue = match model {
@@ -90,15 +93,15 @@ fn is_apart(model: &str, left_out: &[&Operation], named: &[&Operation]) -> bool 
         (false, Effect::Update(old, new)) => stays(old) && stays(new),
         (true, Effect::Enqueue(value) | Effect::Dequeue(Some(value))) => stays(value),
         (true, Effect::Dequeue(None)) => true,
-        // An unanswered dequeue may have taken an omitted value. Then it takes none here, which is possible
-        // if it never completed.
+        // An indeterminate dequeue may have taken an omitted value. It then takes nothing in the reduced history,
+        // which is possible only if it never completed.
         (true, Effect::DequeueUnseen) => operation.completed.is_none(),
         _ => false,
     };
     named.iter().all(known)
 }
 
-/// Whether all operations that return by `end` can return their answers.
+/// Returns whether some order explains the responses of all operations that complete by `end`.
 fn is_possible(
     certificate: &Certificate,
     history: &History,
@@ -114,20 +117,20 @@ fn is_possible(
         }
     }
     moments.sort_unstable();
-    let nothing: Way = (Vec::new(), replay::object(certificate, history)?);
-    let mut ways: HashSet<Way> = HashSet::from([nothing]);
+    let nothing: SearchState = (Vec::new(), replay::object(certificate, history)?);
+    let mut ways: HashSet<SearchState> = HashSet::from([nothing]);
     let texts = texts(operations, history);
     let mut open: Vec<usize> = Vec::new();
     let mut looked_at = 0;
-    // The dequeues of a drain take effect in order. Operations that have returned are no longer open.
+    // The dequeues of a drain take effect in order. Completed operations are no longer in `open`.
     let is_next = |done: &[usize], open: &[usize], id: usize| {
         let before = id.checked_sub(1).filter(|&before| {
             operations[id].nth > 0 && operations[before].invoked == operations[id].invoked
         });
         before.is_none_or(|before| is_done(done, before) || !open.contains(&before))
     };
-    // A read takes effect as soon as possible, which leaves all other choices open.
-    let look = |way: Way, looking: &[usize], open: &[usize]| -> Way {
+    // Applying a read as early as possible rules out no other choice.
+    let look = |way: SearchState, looking: &[usize], open: &[usize]| -> SearchState {
         let (mut done, mut object) = way;
         for &id in looking {
             let did = &operations[id].did;
@@ -152,8 +155,8 @@ fn is_possible(
             }
             continue;
         }
-        let mut stack: Vec<Way> = ways.drain().collect();
-        let mut met: HashSet<Way> = stack.iter().cloned().collect();
+        let mut stack: Vec<SearchState> = ways.drain().collect();
+        let mut met: HashSet<SearchState> = stack.iter().cloned().collect();
         while let Some((mut done, object)) = stack.pop() {
             if let Ok(at) = done.binary_search(&id) {
                 done.remove(at);
@@ -162,7 +165,7 @@ fn is_possible(
             }
             looked_at += 1;
             if looked_at > WAYS_MAX {
-                return Err(format!("not seen again within {WAYS_MAX} ways"));
+                return Err(format!("the search exceeded its limit of {WAYS_MAX} states"));
             }
             for &next in &open {
                 let is_twin = |&other: &usize| {
@@ -172,7 +175,7 @@ fn is_possible(
                         && operations[other].completed.is_none()
                 };
                 let is_pending = operations[next].completed.is_none();
-                // A read that was possible has taken effect already.
+                // Reads are skipped because `look` has already applied those that are possible.
                 if is_done(&done, next)
                     || !is_next(&done, &open, next)
                     || operations[next].did.looks()
@@ -199,7 +202,7 @@ fn is_possible(
     Ok(true)
 }
 
-/// The sorted texts in the answers and conditions of operations.
+/// Returns the sorted strings that operations read or compare with.
 fn texts(operations: &[&Operation], history: &History) -> Vec<Vec<u8>> {
     let found = operations
         .iter()
@@ -213,11 +216,11 @@ fn texts(operations: &[&Operation], history: &History) -> Vec<Vec<u8>> {
     texts
 }
 
-/// A byte that no text begins with.
+/// A byte that no string starts with.
 const ANOTHER: u8 = 0xfe;
 
-/// Replaces a text that is no prefix of any expected one by a common text: whatever is appended, no
-/// operation can find it.
+/// Replaces a string with a placeholder unless it is a prefix of an expected string. No operation can observe such a
+/// string, whatever is appended to it, so these states can be merged.
 fn forget(object: &mut Object, texts: &[Vec<u8>]) {
     let Object::Text(Some(text)) = object else {
         return;
@@ -238,7 +241,7 @@ fn insert(done: &mut Vec<usize>, id: usize) {
     }
 }
 
-/// The states that an operation may lead to.
+/// Returns the states that an operation can result in.
 fn outcomes(object: &Object, did: &Effect, history: &History, initial: u32) -> Vec<Object> {
     if let (Object::Bag(now), Effect::DequeueUnseen) = (object, did) {
         let without = |value: &u32| {

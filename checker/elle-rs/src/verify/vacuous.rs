@@ -1,10 +1,10 @@
-//! Detects histories that can't be called valid, as no answer could have been wrong.
+//! Detects vacuous histories, which can't be called valid because no response could have been wrong.
 
 use super::history::History;
 use super::operation::{Effect, NIL, Number, Operation};
 use crate::history::stream::Value;
 
-/// Whether an answer shows the state of an object, and any object had content.
+/// Returns whether some response observes the state of an object, and some object was non-empty.
 pub(super) fn says_something(history: &History, initial: Number) -> bool {
     let empty_text = history.values.empty_text(&history.symbols);
     let is_something = |number: Number| {

@@ -1,8 +1,8 @@
-//! Checks patterns of unique values that no order of a register allows.
+//! Verifies the patterns that prove a register history with unique values non-linearizable.
 //!
-//! Every value read has one writer. So an operation that read a value comes after its writer and before the
-//! next one, and an update comes directly after the value that it replaced: values connected by updates
-//! form a chain, and no operation of another chain can stand within it.
+//! Every value that was read has exactly one writer. A read therefore comes after that writer and before the next
+//! write, and an update comes directly after the value that it replaced. Values linked by updates form a chain, which
+//! can't be interleaved with the operations of another chain.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -10,25 +10,25 @@ use super::history::History;
 use super::operation::{Effect, Number, Operation};
 use super::{Certificate, Proof, appends, at};
 
-/// The operations of one register, grouped by values.
+/// The operations on one register, indexed by value.
 struct Register<'a> {
     operations: &'a [Operation],
     initial: Number,
-    /// The operations that put each value.
+    /// The operations that write each value.
     writers: FxHashMap<Number, Vec<usize>>,
-    /// By operation: whether it certainly took effect.
+    /// For each operation, whether it definitely took effect.
     in_effect: Vec<bool>,
-    /// The values that effective operations read.
+    /// The values read by operations that took effect.
     seen: FxHashSet<Number>,
-    /// The empty text, which reads like a missing one.
+    /// The number of the empty string, which reads the same as an absent value.
     like_initial: Option<Number>,
 }
 
 /// The chain of the initial value.
 const BEGINNING: usize = usize::MAX;
 
-/// The position of an operation: its chain (by the first writer), the index in it, and whether it comes
-/// after the writer of its value.
+/// The position of an operation: its chain (identified by the first writer), its index in the chain, and whether it
+/// follows the writer of its value.
 type Place = (usize, usize, bool);
 
 impl Register<'_> {
@@ -49,27 +49,27 @@ impl Register<'_> {
         }
     }
 
-    /// The only writer of a value; `None` for the initial one.
+    /// Returns the only writer of a value, or `None` for the initial value.
     fn writer(&self, value: Number) -> Result<Option<usize>, String> {
         match self.writers.get(&value).map(|writers| &writers[..]) {
             Some([one]) if value != self.initial => Ok(Some(*one)),
             None if value == self.initial => Ok(None),
-            _ => Err("a value that was seen has no writer, or several".to_owned()),
+            _ => Err("an observed value has no writer, or more than one".to_owned()),
         }
     }
 
-    /// Finds the position of an operation, by walking to the front of its chain.
+    /// Returns the position of an operation by walking back to the start of its chain.
     fn place(&self, id: usize) -> Result<Place, String> {
         if !self.in_effect[id] {
             let place = self.operations[id].invoked;
-            return Err(format!("nothing shows that event {place} took effect"));
+            return Err(format!("the history does not prove that event {place} took effect"));
         }
         let mut writer = match (self.put(id), self.saw(id)) {
             // A value that was never read may have other writers.
             (Some(value), _) if self.is_seen(value) => self.writer(value)?,
             (Some(_), _) => Some(id),
             (None, Some(value)) => self.writer(value)?,
-            (None, None) => return Err("an operation without a value is named".to_owned()),
+            (None, None) => return Err("the proof refers to an operation without a value".to_owned()),
         };
         let mut length = 0;
         loop {
@@ -82,7 +82,7 @@ impl Register<'_> {
             writer = self.writer(self.saw(at).unwrap_or(self.initial))?;
             length += 1;
             if length > self.operations.len() {
-                return Err("the values go round and round".to_owned());
+                return Err("the updates form a cycle".to_owned());
             }
         }
     }
@@ -92,7 +92,7 @@ impl Register<'_> {
     }
 }
 
-/// Checks a proof by values.
+/// Verifies a proof that is based on unique values.
 pub(super) fn refute(
     certificate: &Certificate,
     history: &History,
@@ -104,7 +104,7 @@ pub(super) fn refute(
         "register" | "cas-register" | "kv-map"
     ) {
         return Err(format!(
-            "{:?} is no pattern of a {}",
+            "{:?} is not a pattern of the {} model",
             proof.pattern, certificate.model
         ));
     }
@@ -126,7 +126,7 @@ pub(super) fn refute(
     let whole = || ids.iter().copied().collect::<Option<Vec<usize>>>();
     let refuted = match (proof.pattern.as_str(), &ids[..]) {
         ("thin-air", &[Some(observer)]) => {
-            let seen = register.saw(observer).ok_or("it saw nothing")?;
+            let seen = register.saw(observer).ok_or("the listed operation read no value")?;
             let nobody = !register.writers.contains_key(&seen) && seen != register.initial;
             register.in_effect[observer] && nobody
         }
@@ -137,23 +137,23 @@ pub(super) fn refute(
             };
             let (one, other) = (replaced(first), replaced(second));
             let value = one.filter(|_| one == other && first != second);
-            register.writer(value.ok_or("they did not both replace one value")?)?;
+            register.writer(value.ok_or("the two operations did not replace the same value")?)?;
             true
         }
-        ("circle", _) => circle(&register, &whole().ok_or("a place is missing")?)?,
+        ("circle", _) => circle(&register, &whole().ok_or("the proof has an empty event index")?)?,
         ("backwards", &[first, Some(then)]) => backwards(&register, first, then)?,
         ("crossed", &[a_first, Some(b_last), b_first, Some(a_last)]) => {
             crossed(&register, [a_first, Some(b_last), b_first, Some(a_last)])?
         }
-        _ => return Err(format!("{:?} is no pattern that is known", proof.pattern)),
+        _ => return Err(format!("unknown pattern {:?}", proof.pattern)),
     };
     match refuted {
         true => Ok(format!(
-            "{}: the values and times are as it says",
+            "{}: the values and times match the certificate",
             proof.pattern
         )),
         false => Err(format!(
-            "the operations named do not make the pattern {:?}",
+            "the listed operations do not form the pattern {:?}",
             proof.pattern
         )),
     }
@@ -171,7 +171,7 @@ fn register<'a>(
         )
     };
     if operations.iter().any(|operation| !is_known(&operation.did)) {
-        return Err("values are deleted, so they say nothing".to_owned());
+        return Err("the history has deletes, so values don't imply an order".to_owned());
     }
     let mut register = Register {
         operations,
@@ -186,15 +186,15 @@ fn register<'a>(
             register.writers.entry(value).or_default().push(id);
         }
     }
-    // A missing text reads as an empty one; if an operation put an empty text, the two look the same.
+    // An absent string reads as empty, so the two are indistinguishable if an operation wrote the empty string.
     if initial == super::operation::NIL {
         register.like_initial = history.values.empty_text(&history.symbols);
         let puts = |value: &Number| register.writers.contains_key(value);
         if register.like_initial.as_ref().is_some_and(puts) {
-            return Err("an empty text was put: a missing one looks the same".to_owned());
+            return Err("a written empty string can't be distinguished from an absent value".to_owned());
         }
     }
-    // The writer of a value that was read took effect too, and so did the writer of the value that it replaced.
+    // If a value was read, its writer took effect, and so did the writer of the value that it replaced.
     let mut waiting: Vec<usize> = (0..operations.len())
         .filter(|&id| operations[id].ok)
         .collect();
@@ -214,7 +214,7 @@ fn register<'a>(
     Ok(register)
 }
 
-/// Whether each update replaced the value of another one in the pattern.
+/// Returns whether the updates form a cycle in which each replaces the value of the previous one.
 fn circle(register: &Register<'_>, updates: &[usize]) -> Result<bool, String> {
     for (place, &update) in updates.iter().enumerate() {
         let next = updates[(place + 1) % updates.len()];
@@ -229,9 +229,9 @@ fn circle(register: &Register<'_>, updates: &[usize]) -> Result<bool, String> {
     Ok(!updates.is_empty())
 }
 
-/// Whether `then` comes after `first` in their chain, but had completed before `first` began.
+/// Returns whether `then` follows `first` in their chain but completed before `first` started.
 fn backwards(register: &Register<'_>, first: Option<usize>, then: usize) -> Result<bool, String> {
-    let first = first.ok_or("nothing completes before the beginning")?;
+    let first = first.ok_or("no operation can complete before the initial state")?;
     let (chain, at, behind) = register.place(first)?;
     let (other, place, behind_writer) = register.place(then)?;
     let stands_behind = (place, behind_writer) > (at, behind);
@@ -242,10 +242,10 @@ fn backwards(register: &Register<'_>, first: Option<usize>, then: usize) -> Resu
     Ok(chain == other && stands_behind && finish.is_some_and(|finish| finish < start))
 }
 
-/// Whether each of two chains has an operation that completed before one of the other began.
+/// Returns whether each of two chains has an operation that completed before an operation of the other chain started.
 fn crossed(register: &Register<'_>, ids: [Option<usize>; 4]) -> Result<bool, String> {
     let [a_first, b_last, b_first, a_last] = ids;
-    // The beginning belongs to the chain of the initial value.
+    // `None` is the initial state, which belongs to the chain of the initial value.
     let chain = |id: Option<usize>| match id {
         Some(id) => register.place(id).map(|(chain, ..)| chain),
         None => Ok(BEGINNING),

@@ -1,9 +1,9 @@
-//! Histories of one register, or of lists, as the suite's own events.
+//! Converts register and list histories to keyquake's own events.
 
 use elle_rs::history::stream::{Entry, Reader, Token, Value};
 use elle_rs::history::{Action, Event, Kind, Op, Step};
 
-/// Reads a history of known operations; without a `:key`, registers are key 0.
+/// Reads a history of supported operations. A register operation without a `:key` uses key 0.
 pub fn read(mut reader: Reader) -> Vec<Event> {
     let mut events = Vec::new();
     while let Some(entry) = reader.next_entry().unwrap() {
@@ -71,14 +71,14 @@ fn action(entry: &Entry<'_>) -> Action {
                 .map(|part| step(part, entry))
                 .collect(),
         },
-        other => panic!("{other} is not known"),
+        other => panic!("unknown function {other}"),
     }
 }
 
 fn step(step: Value<'_>, entry: &Entry<'_>) -> Step {
     let parts: Vec<Value<'_>> = step.parts().unwrap().collect();
     let [name, key, value] = parts[..] else {
-        panic!("no step: {}", step.display(entry.symbols));
+        panic!("invalid step: {}", step.display(entry.symbols));
     };
     let key = number(key);
     if entry.symbols.spelling(name.name().unwrap()) == "append" {

@@ -1,4 +1,4 @@
-//! Random transactions on lists or registers, as a simulated store answers them.
+//! Generates random list or register transactions and runs them on a simulated store.
 
 use std::collections::BTreeMap;
 use std::io::Cursor;
@@ -9,7 +9,7 @@ use elle_rs::history::stream::{Format, Reader};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-/// A register is a list of which only the last element is seen.
+/// The kind of object. A register is modeled as a list of which only the last element is visible.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Model {
     List,
@@ -28,7 +28,7 @@ pub struct Step {
 pub struct Transaction {
     pub process: usize,
     pub start: u64,
-    /// `u64::MAX` if it was never answered.
+    /// The completion time, or `u64::MAX` if there was no response.
     pub finish: u64,
     pub kind: Kind,
     pub steps: Vec<Step>,
@@ -48,31 +48,31 @@ impl Transaction {
 /// The guarantee of a simulated store.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Store {
-    /// Each transaction takes effect at an instant between its two events.
+    /// Each transaction takes effect atomically between its invocation and its completion.
     Strict,
-    /// Each takes effect at any instant.
+    /// Each transaction takes effect atomically at an arbitrary time.
     Serial,
-    /// Each reads at one instant and commits at a later one, if its keys have not changed between.
+    /// Each transaction reads from a snapshot and commits later, unless the keys that it writes have changed.
     Snapshot,
-    /// The same, but conflicting transactions commit too.
+    /// Like `Snapshot`, but conflicting transactions also commit.
     Careless,
 }
 
-/// How to draw transactions.
+/// The parameters for generating transactions.
 #[derive(Clone, Copy, Debug)]
 pub struct Shape {
     pub transactions: usize,
     pub clients: u64,
     pub keys: usize,
-    /// In a hundred.
+    /// The percentage of indeterminate transactions.
     pub pending: u32,
     pub fails: u32,
 }
 
-/// Runs random transactions; each has a process of its own.
+/// Runs random transactions, each in its own process.
 pub fn simulate(rng: &mut ChaCha8Rng, store: Store, shape: &Shape) -> Vec<Transaction> {
     let mut value = 0;
-    // (moment, transaction, whether it is the commit)
+    // (time, transaction, whether this is the commit)
     let mut moments: Vec<(u64, usize, bool)> = Vec::new();
     let transactions = (0..shape.transactions).map(|process| {
         let start = process as u64 * 1_000 + rng.random_range(0..900);
@@ -155,7 +155,7 @@ fn run(
     }
 }
 
-/// The transactions as Jepsen writes them. At equal moments invocations come first.
+/// Formats the transactions as Jepsen EDN. At equal times, invocations come first.
 pub fn edn(all: &[Transaction], model: Model) -> String {
     let mut moments = Vec::new();
     for (at, transaction) in all.iter().enumerate() {

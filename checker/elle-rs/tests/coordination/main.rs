@@ -1,5 +1,5 @@
-//! Locks with holders, permits and versioned registers: random small histories against all their orders, each verdict
-//! with its certificate.
+//! Compares the verdicts on small random histories of owned locks, semaphores and versioned registers with an
+//! exhaustive search, and verifies each certificate.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -27,7 +27,7 @@ fn checked(edn: &str, model: Model) -> Report {
     check(reader(edn), &options).unwrap()
 }
 
-/// `None`: undecided.
+/// Returns whether the history is valid, or `None` if it is undecided.
 fn verdict(report: &Report) -> Option<bool> {
     let verdicts = report.parts.iter().map(|part| match part.outcome {
         Outcome::Valid { .. } => Some(true),
@@ -39,10 +39,10 @@ fn verdict(report: &Report) -> Option<bool> {
 
 #[derive(Clone, Copy, Debug)]
 enum Act {
-    /// With the fence of the answer.
+    /// Holds the fence in the response.
     Acquire(Option<i64>),
     Release,
-    /// Version and value.
+    /// Holds the version and the value.
     Read(i64, i64),
     Write(i64, i64),
     Cas(i64, i64, i64),
@@ -56,7 +56,7 @@ struct Timed {
     end: Option<usize>,
 }
 
-/// Tries all orders that time allows.
+/// Returns whether any order that respects real time explains the operations.
 fn has_order(model: Model, left: &[Timed], state: &State) -> bool {
     if left.iter().all(|one| one.end.is_none()) {
         return true;
@@ -80,12 +80,12 @@ struct State {
     value: i64,
 }
 
-/// The definition of each object.
+/// Applies an operation according to the object's definition. Returns `None` if the operation is impossible.
 fn step(model: Model, state: &State, one: &Timed) -> Option<State> {
     let mut after = state.clone();
     let own = state.held.get(&one.process).copied().unwrap_or(0);
     let all: u32 = state.held.values().sum();
-    // The version that an answer tells; of a pending operation, nothing was told.
+    // The response must report the next version. A pending operation has no response to check.
     let told = |version: i64| one.end.is_none() || version == state.version + 1;
     match one.act {
         Act::Acquire(fence) => {
@@ -235,7 +235,7 @@ fn spelled(act: Act, answered: bool) -> String {
 }
 
 #[test]
-fn verdicts_are_those_of_all_orders_and_certificates_hold() {
+fn verdicts_match_exhaustive_search_and_certificates_verify() {
     let rounds = if std::env::var_os("KEYQUAKE_SLOW").is_some() {
         200_000
     } else {
@@ -252,7 +252,7 @@ fn verdicts_are_those_of_all_orders_and_certificates_hold() {
             let expected = has_order(model, &operations, &State::default());
             let report = checked(&edn, model);
             let Some(verdict) = verdict(&report) else {
-                // Skipped versions alone are undecided, as is a history without any version or fence.
+                // A history is undecided if its only problem is skipped versions, or if it has no version or fence.
                 let has_fence =
                     |one: &Timed| one.end.is_some() && matches!(one.act, Act::Acquire(Some(_)));
                 let lacks_fences =
@@ -280,7 +280,7 @@ fn verdicts_are_those_of_all_orders_and_certificates_hold() {
 }
 
 #[test]
-fn the_holder_is_the_client_that_the_answers_name() {
+fn lock_holder_is_the_client_in_the_response() {
     let history = |releases: &str| {
         format!(
             r#"{{:process 0, :type :invoke, :f :acquire, :value "u1"}}
@@ -305,7 +305,7 @@ fn the_holder_is_the_client_that_the_answers_name() {
 }
 
 #[test]
-fn an_unanswered_release_of_an_unknown_client_may_free_the_lock() {
+fn indeterminate_release_by_unknown_client_may_free_the_lock() {
     let edn = r#"{:process 0, :type :invoke, :f :acquire, :value "u1"}
         {:process 0, :type :ok, :f :acquire, :value {:client "a"}}
         {:process 1, :type :invoke, :f :release, :value "u2"}
@@ -316,7 +316,7 @@ fn an_unanswered_release_of_an_unknown_client_may_free_the_lock() {
 }
 
 #[test]
-fn versions_that_count_all_keys_leave_the_verdict_open() {
+fn global_version_counter_is_undecided() {
     let edn = |read: &str| {
         format!(
             "{{:process 0, :type :invoke, :f :write, :value [7 [nil 1]]}}
@@ -344,7 +344,7 @@ fn acknowledged(operations: &[(&str, &str)]) -> String {
 }
 
 #[test]
-fn a_fenced_lock_is_valid_only_if_its_fences_were_understood() {
+fn fenced_lock_is_valid_only_with_parsable_fences() {
     let holds = |first, second| {
         acknowledged(&[("acquire", first), ("release", "nil"), ("acquire", second)])
     };
@@ -372,7 +372,7 @@ fn a_fenced_lock_is_valid_only_if_its_fences_were_understood() {
 }
 
 #[test]
-fn an_unknown_initial_state_is_no_violation() {
+fn unknown_initial_state_is_not_a_violation() {
     let of = |operations| {
         verdict(&checked(
             &acknowledged(operations),

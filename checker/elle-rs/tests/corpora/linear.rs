@@ -1,4 +1,4 @@
-//! The same histories, read as streams and checked by the models' names.
+//! Checks the public linearizability corpora through the streaming reader and the named models.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,7 +10,7 @@ use elle_rs::verify::verify;
 
 use crate::{corpora, files};
 
-/// The verdict on a file: whether nothing is wrong. Where no operation was answered, nothing else can be said.
+/// Returns whether a history file is linearizable. A history without any response counts as linearizable.
 fn linearizable(path: &Path, options: &Options) -> bool {
     let began = Instant::now();
     let reader = Reader::open(path, None).unwrap();
@@ -27,7 +27,7 @@ fn linearizable(path: &Path, options: &Options) -> bool {
     assert_eq!(report.torn, None, "{}", path.display());
     if let [part] = &report.parts[..]
         && let Outcome::Undecided { reason } = &part.outcome
-        && reason.starts_with("no operation was answered")
+        && reason.starts_with("no operation was acknowledged")
     {
         return true;
     }
@@ -86,7 +86,7 @@ fn knossos() {
     let mut looked_at = 0;
     for (model, initial) in [
         (ModelName::CasRegister, None),
-        // As the comment on top of its one history says.
+        // The initial value comes from the header comment of this model's only history.
         (ModelName::MultiRegister, Some(0)),
         (ModelName::Mutex, None),
     ] {

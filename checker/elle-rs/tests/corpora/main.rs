@@ -1,5 +1,5 @@
-//! Histories of other projects, with the verdicts they must get (their MANIFEST.md). They are looked for
-//! at `$KEYQUAKE_CORPORA`, or in `../shared/corpora` beside the workspace.
+//! Checks histories from other projects against the verdicts listed in their MANIFEST.md. The corpora are read from
+//! `$KEYQUAKE_CORPORA`, or from `../shared/corpora` relative to the workspace.
 
 use std::path::{Path, PathBuf};
 
@@ -55,7 +55,7 @@ fn elle_list_append() {
         let read = began.elapsed();
         let outcome = list_append::check_store(&transactions.store, level);
         println!(
-            "{file} at {level}: read in {read:?}, judged in {:?}",
+            "{file} at {level}: read in {read:?}, checked in {:?}",
             began.elapsed() - read
         );
         match &outcome.decision {

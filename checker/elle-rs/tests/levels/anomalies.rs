@@ -1,5 +1,5 @@
-//! Each anomaly that is no cycle, by hand: it is certified, the certificate holds, and does not once
-//! something in it is changed.
+//! Handwritten cases for each non-cycle anomaly. Each gets a certificate that verifies, and that is rejected once any
+//! part of it is changed.
 
 use elle_rs::certificate::Certificate;
 use elle_rs::levels::Level;
@@ -9,7 +9,7 @@ use elle_rs::verify::verify;
 use crate::certificates::verified;
 use crate::transactions::reader;
 
-/// Transactions one after the other: how each ended, what it asked, what it was answered.
+/// Builds a history of sequential transactions from (completion type, request, response).
 fn history(transactions: &[(&str, &str, &str)]) -> String {
     let line = |(at, (kind, asked, answered)): (usize, &(&str, &str, &str))| {
         let answered = if *kind == "ok" { answered } else { asked };
@@ -21,7 +21,7 @@ fn history(transactions: &[(&str, &str, &str)]) -> String {
     transactions.iter().enumerate().map(line).collect()
 }
 
-/// Checks the certificate of a violation, and that a changed one is refused.
+/// Verifies the certificate of a violation, and checks that modified copies are rejected.
 pub fn shown(text: &str, model: Model, level: Level, anomaly: &str) -> Certificate {
     let certificate = verified(text, model, level);
     let certificate = certificate.unwrap_or_else(|| panic!("{anomaly}: no certificate\n{text}"));
@@ -31,7 +31,7 @@ pub fn shown(text: &str, model: Model, level: Level, anomaly: &str) -> Certifica
         let mut changed = certificate.clone();
         change(&mut changed);
         let told = verify(&changed, reader(text));
-        assert!(told.is_err(), "{anomaly} with another {what}: {told:?}");
+        assert!(told.is_err(), "{anomaly} with a different {what}: {told:?}");
     };
     refused(&|c| c.entries += 1, "length");
     refused(&|c| c.anomaly = Some("G9".to_owned()), "name");
@@ -52,7 +52,7 @@ fn anomalies_between_transactions_are_certified() {
     use Level::{ReadCommitted, RepeatableRead};
     let update = ("ok", "[:r 1 nil] [:append 1 1]", "[:r 1 []] [:append 1 1]");
     let other = ("ok", "[:r 1 nil] [:append 1 2]", "[:r 1 []] [:append 1 2]");
-    // A cycle is there as well, and is what is certified.
+    // The history also contains a cycle, and the certificate uses the cycle.
     let text = history(&[update, other]);
     let cycle = verified(&text, Model::ListAppend, RepeatableRead).unwrap();
     assert_eq!(cycle.anomaly.as_deref(), Some("G2-item"));
@@ -88,9 +88,9 @@ fn anomalies_between_transactions_are_certified() {
     verify(&certificate, reader(&dirty)).unwrap_err();
 }
 
-/// Each transaction overwrote the other's write: there is no order of versions, at any level.
+/// Each transaction overwrote the other's write, so no version order exists at any level.
 #[test]
-fn versions_without_an_order_are_certified() {
+fn cyclic_versions_are_certified() {
     let text = history(&[
         ("ok", "[:r 1 nil] [:w 1 1]", "[:r 1 2] [:w 1 1]"),
         ("ok", "[:r 1 nil] [:w 1 2]", "[:r 1 1] [:w 1 2]"),
@@ -105,9 +105,9 @@ fn versions_without_an_order_are_certified() {
     }
 }
 
-/// What a level permits and an order can't explain has no certificate, and says so.
+/// A history that the level allows but no order explains has no certificate, and the report gives the reason.
 #[test]
-fn a_verdict_without_a_certificate_says_why() {
+fn missing_certificate_has_a_reason() {
     let text = history(&[
         ("ok", "[:w 1 1]", "[:w 1 1]"),
         ("ok", "[:r 1 nil] [:r 1 nil]", "[:r 1 nil] [:r 1 1]"),
@@ -133,7 +133,7 @@ const BANK: &str = "
 ";
 
 #[test]
-fn anomalies_of_a_bank_are_certified() {
+fn bank_anomalies_are_certified() {
     let valid = verified(BANK, Model::Bank, Level::SnapshotIsolation).unwrap();
     assert_eq!((valid.verdict.as_str(), valid.total), ("valid", Some(100)));
     let mut wrong = valid.clone();
@@ -148,7 +148,7 @@ fn anomalies_of_a_bank_are_certified() {
         let text = BANK.replace(from, to);
         let certificate = shown(&text, Model::Bank, Level::RepeatableRead, anomaly);
         verify(&certificate, reader(BANK)).unwrap_err();
-        // Below repeatable read the same history is fine.
+        // The same history is valid below repeatable read.
         let permitted = verified(&text, Model::Bank, Level::ReadCommitted).unwrap();
         assert_eq!(permitted.verdict, "valid");
     }

@@ -1,4 +1,4 @@
-//! Cases that random histories have found.
+//! Regression tests for cases found by random histories.
 
 use elle_rs::levels::Level;
 use elle_rs::transactions::{Model, check_from};
@@ -6,9 +6,10 @@ use elle_rs::verify::verify;
 
 use crate::transactions::reader;
 
-/// An intermediate write that was read after another one's: the step of the cycle to it has its reason.
+/// When an intermediate write is read after another transaction's write, each data edge of the cycle still has its
+/// key.
 #[test]
-fn an_order_with_an_intermediate_write_is_explained() {
+fn cycle_through_intermediate_write_is_explained() {
     let text = "\
 {:type :invoke, :process 0, :f :txn, :value [[:r 1 nil][:w 1 1][:w 1 2]]}
 {:type :ok, :process 0, :f :txn, :value [[:r 1 nil][:w 1 1][:w 1 2]]}

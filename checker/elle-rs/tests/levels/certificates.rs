@@ -1,4 +1,4 @@
-//! Every verdict with a certificate: it must be verified, and a changed one must be refused.
+//! Every certificate must verify, and a modified certificate must be rejected.
 
 use elle_rs::certificate::Certificate;
 use elle_rs::levels::Level;
@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::transactions::{Model as Objects, Shape, Store, edn, reader, simulate};
 
-/// Registers of a simulated store.
+/// Returns a register history of a simulated store.
 pub fn registers(rng: &mut ChaCha8Rng, store: Store, transactions: usize, pending: u32) -> String {
     let shape = Shape {
         transactions,
@@ -22,16 +22,16 @@ pub fn registers(rng: &mut ChaCha8Rng, store: Store, transactions: usize, pendin
     edn(&simulate(rng, store, &shape), Objects::Register)
 }
 
-/// Checks, verifies, and says whether there was a certificate.
+/// Checks a history, then verifies and returns its certificate if there is one.
 pub fn verified(text: &str, model: Model, level: Level) -> Option<Certificate> {
     let report = check_from(reader(text), model, level).unwrap();
     let valid = report.outcome.decision == Decision::Valid;
     let Some(certificate) = report.certificate else {
         let reason = report.uncertified.unwrap();
         let decided = !matches!(report.outcome.decision, Decision::Undecided { .. });
-        // A verdict without a certificate says why.
+        // A verdict without a certificate must give the reason.
         assert_eq!(
-            reason == "nothing was decided",
+            reason == "the check was inconclusive",
             !decided,
             "{reason}\n{text}"
         );
@@ -70,7 +70,7 @@ fn verdicts_on_random_registers_are_certified() {
     assert!(valid > 500 && violated > 200);
 }
 
-/// The histories of the corpus that have a cycle or an order.
+/// Corpus histories that have a cycle or an order get a certificate that verifies.
 #[test]
 fn verdicts_on_the_corpus_are_certified() {
     let corpus = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus/list-append");
@@ -87,7 +87,7 @@ fn verdicts_on_the_corpus_are_certified() {
 }
 
 #[test]
-fn a_changed_order_is_refused() {
+fn rejects_modified_order() {
     let mut rng = ChaCha8Rng::seed_from_u64(2);
     let mut refused = 0;
     for _ in 0..200 {
@@ -114,7 +114,7 @@ fn a_changed_order_is_refused() {
 }
 
 #[test]
-fn a_changed_cycle_is_refused() {
+fn rejects_modified_cycle() {
     let text = "{:type :invoke, :process 0, :f :txn, :value [[:append 1 1] [:r 2 nil]]}\n\
                 {:type :invoke, :process 1, :f :txn, :value [[:append 2 2] [:r 1 nil]]}\n\
                 {:type :ok, :process 0, :f :txn, :value [[:append 1 1] [:r 2 [2]]]}\n\

@@ -1,12 +1,12 @@
-//! Levels by their definition (Adya 1999): whether some choice of pending transactions that took
-//! effect, and some order of each key's versions, gives a graph without a forbidden cycle.
+//! Decides levels by their definition (Adya 1999). A history is valid if some choice of pending transactions that
+//! took effect, and some version order for each key, give a graph without a forbidden cycle.
 
 use elle_rs::history::Kind;
 
 use crate::draw::{KEYS, Order};
 use crate::transactions::{Model, Step, Transaction};
 
-/// Which edges may form no cycle, beside those of the order.
+/// The kinds of edges that must not form a cycle, in addition to process or real-time edges.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 pub enum Edges {
     /// G0.
@@ -39,7 +39,8 @@ impl Definition<'_> {
         })
     }
 
-    /// `versions`: the writers of each key until now, in their order.
+    /// Tries all version orders of the remaining keys. `versions` holds the ordered writers of the keys chosen so
+    /// far.
     fn some_order(&self, committed: &[usize], versions: &mut Vec<Vec<usize>>) -> bool {
         let key = versions.len();
         if key == KEYS {
@@ -74,7 +75,7 @@ impl Definition<'_> {
                 let Some(read) = self.of_others(&steps[..nth], step) else {
                     continue;
                 };
-                // Each element is put once.
+                // Each element is appended only once.
                 let twice = |(at, value)| step.read[..at].contains(value);
                 if self.model == Model::List && step.read.iter().enumerate().any(twice) {
                     return false;
@@ -88,8 +89,8 @@ impl Definition<'_> {
                     return false;
                 };
                 let next = list.get(seen).map(|&(_, at)| at);
-                // What a transaction puts comes behind what it read there, at every level (Elle's
-                // `cyclic-versions`, which Adya's lowest would permit).
+                // At every level, a transaction's write follows the version that it read. This is Elle's
+                // `cyclic-versions`, which Adya's weakest level would allow.
                 let own = list.iter().position(|&(_, at)| at == reader);
                 let own = own.filter(|_| list[..seen].last().is_none_or(|&(_, at)| at != reader));
                 let mut later = steps[nth..].iter().filter(|later| later.key == step.key);
@@ -99,7 +100,7 @@ impl Definition<'_> {
                 }
                 if self.edges >= Edges::WwWr && seen > 0 {
                     let writer = list[seen - 1].1;
-                    // What it writes only later, or what its writer wrote over.
+                    // The transaction read its own later write, or an intermediate write of another transaction.
                     if writer == reader || next == Some(writer) {
                         return false;
                     }
@@ -112,12 +113,12 @@ impl Definition<'_> {
                 }
             }
         }
-        // Values that no transaction reads together have no order that a register shows.
+        // Register reads never show two values together, so they can't reveal a write cycle.
         (self.model == Model::Register && self.edges == Edges::Ww) || is_acyclic(leads)
     }
 
-    /// What a read shows of others' writes: nothing where it shows the transaction's own, which no level
-    /// here says anything about.
+    /// Returns the part of a read that comes from other transactions. The transaction's own writes are omitted,
+    /// because none of these levels constrains them.
     fn of_others<'s>(&self, before: &[Step], step: &'s Step) -> Option<&'s [u64]> {
         if step.write.is_some() {
             return None;
@@ -134,7 +135,7 @@ impl Definition<'_> {
         Some(&read[..read.len() - shown])
     }
 
-    /// How many elements of the list a read saw.
+    /// Returns the number of list elements that a read saw.
     fn seen(&self, read: &[u64], list: &[(u64, usize)]) -> Option<usize> {
         let Some(last) = read.last() else {
             return Some(0);

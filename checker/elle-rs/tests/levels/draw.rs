@@ -1,4 +1,4 @@
-//! Small random histories in which each process does several transactions, one after the other.
+//! Generates small random histories in which each process runs several transactions sequentially.
 
 use elle_rs::history::Kind;
 use rand::RngExt;
@@ -6,7 +6,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::transactions::{Step, Transaction};
 
-/// What orders transactions beside data.
+/// The order on transactions in addition to their data dependencies.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Order {
     None,
@@ -15,7 +15,7 @@ pub enum Order {
 }
 
 impl Order {
-    /// Whether `a` must come before `b`.
+    /// Returns whether `a` must precede `b`.
     pub fn has(self, a: &Transaction, b: &Transaction) -> bool {
         let before = a.is_ok() && a.finish < b.start;
         match self {
@@ -34,15 +34,15 @@ pub enum Writes {
     Any,
     /// Only keys that the transaction has read.
     ReadBefore,
-    /// Each key once, by any transaction.
+    /// Each key is written at most once in the history.
     Once,
 }
 
-/// How to draw a small history.
+/// The parameters for generating a small history.
 #[derive(Clone, Copy, Debug)]
 pub struct Small {
     pub writes: Writes,
-    /// Whether a transaction reads keys again, also after its own writes to them.
+    /// Whether a transaction rereads keys, including keys that it has written.
     pub reads_again: bool,
     pub transactions: u64,
     pub clients: usize,
@@ -74,7 +74,7 @@ pub fn draw(rng: &mut ChaCha8Rng, small: Small) -> Vec<Transaction> {
     let mut all = Vec::new();
     for at in 0..count {
         let (process, clock) = &mut clocks[rng.random_range(0..clients)];
-        // An invocation and a completion are never at the same moment.
+        // An invocation and a completion never have the same time.
         let start = *clock + rng.random_range(1..90) * 10;
         let finish = start + rng.random_range(1..150) * 10 + 5;
         *clock = finish + 5;
@@ -133,7 +133,7 @@ fn steps(
     steps
 }
 
-/// Steps take effect at the moments of a correct store, or of a broken one.
+/// Executes the steps with the timing of either a correct or a broken store.
 fn run(rng: &mut ChaCha8Rng, all: &mut [Transaction], reads_again: bool) {
     let how = rng.random_range(0..4);
     let any_time = rng.random();

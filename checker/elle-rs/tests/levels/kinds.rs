@@ -1,5 +1,5 @@
-//! Registers that are written only after a read, written only once, or growing. The levels
-//! with one order of transactions, or of starts and commits, against every order.
+//! Compares the `rmw`, `long-fork` and `monotonic` models with an exhaustive search, at the levels that are defined
+//! by a single order of transactions or of starts and commits.
 
 use elle_rs::levels::Level;
 use elle_rs::transactions::{Model as Checked, check_from};

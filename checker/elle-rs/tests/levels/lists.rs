@@ -1,4 +1,4 @@
-//! Lists of simulated stores, as they are and broken at random.
+//! List histories of simulated stores, both intact and randomly corrupted.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ pub fn edn(all: &[Transaction]) -> String {
     transactions::edn(all, Objects::List)
 }
 
-/// Changes what one transaction read, or how it was answered.
+/// Corrupts one transaction's reads, step order or outcome.
 pub fn damage(rng: &mut ChaCha8Rng, transactions: &mut [Transaction]) {
     let at = rng.random_range(0..transactions.len());
     let foreign = rng.random_range(0..60);
@@ -71,7 +71,7 @@ fn verdicts_on_random_lists_are_certified() {
     let mut rng = ChaCha8Rng::seed_from_u64(11);
     let mut certified: BTreeMap<String, u32> = BTreeMap::new();
     let mut without = 0;
-    // Each round is judged at thirteen levels.
+    // Each round is checked at 13 levels.
     let slow = std::env::var_os("KEYQUAKE_SLOW").is_some();
     for round in 0..if slow { 20_000 } else { 1_000 } {
         let stores = [
@@ -112,16 +112,16 @@ fn verdicts_on_random_lists_are_certified() {
         "lost-append",
         "future-read",
     ] {
-        // What is graver or a cycle is certified first.
+        // These are rarely certified, because cycles and more severe anomalies take precedence.
         let seldom = ["dirty-update", "lost-update", "future-read", "lost-append"];
         let seen = certified.get(anomaly).copied().unwrap_or(0);
         assert!(seen > 0 || seldom.contains(&anomaly), "{anomaly}");
     }
 }
 
-/// No claim of an anomaly in a valid history is verified.
+/// The verifier rejects every claim of an anomaly in a valid history.
 #[test]
-fn claims_against_valid_histories_are_refused() {
+fn rejects_claims_against_valid_histories() {
     const NAMES: [&str; 11] = [
         "internal",
         "thin-air",
@@ -172,10 +172,9 @@ fn claims_against_valid_histories_are_refused() {
     assert!(tried > 50_000, "{tried}");
 }
 
-/// An order of another history does not show that a violated one is valid: of every history
-/// that is violated at a level, orders made up are refused at it.
+/// If a history violates a level, the verifier rejects every fabricated order for it at that level.
 #[test]
-fn orders_for_violated_histories_are_refused() {
+fn rejects_orders_for_violated_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(13);
     let mut tried = 0;
     for _ in 0..1_500 {
@@ -206,7 +205,7 @@ fn orders_for_violated_histories_are_refused() {
                 for at in (1..order.len()).rev() {
                     order.swap(at, rng.random_range(0..=at));
                 }
-                // Those that failed or may have must be left out.
+                // Truncate the order so that it can omit failed and indeterminate transactions.
                 order.truncate(rng.random_range(1..=order.len()));
                 claim.order = Some(order);
                 tried += 1;

@@ -1,5 +1,5 @@
-//! Isolation of transactions: every level against its definition on small histories, anomalies by their
-//! names, long histories with one anomaly, and the certificates of all verdicts.
+//! Tests of transaction isolation: each level against its definition on small histories, anomaly names, long
+//! histories with one anomaly, and the certificates of all verdicts.
 
 mod anomalies;
 mod by_hand;

@@ -1,5 +1,5 @@
-//! Long histories of a strict serializable store, broken in named ways: each must be found and
-//! named; and whatever the events, nothing panics.
+//! Injects specific anomalies into long histories of a strict serializable store, and checks that each is found and
+//! named correctly. Also checks that arbitrary events cause no panic.
 
 use elle_rs::history::Kind;
 use elle_rs::list_append::{Decision, Level, check};
@@ -34,7 +34,7 @@ fn anomalies(transactions: &[Transaction], level: Level) -> Vec<String> {
     }
 }
 
-/// Breaks each history and asks for one of these anomalies.
+/// Corrupts each history and expects one of the `wanted` anomalies.
 fn broken(wanted: &[&str], breaks: impl Fn(&mut ChaCha8Rng, &mut Vec<Transaction>) -> bool) {
     let mut broken = 0;
     for seed in 0..ROUNDS {
@@ -50,12 +50,12 @@ fn broken(wanted: &[&str], breaks: impl Fn(&mut ChaCha8Rng, &mut Vec<Transaction
     }
     assert!(
         broken > ROUNDS / 2,
-        "only {broken} histories could be broken so"
+        "only {broken} histories could be corrupted this way"
     );
 }
 
-/// The reads of lists with this many elements, by acknowledged transactions that read each key once and
-/// write nothing: (transaction, step).
+/// Returns (transaction, step) for each read of at least `at_least` elements by an acknowledged read-only transaction
+/// that reads the key only once.
 fn reads(transactions: &[Transaction], at_least: usize) -> Vec<(usize, usize)> {
     let mut reads = Vec::new();
     for (at, transaction) in transactions.iter().enumerate() {
@@ -87,7 +87,7 @@ fn change(
 }
 
 #[test]
-fn unbroken_they_are_valid_at_every_level() {
+fn intact_histories_are_valid_at_every_level() {
     for seed in 0..ROUNDS {
         let transactions = long(seed, Store::Strict).1;
         for level in [
@@ -130,7 +130,7 @@ fn levels_distinguish_stores() {
 }
 
 #[test]
-fn an_append_applied_twice() {
+fn detects_duplicate_append() {
     broken(
         &["duplicate-elements"],
         change(2, |_, list| list.push(list[0])),
@@ -138,7 +138,7 @@ fn an_append_applied_twice() {
 }
 
 #[test]
-fn elements_in_another_order() {
+fn detects_reordered_elements() {
     broken(
         &["incompatible-order"],
         change(4, |_, list| list.swap(0, 2)),
@@ -146,7 +146,7 @@ fn elements_in_another_order() {
 }
 
 #[test]
-fn an_element_lost_from_the_middle() {
+fn detects_element_lost_from_the_middle() {
     broken(
         &["incompatible-order"],
         change(4, |_, list| {
@@ -155,9 +155,9 @@ fn an_element_lost_from_the_middle() {
     );
 }
 
-/// A read that misses the last half of what was there: what it misses was complete long ago.
+/// The read misses the second half of the list, whose appends completed long before.
 #[test]
-fn a_stale_list() {
+fn detects_stale_list() {
     broken(
         &[
             "G-single-realtime",
@@ -171,7 +171,7 @@ fn a_stale_list() {
 }
 
 #[test]
-fn an_element_out_of_thin_air() {
+fn detects_thin_air_element() {
     broken(
         &["thin-air", "incompatible-order"],
         change(0, |_, list| list.push(1_000_000)),
@@ -179,7 +179,7 @@ fn an_element_out_of_thin_air() {
 }
 
 #[test]
-fn an_element_of_a_failed_transaction() {
+fn detects_element_of_failed_transaction() {
     broken(&["G1a"], |_, transactions| {
         let reads = reads(transactions, 1).into_iter();
         let lists = reads.map(|(at, place)| &transactions[at].steps[place].read);
@@ -197,7 +197,7 @@ fn an_element_of_a_failed_transaction() {
 }
 
 #[test]
-fn arbitrary_events_never_panic_and_say_the_same_twice() {
+fn arbitrary_events_never_panic_and_are_deterministic() {
     let mut rng = ChaCha8Rng::seed_from_u64(8);
     for _ in 0..10_000 {
         let shape = Shape {

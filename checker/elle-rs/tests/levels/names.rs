@@ -1,9 +1,9 @@
-//! Levels by name, and what anomalies rule out.
+//! Tests of level names, and of the levels that each anomaly rules out.
 
 use elle_rs::levels::{Level, Ruled};
 
 #[test]
-fn every_level_has_a_name_that_stands_for_it() {
+fn level_names_round_trip() {
     for level in Level::all() {
         assert_eq!(level.name().parse(), Ok(level));
     }
@@ -12,7 +12,7 @@ fn every_level_has_a_name_that_stands_for_it() {
 }
 
 #[test]
-fn a_misspelt_level_names_the_nearest() {
+fn misspelled_level_suggests_the_nearest() {
     let error = "serialisable".parse::<Level>().unwrap_err().to_string();
     assert!(error.contains("did you mean serializable?"), "{error}");
     let error = "snapshot-isolaton"
@@ -26,15 +26,15 @@ fn a_misspelt_level_names_the_nearest() {
 }
 
 #[test]
-fn a_level_that_is_known_but_not_decided_names_one_that_is() {
+fn unsupported_level_suggests_a_stronger_one() {
     let error = "cursor-stability".parse::<Level>().unwrap_err().to_string();
-    assert!(error.contains("snapshot-isolation implies it"), "{error}");
+    assert!(error.contains("snapshot-isolation, which implies it"), "{error}");
     let error = "prefix".parse::<Level>().unwrap_err().to_string();
-    assert!(error.contains("snapshot-isolation implies it"), "{error}");
+    assert!(error.contains("snapshot-isolation, which implies it"), "{error}");
 }
 
 #[test]
-fn elles_names_of_levels_are_known() {
+fn accepts_elle_level_names() {
     use Level::{
         ReadCommitted, ReadUncommitted, RepeatableRead, Serializable, StrictSerializable,
         StrongReadCommitted, StrongSessionReadUncommitted,
@@ -62,7 +62,7 @@ fn elles_names_of_levels_are_known() {
         ("view-serializable", "serializable"),
     ] {
         let error = name.parse::<Level>().unwrap_err().to_string();
-        assert!(error.contains(&format!("{stronger} implies it")), "{error}");
+        assert!(error.contains(&format!("{stronger}, which implies it")), "{error}");
     }
 }
 

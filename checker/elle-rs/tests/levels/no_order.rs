@@ -1,4 +1,4 @@
-//! Histories that no cycle among what is known refutes, and no order explains.
+//! Histories that have no cycle among the known edges, but that no order explains either.
 
 use elle_rs::levels::Level;
 
@@ -9,7 +9,7 @@ use elle_rs::verify::verify;
 use crate::registers::anomalies;
 use crate::transactions::reader;
 
-/// Transactions that are all open at once: what each asked, and what it was answered.
+/// Builds a history of fully concurrent transactions from (request, response).
 fn together(transactions: &[(&str, &str)]) -> String {
     let lines = |kind: &str, steps: fn(&(&str, &str)) -> String| {
         let all = transactions.iter().enumerate();
@@ -22,7 +22,7 @@ fn together(transactions: &[(&str, &str)]) -> String {
     lines("invoke", |(asked, _)| (*asked).to_owned()) + &lines("ok", |(_, told)| (*told).to_owned())
 }
 
-/// The verdict, with its certificate verified.
+/// Checks a history and verifies its certificate.
 fn verified(text: &str, model: Model, level: Level) -> Report {
     let report = check_from(reader(text), model, level).unwrap();
     let certificate = report.certificate.as_ref();
@@ -31,8 +31,8 @@ fn verified(text: &str, model: Model, level: Level) -> Report {
     report
 }
 
-/// The last reads 51 in key 1, so the other write there came earlier or comes later, and neither goes
-/// with what was read of key 2.
+/// The last transaction reads 51 from key 1, so the write of 54 came either before the write of 51 or after that
+/// read. Both orders contradict the reads of key 2.
 const BLIND: [(&str, &str); 6] = [
     ("[:w 1 51] [:w 2 51]", "[:w 1 51] [:w 2 51]"),
     ("[:r 2 nil] [:w 2 52]", "[:r 2 51] [:w 2 52]"),
@@ -63,9 +63,9 @@ fn blind_writes_that_no_order_explains() {
     assert_eq!(anomalies(&report), ["valid"]);
 }
 
-/// A search that ends too soon proves nothing, and names the option that lets it go on.
+/// A search that exhausts its budget is undecided, and the reason mentions the option that raises the budget.
 #[test]
-fn a_budget_that_is_too_small() {
+fn exhausted_budget_is_undecided() {
     let decision = |budget| {
         let options = Options {
             budget,
@@ -82,9 +82,9 @@ fn a_budget_that_is_too_small() {
     assert!(matches!(decision(10_000), Decision::Violated { .. }));
 }
 
-/// A few without an order are found among many that have one, and only they are named.
+/// A few conflicting transactions are found among many valid ones, and only they are reported.
 #[test]
-fn a_few_among_many() {
+fn reports_only_the_conflicting_transactions() {
     let mut text = String::new();
     for value in 0..300 {
         let (key, process) = (10 + value % 7, 50 + value % 3);
@@ -102,10 +102,10 @@ fn a_few_among_many() {
     assert_eq!(findings[0].ops, [600, 601, 602, 603, 604, 605]);
 }
 
-/// Both append to key 2, so one ends before the other starts; whichever is the later had to see what the
-/// earlier did to the key that it read.
+/// Both transactions append to key 2, so one must commit before the other starts. The later one then has to see the
+/// earlier one's append to the key that it reads.
 #[test]
-fn two_that_write_to_one_key_and_miss_each_other() {
+fn conflicting_writers_cannot_miss_each_other() {
     let text = together(&[
         (
             "[:append 1 5] [:append 2 5] [:r 3 nil]",
@@ -124,9 +124,9 @@ fn two_that_write_to_one_key_and_miss_each_other() {
     assert_eq!(anomalies(&report), ["valid"]);
 }
 
-/// A value written twice: an order says which write was read.
+/// If a value was written twice, the order determines which write was read.
 #[test]
-fn a_value_that_two_wrote() {
+fn value_written_twice() {
     let mut all = vec![
         ("[:w 1 7]", "[:w 1 7]"),
         ("[:r 1 nil] [:w 1 8]", "[:r 1 7] [:w 1 8]"),
@@ -140,7 +140,7 @@ fn a_value_that_two_wrote() {
     assert_ne!(anomalies(&report), ["valid"]);
 }
 
-/// What a second read of a key saw is looked into where the level permits that it differs.
+/// The second read of a key is checked even at levels that allow it to differ from the first.
 #[test]
 fn second_reads_count() {
     let write = ("[:w 4 30] [:w 4 31]", "[:w 4 30] [:w 4 31]");
@@ -161,7 +161,7 @@ fn second_reads_count() {
     assert_eq!(at("32", Level::ReadUncommitted), "thin-air");
 }
 
-/// The same for lists, and of a list that does not go with the others'.
+/// Second reads of lists are checked too, including against the lists that other transactions read.
 #[test]
 fn second_reads_of_lists_count() {
     let at = |second: &str, third: &str, level| {

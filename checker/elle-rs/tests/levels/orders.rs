@@ -1,4 +1,4 @@
-//! The levels with one order of transactions, or of starts and commits: every order tried.
+//! An exhaustive search for the levels that are defined by a single order of transactions, or of starts and commits.
 
 use elle_rs::history::Kind;
 use elle_rs::levels::Level;
@@ -12,12 +12,12 @@ pub struct Orders<'a> {
     pub all: &'a [Transaction],
     pub model: Model,
     pub order: Order,
-    /// Whether what is written to a key only grows.
+    /// Whether the values written to a key must increase.
     pub grows: bool,
 }
 
 impl Orders<'_> {
-    /// Whether a transaction that begins with these lists can have read what it did.
+    /// Returns whether a transaction's reads match if it starts with these lists.
     fn explains(&self, at: usize, lists: &Lists) -> bool {
         let transaction = &self.all[at];
         let mut view = lists.clone();
@@ -33,7 +33,7 @@ impl Orders<'_> {
             })
     }
 
-    /// `None` if it may not commit now.
+    /// Returns the lists after a transaction commits, or `None` if it can't commit now.
     fn commit(&self, at: usize, lists: &Lists) -> Option<Lists> {
         let mut lists = lists.clone();
         for (key, list) in lists.iter_mut().enumerate() {
@@ -42,7 +42,7 @@ impl Orders<'_> {
         (!self.grows || lists.iter().all(|list| list.is_sorted())).then_some(lists)
     }
 
-    /// Whether everything that must come before has committed.
+    /// Returns whether all transactions that must precede this one have committed.
     fn may_start(&self, at: usize, committed: &[usize]) -> bool {
         (0..self.all.len()).all(|other| {
             committed.contains(&other) || !self.order.has(&self.all[other], &self.all[at])
@@ -58,7 +58,7 @@ impl Orders<'_> {
         (0..self.all.len()).filter(may).collect()
     }
 
-    /// Whether some order explains what this level asks for.
+    /// Returns whether some order satisfies the level.
     pub fn satisfy(&self, level: Level) -> bool {
         match level {
             Level::SnapshotIsolation
@@ -93,7 +93,8 @@ impl Orders<'_> {
         self.snapshots(&mut started, &mut Vec::new(), &vec![Vec::new(); KEYS])
     }
 
-    /// `started`: how many had committed when each began.
+    /// Searches the orders of starts and commits. `started` holds the number of commits before each transaction's
+    /// start.
     fn snapshots(
         &self,
         started: &mut Vec<Option<usize>>,

@@ -1,5 +1,5 @@
-//! Pictures of counterexamples: well-formed, everything within, nothing over another, and every
-//! operation of the counterexample there.
+//! Checks that counterexample diagrams are well-formed, fit their view box, have no overlaps, and show every
+//! operation of the counterexample.
 
 use elle_rs::certificate::Certificate;
 use elle_rs::levels::Level;
@@ -15,7 +15,7 @@ use crate::certificates::verified;
 use crate::lists::{damage, drawn, edn};
 use crate::transactions::{Store, reader};
 
-/// From the left and the top to the right and the bottom.
+/// A rectangle as left, top, right and bottom.
 type Area = [i32; 4];
 
 fn number(node: Node<'_, '_>, name: &str) -> i32 {
@@ -31,7 +31,8 @@ fn within(a: Area, b: Area) -> bool {
     a[0] >= b[0] && a[1] >= b[1] && a[2] <= b[2] && a[3] <= b[3]
 }
 
-/// Keeps a picture for people to look at, if `KEYQUAKE_PICTURES` names a folder; the last of its kind.
+/// Saves a diagram for manual inspection if `KEYQUAKE_PICTURES` is set to a directory. It overwrites the previous
+/// diagram of the same kind and size.
 fn keep(picture: &str, certificate: &Certificate) {
     let Some(folder) = std::env::var_os("KEYQUAKE_PICTURES") else {
         return;
@@ -47,7 +48,7 @@ fn keep(picture: &str, certificate: &Certificate) {
     std::fs::write(path, picture).unwrap();
 }
 
-/// Checks that a picture can be read.
+/// Checks that a diagram is legible.
 fn looked_at(picture: &str, certificate: &Certificate) {
     keep(picture, certificate);
     let document = Document::parse(picture).unwrap_or_else(|error| panic!("{error}\n{picture}"));
@@ -83,23 +84,23 @@ fn looked_at(picture: &str, certificate: &Certificate) {
                     assert!(within([x, y, x, y], view), "{x},{y} in {view:?}\n{picture}");
                 }
             }
-            other => panic!("{other} in a picture"),
+            other => panic!("unexpected element {other} in the diagram"),
         }
     }
     for (at, (id, area)) in operations.iter().enumerate() {
         for (other, others) in &operations[at + 1..] {
-            assert!(!overlap(*area, *others), "{id} over {other}\n{picture}");
+            assert!(!overlap(*area, *others), "{id} overlaps {other}\n{picture}");
         }
         for (text, place) in &texts {
             let apart = !overlap(*area, *place) || within(*place, *area);
-            assert!(apart, "{text:?} leaves {id}\n{picture}");
+            assert!(apart, "{text:?} overflows {id}\n{picture}");
         }
     }
     for (at, (text, area)) in texts.iter().enumerate() {
         for (other, others) in &texts[at + 1..] {
             assert!(
                 !overlap(*area, *others),
-                "{text:?} over {other:?}\n{picture}"
+                "{text:?} overlaps {other:?}\n{picture}"
             );
         }
     }
@@ -111,7 +112,7 @@ fn looked_at(picture: &str, certificate: &Certificate) {
     assert_eq!(drawn, certificate.counterexample(), "{picture}");
 }
 
-/// Random operations on a register or a queue, most of which fit together by chance only.
+/// Generates register or queue operations with random results, which are consistent only by chance.
 fn operations(rng: &mut ChaCha8Rng, queue: bool) -> String {
     let mut text = String::new();
     let mut open: Vec<(u32, String)> = Vec::new();
@@ -153,7 +154,7 @@ fn operations(rng: &mut ChaCha8Rng, queue: bool) -> String {
 }
 
 #[test]
-fn pictures_of_operations_are_complete() {
+fn operation_diagrams_are_complete() {
     let mut rng = ChaCha8Rng::seed_from_u64(41);
     let mut patterns = std::collections::BTreeMap::new();
     for round in 0..3_000 {
@@ -165,7 +166,7 @@ fn pictures_of_operations_are_complete() {
             ModelName::CasRegister
         };
         let report = linear::check(reader(&text), &Options::new(model)).unwrap();
-        // A history without a value in any answer has no certificate.
+        // A history in which no response has a value gets no certificate.
         let Some(certificate) = report.certificate() else {
             continue;
         };
@@ -183,7 +184,7 @@ fn pictures_of_operations_are_complete() {
 }
 
 #[test]
-fn pictures_of_transactions_are_complete() {
+fn transaction_diagrams_are_complete() {
     let mut rng = ChaCha8Rng::seed_from_u64(42);
     let (mut cycles, mut others) = (0, 0);
     for round in 0..600 {
@@ -209,9 +210,9 @@ fn pictures_of_transactions_are_complete() {
     assert!(cycles > 100 && others > 30);
 }
 
-/// Any text in a history leaves the picture well-formed.
+/// The diagram stays well-formed whatever strings the history contains.
 #[test]
-fn texts_of_a_history_are_escaped_in_pictures() {
+fn diagrams_escape_history_strings() {
     let text = "{:type :invoke, :process 0, :f :write, :value \"<&>\\\"\\u0007 \\\\ ]]>\"}\n\
          {:type :ok, :process 0, :f :write, :value \"<&>\\\"\\u0007 \\\\ ]]>\"}\n\
          {:type :invoke, :process -1, :f :read, :value nil}\n\

@@ -1,5 +1,4 @@
-//! Anomalies by their names, each as the few transactions it takes, planted among others that
-//! are in order.
+//! Plants a minimal example of each named anomaly among valid transactions.
 
 use elle_rs::levels::Level::{
     self, ReadCommitted, ReadUncommitted, Serializable, SnapshotIsolation, StrictSerializable,
@@ -13,10 +12,10 @@ use crate::anomalies::shown;
 use crate::registers::{anomalies, edn, event};
 use crate::transactions::reader;
 
-/// A name, a level that forbids it, and events: `process kind value`, one a line.
+/// An anomaly name, a level that forbids it, and its events as lines of `process kind value`.
 type Plant = (&'static str, Level, &'static str);
 
-/// Anomalies that lists and registers share; here of lists, with one element at most.
+/// The anomalies common to lists and registers, written for lists of at most one element.
 const PLANTS: [Plant; 17] = [
     (
         "thin-air",
@@ -119,7 +118,7 @@ const PLANTS: [Plant; 17] = [
     ),
 ];
 
-/// Anomalies that only lists of several elements show.
+/// The anomalies that require lists of several elements.
 const OF_LISTS: [Plant; 9] = [
     (
         "incompatible-order",
@@ -196,7 +195,7 @@ const OF_REGISTERS: [Plant; 3] = [
     ),
 ];
 
-/// Anomalies between writes, which have a known order where values only grow.
+/// Write cycles, which are detectable because monotonic values have a known order.
 const OF_COUNTERS: [Plant; 3] = [
     (
         "G0",
@@ -216,7 +215,7 @@ const OF_COUNTERS: [Plant; 3] = [
     ),
 ];
 
-/// Anomalies with certificates that name operations and values in place of a cycle.
+/// The anomalies whose certificates list operations and values instead of a cycle.
 const CERTIFIED: [&str; 8] = [
     "internal",
     "thin-air",
@@ -228,8 +227,7 @@ const CERTIFIED: [&str; 8] = [
     "future-read",
 ];
 
-/// The anomalies found where these events stand among transactions of others on other keys, and
-/// where what is in order stands alone.
+/// Interleaves the events with valid transactions on other keys, and returns the anomalies found.
 fn found_in(events: &str, model: Model, level: Level) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     let mut other = 0;
@@ -261,7 +259,7 @@ fn found_in(events: &str, model: Model, level: Level) -> Vec<String> {
     anomalies(&report).into_iter().map(str::to_owned).collect()
 }
 
-/// Plants it: it must be found by its name, and nothing without it.
+/// Checks that a planted anomaly is reported under its name, and that the history is valid without it.
 fn found((name, level, events): (&str, Level, &str), model: Model) {
     let without = found_in("", model, level);
     assert_eq!(without, ["valid"], "{model} at {level}");
@@ -275,7 +273,7 @@ fn found((name, level, events): (&str, Level, &str), model: Model) {
     );
 }
 
-/// A plant of lists as one of registers.
+/// Converts list events to register events.
 fn of_registers(events: &str) -> String {
     events
         .replace(":append", ":w")
@@ -284,14 +282,14 @@ fn of_registers(events: &str) -> String {
 }
 
 #[test]
-fn each_anomaly_of_lists_is_found_by_its_name() {
+fn detects_each_list_anomaly() {
     for plant in PLANTS.into_iter().chain(OF_LISTS) {
         found(plant, Model::ListAppend);
     }
 }
 
 #[test]
-fn each_anomaly_of_registers_is_found_by_its_name() {
+fn detects_each_register_anomaly() {
     for (name, level, events) in PLANTS {
         found((name, level, &of_registers(events)), Model::RwRegister);
     }

@@ -1,4 +1,4 @@
-//! Random small histories at every level against its definition, and every certificate verified.
+//! Compares the verdicts on small random histories with the definition of each level, and verifies every certificate.
 
 use elle_rs::history::Kind;
 use elle_rs::levels::Level;
@@ -62,8 +62,8 @@ fn truth(all: &[Transaction], model: Model, level: Level) -> bool {
     orders.satisfy(level)
 }
 
-/// Reads that read-uncommitted permits and that say nothing of the order of versions: of what
-/// failed, and of lists of which neither begins with the other.
+/// Returns whether the history has reads that read uncommitted allows but that imply no version order: reads of
+/// failed writes, lists of which neither is a prefix of the other, and reordered appends.
 fn is_dirty(all: &[Transaction]) -> bool {
     let reads = || {
         let ok = all.iter().filter(|transaction| transaction.is_ok());
@@ -102,7 +102,7 @@ fn compare(model: Model, small: Small, level: Level, seed: u64, rounds: u32) {
             continue;
         }
         let expected = truth(&all, model, level);
-        // Where little is forbidden, most is good: of that, a part is enough.
+        // Most histories are valid at weak levels, so keep only a quarter of the valid ones.
         if expected && edges(level).is_some() && rng.random_range(0..4) > 0 {
             continue;
         }
@@ -139,7 +139,7 @@ pub fn certified(report: &Report, text: &str) {
     }
 }
 
-/// Tells what was met, and that both verdicts were frequent.
+/// Prints the number of valid histories, and checks that both verdicts were frequent.
 pub fn counted(what: &str, valid: u32, rounds: u32) {
     println!("{what}: {valid} of {rounds} valid");
     let fewest = rounds / 20;
@@ -165,7 +165,7 @@ fn registers_at_every_level() {
     }
 }
 
-/// A small history in which transactions read what they wrote.
+/// Returns the parameters for small histories in which transactions read their own writes.
 fn again() -> Small {
     Small {
         reads_again: true,
@@ -173,7 +173,7 @@ fn again() -> Small {
     }
 }
 
-/// The levels that permit a transaction to contradict itself, where it does.
+/// Covers self-contradicting transactions at the levels that allow them.
 #[test]
 fn keys_read_again() {
     let permits = |level: &Level| !level.forbids("internal");
@@ -184,7 +184,7 @@ fn keys_read_again() {
     }
 }
 
-/// The levels that forbid it, on more transactions, clients and keys.
+/// Covers the levels that forbid internal contradictions, with more transactions, clients and keys.
 #[test]
 fn own_writes_read() {
     for (seed, level, transactions, lists, registers) in [

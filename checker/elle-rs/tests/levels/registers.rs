@@ -1,4 +1,4 @@
-//! Small histories of registers, each with one thing wrong: it must be found by its name.
+//! Small register histories with one anomaly each, which must be reported under its name.
 
 use elle_rs::levels::Level;
 use elle_rs::transactions::{Model, Report, check_from};
@@ -10,7 +10,7 @@ pub fn event(process: &str, kind: &str, function: &str, value: &str) -> String {
     format!("{{:process {process}, :type :{kind}, :f :{function}, :value {value}}}\n")
 }
 
-/// Events given as `process kind value`, one a line.
+/// Builds a history from lines of `process kind value`.
 fn edn_of(events: &str, function: &str) -> String {
     let lines = events.lines().map(str::trim);
     let lines = lines.filter(|line| !line.is_empty()).map(|line| {
@@ -38,7 +38,7 @@ pub fn anomalies(report: &Report) -> Vec<&str> {
 }
 
 #[test]
-fn write_skew_is_snapshot_isolation_and_rules_out_what_it_does() {
+fn write_skew_satisfies_snapshot_isolation_but_not_repeatable_read() {
     let events = "0 invoke [[:r 1 nil] [:w 2 1]]\n1 invoke [[:r 2 nil] [:w 1 2]]
         0 ok [[:r 1 nil] [:w 2 1]]\n1 ok [[:r 2 nil] [:w 1 2]]";
     let report = check(
@@ -53,14 +53,14 @@ fn write_skew_is_snapshot_isolation_and_rules_out_what_it_does() {
 }
 
 #[test]
-fn a_blind_write_is_no_update() {
+fn blind_write_is_undecided_in_rmw() {
     let events = "0 invoke [[:w 1 1]]\n0 ok [[:w 1 1]]";
     let report = check(events, "txn", Model::Rmw, Level::Serializable);
     assert_eq!(anomalies(&report), ["undecided"]);
 }
 
 #[test]
-fn what_was_read_again_and_is_of_a_failed_writer_is_no_pass() {
+fn second_read_of_failed_write_is_g1a() {
     let failed = "0 invoke [[:w 1 1]]\n0 fail [[:w 1 1]]\n2 invoke [[:w 1 2]]\n2 ok [[:w 1 2]]\n";
     let read = "1 invoke [[:r 1 nil] [:r 1 nil]]\n1 ok [[:r 1 2] [:r 1 1]]";
     let events = format!("{failed}{read}");
@@ -91,7 +91,7 @@ fn two_readers_that_disagree_are_a_long_fork() {
         level,
     );
     assert_eq!(anomalies(&report), ["valid"]);
-    // A value that was never written is no write to be seen before another one.
+    // A value that was never written can't be part of a long fork.
     let unwritten = "1 invoke [[:w 2 1]]\n1 ok [[:w 2 1]]\n";
     let report = check(
         &format!("{unwritten}{reads}{forked}"),
@@ -104,7 +104,7 @@ fn two_readers_that_disagree_are_a_long_fork() {
 }
 
 #[test]
-fn a_counter_that_was_seen_to_shrink() {
+fn detects_decreasing_counter() {
     let writes = "0 invoke [[:w 1 1]]\n0 ok [[:w 1 1]]\n0 invoke [[:w 1 2]]\n0 ok [[:w 1 2]]\n";
     let reads = "1 invoke [[:r 1 nil]]\n1 ok [[:r 1 2]]\n1 invoke [[:r 1 nil]]\n1 ok [[:r 1 1]]";
     let level = Level::StrongSessionSerializable;
@@ -120,7 +120,7 @@ fn a_counter_that_was_seen_to_shrink() {
 }
 
 #[test]
-fn money_in_a_bank_stays() {
+fn bank_total_must_stay_constant() {
     let level = Level::SnapshotIsolation;
     let good = "0 invoke nil\n0 ok {0 10, 1 10}\n1 invoke nil\n1 ok {0 5, 1 15}";
     assert_eq!(
@@ -144,7 +144,7 @@ fn money_in_a_bank_stays() {
 }
 
 #[test]
-fn nothing_acknowledged_is_no_pass() {
+fn history_without_acknowledgements_is_undecided() {
     let report = check(
         "0 invoke [[:w 1 1]]",
         "txn",

@@ -1,4 +1,4 @@
-//! The cycle certified is a shortest one: compared with all cycles of small histories.
+//! Checks that the certified cycle is a shortest one, by enumerating all cycles of small histories.
 
 use std::collections::BTreeMap;
 
@@ -12,19 +12,19 @@ use crate::certificates::verified;
 
 const KEYS: usize = 3;
 
-/// What a transaction does to a key, in this order: read a part of its list, append to it.
+/// A transaction's use of a key: it may read a prefix of the list, and then may append to it.
 #[derive(Clone, Copy, Default)]
 struct Use {
     read: Option<usize>,
     appends: bool,
 }
 
-/// Transactions on given lists; what each has read need not be possible.
+/// Transactions on fixed lists. Their reads need not be consistent.
 struct Drawn {
     uses: Vec<[Use; KEYS]>,
     /// The transaction that appended each element of each list.
     lists: Vec<Vec<usize>>,
-    /// When each begins and ends; the last one reads all.
+    /// The start and end time of each transaction. The last transaction reads all lists in full.
     spans: Vec<(usize, usize)>,
 }
 
@@ -45,7 +45,7 @@ fn draw(rng: &mut ChaCha8Rng) -> Drawn {
     }
     for (at, uses) in uses.iter_mut().enumerate() {
         for (key, used) in uses.iter_mut().enumerate() {
-            // Not beyond its own append, which it would know from the future.
+            // Stop before the transaction's own append, which would be a future read.
             let most = lists[key].iter().position(|&by| used.appends && by == at);
             let most = most.unwrap_or(lists[key].len());
             used.read = rng.random_bool(0.5).then(|| rng.random_range(0..=most));
@@ -106,7 +106,7 @@ const WR: usize = 1;
 const RW: usize = 2;
 const REALTIME: usize = 3;
 
-/// Which kinds of edges lead from one to another.
+/// Returns the kinds of edges between each pair of transactions.
 fn edges(drawn: &Drawn, real_time: bool) -> Vec<Vec<[bool; 4]>> {
     let count = drawn.uses.len();
     let mut edges = vec![vec![[false; 4]; count]; count];
@@ -134,7 +134,7 @@ fn edges(drawn: &Drawn, real_time: bool) -> Vec<Vec<[bool; 4]>> {
     edges
 }
 
-/// What a cycle of these kinds is called.
+/// Returns the anomaly name of a cycle with these edge kinds.
 fn name(kinds: &[usize]) -> String {
     let count = kinds.len();
     let missed = kinds.iter().filter(|&&kind| kind == RW).count();
@@ -154,7 +154,7 @@ fn name(kinds: &[usize]) -> String {
     format!("{plain}{timed}")
 }
 
-/// The length of the shortest cycle of each name.
+/// Returns the length of the shortest cycle for each anomaly name.
 fn shortest(edges: &[Vec<[bool; 4]>]) -> BTreeMap<String, usize> {
     let mut found = BTreeMap::new();
     for start in 0..edges.len() {
@@ -178,7 +178,7 @@ fn walk(
             }
             kinds.push(kind);
             if to == start && path.len() > 1 {
-                // Of time alone there is none.
+                // Real-time edges alone never form a cycle.
                 let least = found.entry(name(kinds)).or_insert(usize::MAX);
                 *least = kinds.len().min(*least);
             } else if to > start && !path.contains(&to) {
@@ -192,7 +192,7 @@ fn walk(
 }
 
 #[test]
-fn no_cycle_of_its_kind_is_shorter() {
+fn certified_cycle_is_shortest() {
     use Level::{ReadCommitted, ReadUncommitted, Serializable, SnapshotIsolation};
     let mut rng = ChaCha8Rng::seed_from_u64(31);
     let (mut compared, mut longest) = (0, 0);

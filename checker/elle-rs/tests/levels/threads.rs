@@ -1,4 +1,4 @@
-//! The same bytes in every run and on any number of threads.
+//! Checks that the output is identical across runs and thread counts.
 
 use elle_rs::levels::Level;
 use elle_rs::transactions::{Model, check_from};
@@ -10,7 +10,7 @@ use crate::lists::{drawn, edn};
 use crate::transactions::{Store, reader};
 
 #[test]
-fn the_same_bytes_on_any_number_of_threads() {
+fn output_is_independent_of_thread_count() {
     let mut rng = ChaCha8Rng::seed_from_u64(21);
     let mut certified = 0;
     for _ in 0..8 {

@@ -1,10 +1,10 @@
-//! Answers that say more than a value, or less: refusals, versions, what the store chose, several messages at once.
+//! Responses that are not plain values: rejections, versions, values chosen by the store, and batches of messages.
 
 use elle_rs::linear::{CheckError, ModelName, Options, Outcome, Report, check, check_holding};
 
 use crate::{checked, reader, verified};
 
-/// Events from lines of `process kind function value`, parted by `;`.
+/// Builds a history from `process kind function value` entries separated by `;`.
 fn events(lines: &str) -> String {
     let events = lines.split(';').map(|line| {
         let mut words = line.trim().splitn(4, ' ');
@@ -14,7 +14,7 @@ fn events(lines: &str) -> String {
     events.collect()
 }
 
-/// `valid`, the anomaly, or why it is undecided.
+/// Returns `valid`, the anomaly, or the reason why the history is undecided.
 fn verdict_of(report: &Report) -> String {
     let mut all_valid = "valid".to_owned();
     for part in &report.parts {
@@ -27,7 +27,7 @@ fn verdict_of(report: &Report) -> String {
     all_valid
 }
 
-/// Each history gets its verdict, and a certificate that holds where it is decided.
+/// Checks that each history gets the expected verdict and, if decided, a certificate that verifies.
 fn judge(cases: &[(ModelName, &str, &str)]) {
     for &(model, lines, expected) in cases {
         let text = events(lines);
@@ -49,7 +49,7 @@ use ModelName::{
 };
 
 #[test]
-fn false_says_that_the_store_refused() {
+fn false_response_is_a_rejection() {
     judge(&[
         (
             Mutex,
@@ -72,7 +72,7 @@ fn false_says_that_the_store_refused() {
             "1 invoke write 31; 1 ok write 31; 1 invoke cas [32 33]; 1 ok cas false; 2 invoke read nil; 2 ok read 31",
             "valid",
         ),
-        // The expected value was there, so a refusal is wrong.
+        // The expected value was present, so the rejection is wrong.
         (
             CasRegister,
             "1 invoke write 31; 1 ok write 31; 1 invoke cas [31 33]; 1 ok cas false; 2 invoke read nil; 2 ok read 31",
@@ -85,7 +85,7 @@ fn false_says_that_the_store_refused() {
              2 invoke dequeue nil; 2 ok dequeue 6",
             "valid",
         ),
-        // A register of truths is answered with what was written.
+        // In a boolean register, `false` is the echoed value rather than a rejection.
         (
             Register,
             "1 invoke write false; 1 ok write false; 2 invoke read nil; 2 ok read nil",
@@ -95,7 +95,7 @@ fn false_says_that_the_store_refused() {
 }
 
 #[test]
-fn versions_stand_beside_values() {
+fn values_may_have_versions() {
     let write = "1 invoke write [6 [nil 41]]; 1 ok write [6 [1 41]]";
     let read = |answer: &str| format!("2 invoke read [6 [nil nil]]; 2 ok read [6 {answer}]");
     let again = "1 invoke write [6 [nil 42]]; 1 ok write [6 [2 42]]";
@@ -110,10 +110,10 @@ fn versions_stand_beside_values() {
             "stale-read",
         ),
         (format!("{write}; {swapped}; {}", read("[2 43]")), "valid"),
-        // The value is there, and its version is not the one that was read.
+        // The value is correct, but the version that was read is not.
         (
             format!("{write}; {again}; {}", read("[1 42]")),
-            "but not their versions",
+            "but their versions are not",
         ),
     ] {
         judge(&[(CasRegister, &lines, expected)]);
@@ -133,7 +133,7 @@ fn versions_stand_beside_values() {
 }
 
 #[test]
-fn an_update_may_name_its_key_first() {
+fn cas_may_list_its_key_first() {
     let lines = |read: &str| {
         format!(
             "1 invoke write [:gate :open]; 1 ok write [:gate :open]; \
@@ -149,7 +149,7 @@ fn an_update_may_name_its_key_first() {
 }
 
 #[test]
-fn the_store_may_choose_what_is_written() {
+fn store_may_choose_the_written_value() {
     judge(&[
         (
             Register,
@@ -166,17 +166,17 @@ fn the_store_may_choose_what_is_written() {
             "1 invoke add nil; 1 ok add 801; 2 invoke read nil; 2 ok read []",
             "stale-read",
         ),
-        // A write that was not answered may have written any value.
+        // A write without a response may have written any value.
         (
             Register,
             "1 invoke write nil; 3 invoke write nil; 1 ok write 801; 2 invoke read nil; 2 ok read 802",
-            "only answers tell what was written",
+            "the written values appear only in responses",
         ),
     ]);
 }
 
 #[test]
-fn a_consumer_may_get_several_messages() {
+fn dequeue_may_return_a_batch() {
     let puts = "1 invoke enqueue 71; 1 ok enqueue 71; 1 invoke enqueue 72; 1 ok enqueue 72";
     for model in [FifoQueue, UnorderedQueue] {
         for (takes, expected) in [
@@ -193,13 +193,13 @@ fn a_consumer_may_get_several_messages() {
     let turned = format!("{puts}; 2 invoke dequeue nil; 2 ok dequeue [72 71]");
     assert_ne!(verdict_of(&checked(&events(&turned), FifoQueue)), "valid");
     judge(&[(UnorderedQueue, &turned, "valid")]);
-    // Where lists are put in, a list is a message.
+    // If lists are enqueued, a list is a single message.
     let lists = "1 invoke enqueue [71 72]; 1 ok enqueue [71 72]; 2 invoke dequeue nil; 2 ok dequeue [71 72]";
     judge(&[(FifoQueue, lists, "valid")]);
 }
 
 #[test]
-fn counters_and_sets_may_be_missing_at_first() {
+fn counters_and_sets_may_start_as_nil() {
     let add = "1 invoke add 6; 1 ok add 6";
     let read = "2 invoke read nil; 2 ok read";
     judge(&[
@@ -209,7 +209,7 @@ fn counters_and_sets_may_be_missing_at_first() {
     ]);
 }
 
-/// Rows of a table: the columns of one are none of another.
+/// As with the rows of a table, each object has its own columns.
 #[test]
 fn transactions_may_be_on_one_of_several_objects() {
     let wrapped = |read: &str| {
@@ -242,7 +242,7 @@ fn transactions_may_be_on_one_of_several_objects() {
     );
 }
 
-/// Maps are what they hold, be they values or keys.
+/// Maps and sets are compared by content, both as values and as keys.
 #[test]
 fn maps_and_sets_have_no_order() {
     let lines = |written: &str, read: &str| {
@@ -268,7 +268,7 @@ fn maps_and_sets_have_no_order() {
 }
 
 #[test]
-fn registers_may_hold_any_value_at_first() {
+fn registers_accept_any_initial_value() {
     for (initial, held) in [
         ("green", "\"green\""),
         (":none", ":none"),
@@ -301,14 +301,14 @@ fn registers_may_hold_any_value_at_first() {
         panic!("{report:#?}")
     };
     assert!(
-        finding.explanation.ends_with("say --initial :unset"),
+        finding.explanation.ends_with("pass --initial :unset"),
         "{finding:?}"
     );
 }
 
-/// Numbers and words that come back in another form.
+/// Numbers and keywords may be read back as strings.
 #[test]
-fn values_in_another_form_leave_the_verdict_open() {
+fn values_read_back_as_strings_are_undecided() {
     for (model, lines) in [
         (
             Register,
@@ -337,7 +337,7 @@ fn values_in_another_form_leave_the_verdict_open() {
         let report = check(alike(), &Options::new(model)).unwrap();
         assert_eq!(verdict_of(&report), "valid", "{lines}");
         verified(&report.certificate().unwrap(), &text).unwrap();
-        // This was not written in any form.
+        // These values were never written in any form.
         let other = text
             .replace("\"19\"", "\"18\"")
             .replace("\"red\"", "\"blue\"");
@@ -349,7 +349,7 @@ fn values_in_another_form_leave_the_verdict_open() {
 }
 
 #[test]
-fn values_under_another_name_are_asked_for() {
+fn rejects_values_in_unknown_fields() {
     let text = "{:process 1, :type :invoke, :f :write, :painted 1}
         {:process 1, :type :ok, :f :write, :painted 1}
         {:process 2, :type :invoke, :f :read}
@@ -362,7 +362,7 @@ fn values_under_another_name_are_asked_for() {
         panic!("{error}")
     };
     assert!(reason.contains("\"painted\""), "{reason}");
-    // A map of nodes is no set.
+    // A map from nodes to elements is not a set.
     let nodes = events("1 invoke add 1; 1 ok add 1; 2 invoke read nil; 2 ok read {\"n1\" [1]}");
     check(reader(&nodes), &Options::new(Set)).unwrap_err();
 }

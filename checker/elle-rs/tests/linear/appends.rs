@@ -1,5 +1,5 @@
-//! Texts put and appended, some of them by several: random histories against exhaustive search, each
-//! verdict with its certificate, checked.
+//! Compares the verdicts on random histories of string puts and appends, including duplicate fragments, with an
+//! exhaustive search, and verifies each certificate.
 
 use elle_rs::linear::{Method, ModelName};
 use rand::{RngExt, SeedableRng};
@@ -10,10 +10,10 @@ use crate::textbook::{Act, Timed, edn, linearizable};
 use crate::verifier::refuses_any;
 use crate::{checked, confirmed, is_valid, verified};
 
-/// None begins another; one stands within others.
+/// No fragment is a prefix of another, but some are substrings of others.
 const TEXTS: [&str; 6] = ["a", "b", "ca", "cb", "ec", "fca"];
 
-/// What one came back with comes back with another, longer or shorter perhaps.
+/// Replaces the result of one read with that of another, possibly extended or truncated.
 fn disturb(rng: &mut ChaCha8Rng, operations: &mut [Timed]) {
     let mut seen: Vec<&mut String> = operations
         .iter_mut()
@@ -35,8 +35,8 @@ fn disturb(rng: &mut ChaCha8Rng, operations: &mut [Timed]) {
     *seen[mine] = text;
 }
 
-/// A history of a true map with `count` operations, each as long as `longest` begin in, its answers
-/// changed so many times.
+/// Generates `count` operations on a correct map, then corrupts `changes` responses. An operation overlaps the starts
+/// of up to about `longest` others.
 fn history(rng: &mut ChaCha8Rng, count: u64, longest: u64, changes: u32) -> Vec<Timed> {
     let texts = rng.random_range(2..=TEXTS.len());
     let (puts, pending) = (rng.random_range(0.0..0.3), rng.random_range(0.0..0.3));
@@ -69,7 +69,7 @@ fn small(rng: &mut ChaCha8Rng) -> Vec<Timed> {
     history(rng, count, count / 3, changes)
 }
 
-/// Whether some text is put or appended more than once.
+/// Returns whether any fragment is put or appended more than once.
 fn has_repeated_texts(operations: &[Timed]) -> bool {
     let mut texts: Vec<&str> = operations
         .iter()
@@ -83,7 +83,7 @@ fn has_repeated_texts(operations: &[Timed]) -> bool {
 }
 
 #[test]
-fn texts_of_several() {
+fn duplicate_fragments_match_exhaustive_search() {
     let mut rng = ChaCha8Rng::seed_from_u64(8);
     let (mut valid, mut of_several, mut without_search) = (0, 0, 0);
     for _ in 0..rounds() {
@@ -102,17 +102,17 @@ fn texts_of_several() {
         }
     }
     println!(
-        "kv-map, texts of several: {valid} of {} linearizable",
+        "kv-map with duplicate fragments: {valid} of {} linearizable",
         rounds()
     );
-    println!("of {of_several} others with such texts, {without_search} without a search");
+    println!("of {of_several} violations with duplicate fragments, {without_search} needed no search");
     assert!(valid > rounds() / 10 && valid < rounds() / 10 * 9);
     assert!(without_search > of_several / 4 && without_search < of_several);
 }
 
-/// Whatever pattern and operations are named, a linearizable history is not shown to be none.
+/// No pattern or choice of operations can prove that a linearizable history is violated.
 #[test]
-fn claims_against_linearizable_histories_are_refused() {
+fn rejects_claims_against_linearizable_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(9);
     let mut tried = 0;
     for _ in 0..rounds() / 4 {
@@ -124,7 +124,7 @@ fn claims_against_linearizable_histories_are_refused() {
     assert!(tried > 50_000, "{tried}");
 }
 
-/// Longer ones: as the map was they are linearizable, and otherwise whatever they are is proven.
+/// Longer histories are linearizable if intact, and have a certificate that verifies either way.
 #[test]
 fn longer_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(10);

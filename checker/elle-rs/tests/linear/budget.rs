@@ -1,10 +1,11 @@
-//! Budgets, names, errors in histories, and that nothing depends on the number of threads.
+//! Tests of search budgets, model names, invalid histories, and independence of the thread count.
 
 use elle_rs::linear::{CheckError, Method, ModelName, Options, Outcome, check};
 
 use crate::{checked, is_valid, reader};
 
-/// Many writers of few values at once, answered in the other order: hard.
+/// Returns a history that is hard to search: many concurrent writers of a few values, which complete in reverse
+/// order.
 fn crowd(key: u32, writers: u32) -> String {
     let mut text = String::new();
     let process = |writer: u32| key * 1_000 + writer;
@@ -15,7 +16,7 @@ fn crowd(key: u32, writers: u32) -> String {
             &format!("{{:type :invoke, :process {process}, :f :write, :value [{key} {value}]}}\n");
     }
     let reads = process(writers);
-    // Five times 3 with others between: four writers of it are not enough where there are 20.
+    // Reading 3 five times with other values in between needs five writes of 3, but 20 writers provide only four.
     for value in [3, 4, 3, 4, 3, 4, 3, 4, 3] {
         text += &format!("{{:type :invoke, :process {reads}, :f :read, :value [{key} nil]}}\n");
         text += &format!("{{:type :ok, :process {reads}, :f :read, :value [{key} {value}]}}\n");
@@ -28,7 +29,7 @@ fn crowd(key: u32, writers: u32) -> String {
 }
 
 #[test]
-fn an_exhausted_budget_is_undecided_and_says_where() {
+fn exhausted_budget_is_undecided_and_reports_where() {
     let text = crowd(7, 20);
     let options = Options {
         budget: 10,
@@ -42,7 +43,7 @@ fn an_exhausted_budget_is_undecided_and_says_where() {
         part.note
             .as_ref()
             .unwrap()
-            .contains("written more than once")
+            .contains("has more than one writer")
     );
     let Outcome::Undecided { reason } = &part.outcome else {
         panic!("{part:?}")
@@ -51,18 +52,18 @@ fn an_exhausted_budget_is_undecided_and_says_where() {
         "of key 7",
         "gave up after 10 steps",
         "between events",
-        "operations were open",
+        "concurrent operations",
     ] {
         assert!(reason.contains(words), "{reason}");
     }
     assert!(
         !is_valid(&checked(&text, ModelName::Register)),
-        "nobody wrote 9"
+        "3 was read more often than it was written"
     );
 }
 
 #[test]
-fn the_same_bytes_on_any_number_of_threads() {
+fn output_is_independent_of_thread_count() {
     let text: String = (1..6).map(|key| crowd(key, 6)).collect();
     let on = |threads: usize| {
         let pool = rayon::ThreadPoolBuilder::new()
@@ -90,7 +91,7 @@ fn names_are_exact() {
 }
 
 #[test]
-fn an_operation_that_the_model_lacks_is_an_error() {
+fn rejects_operation_unknown_to_the_model() {
     let text = "{:type :invoke, :f :write, :value 1}\n{:type :invoke, :process 1, :f :enqueue, :value 1}\n";
     for model in ModelName::ALL {
         let error = check(reader(text), &Options::new(model)).unwrap_err();
@@ -102,7 +103,7 @@ fn an_operation_that_the_model_lacks_is_an_error() {
             ModelName::Register | ModelName::CasRegister | ModelName::KvMap
         );
         assert_eq!(*line, if first { 2 } else { 1 }, "{model}");
-        assert!(reason.contains("is not known; there are"), "{reason}");
+        assert!(reason.contains("unsupported operation"), "{reason}");
         assert!(error.to_string().contains(model.name()));
     }
 }
@@ -114,21 +115,21 @@ fn a_torn_history_is_never_valid() {
     assert!(report.torn.is_some() && report.certificate().is_none());
 }
 
-/// An append without a value is one that the recorder lost.
+/// An append without a value means that the recorder lost the value.
 #[test]
-fn an_append_of_nothing_is_an_error() {
+fn rejects_append_without_value() {
     let text = "{:type :invoke, :f :append, :key 1, :value nil}\n{:type :ok, :f :append, :key 1}";
     let error = check(reader(text), &Options::new(ModelName::KvMap)).unwrap_err();
-    assert!(error.to_string().contains(":append of a text"), "{error}");
+    assert!(error.to_string().contains(":append with a string"), "{error}");
 }
 
-/// Where an invocation and its completion both name a key, they name the same.
+/// If an invocation and its completion both have a key, the keys must match.
 #[test]
-fn an_answer_about_another_key_is_an_error() {
+fn rejects_response_for_another_key() {
     let text = "{:type :invoke, :f :read, :value [1 nil]}\n{:type :ok, :f :read, :value [2 5]}";
     let error = check(reader(text), &Options::new(ModelName::Register)).unwrap_err();
     assert!(
-        error.to_string().contains("the key that was asked for"),
+        error.to_string().contains("the requested key"),
         "{error}"
     );
 }

@@ -1,5 +1,5 @@
-//! Queues that are emptied by one operation: random small histories against every order of the dequeues
-//! that it consists of, and the verdicts' certificates.
+//! Compares the verdicts on small random histories with drains against all orders of the drains' dequeues, and
+//! verifies the certificates.
 
 use elle_rs::linear::{ModelName, Outcome};
 use rand::{RngExt, SeedableRng};
@@ -17,7 +17,7 @@ const QUEUES: [ModelName; 3] = [
     ModelName::PriorityQueue,
 ];
 
-/// A true queue, drained once or twice, and perhaps one answer made wrong.
+/// Generates a history of a correct queue with one or two drains, and possibly corrupts one response.
 fn history(rng: &mut ChaCha8Rng, model: ModelName) -> Vec<Timed> {
     let count = rng.random_range(2..=6);
     let unique = rng.random_bool(0.7);
@@ -78,9 +78,9 @@ fn every_queue() {
     QUEUES.into_par_iter().for_each(compare);
 }
 
-/// Whatever pattern and operations are named, a linearizable history is not shown to be none.
+/// No pattern or choice of operations can prove that a linearizable history is violated.
 #[test]
-fn claims_against_linearizable_histories_are_refused() {
+fn rejects_claims_against_linearizable_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(14);
     let mut tried = 0;
     for model in QUEUES {
@@ -94,9 +94,9 @@ fn claims_against_linearizable_histories_are_refused() {
     assert!(tried > 20_000, "{tried}");
 }
 
-/// Elements that a drain without an end names were taken; it may have taken others too.
+/// An indeterminate drain definitely took the elements that it lists, and may have taken others.
 #[test]
-fn a_drain_without_an_end_may_have_taken_more() {
+fn indeterminate_drain_may_have_taken_more() {
     let puts = [
         (0, "invoke", "enqueue", "4"),
         (0, "ok", "enqueue", "4"),
@@ -117,7 +117,7 @@ fn a_drain_without_an_end_may_have_taken_more() {
     }
 }
 
-/// Many values, more than a search could hold at once, and other clients beside.
+/// Two concurrent drains take more values than a search could handle.
 #[test]
 fn long_queues_are_drained() {
     let mut text = String::new();
@@ -152,7 +152,7 @@ fn long_queues_are_drained() {
     }
 }
 
-/// Clients that record each value of a drain as a dequeue end it by a word.
+/// Clients that record each drained value as a dequeue complete the drain with a keyword.
 #[test]
 fn a_drain_may_be_recorded_value_by_value() {
     let text = entries(&[

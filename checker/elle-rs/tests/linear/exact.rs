@@ -1,6 +1,6 @@
-//! Objects decided without a search: random histories with values that are put in once, in any other
-//! way as others' are (many pending, many at once), against exhaustive search, and longer ones
-//! against the general search. Each verdict has its certificate checked.
+//! Tests of the exact algorithms, which need no search. Random histories with unique values, many pending operations
+//! and high concurrency are compared with an exhaustive search, and longer ones with the general search. Every
+//! certificate is verified.
 
 use elle_rs::linear::models::MutexModel;
 use elle_rs::linear::{
@@ -25,7 +25,7 @@ const MODELS: [ModelName; 6] = [
     ModelName::Mutex,
 ];
 
-/// An operation with a value that no other has, its answer to be filled in.
+/// Generates an operation with a unique value. Its result is filled in later.
 fn draw(rng: &mut ChaCha8Rng, model: ModelName, own: i64, amount: i64, looks: f64) -> Act {
     let looks = rng.random_bool(looks);
     match model {
@@ -41,12 +41,12 @@ fn draw(rng: &mut ChaCha8Rng, model: ModelName, own: i64, amount: i64, looks: f6
         ModelName::Counter if rng.random() => Act::PlusTo(amount, 0),
         ModelName::Counter => Act::Plus(amount),
         _ if looks => Act::Dequeue(None),
-        // Each once, up and down.
+        // This yields unique values in non-monotonic order.
         _ => Act::Enqueue(own * 37 % 101),
     }
 }
 
-/// What came back of one operation is what came back of another, or nearly.
+/// Corrupts the result of one operation by copying that of another or changing it slightly.
 fn disturb(rng: &mut ChaCha8Rng, operations: &mut [Timed], amount: i64) {
     let (at, other) = (
         rng.random_range(0..operations.len()),
@@ -78,8 +78,8 @@ fn disturb(rng: &mut ChaCha8Rng, operations: &mut [Timed], amount: i64) {
     }
 }
 
-/// A history of a true object with `count` operations, about `crowd` of them at once; made wrong
-/// perhaps.
+/// Generates `count` operations on a correct object, about `crowd` of them concurrent, and possibly corrupts some
+/// results.
 fn history(rng: &mut ChaCha8Rng, model: ModelName, count: u64, crowd: u64) -> Vec<Timed> {
     let amount = [1, 1, 2, -3][rng.random_range(0..4)];
     let looks = [0.3, 0.5, 0.6][rng.random_range(0..3)];
@@ -122,14 +122,14 @@ fn compare(model: ModelName) {
             .filter(|part| part.method == Method::Search)
         {
             let note = part.note.as_deref().unwrap_or_default();
-            let open = note.contains("one value or the other");
+            let open = note.contains("unclear which values");
             assert!(open && model == ModelName::PriorityQueue, "{text}{part:#?}");
             searched += 1;
         }
         valid += u32::from(expected);
     }
     println!(
-        "{model}, each value put in once: {valid} of {rounds} linearizable, {searched} searched"
+        "{model} with unique values: {valid} of {rounds} linearizable, {searched} searched"
     );
     assert!(
         valid > rounds / 10 && valid < rounds - rounds / 10,
@@ -143,13 +143,13 @@ fn every_model() {
     MODELS.into_par_iter().for_each(compare);
 }
 
-/// What the general search says; `None` if that is too hard for it.
+/// Returns the verdict of the general search, or `None` if it exhausts its budget.
 fn searched(model: ModelName, operations: &[Timed]) -> Option<bool> {
     let span = operations.iter().map(|op| op.finish).max().unwrap_or(0);
     if model == ModelName::Mutex {
         return searched_mutex(operations);
     }
-    // Values that were never seen afterwards, but keep the algorithms from deciding.
+    // Append operations that nothing observes but that make the exact algorithms inapplicable.
     let (twice, amounts) = match model {
         ModelName::Set => (Act::Add(1_000, None), [1_000, 1_000]),
         ModelName::Counter => (Act::Plus(0), [7, 8]),
@@ -223,7 +223,7 @@ fn searched_mutex(operations: &[Timed]) -> Option<bool> {
 }
 
 #[test]
-fn longer_histories_get_the_verdict_of_the_search() {
+fn longer_histories_match_the_general_search() {
     let rounds = rounds() / 20;
     for model in MODELS {
         let mut rng = ChaCha8Rng::seed_from_u64(200 + model as u64);
@@ -251,9 +251,9 @@ fn longer_histories_get_the_verdict_of_the_search() {
     }
 }
 
-/// Whatever pattern and operations are named, a linearizable history is not shown to be none.
+/// No pattern or choice of operations can prove that a linearizable history is violated.
 #[test]
-fn claims_against_linearizable_histories_are_refused() {
+fn rejects_claims_against_linearizable_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(5);
     let mut tried = 0;
     for model in MODELS {
@@ -268,9 +268,9 @@ fn claims_against_linearizable_histories_are_refused() {
     assert!(tried > 50_000, "{tried}");
 }
 
-/// The report and the certificate are the same bytes on any number of threads, by any algorithm.
+/// Every algorithm produces an identical report and certificate for any thread count.
 #[test]
-fn the_same_bytes_on_any_number_of_threads() {
+fn output_is_independent_of_thread_count() {
     let on = |threads: usize| {
         let pool = rayon::ThreadPoolBuilder::new()
             .num_threads(threads)
@@ -296,7 +296,7 @@ fn the_same_bytes_on_any_number_of_threads() {
     }
 }
 
-/// Registers that no transaction ties together get verdicts of their own.
+/// Registers that share no transaction get separate verdicts.
 #[test]
 fn independent_registers_are_decided_separately() {
     let txn = |process: u32, kind: &str, steps: &str| {

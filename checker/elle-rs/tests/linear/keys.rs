@@ -1,5 +1,5 @@
-//! Objects with keys: random histories of several objects at once, spelled with a field `:key` and as
-//! `[key value]`, against exhaustive search of each; and values that only look like keys.
+//! Tests of keyed histories. Random histories of several objects, written with a `:key` field or as `[key value]`,
+//! are compared with an exhaustive search of each object. Also covers values that only look like keys.
 
 use elle_rs::linear::{CheckError, ModelName, Options, Outcome, Report, check};
 use rand::{RngExt, SeedableRng};
@@ -11,7 +11,7 @@ use crate::{checked, confirmed, entries, is_silent, is_valid, reader, verified};
 
 const KEYS: [&str; 6] = ["7", "\"mail\"", ":x", "[1 2]", "{:row 4}", "[nil :y]"];
 
-/// `[key value]`; what is said besides the value stays outside.
+/// Wraps a value as `[key value]`, keeping a `:swapped` field outside the pair.
 fn wrapped(key: &str, value: &str) -> String {
     match value.split_once(", :swapped") {
         Some((value, swapped)) => format!("[{key} {value}], :swapped{swapped}"),
@@ -19,11 +19,11 @@ fn wrapped(key: &str, value: &str) -> String {
     }
 }
 
-/// Whether it is said that the values may be meant one way or the other.
+/// Returns whether the history is undecided because its values may or may not contain keys.
 fn is_open(report: &Report) -> bool {
     matches!(&report.parts[..], [part] if matches!(
         &part.outcome,
-        Outcome::Undecided { reason } if reason.starts_with("nothing tells whether")
+        Outcome::Undecided { reason } if reason.starts_with("it is unclear whether")
     ))
 }
 
@@ -54,7 +54,7 @@ fn compare(model: ModelName) {
         let report = checked(&text, model);
         let says_something = !expected || say_something(&operations);
         if says_something && is_open(&report) {
-            // No invocation says it, and the key is a pair as values may be.
+            // No invocation disambiguates the history, and the key is a pair, which a value could also be.
             assert!(keys.iter().any(|key| key.starts_with('[')), "{text}");
             open += 1;
             continue;
@@ -77,7 +77,7 @@ fn compare(model: ModelName) {
 }
 
 #[test]
-fn each_object_is_decided_alone() {
+fn each_object_is_checked_separately() {
     for model in ModelName::ALL {
         if model != ModelName::MultiRegister {
             compare(model);
@@ -85,7 +85,7 @@ fn each_object_is_decided_alone() {
     }
 }
 
-/// Values that are pairs themselves are no keys, as no invocation has one.
+/// Pairs are treated as values if no invocation has a key.
 #[test]
 fn pairs_may_be_values() {
     for model in [
@@ -103,7 +103,7 @@ fn pairs_may_be_values() {
                 continue;
             }
             let text = edn_with(&operations, |_, value| match value.parse::<i64>() {
-                // Different first halves: read as keys, they would be different objects.
+                // The first halves differ, so misreading them as keys would split the object.
                 Ok(number) => format!("[{number} 5]"),
                 Err(_) => value,
             });
@@ -117,9 +117,9 @@ fn pairs_may_be_values() {
     }
 }
 
-/// What a set holds may come wrapped or alone; a pair of elements is no key and a value.
+/// A set's contents may or may not be wrapped with the key. A pair of elements is not mistaken for `[key value]`.
 #[test]
-fn answers_of_sets_with_keys() {
+fn keyed_set_reads_may_be_wrapped_or_bare() {
     let adds = [
         (0, "invoke", "add", "[3 3]"),
         (0, "ok", "add", "[3 3]"),
@@ -143,7 +143,7 @@ fn answers_of_sets_with_keys() {
     }
 }
 
-/// A lock that is named by its value: as one lock or as two, the verdicts differ.
+/// If the value may be the name of a lock, the verdict depends on whether there is one lock or two.
 #[test]
 fn an_ambiguous_key_is_undecided() {
     let text = entries(&[
@@ -160,15 +160,15 @@ fn an_ambiguous_key_is_undecided() {
         panic!("{part:?}")
     };
     assert!(reason.contains("with keys it is linearizable"), "{reason}");
-    assert!(reason.contains("give the keys a field :key"), "{reason}");
+    assert!(reason.contains("put the keys in a :key field"), "{reason}");
     assert_eq!(report.certificate(), None);
     let same = text.replace("\"b\"", "\"a\"");
     assert!(!is_valid(&checked(&same, ModelName::Mutex)));
 }
 
-/// An operation without a key among others with one belongs to no object.
+/// In a keyed history, an operation without a key belongs to no object.
 #[test]
-fn a_missing_key_among_others_is_an_error() {
+fn rejects_missing_key_in_keyed_history() {
     let wrapped = entries(&[
         (0, "invoke", "dequeue", "[8 nil]"),
         (0, "ok", "dequeue", "[8 nil]"),
@@ -193,9 +193,9 @@ fn a_missing_key_among_others_is_an_error() {
     }
 }
 
-/// Histories in which no answer could be wrong, or in which no read would show it.
+/// In these histories, no response could be wrong, or no read would reveal an error.
 #[test]
-fn histories_that_say_nothing_are_never_valid() {
+fn vacuous_histories_are_never_valid() {
     for (model, lines) in [
         (ModelName::Register, &[][..]),
         (

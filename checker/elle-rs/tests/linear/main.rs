@@ -1,4 +1,4 @@
-//! Linearizability by the names of models, and the certificates of the verdicts.
+//! Tests of the named linearizability models and their certificates.
 
 mod answers;
 mod appends;
@@ -35,7 +35,7 @@ fn checked(edn: &str, model: ModelName) -> Report {
     check(reader(edn), &Options::new(model)).unwrap()
 }
 
-/// The verdict, if every part is decided.
+/// Returns whether the history is valid. Panics if a part is undecided.
 fn is_valid(report: &Report) -> bool {
     report.parts.iter().all(|part| match &part.outcome {
         Outcome::Valid { .. } => true,
@@ -44,7 +44,7 @@ fn is_valid(report: &Report) -> bool {
     })
 }
 
-/// Whether the verdict on a linearizable history is that it says nothing of a store.
+/// Returns whether a history is undecided because it is vacuous.
 fn is_silent(report: &Report) -> bool {
     let [part] = &report.parts[..] else {
         return false;
@@ -53,15 +53,16 @@ fn is_silent(report: &Report) -> bool {
         return false;
     };
     let reasons = [
-        "nothing was",
-        "no operation was answered",
-        "has no operations",
+        "nothing was read",
+        "all reads returned the initial state",
+        "no operation was acknowledged",
+        "has no client operations",
     ];
     report.certificate().is_none() && reasons.iter().any(|words| reason.contains(words))
 }
 
-/// Compares the verdict on a history with the one `expected`, and verifies its certificate. `false`: no answer
-/// in the history can be wrong, and the report says so.
+/// Compares the verdict on a history with `expected`, and verifies its certificate. Returns `false` if the history is
+/// vacuous, after checking that the report recognizes that.
 fn confirmed(report: &Report, operations: &[Timed], text: &str, expected: bool) -> bool {
     if expected && !say_something(operations) {
         assert!(is_silent(report), "{text}{report:#?}");
@@ -75,7 +76,7 @@ fn confirmed(report: &Report, operations: &[Timed], text: &str, expected: bool) 
     true
 }
 
-/// A history from (process, kind, function, value).
+/// Builds a history from (process, kind, function, value).
 fn entries(lines: &[(u32, &str, &str, &str)]) -> String {
     let spelled = lines.iter().map(|(process, kind, f, value)| {
         format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n")

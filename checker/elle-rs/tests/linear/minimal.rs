@@ -1,4 +1,4 @@
-//! How small counterexamples that were searched are, and that what they leave out can be left out.
+//! Checks that counterexamples found by search are small, and that omitting operations from them is sound.
 
 use elle_rs::certificate::Proof;
 use elle_rs::linear::{Counterexample, Method, ModelName, Options, Outcome, check_with};
@@ -11,7 +11,7 @@ use crate::textbook::{edn, linearizable};
 use crate::verifier::denied;
 use crate::{checked, reader, verified};
 
-/// The operations that the certificate of a violated history names, checked.
+/// Verifies the certificate of a violated history, and returns the operations that it lists.
 fn conflict(text: &str, model: ModelName) -> Vec<u64> {
     let report = checked(text, model);
     assert_eq!(report.parts[0].method, Method::Search, "{report:#?}");
@@ -23,9 +23,9 @@ fn conflict(text: &str, model: ModelName) -> Vec<u64> {
     places
 }
 
-/// 1 was written twice; 2 to 9, written and read twice each, have nothing to do with it.
+/// The conflict is on the value 1, which was written twice. The values 2 to 9 are irrelevant.
 #[test]
-fn other_values_of_a_register_are_left_out() {
+fn omits_unrelated_register_values() {
     let others: Vec<String> = (2..10).map(|value| value.to_string()).collect();
     let mut operations = vec![("write", "1", "1"), ("write", "1", "1")];
     for value in &others {
@@ -35,7 +35,7 @@ fn other_values_of_a_register_are_left_out() {
     operations.push(("read", "nil", "1"));
     let last = operations.len() as u64 * 2 - 2;
     let places = conflict(&in_turn(&operations), ModelName::Register);
-    // 1 twice, the read of it, and one value that came between.
+    // Expect both writes of 1, the read of 1, and the writes of one intervening value.
     assert_eq!(places.len(), 5, "{places:?}");
     assert!(
         places.starts_with(&[0, 2]) && places.ends_with(&[last]),
@@ -43,9 +43,9 @@ fn other_values_of_a_register_are_left_out() {
     );
 }
 
-/// With a value goes what was put in its place.
+/// Omitting a value also omits the values that replaced it by compare-and-set.
 #[test]
-fn what_follows_a_value_is_left_out_with_it() {
+fn omits_successors_of_an_omitted_value() {
     let text = in_turn(&[
         ("write", "2", "2"),
         ("write", "2", "2"),
@@ -61,7 +61,7 @@ fn what_follows_a_value_is_left_out_with_it() {
 }
 
 #[test]
-fn other_values_of_a_queue_are_left_out() {
+fn omits_unrelated_queue_values() {
     let text = in_turn(&[
         ("enqueue", "1", "1"),
         ("enqueue", "1", "1"),
@@ -78,10 +78,9 @@ fn other_values_of_a_queue_are_left_out() {
     assert_eq!(places, [12, 14, 16, 18], "{text}");
 }
 
-/// Whatever is left out, operations of a linearizable history have an order, so there is no proof that they
-/// have none.
+/// No subset of the operations of a linearizable history is accepted as proof of a conflict.
 #[test]
-fn no_operations_of_a_linearizable_history_are_in_conflict() {
+fn linearizable_history_has_no_conflicting_subset() {
     let mut rng = ChaCha8Rng::seed_from_u64(13);
     let mut tried = 0;
     for model in ModelName::ALL {

@@ -1,10 +1,10 @@
-//! The names of anomalies in findings on files: programs look for them.
+//! Pins the anomaly names in findings on history files, because scripts match on them.
 
 use elle_rs::linear::{ModelName, Outcome};
 
 use crate::{checked, verified};
 
-/// Successive operations, each by another client.
+/// Builds a history of sequential operations, each by a different client.
 pub fn in_turn(operations: &[(&str, &str, &str)]) -> String {
     let mut edn = String::new();
     for (process, (function, input, output)) in operations.iter().enumerate() {
@@ -16,9 +16,9 @@ pub fn in_turn(operations: &[(&str, &str, &str)]) -> String {
     edn
 }
 
-/// What an increment, a size or a look for one element contradicts.
+/// Covers anomalies revealed by increments, size queries and membership queries.
 #[test]
-fn findings_on_counters_and_sets_have_their_names() {
+fn counter_and_set_anomaly_names_are_stable() {
     let (counter, set) = (ModelName::Counter, ModelName::Set);
     let (one, add) = (("add-and-get", "nil", "1"), ("add", "7", "7"));
     for (model, anomaly, operations) in [
@@ -32,7 +32,7 @@ fn findings_on_counters_and_sets_have_their_names() {
     ] {
         let mut text = in_turn(&operations);
         if anomaly == "lost-update" {
-            // At once: one after the other, the second is answered with too little.
+            // Make the operations concurrent. If they were sequential, the second result would just be too low.
             let lines: Vec<&str> = text.lines().collect();
             text = [0, 2, 1, 3].map(|line| lines[line]).join("\n");
         }
@@ -47,7 +47,7 @@ fn findings_on_counters_and_sets_have_their_names() {
 }
 
 #[test]
-fn findings_on_files_keep_the_names_that_programs_know() {
+fn register_anomaly_names_are_stable() {
     let expected = [
         (
             "stale-read",

@@ -1,5 +1,5 @@
-//! Random small histories of every model, both verdicts frequent, against exhaustive search; each
-//! verdict with its certificate, checked.
+//! Compares the verdicts on small random histories of every model with an exhaustive search, and verifies each
+//! certificate. Both verdicts must be frequent.
 
 use elle_rs::certificate::Certificate;
 use elle_rs::linear::ModelName;
@@ -15,11 +15,11 @@ pub fn rounds() -> u32 {
     crate::rounds::rounds(20_000)
 }
 
-/// An operation, its answer to be filled in. `own` is a value that no other operation has.
+/// Generates an operation whose result is filled in later. `own` is a value that no other operation has.
 pub fn draw(rng: &mut ChaCha8Rng, model: ModelName, own: i64, unique: bool) -> Act {
     let value = if unique { own } else { rng.random_range(1..=3) };
     let any = rng.random_range(1..=if unique { own + 1 } else { 3 });
-    // Unique ones begin no other, but some are inside others.
+    // No unique fragment is a prefix of another, but some are substrings of others.
     let text = match unique {
         true => ["a", "b", "ca", "cb", "ec", "fca"][own as usize % 6].to_owned(),
         false => ["a", "b", "ab", ""][rng.random_range(0..4)].to_owned(),
@@ -70,7 +70,7 @@ pub fn draw(rng: &mut ChaCha8Rng, model: ModelName, own: i64, unique: bool) -> A
     }
 }
 
-/// Fills in what would come back in this state.
+/// Fills in the result that the operation would have in this state.
 pub fn answer(model: ModelName, state: &State, act: &mut Act, rng: &mut ChaCha8Rng) {
     let seen = |number: i64| (number >= 0).then_some(number);
     match act {
@@ -119,7 +119,7 @@ pub fn answer(model: ModelName, state: &State, act: &mut Act, rng: &mut ChaCha8R
     }
 }
 
-/// Other answers, perhaps.
+/// Replaces the result of an operation with a random one, which may be the same.
 pub fn disturb(rng: &mut ChaCha8Rng, act: &mut Act) {
     match act {
         Act::Read(value) | Act::Swap(_, value) | Act::Dequeue(value) => {
@@ -145,8 +145,8 @@ pub fn disturb(rng: &mut ChaCha8Rng, act: &mut Act) {
     }
 }
 
-/// An operation that begins at `start` and is open for at most `longest`, with the moment at which it takes
-/// effect.
+/// Returns the time at which an operation takes effect, and the operation, which starts at `start` and lasts at most
+/// `longest`.
 pub fn timed(
     rng: &mut ChaCha8Rng,
     start: u64,
@@ -164,8 +164,8 @@ pub fn timed(
     (rng.random_range(start..=finish), timed)
 }
 
-/// What comes back of a true object, each operation taking effect at its moment. One that cannot be done
-/// is answered as failed, this often.
+/// Runs the operations on a correct object, each at its time, and fills in the results. An impossible operation is
+/// marked as failed with probability `fails`.
 pub fn play(
     rng: &mut ChaCha8Rng,
     model: ModelName,
@@ -187,7 +187,7 @@ pub fn play(
     points.into_iter().map(|(_, timed)| timed).collect()
 }
 
-/// A history of a true object, made wrong perhaps.
+/// Generates a history of a correct object, and possibly corrupts one result.
 pub fn history(rng: &mut ChaCha8Rng, model: ModelName) -> Vec<Timed> {
     let count = rng.random_range(2..=6);
     let unique = rng.random();

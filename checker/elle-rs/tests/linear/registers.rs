@@ -1,5 +1,5 @@
-//! Registers of a run, from its events in memory: small random histories against exhaustive search, and
-//! long ones that are broken in named ways, of which each must be found and named.
+//! Tests of the register checker for in-memory events. Small random histories are compared with an exhaustive search.
+//! Long histories get specific anomalies injected, which must be found and named correctly.
 
 use elle_rs::history::Event;
 use elle_rs::linear::ModelName;
@@ -14,12 +14,12 @@ use crate::{events, reader};
 
 const ROUNDS: u64 = 25;
 
-/// The operations as events of a run, on register 0.
+/// Converts the operations to the events of a run on register 0.
 fn run(operations: &[Timed]) -> Vec<Event> {
     events::read(reader(&edn(operations)))
 }
 
-/// The verdict on the register of a run. An order that shows it is replayed.
+/// Returns whether the register history is valid, and replays the witness if it is.
 fn is_valid(events: &[Event]) -> bool {
     let reports = check(events).unwrap();
     match reports.first().map(|report| &report.outcome) {
@@ -53,7 +53,7 @@ fn compare(name: &str, seed: u64, rounds: u32, draw: impl Fn(&mut ChaCha8Rng) ->
     assert!(valid > rounds / 20 && valid < rounds - rounds / 20);
 }
 
-/// Answers at random, from values that exist: nearly every structure occurs.
+/// Generates operations with random results from the existing values, which covers nearly every structure.
 fn answered_at_random(rng: &mut ChaCha8Rng, unique: bool) -> Vec<Timed> {
     let count = rng.random_range(1..=6);
     let operations = (1..=count).map(|own| {
@@ -83,7 +83,7 @@ fn registers_of_small_runs() {
     });
 }
 
-/// Operations of a true register, a tenth of them pending.
+/// Generates the operations of a correct register, a tenth of them pending.
 fn true_register(seed: u64, count: u64, clients: u64) -> (ChaCha8Rng, Vec<Timed>) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let points = (1..=count).map(|own| {
@@ -111,7 +111,7 @@ fn judged(events: &[Event]) -> KeyReport {
     report
 }
 
-/// Breaks `ROUNDS` histories, each at a random place, and asks for one of these anomalies.
+/// Corrupts each of `ROUNDS` histories at a random position, and expects one of these anomalies.
 fn broken(anomalies: &[&str], breaks: impl Fn(&mut ChaCha8Rng, &mut Vec<Timed>) -> bool) {
     let mut broken = 0;
     for seed in 0..ROUNDS {
@@ -130,7 +130,7 @@ fn broken(anomalies: &[&str], breaks: impl Fn(&mut ChaCha8Rng, &mut Vec<Timed>) 
     }
     assert!(
         broken > ROUNDS / 2,
-        "only {broken} histories could be broken so"
+        "only {broken} histories could be corrupted this way"
     );
 }
 
@@ -138,7 +138,7 @@ fn is_ok(operation: &Timed) -> bool {
     operation.kind == "ok"
 }
 
-/// Blind writes that were acknowledged: (value, start, finish).
+/// Returns (value, start, finish) for each acknowledged blind write.
 fn writes(operations: &[Timed]) -> Vec<(i64, u64, u64)> {
     let writes = operations.iter().filter(|op| is_ok(op));
     writes
@@ -149,7 +149,7 @@ fn writes(operations: &[Timed]) -> Vec<(i64, u64, u64)> {
         .collect()
 }
 
-/// Some acknowledged operation of which `pick` is true.
+/// Returns the index of a random acknowledged operation that satisfies `pick`.
 fn some(
     rng: &mut ChaCha8Rng,
     operations: &[Timed],
@@ -168,11 +168,11 @@ fn is_read(operation: &Timed) -> bool {
 fn set(operation: &mut Timed, seen: Option<i64>) {
     match &mut operation.act {
         Act::Read(value) | Act::Swap(_, value) => *value = seen,
-        other => panic!("{other:?} sees nothing"),
+        other => panic!("{other:?} does not read a value"),
     }
 }
 
-/// A value overwritten, for certain, before `start`.
+/// Returns a value that was definitely overwritten before `start`.
 fn overwritten(rng: &mut ChaCha8Rng, operations: &[Timed], start: u64) -> Option<i64> {
     let writes = writes(operations);
     let (_, between, _) = writes.iter().filter(|w| w.2 < start).max_by_key(|w| w.1)?;
@@ -185,16 +185,16 @@ fn overwritten(rng: &mut ChaCha8Rng, operations: &[Timed], start: u64) -> Option
 }
 
 #[test]
-fn unbroken_they_are_valid() {
+fn intact_histories_are_valid() {
     for seed in 0..ROUNDS {
         assert!(is_valid(&run(&long(seed).1)), "seed {seed}");
     }
 }
 
-/// A third of the operations are compare-and-sets and most of them are refused, among many clients
-/// and many pending operations: all are placed or decided, none is left open.
+/// A third of the operations are compare-and-sets, and most of them are rejected. The history must still be decided,
+/// despite many clients and many pending operations.
 #[test]
-fn refusals_in_long_histories_are_decided() {
+fn long_histories_with_rejected_cas_are_decided() {
     for seed in 0..ROUNDS {
         let events = run(&true_register(seed, 20_000, 64).1);
         let refused = judged(&events).refused;
@@ -229,7 +229,7 @@ fn read_of_nil_after_writes() {
     });
 }
 
-/// A write was acknowledged and forgotten: reads of it return what was there before.
+/// An acknowledged write is lost, so reads return an earlier value instead.
 #[test]
 fn lost_write() {
     broken(&["stale-read", "lost-update"], |rng, operations| {
@@ -258,7 +258,7 @@ fn lost_write() {
     });
 }
 
-/// Two reads, one after the other, came back in the wrong order.
+/// The results of two sequential reads are swapped.
 #[test]
 fn swapped_order() {
     broken(&["future-read", "stale-read"], |rng, operations| {
@@ -347,7 +347,7 @@ fn thin_air() {
     });
 }
 
-/// Whatever the events, there is an answer or an error, and the same one twice.
+/// Arbitrary events give a verdict or an error, and the result is deterministic.
 #[test]
 fn arbitrary_events_never_panic() {
     let mut rng = ChaCha8Rng::seed_from_u64(7);
@@ -383,7 +383,7 @@ fn timed(start: u64, finish: u64, act: Act) -> Timed {
     }
 }
 
-/// The operations as events of a run on register 1, the last one on register 2.
+/// Converts the operations to events on register 1, except for the last one, which is on register 2.
 fn on_two_registers(operations: &[Timed]) -> Vec<Event> {
     let last = operations.len() - 1;
     let text = edn_with(operations, |at, value| {
@@ -393,7 +393,7 @@ fn on_two_registers(operations: &[Timed]) -> Vec<Event> {
 }
 
 #[test]
-fn keys_are_judged_apart() {
+fn keys_are_checked_separately() {
     let events = on_two_registers(&[
         timed(0, 1, Act::Write(1)),
         timed(6, 7, Act::Read(Some(1))),
@@ -412,9 +412,9 @@ fn keys_are_judged_apart() {
     assert_eq!(check(&[]), Ok(Vec::new()));
 }
 
-/// Twenty writers of the same few values at once, and a budget that is too small.
+/// Twenty concurrent writers of a few values exhaust a small budget.
 #[test]
-fn an_exhausted_budget_is_undecided_and_says_where() {
+fn exhausted_budget_is_undecided_and_reports_where() {
     let writer = |i: u64| timed(i, 1_000 + i, Act::Write(i as i64 % 5));
     let mut operations: Vec<Timed> = (0..20).map(writer).collect();
     operations.extend([
@@ -429,16 +429,16 @@ fn an_exhausted_budget_is_undecided_and_says_where() {
     };
     for words in [
         "key 1",
-        "value 3 was written more than once",
+        "value 3 was read and has more than one writer",
         "gave up between",
-        "operations were open",
+        "concurrent operations",
     ] {
         assert!(reason.contains(words), "{reason}");
     }
 }
 
 #[test]
-fn the_verifier_refuses_what_is_no_witness() {
+fn verifier_rejects_invalid_witnesses() {
     let ended = |start, kind, act| Timed {
         kind,
         ..timed(start, start + 1, act)
@@ -458,10 +458,10 @@ fn the_verifier_refuses_what_is_no_witness() {
         (&[0, 2][..], "missing"),
         (&[0, 2, 5, 5], "twice"),
         (&[0, 2, 5, 7], "failed"),
-        (&[0, 2, 5, 9], "nothing on key 1"),
-        (&[2, 0, 5], "had completed before"),
-        (&[0, 2, 3, 5], "cannot have come back"),
-        (&[0, 2, 5, 77], "nothing"),
+        (&[0, 2, 5, 9], "not an invocation on key 1"),
+        (&[2, 0, 5], "completed before"),
+        (&[0, 2, 3, 5], "is impossible"),
+        (&[0, 2, 5, 77], "not an invocation"),
     ] {
         let error = verify(&events, 1, bad).unwrap_err();
         assert!(error.contains(words), "{bad:?}: {error}");

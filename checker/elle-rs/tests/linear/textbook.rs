@@ -1,52 +1,52 @@
-//! Objects written as plainly as can be, and every order of a small history tried: slow, and too
-//! plain to be wrong.
+//! A reference implementation of each object, and an exhaustive search over the orders of a small history. The code
+//! is slow but simple enough to be obviously correct.
 
 use elle_rs::linear::ModelName;
 
-/// An operation with its answer.
+/// An operation and its result.
 #[derive(Clone, Debug)]
 pub enum Act {
     Read(Option<i64>),
     Write(i64),
-    /// Expected, new, whether it was made.
+    /// Holds the expected value, the new value, and whether the swap happened.
     Cas(i64, i64, bool),
-    /// New, old.
+    /// Holds the new value and the old value.
     Swap(i64, Option<i64>),
     Get(String),
     Put(String),
     Append(String),
     Delete,
-    /// (is it a write, register, value)
+    /// Holds (is write, register, value) for each step.
     Transaction(Vec<(bool, i64, Option<i64>)>),
     Acquire,
     Release,
-    /// The element, and whether it is said that it was not there.
+    /// Holds the element and, if the response reports it, whether the element was absent.
     Add(i64, Option<bool>),
     Remove(i64, Option<bool>),
     Contains(i64, bool),
     Elements(Vec<i64>),
     Size(i64),
     Plus(i64),
-    /// What is added, and what that comes to.
+    /// Holds the amount and the resulting sum.
     PlusTo(i64, i64),
     Count(i64),
     Enqueue(i64),
     Dequeue(Option<i64>),
-    /// One after the other, until nothing was left.
+    /// Holds the values that were dequeued in turn until the queue was empty.
     Drain(Vec<i64>),
 }
 
-/// When an operation was invoked and how it ended.
+/// An operation with its timing and outcome.
 #[derive(Clone, Debug)]
 pub struct Timed {
     pub start: u64,
     pub finish: u64,
-    /// `ok`, `info`, `fail`, or nothing where it was never answered.
+    /// `ok`, `info`, `fail`, or empty if there was no response.
     pub kind: &'static str,
     pub act: Act,
 }
 
-/// What an object holds: numbers (a missing value is `NONE`), letters, elements.
+/// The contents of an object: numbers (`NONE` if absent), the bytes of a string, or elements.
 pub type State = Vec<i64>;
 const NONE: i64 = -1;
 
@@ -77,7 +77,7 @@ fn without(state: &State, at: usize) -> State {
     state
 }
 
-/// The states that an operation may leave behind; what came back counts only if it was `answered`.
+/// Returns the states that an operation can result in. Its result is checked only if `answered` is set.
 pub fn step(model: ModelName, state: &State, act: &Act, answered: bool) -> Vec<State> {
     let number = |value: &Option<i64>| value.unwrap_or(NONE);
     match act {
@@ -177,17 +177,17 @@ pub fn step(model: ModelName, state: &State, act: &Act, answered: bool) -> Vec<S
     }
 }
 
-/// Whether some order explains them all.
+/// Returns whether some order explains all operations.
 pub fn linearizable(model: ModelName, operations: &[Timed]) -> bool {
     let considered = operations.iter().filter(|op| op.kind != "fail");
     search(model, &apart(considered), 0, &initial(model))
 }
 
-/// An operation, and the number of the operation that must precede it.
+/// An operation, and the index of the operation that must precede it.
 type Step = (Timed, Option<usize>);
 
-/// With drains as the dequeues that they are: one after the other, the last finds nothing. One that was
-/// never answered may have taken everything.
+/// Expands each drain into consecutive dequeues, the last of which finds the queue empty. A drain without a response
+/// may have taken every value.
 fn apart<'a>(operations: impl Iterator<Item = &'a Timed> + Clone) -> Vec<Step> {
     let puts = operations.clone();
     let puts = puts.filter(|op| matches!(op.act, Act::Enqueue(_))).count();
@@ -228,7 +228,8 @@ fn search(model: ModelName, steps: &[Step], done: u32, state: &State) -> bool {
     })
 }
 
-/// Whether the answers say what was there, and anything ever was: else no store could have been wrong.
+/// Returns whether some response observes the object, and the object was ever non-empty. Otherwise the history is
+/// vacuous.
 pub fn say_something(operations: &[Timed]) -> bool {
     let answered = || {
         operations
@@ -261,7 +262,7 @@ fn spelled(value: &Option<i64>) -> String {
 }
 
 impl Act {
-    /// `:f`, the value asked and the value answered.
+    /// Returns `:f`, the request value and the response value.
     fn edn(&self) -> (&'static str, String, String) {
         let same = |f, value: String| (f, value.clone(), value);
         let nil = || "nil".to_owned();
@@ -302,7 +303,7 @@ impl Act {
             Act::Elements(seen) => ("read", nil(), format!("{seen:?}")),
             Act::Size(seen) => ("size", nil(), seen.to_string()),
             Act::Plus(by) => same("add", by.to_string()),
-            // Nothing said is one.
+            // An omitted amount means 1.
             Act::PlusTo(1, sum) => ("add-and-get", nil(), sum.to_string()),
             Act::PlusTo(by, sum) => ("add-and-get", by.to_string(), sum.to_string()),
             Act::Count(seen) => ("read", nil(), seen.to_string()),
@@ -313,13 +314,12 @@ impl Act {
     }
 }
 
-/// The history in EDN, each operation by a process of its own. At equal moments invocations come
-/// first.
+/// Formats the history as EDN, with one process per operation. At equal times, invocations come first.
 pub fn edn(operations: &[Timed]) -> String {
     edn_with(operations, |_, value| value)
 }
 
-/// The same, with the values of each operation spelled otherwise.
+/// Like [`edn`], but passes each operation's values through `spell`.
 pub fn edn_with(operations: &[Timed], spell: impl Fn(usize, String) -> String) -> String {
     let mut events: Vec<(u64, bool, usize)> = Vec::new();
     for (process, operation) in operations.iter().enumerate() {

@@ -1,5 +1,5 @@
-//! The verifier refuses what is no proof: witnesses that were tampered with, and patterns claimed of
-//! histories that are linearizable.
+//! Checks that the verifier rejects invalid proofs: tampered witnesses, and patterns claimed for linearizable
+//! histories.
 
 use elle_rs::certificate::{Certificate, Proof};
 use elle_rs::linear::ModelName;
@@ -28,7 +28,8 @@ const PATTERNS: [&str; 15] = [
     "none",
 ];
 
-/// The certificate of a linearizable history made into the claim that it is none, and its witness.
+/// Turns the certificate of a linearizable history into a claim that it is violated. Also returns the original
+/// witness.
 pub fn denied(mut certificate: Certificate) -> Option<(Certificate, Vec<u64>)> {
     let witness = certificate.parts.first_mut()?.witness.take().unwrap();
     certificate.parts.truncate(1);
@@ -36,8 +37,8 @@ pub fn denied(mut certificate: Certificate) -> Option<(Certificate, Vec<u64>)> {
     Some((certificate, witness))
 }
 
-/// Claims of a linearizable history that some of its operations make some pattern, and sees each claim
-/// refused. How many there were.
+/// Makes random claims that a linearizable history contains a pattern, and checks that each is rejected. Returns the
+/// number of claims.
 pub fn refuses_any(rng: &mut ChaCha8Rng, text: &str, model: ModelName) -> u32 {
     const CLAIMS: u32 = 40;
     let certificate = checked(text, model).certificate();
@@ -65,9 +66,9 @@ pub fn refuses_any(rng: &mut ChaCha8Rng, text: &str, model: ModelName) -> u32 {
     CLAIMS
 }
 
-/// Whatever pattern and operations are named, a linearizable history is not shown to be none.
+/// No pattern or choice of operations can prove that a linearizable history is violated.
 #[test]
-fn claims_against_linearizable_histories_are_refused() {
+fn rejects_claims_against_linearizable_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(3);
     let mut tried = 0;
     for model in ModelName::ALL {
@@ -99,9 +100,9 @@ fn claims_against_linearizable_histories_are_refused() {
     assert!(tried > 50_000, "{tried}");
 }
 
-/// A violated history has no witness: neither one of another history nor one made up.
+/// The verifier rejects every fabricated witness for a violated history.
 #[test]
-fn witnesses_for_violated_histories_are_refused() {
+fn rejects_witnesses_for_violated_histories() {
     let mut rng = ChaCha8Rng::seed_from_u64(4);
     let mut tried = 0;
     for model in ModelName::ALL {
@@ -119,7 +120,7 @@ fn witnesses_for_violated_histories_are_refused() {
                 for at in (1..places.len()).rev() {
                     places.swap(at, rng.random_range(0..=at));
                 }
-                // Only places of invocations can be right.
+                // Keep only invocation indexes, because any other index is trivially rejected.
                 let lines: Vec<&str> = text.lines().collect();
                 places.retain(|&place| {
                     let line = lines.get(place as usize);
@@ -156,15 +157,15 @@ fn refused(tamper: impl Fn(&mut Certificate), words: &str) {
 }
 
 #[test]
-fn tampering_is_noticed() {
-    refused(|c| c.entries = 9, "9 entries, and this one has 8");
-    refused(|c| c.kind = "opinion".to_owned(), "its kind");
+fn detects_tampering() {
+    refused(|c| c.entries = 9, "entry count is 9, but the history's is 8");
+    refused(|c| c.kind = "opinion".to_owned(), "unknown certificate kind");
     refused(|c| c.model = "stack".to_owned(), "stack");
-    refused(|c| c.verdict = "fine".to_owned(), "its verdict");
+    refused(|c| c.verdict = "fine".to_owned(), "unknown verdict");
     refused(|c| c.verdict = "violated".to_owned(), "one part");
     refused(
         |c| drop(c.parts.pop()),
-        "1 keys of the history have no witness",
+        "the certificate has no witness for 1 key",
     );
     refused(|c| c.parts[1] = c.parts[0].clone(), "twice");
     refused(|c| c.parts[0].key = Some("7".to_owned()), "no key");
@@ -173,21 +174,21 @@ fn tampering_is_noticed() {
     refused(|c| c.parts[0].witness = Some(vec![0, 2, 2]), "twice");
     refused(
         |c| c.parts[0].witness = Some(vec![2, 0]),
-        "cannot have come back",
+        "impossible at its position",
     );
     refused(
         |c| c.parts[1].witness = Some(vec![4, 6]),
-        "event 6 invokes nothing",
+        "event 6 does not invoke",
     );
     refused(
         |c| c.parts[1].witness = Some(vec![0]),
-        "event 0 invokes nothing",
+        "event 0 does not invoke",
     );
     for (text, words) in [
         ("{}", "missing field `format`"),
         (
             "{\"format\": 2}",
-            "format version 2, and this release reads up to 1",
+            "format version 2, but this release supports versions up to 1",
         ),
         ("{\"format\": 1}", "missing field `kind`"),
     ] {
@@ -198,9 +199,9 @@ fn tampering_is_noticed() {
     }
 }
 
-/// The steps of a transaction say what it asks for, whether it has a name or not.
+/// A transaction needs no `:f`, because its steps specify what it does.
 #[test]
-fn transactions_need_no_name() {
+fn transactions_need_no_function() {
     let text = "
         {:type :invoke, :process 0, :value [[:w 1 5] [:r 2 nil]]}
         {:type :ok, :process 0, :value [[:w 1 5] [:r 2 nil]]}";
@@ -209,9 +210,9 @@ fn transactions_need_no_name() {
     assert_eq!(told.verdict, "valid");
 }
 
-/// The element that was seen twice was never added.
+/// The duplicated element was never added.
 #[test]
-fn an_element_that_was_never_added_seen_twice() {
+fn duplicate_of_unadded_element_is_certified() {
     let text = "
         {:type :invoke, :process 0, :f :read, :value nil}
         {:type :ok, :process 0, :f :read, :value [1 2 1]}";
@@ -221,9 +222,9 @@ fn an_element_that_was_never_added_seen_twice() {
     assert_eq!(verified(&certificate, text).unwrap().verdict, "violated");
 }
 
-/// What a write is answered with says nothing of its key.
+/// The response to a write doesn't determine its key.
 #[test]
-fn a_write_is_where_it_was_asked() {
+fn write_key_comes_from_the_request() {
     let text = "
         {:type :invoke, :process 0, :f :write, :value 1}
         {:type :ok, :process 0, :f :write, :value [1 9]}

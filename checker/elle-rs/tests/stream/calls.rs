@@ -1,4 +1,4 @@
-//! Invocations and completions put together.
+//! Tests of pairing invocations with completions.
 
 use elle_rs::history::stream::{Calls, Outcome};
 
@@ -25,7 +25,7 @@ fn calls(text: &str) -> Result<Vec<String>, String> {
 }
 
 #[test]
-fn calls_come_as_they_complete() {
+fn calls_are_returned_in_completion_order() {
     let text = "
         {:type :invoke, :process 0, :f :write, :value [1 2]}
         {:type :invoke, :process 1, :f :read, :value nil}
@@ -48,7 +48,7 @@ fn calls_come_as_they_complete() {
     );
 }
 
-/// Without any invocation, each call begins and ends on its own line.
+/// In a history without invocations, each line is a complete call.
 #[test]
 fn completions_alone_are_calls() {
     let text = "
@@ -67,28 +67,28 @@ fn completions_alone_are_calls() {
 }
 
 #[test]
-fn an_impossible_sequence_of_events_is_an_error() {
+fn rejects_impossible_event_sequences() {
     for (text, complaint) in [
         (
             "{:type :invoke, :process 0, :f :read}\n{:type :ok, :process 1, :f :read}",
-            "h:2: process 1 completes an operation that it did not",
+            "h:2: process 1 completes an operation that it never invoked",
         ),
         (
             "\n{:type :ok, :process 1, :f :read}\n{:type :invoke, :process 0, :f :read}",
-            "h:2: process 1 completes an operation that it did not",
+            "h:2: process 1 completes an operation that it never invoked",
         ),
         (
             "{:type :invoke, :process 1, :f :read}\n{:type :invoke, :process 1, :f :read}",
-            "h:2: process 1 invokes an operation while the one it invoked on line 1 is still open",
+            "h:2: process 1 invokes an operation while its operation on line 1 is still open",
         ),
         (
             "{:type :invoke, :process 1, :f :read}\n\n{:type :ok, :process 1, :f :write}",
-            "h:3: process 1 completes another operation than the one it invoked on line 1",
+            "h:3: the completion by process 1 does not match its invocation on line 1",
         ),
         (
             "{:type :invoke, :actor 1, :f :read}\n{:type :invoke, :actor 2, :f :read}",
-            "h:2: the operation has no :process, so it counts as the same client's as all others without one, and \
-             that does one thing at a time; if one of the fields \"actor\" tells the client, name it :process",
+            "h:2: the operation has no :process; all such operations are attributed to a single client, which can \
+             run only one at a time; if one of the fields \"actor\" identifies the client, rename it to :process",
         ),
     ] {
         let error = calls(text).unwrap_err();
@@ -97,7 +97,7 @@ fn an_impossible_sequence_of_events_is_an_error() {
 }
 
 #[test]
-fn calls_have_the_times_of_both_their_entries() {
+fn calls_have_invocation_and_completion_times() {
     let text = "
         {:type :invoke, :process 0, :f :read, :time 5}
         {:type :invoke, :process 1, :f :read, :time 6}

@@ -1,4 +1,4 @@
-//! Files as they occur: with byte order marks, in other encodings, packed, pasted, cut.
+//! Tests of real-world files: byte order marks, other encodings, compression, pasted text and truncation.
 
 use std::io::Write;
 use std::path::Path;
@@ -21,7 +21,7 @@ fn utf16(text: &str, mark: &str, as_bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
 }
 
 #[test]
-fn every_encoding_of_editors_is_read() {
+fn reads_utf8_with_bom_and_utf16() {
     let formats = [
         (EDN, Format::Edn),
         (JSON, Format::Json),
@@ -53,14 +53,14 @@ fn every_encoding_of_editors_is_read() {
                 .contains("UTF-32")
         );
     }
-    // A letter of two halves at every place of a block, and a text that ends within one.
+    // Put a surrogate pair at every offset of a block, then truncate the text within a character.
     let long = EDN.repeat(5_000);
     let file = utf16(&long, "", u16::to_le_bytes);
     let (edn, torn) = to_edn(reader(&file, None).unwrap()).unwrap();
     assert_eq!((edn.lines().count(), torn), (10_000, None));
     let (edn, torn) = to_edn(reader(&file[..file.len() - 1], None).unwrap()).unwrap();
     assert_eq!(edn.lines().count(), 10_000);
-    assert!(torn.unwrap().contains("cut short"));
+    assert!(torn.unwrap().contains("is truncated"));
 
     let certificate = Certificate {
         format: 1,
@@ -78,7 +78,7 @@ fn every_encoding_of_editors_is_read() {
 }
 
 #[test]
-fn archives_are_refused_by_name() {
+fn rejects_archives_and_names_the_format() {
     let mut tar = vec![0; 512];
     tar[..7].copy_from_slice(b"history");
     tar[257..262].copy_from_slice(b"ustar");
@@ -86,21 +86,21 @@ fn archives_are_refused_by_name() {
     gzip.write_all(&tar).unwrap();
     for (bytes, name) in [
         (b"PK\x03\x04\x14\0\0\0\x08\0".to_vec(), "a zip archive"),
-        (b"\xfd7zXZ\0\0\x04".to_vec(), "packed by xz"),
-        (b"BZh91AY&SY".to_vec(), "packed by bzip2"),
+        (b"\xfd7zXZ\0\0\x04".to_vec(), "xz-compressed"),
+        (b"BZh91AY&SY".to_vec(), "bzip2-compressed"),
         (tar, "a tar archive"),
         (gzip.finish().unwrap(), "a tar archive"),
     ] {
         let error = reader(bytes, None).err().unwrap().to_string();
         assert!(
-            error.contains(name) && error.contains("unpack it first"),
+            error.contains(name) && error.contains("extract it first"),
             "{error}"
         );
     }
 }
 
 #[test]
-fn a_text_without_its_last_line_end_may_be_cut() {
+fn missing_final_newline_may_mean_truncation() {
     let log = |last: &str| {
         let text = format!("8\t:invoke\t:write\t40\n{last}");
         to_edn(reader(text, None).unwrap()).unwrap()
@@ -114,7 +114,7 @@ fn a_text_without_its_last_line_end_may_be_cut() {
         let (edn, torn) = log(last);
         assert_eq!(edn.lines().count(), 1, "{last}");
         assert!(
-            torn.unwrap().contains("the last line, 2, has no line end"),
+            torn.unwrap().contains("the last line (2) has no trailing newline"),
             "{last}"
         );
     }
@@ -128,7 +128,7 @@ fn a_text_without_its_last_line_end_may_be_cut() {
     ] {
         let (edn, torn) = log(last);
         assert_eq!(edn.lines().count(), 1, "{last}");
-        assert!(torn.is_some_and(|torn| torn.contains("is torn")), "{last}");
+        assert!(torn.is_some_and(|torn| torn.contains("is truncated")), "{last}");
     }
     for last in [
         "8\t:ok\t:read\t[40 2]",
@@ -138,7 +138,7 @@ fn a_text_without_its_last_line_end_may_be_cut() {
     ] {
         assert_eq!(log(last).1, None, "{last}");
     }
-    // Logs hold more than operations.
+    // Logs also contain lines that are not operations.
     let run = "INFO [2031-01-02 03:04:05,678] jepsen worker 0 - jepsen.util 0\t:ok\t:read\t5\n";
     for (last, torn) in [
         ("Everything looks good! ヽ(‘ー`)ノ", false),
@@ -194,7 +194,7 @@ fn history_txt_of_every_workload() {
 }
 
 #[test]
-fn whole_decimals_are_whole_numbers() {
+fn integral_decimals_are_read_as_integers() {
     let text = r#"{"process": 2.0, "type": "ok", "f": "read", "key": 1e1, "value": [50.0, -0.0, 1.5, 12e-1, 1.20e1, 1e30], "index": "4", "time": " 7.0 "}"#;
     let expected = "{\"index\":4,\"time\":7,\"type\":\"ok\",\"process\":2,\"f\":\"read\",\"key\":10,\
                     \"value\":[50,0,1.5,12e-1,12,1e30]}\n";
@@ -204,9 +204,9 @@ fn whole_decimals_are_whole_numbers() {
     assert!(edn.contains(":value [3 4 6 5 2/1 7 1e 1.x]"), "{edn}");
 }
 
-/// Our own histories, packed by others: in both readers, and cut.
+/// Both readers accept compressed keyquake histories, and a truncated one loads as torn.
 #[test]
-fn own_histories_are_unpacked() {
+fn reads_compressed_keyquake_histories() {
     let mut writer = file::Writer::new(Vec::new()).unwrap();
     let event = |index| {
         Event::Phase(PhaseEvent {

@@ -1,4 +1,4 @@
-//! What each format says comes out, and goes back in.
+//! Checks that each format is read correctly and round-trips.
 
 use std::io::Write;
 
@@ -8,7 +8,7 @@ use elle_rs::history::{Action, Event, Kind, Op, Step, file};
 use crate::{reader, to_edn, to_json, values};
 
 #[test]
-fn edn_with_all_its_liberties() {
+fn reads_all_edn_syntax() {
     let text = r#"
         ; a comment, then a tagged map, a discarded one, and one of the nemesis
         #jepsen.history.Op{:index 3, :time 17, :type :invoke, :process 1, :f :read, :value nil}
@@ -35,7 +35,7 @@ fn edn_with_all_its_liberties() {
     ];
     assert_eq!(edn.lines().collect::<Vec<_>>(), expected);
     let (again, _) = to_edn(reader(&edn, Some(Format::Edn)).unwrap()).unwrap();
-    assert_eq!(again, edn, "what was written reads as it was");
+    assert_eq!(again, edn, "the output must round-trip");
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn json_in_lines_and_in_an_array() {
     );
 }
 
-/// A tool that asks for names reads EDN and JSON alike.
+/// Code that looks up symbols sees the same ones in EDN and JSON.
 #[test]
 fn edn_and_json_have_the_same_names() {
     let edn = "{:type :invoke, :process 3, :f :txn, :value [[:append 1 2] [:w 3 4]]}";
@@ -85,7 +85,7 @@ fn edn_and_json_have_the_same_names() {
 }
 
 #[test]
-fn porcupines_logs_and_lines() {
+fn reads_porcupine_logs_and_lines() {
     let log = "INFO  jepsen.core - starting\nINFO  jepsen.util - 4\t:invoke\t:cas\t[2 3]\n\
                INFO  jepsen.util - 4   :fail :cas    [2 3]\nINFO  jepsen.util - 3\t:invoke\t:write\t1\r\n\
                INFO  jepsen.util - 3\t:info\t:write\t:timed-out\n:nemesis\t:info\t:start\tnil\n\
@@ -111,9 +111,10 @@ fn porcupines_logs_and_lines() {
     }
 }
 
-/// The log of a run since Jepsen 0.3.12; of one that crashed before its first operation too.
+/// Reads the log format of Jepsen 0.3.12 and later, including the log of a run that crashed before its first
+/// operation.
 #[test]
-fn logs_name_their_logger_by_version() {
+fn reads_logs_of_newer_jepsen_versions() {
     let head = "2031-04-05 06:07:08,900{GMT}\tINFO\t[jepsen test runner] jepsen.core: Running test:\n{:name \"x\"}\n";
     let line = |worker: &str, text: &str| {
         format!(
@@ -204,7 +205,7 @@ fn recorded() -> Vec<Event> {
 }
 
 #[test]
-fn our_own_packed_or_not() {
+fn reads_keyquake_format_plain_and_compressed() {
     let mut writer = file::Writer::new(Vec::new()).unwrap();
     recorded()
         .iter()
@@ -223,7 +224,7 @@ fn our_own_packed_or_not() {
     assert_eq!(edn.lines().collect::<Vec<_>>(), expected);
     let cut = reader(&bytes[..bytes.len() - 3], None).unwrap();
     let (nothing, torn) = to_edn(cut).unwrap();
-    assert!(nothing.is_empty() && torn.unwrap().contains("is torn"));
+    assert!(nothing.is_empty() && torn.unwrap().contains("is truncated"));
 
     let folder = tempfile::tempdir().unwrap();
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());

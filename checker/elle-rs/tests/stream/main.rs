@@ -1,5 +1,4 @@
-//! Histories read as a stream: every format, what is wrong with them, and that nothing makes a
-//! reader panic.
+//! Tests of the streaming reader: every format, malformed input, and the absence of panics.
 
 mod calls;
 mod files;
@@ -15,12 +14,12 @@ use std::path::Path;
 
 use elle_rs::history::stream::{Format, ReadError, Reader, Value, write_edn, write_json};
 
-/// A reader of a text called `h`.
+/// Returns a reader for `text`, with the file name `h`.
 fn reader(text: impl AsRef<[u8]>, format: Option<Format>) -> Result<Reader, ReadError> {
     Reader::from_read(Cursor::new(text.as_ref().to_vec()), Path::new("h"), format)
 }
 
-/// All entries in EDN, a line each, and what was torn off.
+/// Returns all entries as lines of EDN, and the description of the torn tail, if any.
 fn to_edn(mut reader: Reader) -> Result<(String, Option<String>), ReadError> {
     let mut text = Vec::new();
     while let Some(entry) = reader.next_entry()? {
@@ -32,7 +31,7 @@ fn to_edn(mut reader: Reader) -> Result<(String, Option<String>), ReadError> {
     ))
 }
 
-/// All entries in JSON, a line each.
+/// Returns all entries as lines of JSON.
 fn to_json(mut reader: Reader) -> String {
     let mut text = Vec::new();
     while let Some(entry) = reader.next_entry().unwrap() {
@@ -41,7 +40,7 @@ fn to_json(mut reader: Reader) -> String {
     String::from_utf8(text).unwrap()
 }
 
-/// The values of all entries, in words.
+/// Returns the values of all entries as strings.
 fn values(text: &str) -> Vec<String> {
     let mut reader = reader(text, None).unwrap();
     let mut values = Vec::new();

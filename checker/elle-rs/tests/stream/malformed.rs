@@ -1,4 +1,4 @@
-//! Errors of a history name its line; a torn end is no error, and is reported.
+//! Errors in a history include the line number. A torn tail is reported but is not an error.
 
 use std::io::Write;
 
@@ -7,44 +7,44 @@ use elle_rs::history::stream::{Format, Reader};
 use crate::{reader, to_edn};
 
 #[test]
-fn complains_with_file_line_and_reason() {
+fn errors_include_file_line_and_reason() {
     for (text, complaint) in [
         ("{:type :ok\n :f}", "h:2: the map has a key without a value"),
-        ("\n\n]", "h:3: ']' closes nothing"),
+        ("\n\n]", "h:3: unmatched ']'"),
         (
             "\n{:type :done}",
             "h:2: :type must be :invoke, :ok, :fail or :info, not :done",
         ),
         ("{:type 7}", "h:1: :type must be"),
-        ("{:f :read}", "h:1: the map has no :type"),
-        ("17", "expected the map of an operation, found 17"),
+        ("{:f :read}", "h:1: the operation has no :type"),
+        ("17", "expected an operation map, found 17"),
         (
             "[[:append 1 2]]",
-            "expected the map of an operation, found :append",
+            "expected an operation map, found :append",
         ),
         (
             "{:type :ok, :swapped 3}",
             ":swapped must be true or false, not 3",
         ),
         ("{:type :ok, :value {1}}", "a map has a key without a value"),
-        ("{:type :ok, :value \"\\q\"}", "\\q is no escape"),
+        ("{:type :ok, :value \"\\q\"}", "invalid escape sequence \\q"),
         ("{\"type\":\"done\"}", ":type must be"),
         (
             "{\"type\":\"ok\" \"value\" 3}",
-            "expected ':' behind a name",
+            "expected ':' after a field name",
         ),
         (
             "{\"type\":\"ok\",\n\"value\":yes}",
-            "h:2: yes is no JSON value",
+            "h:2: yes is not a valid JSON value",
         ),
         (
             "[{\"type\":\"ok\"},3]",
-            "expected the object of an operation, found 3",
+            "expected an operation object, found 3",
         ),
-        ("{\"type\":\"ok\",\"value\":\"\\ud800\"}", "half a letter"),
+        ("{\"type\":\"ok\",\"value\":\"\\ud800\"}", "unpaired surrogate"),
         (
             "INFO  jepsen.util - 4\t:ok\t:cas\t[2 [3]\n",
-            "h:1: the value [2 [3] is not closed on its line",
+            "h:1: the value [2 [3] is not terminated on its line",
         ),
     ] {
         let error = reader(text, None).and_then(to_edn).unwrap_err().to_string();
@@ -64,14 +64,14 @@ fn complains_with_file_line_and_reason() {
     let error = reader(&deep, None).and_then(to_edn).unwrap_err();
     assert!(error.to_string().contains("nested more than"), "{error}");
     let not_text = reader(b"{:type :ok, :value \"\xff\xfe\"}", None).and_then(to_edn);
-    assert!(not_text.unwrap_err().to_string().contains("not UTF-8 text"));
+    assert!(not_text.unwrap_err().to_string().contains("invalid UTF-8"));
     let missing = Reader::open("no/such.edn".as_ref(), None).err().unwrap();
     assert!(missing.to_string().contains("no/such.edn"), "{missing}");
 }
 
-/// Cut anywhere, a history reads as its whole events, and says that it was cut, and where.
+/// A history truncated at any byte yields its complete events and reports where it was truncated.
 #[test]
-fn a_torn_end_is_said() {
+fn reports_torn_tail() {
     let events = [
         "{:type :invoke, :process 0, :f :write, :value [1 \"a b\"]}\n",
         "{:type :ok, :process 0, :f :write, :value [1 \"a b\"]}\n",
@@ -89,7 +89,7 @@ fn a_torn_end_is_said() {
         assert_eq!(torn.is_none(), is_clean, "cut at {end}: {torn:?}");
         let line = 1 + usize::from(end >= events[0].len());
         assert!(torn.is_none_or(|torn| torn.contains(&format!("on line {line}"))));
-        // In a vector, its end is missing wherever it is cut.
+        // A vector is missing its closing bracket wherever it is truncated.
         let vector = format!("[{}", &text[..end]);
         let (edn, torn) = to_edn(reader(&vector, Some(Format::Edn)).unwrap()).unwrap();
         assert_eq!((edn.lines().count(), torn.is_some()), (whole(end), true));
@@ -103,7 +103,7 @@ fn a_torn_end_is_said() {
 }
 
 #[test]
-fn a_torn_package_is_said() {
+fn reports_truncated_compressed_file() {
     let line = "{:type :invoke, :process 0, :f :write, :value 17}\n";
     let text: String = (0..50_000)
         .map(|n| line.replace("17", &n.to_string()))
@@ -116,7 +116,7 @@ fn a_torn_package_is_said() {
         let (edn, torn) = to_edn(reader(&packed[..packed.len() / 2], None).unwrap()).unwrap();
         let read = edn.lines().count();
         assert!(read > 10_000 && read < 50_000, "{read}");
-        assert!(torn.unwrap().contains("cut short"));
+        assert!(torn.unwrap().contains("is truncated"));
         let (edn, torn) = to_edn(reader(&packed[..40], None).unwrap()).unwrap();
         assert!(edn.is_empty() && torn.is_some());
     }

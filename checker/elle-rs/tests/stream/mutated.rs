@@ -1,5 +1,5 @@
-//! Seeds of every format, bytes changed: a reader may refuse them, and never panics. The same
-//! seeds start `cargo fuzz` (see `.fuzz/`).
+//! Mutates the seeds of every format, and checks that the readers never panic. `cargo fuzz` starts from the same
+//! seeds (see `.fuzz/`).
 
 use std::path::Path;
 
@@ -78,7 +78,7 @@ fn survives(format: Format, folder: &str) {
     let (mut whole, mut refused) = (0, 0);
     for round in 0..ROUNDS {
         let bytes = mutate(&mut rng, &seeds);
-        // Half of the time the format is to be found out.
+        // Half of the rounds use format detection.
         let format = (round % 2 == 0).then_some(format);
         let Ok(reader) = reader(&bytes, format) else {
             refused += 1;
@@ -101,7 +101,7 @@ fn survives(format: Format, folder: &str) {
             }
         }
     }
-    println!("{folder}: {whole} read, {refused} refused");
+    println!("{folder}: {whole} read, {refused} rejected");
     assert!(
         whole > ROUNDS / 20 && refused > ROUNDS / 20,
         "{folder}: {whole}, {refused}"

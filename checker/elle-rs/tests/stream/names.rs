@@ -1,9 +1,9 @@
-//! Fields under another name, or in quotes, are read or refused, never ignored.
+//! Misnamed or quoted fields are either read or rejected, never silently ignored.
 
 use crate::{reader, to_edn, values};
 
 #[test]
-fn names_are_read_however_they_are_written() {
+fn field_names_ignore_case_and_colons() {
     let expected = "{:index 5, :time 6, :type :ok, :process 2, :f :read, :key 8, :value 9}\n";
     for text in [
         r#"{"Index":5,"Time":6,"Type":" OK ","Process":2,"F":"read","Key":8,"Value":9}"#,
@@ -19,43 +19,43 @@ fn names_are_read_however_they_are_written() {
 }
 
 #[test]
-fn other_names_are_refused_with_the_right_one() {
+fn rejects_misnamed_fields_with_a_hint() {
     for (text, told) in [
         (
             "\n{:type :ok, :process 1, :f :txn, :ops [[:r 1 2]]}",
-            "h:2: the operation has no :value, but a field \"ops\"",
+            "h:2: the operation has no :value but has a field \"ops\"",
         ),
         (
             r#"{"type":"ok","process":1,"f":"read","Result":5}"#,
-            "h:1: the operation has no :value, but a field \"Result\"",
+            "h:1: the operation has no :value but has a field \"Result\"",
         ),
         (
             r#"{"type":"ok","client":1,"f":"read","value":5}"#,
-            "the operation has no :process, but a field \"client\"",
+            "the operation has no :process but has a field \"client\"",
         ),
         (
             "{:type :ok, :process 1, :op :read, :value 5}",
-            "the operation has no :f, but a field \"op\"",
+            "the operation has no :f but has a field \"op\"",
         ),
         (
             "{:type :ok, :process 1, :f :read, :k 3, :value 5}",
-            "the operation has no :key, but a field \"k\"",
+            "the operation has no :key but has a field \"k\"",
         ),
         (
             r#"{"type":"ok","process":1,"f":"read","value":null,"Reply":5}"#,
-            "answered with a :value of nil, and has a field \"Reply\" beside it",
+            "has a :value of nil and also a field \"Reply\"",
         ),
         (
             "{:type :ok, :process [1 2], :f :read}",
             ":process must be a number or a name",
         ),
         ("{:type :ok, :process 1, :f 7}", ":f must be a name, not 7"),
-        (r#"{"type":"ok","value":1,"Value":2}"#, "twice"),
+        (r#"{"type":"ok","value":1,"Value":2}"#, "duplicate"),
     ] {
         let error = reader(text, None).and_then(to_edn).unwrap_err().to_string();
         assert!(error.contains(told), "{text}: {error}");
     }
-    // Beside the field itself, in the nemesis' entries, and without content they are no matter.
+    // Such fields are ignored if the real field is also present, in nemesis entries, and if they carry no data.
     for text in [
         "{:type :ok, :process 1, :f :txn, :value [], :ops [1], :client 4, :op :x}",
         "{:type :info, :process :nemesis, :f :kill, :result 5}",
@@ -67,12 +67,12 @@ fn other_names_are_refused_with_the_right_one() {
 }
 
 #[test]
-fn steps_in_quotes_are_steps() {
+fn parses_quoted_transaction_steps() {
     let lines = [
         r#"{"type":"ok","process":1,"f":"txn","value":"[[\"append\", 4, 1], [\"r\", 4, [1]]]"}"#,
         r#"{"type":"ok","process":1,"f":"txn","value":" [ [\"r\", 4, null] ] "}"#,
         r#"{"type":"ok","process":1,"f":"txn","value":"[[:w 4 1] [:r :x nil]]"}"#,
-        // Registers may hold any text.
+        // A register may hold any string.
         r#"{"type":"ok","process":1,"f":"read","value":"[[1, 2]]"}"#,
         r#"{"type":"ok","process":1,"f":"read","value":"[\"r\", 1]"}"#,
         r#"{"type":"ok","process":1,"f":"read","value":"{\"r\": 1}"}"#,
@@ -97,14 +97,14 @@ fn steps_in_quotes_are_steps() {
             .unwrap_err()
             .to_string();
         assert!(
-            error.contains("h:2: :value is text that begins like the steps"),
+            error.contains("h:2: :value is a string that looks like the steps"),
             "{odd}: {error}"
         );
     }
 }
 
 #[test]
-fn no_escape_reaches_a_terminal() {
+fn control_characters_are_escaped() {
     let red = "\\u001b[31m\\u0007\\u009b";
     let text = format!("{{\"type\":\"ok\",\"f\":\"{red}\",\"value\":[\"{red}\"]}}");
     let (edn, _) = to_edn(reader(&text, None).unwrap()).unwrap();

@@ -1,4 +1,4 @@
-//! A history is judged in the order in which it happened, whatever the order of its lines.
+//! A history is checked in event order, regardless of the order of its lines.
 
 use std::io::Write;
 use std::path::Path;
@@ -17,7 +17,7 @@ fn report(text: &str) -> linear::Report {
     linear::check(reader(text, None).unwrap(), &options).unwrap()
 }
 
-/// `valid`, `violated`, or why it is undecided.
+/// Returns `valid`, `violated`, or the reason why the history is undecided.
 fn register(text: &str) -> String {
     let [part] = &report(text).parts[..] else {
         panic!("one register has one part")
@@ -43,7 +43,7 @@ fn lists(text: &str, level: Level) -> String {
     }
 }
 
-/// Six entries: 31 and then 32 are written, and 31 is read, after that or between.
+/// Returns six entries that write 31, write 32, and read 31. `read_at` puts the read between or after the writes.
 fn entries(mark: &str, read_at: [u32; 2]) -> [String; 6] {
     let entry = |at: u32, process: u32, kind: &str, what: &str| {
         format!("{{{mark} {at}, :process {process}, :type :{kind}, {what}}}\n")
@@ -67,14 +67,14 @@ fn an_index_orders_the_lines() {
     assert_eq!(register(&entries(":index", BETWEEN).concat()), "valid");
     let hidden = sorted(entries(":index", AFTER));
     assert_eq!(register(&hidden), "violated");
-    // Even where the lines make no sense as they stand.
+    // The index applies even if the line order is impossible.
     let mut backwards = entries(":index", AFTER);
     backwards.reverse();
     assert_eq!(register(&backwards.concat()), "violated");
     let quoted = hidden.replace(":index 7", ":index \"7\"");
     assert_eq!(register(&quoted), "violated");
 
-    // Certificate and picture are about the same order.
+    // The certificate and the diagram use the same order.
     let report = report(&hidden);
     let certificate = report.certificate().unwrap();
     assert_eq!(certificate.counterexample(), [0, 2, 4]);
@@ -91,42 +91,42 @@ fn an_index_orders_the_lines() {
 }
 
 #[test]
-fn times_that_go_back_leave_the_verdict_open() {
+fn decreasing_times_are_undecided() {
     let accuses = entries(":time", BETWEEN).concat();
     let [a, b, c, d, e, f] = entries(":time", AFTER);
     let hides = [a, b, e, f, c, d].concat();
     for (text, line) in [(&accuses, 5), (&hides, 5)] {
         let reason = register(text);
         assert!(
-            reason.contains(&format!("the time goes back on line {line},")),
+            reason.contains(&format!("the time goes backward on line {line},")),
             "{reason}"
         );
         assert!(report(text).certificate().is_none());
     }
     for (time, spelled) in [(":time 3,", ":time 2.5,"), (":time 3,", ":time \"3\",")] {
-        assert!(register(&accuses.replace(time, spelled)).contains("goes back on line 5"));
+        assert!(register(&accuses.replace(time, spelled)).contains("goes backward on line 5"));
     }
     let dated = |text: &str| {
         let digits = text.replace(":time ", ":time \"2031-05-06T07:08:0");
         digits.replace(", :process", ".5Z\", :process")
     };
-    assert!(register(&dated(&accuses)).contains("goes back on line 5"));
-    // Both orders say the same: times go back in good histories too.
+    assert!(register(&dated(&accuses)).contains("goes backward on line 5"));
+    // Times can also decrease in valid histories, so the history is decided if both orders agree.
     let same = accuses.replace(":value 32", ":value 31");
     assert_eq!(register(&same.replace(":time 3,", ":time 4,")), "valid");
 }
 
 #[test]
-fn an_index_that_orders_nothing_is_not_trusted() {
+fn inconsistent_index_is_not_trusted() {
     for (index, odd) in [(":index 3", ":index 2"), (":index 5", "")] {
         let accuses = entries(":index", BETWEEN).concat().replace(index, odd);
         let reason = register(&accuses);
         assert!(
-            reason.contains("the index goes back on line"),
+            reason.contains("the index decreases on line"),
             "{odd}: {reason}"
         );
     }
-    // Two runs in one file: the index begins anew, and lines order them.
+    // With two runs in one file, the index restarts and the line order applies.
     let run = |process: u32| {
         format!(
             "{{:index 0, :process {process}, :key {process}, :type :invoke, :f :write, :value {process}}}\n\
@@ -159,13 +159,13 @@ fn transactions_are_ordered_too() {
         "violated"
     );
     let reason = lists(&text(":time"), Level::StrictSerializable);
-    assert!(reason.contains("the time goes back on line 3"), "{reason}");
+    assert!(reason.contains("the time goes backward on line 3"), "{reason}");
     assert_eq!(lists(&text(":time"), Level::Serializable), "valid");
 }
 
-/// Files are opened again, what comes through a pipe is kept.
+/// Reordering reopens a file, and buffers input from a pipe.
 #[test]
-fn packed_files_are_ordered_as_well() {
+fn compressed_files_are_ordered_too() {
     let mut lines = entries(":index", AFTER);
     lines.reverse();
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
@@ -186,15 +186,15 @@ fn packed_files_are_ordered_as_well() {
 }
 
 #[test]
-fn completions_alone_accuse_only_if_no_invocation_could_excuse_them() {
+fn completions_alone_are_violated_only_for_all_invocation_times() {
     let ok = |process: u32, what: &str| format!("{{:process {process}, :type :ok, {what}}}\n");
     let [write, other] = [31, 32].map(|value| ok(1, &format!(":f :write, :value {value}")));
     let read = ok(2, ":f :read, :value 31");
     assert_eq!(register(&[&write[..], &read, &other].concat()), "valid");
-    // The read may have begun before 32 was written.
+    // The read may have started before 32 was written.
     let reason = register(&[&write[..], &other, &read].concat());
     assert!(reason.contains("no invocations"), "{reason}");
-    // But not after the same client had seen 32.
+    // It can't have started that early if the same client had already read 32.
     let newer = ok(2, ":f :read, :value 32");
     let broken = [&write[..], &other, &newer, &read].concat();
     assert_eq!(register(&broken), "violated");

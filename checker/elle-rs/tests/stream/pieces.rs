@@ -1,4 +1,4 @@
-//! Pieces of longer histories: what came before is not known, so nothing is violated by that alone.
+//! Excerpts of longer histories. The earlier events are unknown, so their absence is not a violation.
 
 use elle_rs::levels::Level;
 use elle_rs::linear::{self, ModelName, Options, Outcome};
@@ -15,7 +15,7 @@ fn events(lines: &[(u32, &str, &str, &str)]) -> String {
     events.collect()
 }
 
-/// `valid`, `violated`, or why it is undecided.
+/// Returns `valid`, `violated`, or the reason why the history is undecided.
 fn judge(text: &str, model: ModelName) -> String {
     let report = linear::check(reader(text, None).unwrap(), &Options::new(model)).unwrap();
     if let Some(certificate) = report.certificate() {
@@ -33,10 +33,10 @@ fn judge(text: &str, model: ModelName) -> String {
     )
 }
 
-const CUT: &str = "the history begins in the middle: line 1";
+const CUT: &str = "the history is missing its beginning: line 1";
 
 #[test]
-fn operations_may_have_begun_before_the_first_line() {
+fn operations_may_start_before_the_first_line() {
     use ModelName::{Counter, FifoQueue, Mutex, Register};
     let write = (3, "ok", "write", "90");
     let later = [
@@ -57,7 +57,7 @@ fn operations_may_have_begun_before_the_first_line() {
             vec![write, (1, "invoke", "read", "nil"), (1, "ok", "read", "88")],
             CUT,
         ),
-        // Both writes are in the piece.
+        // Both writes are within the excerpt.
         (
             Register,
             [&[write], &later[..], &[(2, "ok", "read", "91")]].concat(),
@@ -110,13 +110,13 @@ fn lists_may_have_been_appended_to_before() {
     };
     assert_eq!(judge(&piece("[3 4]")), "valid");
     assert!(judge(&piece("[1 2 3 4]")).contains(CUT));
-    // The append had completed, whatever came before.
+    // The append of 4 had completed, regardless of earlier events.
     assert_eq!(judge(&piece("[3]")), "violated");
 }
 
-/// All clients may have been idle where the piece was cut out: then the index tells.
+/// If all clients were idle at the start of the excerpt, only the index reveals that entries are missing.
 #[test]
-fn an_index_tells_that_entries_are_missing() {
+fn index_reveals_missing_entries() {
     let text = |first: u32| {
         format!(
             "{{:index {first}, :process 1, :type :invoke, :f :read, :value nil}}
@@ -127,7 +127,7 @@ fn an_index_tells_that_entries_are_missing() {
     assert_eq!(judge(&text(0), ModelName::Register), "violated");
     let told = judge(&text(640), ModelName::Register);
     assert!(
-        told.contains("begins in the middle, with the index 640"),
+        told.contains("missing its beginning: it starts at index 640"),
         "{told}"
     );
 }

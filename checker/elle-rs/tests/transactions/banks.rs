@@ -1,4 +1,4 @@
-//! Banks: their totals, overdrafts, and the ways in which histories spell them.
+//! Tests of the bank model: totals, overdrafts, and the supported history formats.
 
 use elle_rs::certificate::Certificate;
 use elle_rs::levels::Level;
@@ -18,33 +18,33 @@ fn bank(lines: &str, total: Option<i64>, allow_negative: bool) -> Report {
 }
 
 #[test]
-fn money_lost_before_the_first_read_is_seen_with_the_total() {
+fn explicit_total_detects_loss_before_first_read() {
     let lines = "3 invoke read nil\n3 ok read {:till 60, [:safe 1] 31}";
     let report = bank(lines, None, false);
     assert_eq!(verdict(&report), "valid");
-    assert!(report.notes[0].contains("91, is that of the first read"));
+    assert!(report.notes[0].contains("(91) was taken from the first read"));
     assert_eq!(verdict(&bank(lines, Some(91), false)), "valid");
     let report = bank(lines, Some(95), false);
     assert_eq!(verdict(&report), "violated");
-    assert!(reasons(&report).contains("total of 91, and there is 95"));
+    assert!(reasons(&report).contains("total of 91, but the expected total is 95"));
     assert!(report.certificate.is_some());
 }
 
 #[test]
-fn accounts_may_be_overdrawn_if_that_is_said() {
+fn overdrafts_are_allowed_only_with_the_option() {
     let lines = "3 invoke read nil\n3 ok read {4 -7, 5 20}";
     assert_eq!(verdict(&bank(lines, None, false)), "violated");
     let report = bank(lines, None, true);
     assert_eq!(verdict(&report), "valid");
-    // Without that option the certificate is refused.
+    // Without that option, the certificate is rejected.
     let mut certificate = report.certificate.unwrap();
     certificate.overdrafts = false;
     verify(&certificate, reader(&events(lines))).unwrap_err();
 }
 
-/// Transfers change nothing about the total, whether they failed or not.
+/// Transfers don't affect the total, whether or not they fail.
 #[test]
-fn transfers_are_no_reads() {
+fn transfers_are_not_counted_as_reads() {
     let moved = "{:from 0, :to 1, :amount 3}";
     let lines = format!(
         "1 invoke transfer {moved}\n1 ok transfer {moved}
@@ -74,7 +74,7 @@ fn one_cause_is_one_finding() {
 }
 
 #[test]
-fn a_read_without_balances_is_no_read() {
+fn read_without_balances_is_an_error_or_undecided() {
     let options = Options::new(Model::Bank, Level::Serializable);
     for value in ["nil", "12", "{0 :much}"] {
         let text = events(&format!("1 invoke read nil\n1 ok read {value}"));
@@ -87,12 +87,12 @@ fn a_read_without_balances_is_no_read() {
     );
 }
 
-/// At read committed a bank may have any total, so it tells nothing.
+/// Read committed allows any total, so the check is vacuous.
 #[test]
-fn a_level_that_permits_any_total_is_not_judged() {
+fn level_that_allows_any_total_is_vacuous() {
     let options = Options::new(Model::Bank, Level::ReadCommitted);
     let report = check(&events("1 invoke read nil\n1 ok read {0 4}"), &options).unwrap();
-    assert!(report.vacuous.unwrap().contains("permits"));
+    assert!(report.vacuous.unwrap().contains("allows"));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Counters of which a history says only what was seen, as maps.
+//! Counter histories that only record the observed values, as maps.
 
 use elle_rs::levels::Level;
 use elle_rs::transactions::{Model, Options};
@@ -6,7 +6,7 @@ use elle_rs::txn::Decision;
 
 use super::{check, events, reasons, verdict};
 
-/// The anomaly found, or the verdict.
+/// Returns the anomaly found, or else the verdict.
 fn judged(lines: &str, level: Level) -> String {
     let report = check(&events(lines), &Options::new(Model::Monotonic, level)).unwrap();
     match &report.outcome.decision {
@@ -23,7 +23,7 @@ fn counters_that_grow_in_one_order_are_valid() {
     assert_eq!(judged(lines, Level::StrictSerializable), "valid");
 }
 
-/// One saw `:a` grow first, the other `:b`.
+/// One reader saw `:a` increase first, and the other saw `:b` increase first.
 #[test]
 fn two_orders_of_growth_are_an_anomaly() {
     let lines = "1 invoke read nil\n2 invoke read nil\n3 invoke read nil
@@ -38,7 +38,7 @@ fn two_orders_of_growth_are_an_anomaly() {
     let options = Options::new(Model::Monotonic, Level::Serializable);
     let told = reasons(&check(&events(lines), &options).unwrap());
     assert!(
-        told.contains("it saw less of key :a, which only grows"),
+        told.contains("it read a lower value of key :a, which only increases"),
         "{told}"
     );
     assert!(!told.contains("T3"), "{told}");
@@ -47,7 +47,7 @@ fn two_orders_of_growth_are_an_anomaly() {
 }
 
 #[test]
-fn a_counter_may_not_shrink_for_a_process_or_in_time() {
+fn counter_must_not_decrease_in_process_or_real_time_order() {
     let shrinks = |second| {
         format!(
             "6 invoke read nil\n6 ok read {{4 8}}\n{second} invoke read nil\n{second} ok read {{4 7}}"
@@ -76,7 +76,7 @@ fn maps_and_steps_do_not_mix() {
     assert!(
         error
             .to_string()
-            .starts_with("line 4: some answers are maps"),
+            .starts_with("line 4: some responses are maps"),
         "{error}"
     );
 }

@@ -1,4 +1,4 @@
-//! Keys, values and processes of any kind are kept apart, and shown as they were written.
+//! Keys, values and processes of any type stay distinct, and are displayed as they were written.
 
 use elle_rs::certificate::Certificate;
 use elle_rs::levels::Level;
@@ -23,9 +23,9 @@ const KEYS: [&str; 12] = [
     "123456789012345678901234567890",
 ];
 
-/// Each list has one element; were two of them one, a reader would have seen two.
+/// Each list has one element. If two keys were conflated, a read would have to return two.
 #[test]
-fn keys_that_differ_never_meet() {
+fn distinct_keys_never_collide() {
     let append = |(value, key)| {
         format!("1 invoke txn [[:append {key} {value}]]\n1 ok txn [[:append {key} {value}]]\n")
     };
@@ -54,7 +54,7 @@ fn sets_and_maps_are_the_same_in_any_order() {
 }
 
 #[test]
-fn findings_have_keys_as_they_were_written() {
+fn findings_show_keys_as_written() {
     let options = Options::new(Model::RwRegister, Level::StrictSerializable);
     for (key, number) in [
         (":lamp", None),
@@ -80,9 +80,9 @@ fn findings_have_keys_as_they_were_written() {
     }
 }
 
-/// A cycle names keys, values and processes.
+/// The explanation of a cycle uses the history's own keys, values and processes.
 #[test]
-fn cycles_have_the_names_of_the_history() {
+fn cycles_use_names_from_the_history() {
     let lines = "teller invoke txn [[:append :door :open]]\nteller ok txn [[:append :door :open]]
         :guard invoke txn [[:r :door nil]]\n:guard ok txn [[:r :door []]]";
     let options = Options::new(Model::ListAppend, Level::StrictSerializable);
@@ -92,8 +92,8 @@ fn cycles_have_the_names_of_the_history() {
         "append :open to :door",
         "by process teller",
         "by process guard",
-        "without the :open that",
-        "completed at line 2 when T1 began at line 3",
+        "'s append of :open",
+        "completed at line 2, before T1 started at line 3",
     ] {
         assert!(told.contains(words), "{words}: {told}");
     }

@@ -1,5 +1,5 @@
-//! Histories of transactions as other tools write them: any name, any key, nothing said twice or not at
-//! all.
+//! Tests of transaction histories written by other tools, with arbitrary function names and keys, and with data that
+//! is recorded only once or omitted.
 
 use std::io::Cursor;
 use std::path::Path;
@@ -20,7 +20,7 @@ fn reader(text: &str) -> Reader {
     Reader::from_read(bytes, Path::new("test.edn"), Some(Format::Edn)).unwrap()
 }
 
-/// Events as maps, from lines of `process kind function value`.
+/// Builds EDN events from lines of `process kind function value`.
 fn events(lines: &str) -> String {
     let lines = lines.lines().map(str::trim);
     let events = lines.filter(|line| !line.is_empty()).map(|line| {
@@ -31,7 +31,7 @@ fn events(lines: &str) -> String {
     events.collect()
 }
 
-/// Checks a history, and its certificate if there is one.
+/// Checks a history, and verifies its certificate if there is one.
 fn check(text: &str, options: &Options) -> Result<Report, TransactionsError> {
     let report = check_with(reader(text), options)?;
     if let Some(certificate) = &report.certificate {
@@ -48,7 +48,7 @@ fn verdict(report: &Report) -> &'static str {
     }
 }
 
-/// Why the history is violated or undecided.
+/// Returns the reason why the history is violated or undecided.
 fn reasons(report: &Report) -> String {
     match &report.outcome.decision {
         Decision::Valid => String::new(),

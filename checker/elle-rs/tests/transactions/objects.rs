@@ -1,5 +1,5 @@
-//! Transactions on one of several objects, as Jepsen's `independent` has them: a register, list or account of one
-//! is none of another.
+//! Transactions on one of several objects, as in Jepsen's `independent`. Each object has its own registers, lists and
+//! accounts.
 
 use elle_rs::levels::Level;
 use elle_rs::transactions::{Model, Options};
@@ -7,7 +7,7 @@ use elle_rs::verify::verify;
 
 use super::{check, events, reader, reasons, verdict};
 
-/// What was appended or written in one shop, and what is read in a shop.
+/// Returns a history that writes to shop 3 and reads the value from `shop`, in both key notations.
 fn sold(model: Model, shop: u32) -> [String; 2] {
     let (put, seen) = match model {
         Model::ListAppend => ("[:append :sold 40]", "[40]"),
@@ -33,7 +33,7 @@ fn sold(model: Model, shop: u32) -> [String; 2] {
 }
 
 #[test]
-fn what_is_in_one_object_is_in_no_other() {
+fn objects_are_independent() {
     for model in [Model::ListAppend, Model::RwRegister, Model::Rmw] {
         let options = Options::new(model, Level::Serializable);
         for (shop, expected) in [(3, "valid"), (4, "violated")] {
@@ -75,7 +75,7 @@ fn each_branch_of_a_bank_has_its_own_total() {
     assert_eq!(certificate.totals.len(), 2);
     certificate.totals.insert(":south".to_owned(), 10);
     verify(&certificate, reader(&good)).unwrap_err();
-    // The total of the other branch.
+    // These balances add up to the other branch's total.
     let report = check(&events(&lines("{:ann 2 :bob 1}")), &options).unwrap();
     assert_eq!(verdict(&report), "violated");
     let total = Options {
@@ -85,9 +85,9 @@ fn each_branch_of_a_bank_has_its_own_total() {
     assert_eq!(verdict(&check(&good, &total).unwrap()), "violated");
 }
 
-/// Simulators count steps, and some files are one line.
+/// Simulators record step counts as times, and some files have only one line.
 #[test]
-fn moments_are_told_by_what_the_history_has() {
+fn explanations_use_the_available_time_unit() {
     let line = |process: u32, kind: &str, value: &str, time: u64| {
         format!("{{:process {process}, :type :{kind}, :f :txn, :value {value}, :time {time}}}")
     };
@@ -101,9 +101,9 @@ fn moments_are_told_by_what_the_history_has() {
     };
     let options = Options::new(Model::ListAppend, Level::StrictSerializable);
     let told = |text: &str| reasons(&check(text, &options).unwrap());
-    assert!(told(&lines(1).join("\n")).contains("completed at time 20 when"));
-    assert!(told(&lines(1_000_000).join("\n")).contains("completed at 0.020000 s when"));
+    assert!(told(&lines(1).join("\n")).contains("completed at time 20, before"));
+    assert!(told(&lines(1_000_000).join("\n")).contains("completed at 0.020000 s, before"));
     let without_times = lines(1).join(" ").replace(":time", ":elapsed");
     let told = told(&without_times);
-    assert!(told.contains("completed at event 1 when"), "{told}");
+    assert!(told.contains("completed at event 1, before"), "{told}");
 }

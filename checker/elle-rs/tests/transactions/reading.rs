@@ -1,4 +1,4 @@
-//! What counts as a transaction, and what the report says of levels.
+//! Tests of what counts as a transaction, and of the levels that a report lists.
 
 use elle_rs::levels::Level;
 use elle_rs::picture;
@@ -6,9 +6,9 @@ use elle_rs::transactions::{Model, Options};
 
 use super::{check, events, reader, reasons, verdict};
 
-/// A reader misses what was appended before it began, whatever either is called.
+/// A read that misses an earlier append is a violation, regardless of the function names.
 #[test]
-fn transactions_go_by_any_name() {
+fn transactions_may_have_any_function_name() {
     let options = Options::new(Model::ListAppend, Level::StrictSerializable);
     for (put, look) in [("txn", "txn"), ("put-all", "group"), ("write", "read")] {
         let text = events(&format!(
@@ -24,7 +24,7 @@ fn transactions_go_by_any_name() {
 }
 
 #[test]
-fn what_is_no_transaction_is_refused_with_its_line() {
+fn rejects_non_transactions_with_line_number() {
     let options = Options::new(Model::RwRegister, Level::Serializable);
     for value in ["nil", "\"w 6 1\"", "9", "[6 1]", "{6 1}"] {
         let text = events(&format!("3 invoke put nil\n3 ok put {value}"));
@@ -34,9 +34,9 @@ fn what_is_no_transaction_is_refused_with_its_line() {
     }
 }
 
-/// Operations on single keys stand between the suite's own transactions.
+/// keyquake's own histories mix single-key operations with transactions.
 #[test]
-fn operations_under_a_key_are_passed_over_and_counted() {
+fn single_key_operations_are_skipped_and_counted() {
     let text = "{:process 1, :type :invoke, :f :write, :key 5, :value 2}
         {:process 2, :type :invoke, :f :txn, :value [[:r 5 nil]]}
         {:process 1, :type :ok, :f :write, :key 5, :value 2}
@@ -45,19 +45,19 @@ fn operations_under_a_key_are_passed_over_and_counted() {
     let report = check(text, &options).unwrap();
     assert_eq!(verdict(&report), "valid");
     assert!(
-        report.notes[0].starts_with("2 operations"),
+        report.notes[0].starts_with("skipped 2 operations"),
         "{:?}",
         report.notes
     );
 }
 
 #[test]
-fn an_invocation_need_not_say_its_steps() {
+fn invocation_may_omit_its_steps() {
     let options = Options::new(Model::RwRegister, Level::StrictSerializable);
     let read = "2 invoke read nil\n2 ok read [[:r 44 6]]";
     let written = events(&format!("1 invoke put nil\n1 ok put [[:w 44 6]]\n{read}"));
     assert_eq!(verdict(&check(&written, &options).unwrap()), "valid");
-    // A transaction without an answer may have written it.
+    // A transaction without a response may have written the value.
     for end in ["", "\n1 info put nil"] {
         let unknown = events(&format!("1 invoke put nil\n{read}{end}"));
         let report = check(&unknown, &options).unwrap();
@@ -66,18 +66,18 @@ fn an_invocation_need_not_say_its_steps() {
     }
     let said_late = events(&format!("1 invoke put nil\n1 info put [[:w 44 6]]\n{read}"));
     assert_eq!(verdict(&check(&said_late, &options).unwrap()), "valid");
-    // A read and what failed wrote nothing.
+    // Neither a read nor a failed transaction can have written the value.
     for other in ["1 invoke read nil", "1 invoke put nil\n1 fail put nil"] {
         let text = events(&format!("{other}\n{read}"));
         assert_eq!(verdict(&check(&text, &options).unwrap()), "violated");
     }
 }
 
-/// The second saw one of two writes of the first.
+/// The second transaction saw only one of the first transaction's two writes.
 const TORN_READ: &str = "1 ok txn [[:w 81 3] [:w 82 4]]\n2 ok txn [[:r 82 4] [:r 81 nil]]";
 
 #[test]
-fn completions_without_invocations_are_judged() {
+fn checks_completions_without_invocations() {
     let at = |level| Options::new(Model::RwRegister, level);
     let report = check(&events(TORN_READ), &at(Level::Serializable)).unwrap();
     assert_eq!(verdict(&report), "violated");
@@ -90,7 +90,7 @@ fn completions_without_invocations_are_judged() {
     let drawn = picture::draw(&certificate, reader(&events(TORN_READ))).unwrap();
     assert!(drawn.contains("[:r 81 nil]"), "{drawn}");
 
-    // Seen out of order: only time could forbid it, and when these began is unknown.
+    // Only real-time order could forbid this stale read, and the start times are unknown.
     let late = events("1 ok txn [[:w 81 3]]\n2 ok txn [[:r 81 nil]]");
     assert_eq!(
         verdict(&check(&late, &at(Level::Serializable)).unwrap()),
@@ -98,7 +98,7 @@ fn completions_without_invocations_are_judged() {
     );
     let report = check(&late, &at(Level::StrictSerializable)).unwrap();
     assert_eq!(verdict(&report), "undecided");
-    assert!(reasons(&report).contains("ask for serializable"));
+    assert!(reasons(&report).contains("check serializable"));
 
     // If there are several processes, the operations of each are sequential.
     let own = "1 ok txn [[:w 81 3]]\n1 ok txn [[:r 81 nil]]";
@@ -111,7 +111,7 @@ fn completions_without_invocations_are_judged() {
     );
 }
 
-/// A process that completes twice in a row has not begun before the history.
+/// If a process completes twice in a row, the second operation can't have started before the history did.
 #[test]
 fn one_completion_without_its_invocation_is_an_error() {
     let options = Options::new(Model::RwRegister, Level::Serializable);
@@ -121,7 +121,7 @@ fn one_completion_without_its_invocation_is_an_error() {
         format!("{whole}\n3 ok txn [[:r 9 9]]"),
     ] {
         let error = check(&events(&text), &options).unwrap_err();
-        assert!(error.to_string().contains("did not invoke"), "{error}");
+        assert!(error.to_string().contains("never invoked"), "{error}");
     }
     let named =
         "teller invoke txn [[:r 9 nil]]\nteller ok txn [[:r 9 nil]]\nteller ok txn [[:r 9 nil]]";
@@ -133,7 +133,7 @@ fn one_completion_without_its_invocation_is_an_error() {
 }
 
 #[test]
-fn nothing_to_look_at_is_said() {
+fn vacuous_histories_have_a_reason() {
     let vacuous = |model, lines: &str| {
         let options = Options::new(model, Level::SnapshotIsolation);
         let report = check(&events(lines), &options).unwrap();
@@ -161,9 +161,9 @@ fn nothing_to_look_at_is_said() {
     );
 }
 
-/// Only levels that were judged, and that nothing found rules out, may hold.
+/// `may_hold` lists only levels that were checked and that no anomaly rules out.
 #[test]
-fn no_level_may_hold_that_was_not_judged() {
+fn may_hold_excludes_unchecked_levels() {
     let may_hold = |lines: &str, level| {
         let report = check(&events(lines), &Options::new(Model::RwRegister, level)).unwrap();
         report.outcome.ruled.may_hold

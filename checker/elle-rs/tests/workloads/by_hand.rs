@@ -1,10 +1,10 @@
-//! Histories as Jepsen's clients write them, with the verdicts that they must get.
+//! Handwritten histories in the format of Jepsen's clients, with their expected verdicts.
 
 use elle_rs::workloads::{Model, Report};
 
 use crate::{checked_as, reasons, verdict};
 
-/// Events as maps, from lines of `process kind function value`.
+/// Builds EDN events from lines of `process kind function value`.
 pub fn events(lines: &str) -> String {
     let lines = lines.lines().map(str::trim).filter(|line| !line.is_empty());
     let events = (0..).zip(lines).map(|(time, line)| {
@@ -32,7 +32,7 @@ pub fn expect(model: Model, told: &str, words: &str, lines: &str) -> Report {
 }
 
 #[test]
-fn an_element_is_stale_for_as_long_as_reads_lack_it() {
+fn element_is_stale_while_reads_miss_it() {
     let report = expect(
         Model::SetFull,
         "valid",
@@ -52,23 +52,23 @@ fn an_element_is_stale_for_as_long_as_reads_lack_it() {
     );
 }
 
-/// Whether the add of an element was acknowledged or not: once it was seen, it must stay.
+/// Once an element has been read, it must stay, even if its add was never acknowledged.
 #[test]
-fn what_was_seen_of_an_open_add_is_lost_when_it_is_gone() {
+fn observed_element_of_indeterminate_add_can_be_lost() {
     let seen = "0 invoke add 5\n0 info add 5\n1 invoke read nil\n1 ok read #{5}\n";
     expect(Model::SetFull, "valid", "", seen);
     let gone = format!("{seen}1 invoke read nil\n1 ok read #{{}}");
     expect(
         Model::SetFull,
         "violated",
-        "lost: 5 was seen by the read by process 1 (line 3)",
+        "lost: 5 was observed by the read by process 1 (line 3)",
         &gone,
     );
-    expect(Model::EventualSet, "undecided", "saw no element", &gone);
+    expect(Model::EventualSet, "undecided", "the last read was empty", &gone);
 }
 
 #[test]
-fn keys_are_judged_apart() {
+fn keys_are_checked_separately() {
     let lines = "
         0 invoke add [:a 1]\n0 ok add [:a 1]\n0 invoke add [:b 2]\n0 ok add [:b 2]
         1 invoke read [:a nil]\n1 ok read [:a #{1}]\n1 invoke read [:b nil]\n1 ok read [:b #{}]";
@@ -82,21 +82,21 @@ fn keys_are_judged_apart() {
     expect(Model::UniqueIds, "valid", "", ids);
 }
 
-/// Jepsen takes the read that completed last; here the reads of two clients overlap and differ.
+/// Jepsen uses the read that completed last. Here, the last reads of two clients overlap and differ.
 #[test]
-fn last_reads_that_overlap_and_differ_decide_nothing() {
+fn conflicting_concurrent_last_reads_are_undecided() {
     let lines = "0 invoke add 1\n0 ok add 1
         1 invoke read nil\n2 invoke read nil\n1 ok read []\n2 ok read [1]";
     expect(
         Model::EventualSet,
         "undecided",
-        "2 reads can have been the last",
+        "any of 2 overlapping reads could be the last",
         lines,
     );
     expect(
         Model::SetFull,
         "undecided",
-        "disagree about 1 elements",
+        "disagree about 1 element;",
         lines,
     );
     let read_again = format!("{lines}\n1 invoke read nil\n1 ok read [1]");
@@ -105,19 +105,19 @@ fn last_reads_that_overlap_and_differ_decide_nothing() {
 }
 
 #[test]
-fn without_a_read_after_the_last_add_nothing_is_valid() {
+fn valid_requires_a_read_after_the_last_add() {
     let lines = "0 invoke add 1\n0 ok add 1\n1 invoke read nil\n1 ok read [1]
         0 invoke add 2\n0 ok add 2";
     expect(
         Model::SetFull,
         "undecided",
-        "1 acknowledged elements are in no read",
+        "no read contains 1 acknowledged element,",
         lines,
     );
     expect(
         Model::EventualSet,
         "undecided",
-        "after the last read had begun",
+        "the last read started before",
         lines,
     );
     let unread = "0 invoke add 1\n0 ok add 1\n1 invoke read nil\n1 info read nil";
@@ -128,7 +128,7 @@ fn without_a_read_after_the_last_add_nothing_is_valid() {
 }
 
 #[test]
-fn a_queue_must_be_found_empty_before_anything_is_lost() {
+fn loss_requires_finding_the_queue_empty() {
     let lines = "0 invoke enqueue 1\n0 ok enqueue 1\n0 invoke enqueue 2\n0 ok enqueue 2
         1 invoke dequeue nil\n1 ok dequeue 2";
     expect(
@@ -147,23 +147,23 @@ fn a_queue_must_be_found_empty_before_anything_is_lost() {
         expect(
             Model::TotalQueue,
             "violated",
-            "lost: 1 was put in",
+            "lost: 1 was enqueued",
             &drained,
         );
     }
-    // A dequeue without an answer may have taken it.
+    // A dequeue without a response may have taken the value.
     let open = format!("3 invoke dequeue nil\n{lines}\n{exhausted}");
     expect(
         Model::TotalQueue,
         "undecided",
-        "1 dequeues without an answer",
+        "1 indeterminate dequeue may",
         &open,
     );
 }
 
-/// At-least-once delivery is no fault of this model; a value from nowhere is.
+/// This model allows at-least-once delivery, but not a value that was never enqueued.
 #[test]
-fn duplicates_are_counted_and_strangers_accused() {
+fn duplicates_are_counted_and_unexpected_values_violate() {
     let lines = "0 invoke enqueue 1\n0 ok enqueue 1\n1 invoke dequeue nil\n1 ok dequeue 1
         1 invoke dequeue nil\n1 ok dequeue 1";
     let report = expect(Model::TotalQueue, "valid", "", lines);
@@ -173,13 +173,13 @@ fn duplicates_are_counted_and_strangers_accused() {
 }
 
 #[test]
-fn several_messages_in_one_answer() {
+fn dequeue_may_return_a_batch() {
     let lines = "0 invoke enqueue 1\n0 ok enqueue 1\n0 invoke enqueue 2\n0 ok enqueue 2
         1 invoke dequeue nil\n1 ok dequeue [1 2]";
     expect(Model::TotalQueue, "valid", "", lines);
 }
 
-/// A counter that lags is fine until the last read; for `checker/counter` it is not.
+/// An eventual counter may lag until the last read. Jepsen's `checker/counter` doesn't allow that.
 #[test]
 fn a_counter_that_lags() {
     let lines = "0 invoke add 5\n0 ok add 5\n1 invoke read nil\n1 ok read 0
@@ -188,14 +188,14 @@ fn a_counter_that_lags() {
     expect(
         Model::CounterBounds,
         "violated",
-        "saw 0, and the additions give 5 to 5",
+        "returned 0, but the additions only allow 5 to 5",
         lines,
     );
     let too_much = "0 invoke add 5\n1 invoke read nil\n1 ok read 6\n1 invoke read nil\n1 ok read 5";
     expect(
         Model::EventualCounter,
         "violated",
-        "saw 6, and the additions give 0 to 5",
+        "returned 6, but the additions only allow 0 to 5",
         too_much,
     );
 }

@@ -1,13 +1,14 @@
-//! `causal` beside its definition: some order of all that a read is caused by explains it.
+//! Compares `causal` with its definition: some order of a read's causal predecessors must explain the read.
 
 use elle_rs::workloads::{Model, Options};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::claims::compare_drawn;
-use crate::timed::{Answer, Timed, answer};
+use crate::timed::{Completion, Timed, answer};
 
-/// Three processes that do one thing after the other. Reads see any value written so far, mostly a late one.
+/// Generates the operations of three sequential processes. A read returns any value written so far, usually a recent
+/// one.
 fn draw(rng: &mut ChaCha8Rng) -> Vec<Timed> {
     let count = rng.random_range(2..=7);
     let mut processes = [0, 1, 2];
@@ -23,7 +24,7 @@ fn draw(rng: &mut ChaCha8Rng) -> Vec<Timed> {
         } else {
             let back = [0, 0, 0, 0, 1, 1, 2, 3][rng.random_range(0..8)];
             let seen = written[register].iter().rev().nth(back);
-            // One that is written later, or never.
+            // Occasionally read a value that is written later or never.
             if rng.random_bool(0.05) {
                 rng.random_range(1..=count)
             } else {
@@ -52,7 +53,7 @@ fn draw(rng: &mut ChaCha8Rng) -> Vec<Timed> {
     operations
 }
 
-/// Register and value.
+/// Returns the register and the value of an operation.
 fn held(operation: &Timed) -> [usize; 2] {
     let answered = if operation.function == "write" {
         &operation.input
@@ -65,7 +66,7 @@ fn held(operation: &Timed) -> [usize; 2] {
     numbers.collect::<Vec<usize>>().try_into().unwrap()
 }
 
-/// Whether some order of these operations, in which causes come first, ends with this value in the register.
+/// Returns whether some causal order of the operations in `past` leaves the value `seen` in its register.
 fn explains(
     past: &[usize],
     causes: &[Vec<bool>],
@@ -96,7 +97,7 @@ fn explains(
 
 fn defined(operations: &[Timed]) -> &'static str {
     let counts =
-        |one: &&Timed| one.is_ok() || (one.function == "write" && one.answer != Answer::Fail);
+        |one: &&Timed| one.is_ok() || (one.function == "write" && one.answer != Completion::Fail);
     let all: Vec<&Timed> = operations.iter().filter(counts).collect();
     let is_write = |at: usize| all[at].function == "write";
     let mut causes = vec![vec![false; all.len()]; all.len()];
@@ -128,7 +129,7 @@ fn defined(operations: &[Timed]) -> &'static str {
 }
 
 #[test]
-fn causal_is_as_defined() {
+fn causal_matches_definition() {
     let options = Options::new(Model::Causal);
     let patterns = ["ThinAirRead", "WriteCOInitRead", "WriteCORead", "CyclicCO"];
     let keys = [Some("0"), Some("1")];

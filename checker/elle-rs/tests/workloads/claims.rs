@@ -1,4 +1,4 @@
-//! Runs a model on random histories beside its literal definition, and sees false certificates refused.
+//! Compares a model with its literal definition on random histories, and checks that false certificates are rejected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +16,8 @@ fn rounds() -> u32 {
     crate::rounds::rounds(10_000)
 }
 
-/// Compares the verdicts on drawn histories with those of a definition. Each verdict must be frequent, and each
-/// pattern must be found.
+/// Compares the verdicts on generated histories with those of a definition. Each verdict must be frequent, and each
+/// pattern must occur.
 pub fn compare(
     options: &Options,
     patterns: &[&str],
@@ -27,7 +27,7 @@ pub fn compare(
     compare_drawn(options, patterns, &[None], draw, Timed::clone, defined);
 }
 
-/// The same, where the definition needs more than the operations, and findings have keys.
+/// Like [`compare`], for definitions that need more data than the operations, and for findings with keys.
 pub fn compare_drawn<T>(
     options: &Options,
     patterns: &[&str],
@@ -71,7 +71,8 @@ pub fn compare_drawn<T>(
     }
 }
 
-/// A history that is not valid is not certified as such; one that is not violated shows no pattern.
+/// Checks that only a valid history can be certified as valid, and that no pattern verifies unless the history is
+/// violated.
 fn refuse_claims(
     rng: &mut ChaCha8Rng,
     text: &str,

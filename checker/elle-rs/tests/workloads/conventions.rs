@@ -1,4 +1,4 @@
-//! The conventions of other tools' clients, which all models read alike.
+//! Tests of the conventions of other tools' clients, which all models interpret in the same way.
 
 use elle_rs::workloads::{Model, Options, check};
 
@@ -24,7 +24,7 @@ fn partial(lines: &str) -> String {
 }
 
 #[test]
-fn an_error_in_the_value_of_a_failure_is_no_result() {
+fn error_value_of_a_failure_is_not_a_result() {
     for failure in [
         "info dequeue :timeout",
         "info dequeue [:timeout 3]",
@@ -62,7 +62,7 @@ fn only_an_error_about_the_queue_means_that_it_is_empty() {
 }
 
 #[test]
-fn an_element_in_another_form_is_undecided_unless_values_are_compared_as_text() {
+fn stringified_element_is_undecided_unless_compared_as_text() {
     for (added, read) in [("7", "\"7\""), ("\"7\"", "7"), (":fig", "\"fig\"")] {
         let lines = format!(
             "0 invoke add {added}\n0 ok add {added}\n1 invoke read nil\n1 ok read [{read}]"
@@ -89,7 +89,7 @@ fn a_partial_history_keeps_only_the_anomalies_that_it_proves() {
         (Model::TotalQueue, "0 invoke dequeue nil\n0 ok dequeue 4"),
     ] {
         let report = checked_as(&partial(lines), model);
-        assert!(reasons(&report).contains("begins in the middle"), "{model}");
+        assert!(reasons(&report).contains("missing its beginning"), "{model}");
     }
     let lost = checked_as(
         &partial(&format!("{earlier}\n1 invoke read nil\n1 ok read [1]")),
@@ -152,7 +152,7 @@ fn the_last_read_of_a_counter_is_a_sum_of_additions() {
 }
 
 #[test]
-fn a_log_is_read_under_any_name_and_with_quoted_offsets() {
+fn log_accepts_any_function_name_and_quoted_offsets() {
     let sent = "0 invoke put [[:send 1 :a]]\n0 ok put [[:send 1 :a]]\n0 invoke put [[:send 1 :b]]\n0 ok put [[:send 1 :b]]\n";
     let polled =
         |records: &str| format!("{sent}1 invoke get [[:poll]]\n1 ok get [[:poll {{1 {records}}}]]");
@@ -178,7 +178,7 @@ fn a_log_is_read_under_any_name_and_with_quoted_offsets() {
 }
 
 #[test]
-fn a_transaction_of_which_one_message_was_polled_has_committed() {
+fn polled_message_proves_that_its_transaction_committed() {
     let lines =
         "0 invoke txn [[:send 1 5] [:send 2 6]]\n0 info txn [[:send 1 [0 5]] [:send 2 [0 6]]]
         1 invoke send [[:send 2 7]]\n1 ok send [[:send 2 [1 7]]]

@@ -1,11 +1,11 @@
-//! `eventual-counter` and `counter-bounds` beside their definitions.
+//! Compares `eventual-counter` and `counter-bounds` with their definitions.
 
 use elle_rs::workloads::{Model, Options};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::claims::compare;
-use crate::timed::{Answer, Timed, answer, by_last, last_in_some_order, moments};
+use crate::timed::{Completion, Timed, answer, by_last, last_in_some_order, moments};
 
 const INITIAL: i64 = 4;
 
@@ -34,7 +34,7 @@ fn draw(rng: &mut ChaCha8Rng) -> Vec<Timed> {
             },
             output: "nil".to_owned(),
             answer: if start == end {
-                Answer::Ok
+                Completion::Ok
             } else {
                 answer(rng)
             },
@@ -75,7 +75,7 @@ fn reads(operations: &[Timed]) -> Vec<&Timed> {
     reads.collect()
 }
 
-/// The sums of every choice of additions, with those that must be in it.
+/// Returns the sums of all subsets of the additions that include the required ones.
 fn sums(operations: &[Timed], read: &Timed, may_lag: bool) -> Vec<i64> {
     let additions = operations
         .iter()
@@ -92,14 +92,14 @@ fn sums(operations: &[Timed], read: &Timed, may_lag: bool) -> Vec<i64> {
     choices.collect()
 }
 
-/// Whether the read is between two of these sums.
+/// Returns whether the read lies between the smallest and the largest possible sum.
 fn is_possible(operations: &[Timed], read: &Timed, may_lag: bool) -> bool {
     let sums = sums(operations, read, may_lag);
     let value: i64 = read.output.parse().unwrap();
     sums.iter().any(|&sum| sum <= value) && sums.iter().any(|&sum| sum >= value)
 }
 
-/// Whether nothing was added, or nothing was read.
+/// Returns whether the history is vacuous because nothing was added or nothing was read.
 fn is_silent(operations: &[Timed]) -> bool {
     let changes = |one: &Timed| one.may_be() && amount(one) != 0;
     !operations.iter().any(changes) || reads(operations).is_empty()
@@ -138,7 +138,7 @@ fn eventual(operations: &[Timed]) -> &'static str {
 }
 
 #[test]
-fn counters_are_as_defined() {
+fn counters_match_definitions() {
     let patterns = ["out-of-bounds"];
     let options = |model| Options::new(model).starting_at(INITIAL);
     compare(&options(Model::CounterBounds), &patterns, draw, bounds);

@@ -1,4 +1,4 @@
-//! `unique-ids` beside its definition.
+//! Compares `unique-ids` with its definition.
 
 use elle_rs::workloads::{Model, Options};
 use rand::RngExt;
@@ -50,7 +50,7 @@ fn defined(operations: &[Timed]) -> &'static str {
 }
 
 #[test]
-fn unique_ids_are_as_defined() {
+fn unique_ids_match_definition() {
     let options = Options::new(Model::UniqueIds);
     compare(&options, &["duplicated"], draw, defined);
 }

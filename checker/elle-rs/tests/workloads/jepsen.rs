@@ -1,4 +1,4 @@
-//! Kafka, rows and registers as Jepsen's clients write them.
+//! Kafka, row and register histories in the format of Jepsen's clients.
 
 use elle_rs::history::stream::{Format, Reader};
 use elle_rs::txn::Decision;
@@ -13,7 +13,7 @@ const SENT: &str = "0 invoke send [[:send 0 10] [:send 0 11]]
     0 invoke send [[:send 0 12]]
     0 ok send [[:send 0 [2 12]]]";
 
-/// The anomaly that these polls of one consumer show, after [`SENT`].
+/// Checks the verdict on one consumer's polls after [`SENT`].
 #[track_caller]
 fn polls(polls: &[&str], told: &str, words: &str) {
     let mut lines = SENT.to_owned();
@@ -27,12 +27,12 @@ fn polls(polls: &[&str], told: &str, words: &str) {
 }
 
 #[test]
-fn what_a_consumer_of_a_log_sees() {
+fn detects_consumer_anomalies() {
     polls(&["[0 10] [1 11]", "[2 12]"], "valid", "");
     polls(
         &["[0 10] [1 11]"],
         "undecided",
-        "1 acknowledged messages were never polled",
+        "moved past 1 acknowledged message;",
     );
     polls(&["[0 10]", "[2 12]"], "violated", "lost-write: ");
     polls(&["[1 11] [2 12]"], "violated", "lost-write: ");
@@ -51,7 +51,7 @@ fn what_a_consumer_of_a_log_sees() {
 }
 
 #[test]
-fn skips_count_where_the_consumer_keeps_its_logs() {
+fn poll_skip_is_an_anomaly_only_with_assigned_logs() {
     let other = "\n2 invoke poll [[:poll]]\n2 ok poll [[:poll {0 [[0 10] [1 11] [2 12]]}]]";
     let polls = "\n1 invoke poll [[:poll]]\n1 ok poll [[:poll {0 [[0 10]]}]]
         1 invoke poll [[:poll]]\n1 ok poll [[:poll {0 [[2 12]]}]]";
@@ -68,7 +68,7 @@ fn skips_count_where_the_consumer_keeps_its_logs() {
 }
 
 #[test]
-fn transactions_of_kafka() {
+fn detects_kafka_transaction_anomalies() {
     let aborted = "0 invoke txn [[:send 5 1]]\n0 fail txn [[:send 5 [0 1]]]
         1 invoke txn [[:poll]]\n1 ok txn [[:poll {5 [[0 1]]}]]";
     expect(Model::Kafka, "violated", "G1a: ", aborted);
@@ -84,7 +84,7 @@ fn transactions_of_kafka() {
     );
 }
 
-/// JSON has the keys of a map as text.
+/// In JSON, map keys are strings.
 #[test]
 fn logs_in_json() {
     let text = r#"
@@ -96,9 +96,10 @@ fn logs_in_json() {
     assert_eq!(verdict(&report), "valid", "{}", reasons(&report));
 }
 
-/// Redis and etcd respond with text. A count is a number in any form, but an element may be another one.
+/// Redis and etcd respond with strings. A quoted count is still a number, but a quoted element may be a different
+/// element.
 #[test]
-fn numbers_that_come_back_as_text() {
+fn numbers_read_back_as_strings() {
     let set = "0 invoke add 5\n0 ok add 5\n1 invoke read nil\n1 ok read [\"5\"]";
     expect(Model::SetFull, "undecided", "--compare-as-text", set);
     expect(Model::EventualSet, "undecided", "--compare-as-text", set);
@@ -109,7 +110,7 @@ fn numbers_that_come_back_as_text() {
 }
 
 #[test]
-fn rows_in_an_order_that_nothing_wrote() {
+fn detects_row_ordering_anomalies() {
     let rows =
         "0 invoke write 3\n0 ok write 3\n1 invoke read 3\n1 ok read [3 [nil \"3_1\" \"3_0\"]]";
     expect(Model::Sequential, "valid", "", rows);
@@ -155,9 +156,9 @@ fn a_causal_register() {
     expect(Model::Causal, "violated", "CyclicCO: ", circle);
 }
 
-/// What is torn off could have shown the element again, but not made an id unique.
+/// The missing tail could have contained the element again, but could not have made a duplicate ID unique.
 #[test]
-fn a_torn_history_accuses_only_of_what_stays_wrong() {
+fn torn_history_reports_only_irreparable_anomalies() {
     let judged = |model, lines: &str| {
         let text = events(lines) + "{:process 9, :type :inv";
         let report = check(reader(&text), &Options::new(model)).unwrap();
@@ -169,7 +170,7 @@ fn a_torn_history_accuses_only_of_what_stays_wrong() {
     let lost = "0 invoke add 5\n0 ok add 5\n1 invoke read nil\n1 ok read []";
     for model in [Model::SetFull, Model::EventualSet] {
         let decision = judged(model, lost);
-        assert!(matches!(&decision, Decision::Undecided { reason } if reason.contains("torn")));
+        assert!(matches!(&decision, Decision::Undecided { reason } if reason.contains("is truncated")));
     }
     let same = "0 invoke generate nil\n0 ok generate 5\n0 invoke generate nil\n0 ok generate 5";
     assert!(matches!(
@@ -179,7 +180,7 @@ fn a_torn_history_accuses_only_of_what_stays_wrong() {
 }
 
 #[test]
-fn what_is_no_operation_of_the_model_is_refused_with_its_line() {
+fn rejects_unknown_operations_with_line_number() {
     for (model, lines) in [
         (Model::SetFull, "0 invoke read nil\n0 ok read {:n1 [1]}"),
         (Model::TotalQueue, "0 invoke push 1\n0 ok push 1"),

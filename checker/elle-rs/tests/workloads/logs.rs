@@ -1,4 +1,4 @@
-//! `kafka` beside its definition, on logs in which some answers are wrong.
+//! Compares `kafka` with its definition, on logs that return some wrong responses.
 
 use std::collections::BTreeSet;
 
@@ -7,16 +7,16 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::claims::compare_drawn;
-use crate::timed::{Answer, Timed, answer};
+use crate::timed::{Completion, Timed, answer};
 
-/// A message: its log, its value.
+/// A message, as its log and its value.
 type Message = (usize, i64);
 
-/// What an operation did to the logs.
+/// The effect of an operation on the logs.
 #[derive(Clone, Debug, Default)]
 struct Act {
     sent: Vec<(Message, Option<i64>)>,
-    /// Each answer to a poll.
+    /// The response to each poll.
     polled: Vec<Vec<(Message, i64)>>,
     is_txn: bool,
 }
@@ -37,11 +37,11 @@ impl Event {
     }
 }
 
-/// Three processes that do one thing after the other; each effect is at the end of its operation.
+/// Generates the operations of three sequential processes. Each operation takes effect when it completes.
 fn draw(rng: &mut ChaCha8Rng) -> Vec<Event> {
     let mut logs: [Vec<Option<i64>>; 2] = Default::default();
     let mut places = [[0usize; 2]; 3];
-    // After an operation without an answer, a client goes on as another process.
+    // After an operation without a response, the client continues as a new process.
     let mut processes = [0, 1, 2];
     let mut open: [Option<Event>; 3] = Default::default();
     let mut events: Vec<Event> = Vec::new();
@@ -78,7 +78,7 @@ fn draw(rng: &mut ChaCha8Rng) -> Vec<Event> {
             function: "poll",
             input: "[[:poll]]".to_owned(),
             output: String::new(),
-            answer: Answer::Ok,
+            answer: Completion::Ok,
             start: moment + 1,
             stop: moment + 2,
         };
@@ -135,7 +135,7 @@ fn finish(
     places: &mut [usize; 2],
     errs: f64,
 ) {
-    // A transaction must not see what it sends itself.
+    // Occasionally inject the anomaly of a transaction that polls its own messages.
     let sends_first = rng.random_bool(errs);
     if sends_first {
         send(rng, event, logs, errs);
@@ -184,22 +184,22 @@ fn send(rng: &mut ChaCha8Rng, event: &mut Event, logs: &mut [Vec<Option<i64>>; 2
     let answer = event.timed.answer;
     for ((log, value), place) in &mut event.act.sent {
         let is_there = match answer {
-            Answer::Ok => !rng.random_bool(errs / 2.0),
-            Answer::Fail => rng.random_bool(errs),
+            Completion::Ok => !rng.random_bool(errs / 2.0),
+            Completion::Fail => rng.random_bool(errs),
             _ => rng.random(),
         };
         let again = 1 + usize::from(rng.random_bool(errs / 4.0));
         for _ in 0..again {
             logs[*log].push(is_there.then_some(*value));
         }
-        if answer == Answer::Ok && !rng.random_bool(errs / 4.0) {
+        if answer == Completion::Ok && !rng.random_bool(errs / 4.0) {
             let at = logs[*log].len() as i64 - 1;
             *place = Some(if rng.random_bool(errs / 8.0) { 0 } else { at });
         }
     }
 }
 
-/// Spells the operation: as asked, and as answered.
+/// Formats the operation's request and response.
 fn write(event: &mut Event) {
     if !matches!(event.timed.function, "send" | "poll" | "txn") {
         event.timed.input = "[0 1]".to_owned();
@@ -227,7 +227,7 @@ fn write(event: &mut Event) {
     event.timed.output = format!("[{}]", output.join(" "));
 }
 
-/// A record that a consumer got: the event, the answer, the message, the offset.
+/// A record that a consumer received, as (event, response number, message, offset).
 type Got = (usize, usize, Message, i64);
 
 fn got(events: &[Event]) -> Vec<Got> {
@@ -280,7 +280,7 @@ fn has_wrong_messages(events: &[Event], got: &[Got], told: &[(Message, i64)]) ->
     got.iter().any(is_wrong) || told.iter().any(disagree) || told.iter().any(is_repeated)
 }
 
-/// Whether a process put something behind what it sent later.
+/// Returns whether the offsets of any process's sends to a log fail to increase.
 fn has_wrong_sends(events: &[Event]) -> bool {
     let sent = events
         .iter()
@@ -296,7 +296,8 @@ fn has_wrong_sends(events: &[Event]) -> bool {
     })
 }
 
-/// Whether a consumer began anew between two events, or, without a first, the event at which it did last.
+/// Returns the last event between `after` and `until` that reset the consumer's position. Without `after`, searches
+/// from the start of the history.
 fn begins_anew(events: &[Event], after: Option<usize>, until: usize) -> Option<usize> {
     let from = after.unwrap_or(0);
     let mut between = (from..until).rev();
@@ -377,7 +378,7 @@ fn defined(events: &[Event]) -> &'static str {
         {
             return "violated";
         }
-        // Whether this consumer had to get all that was between.
+        // Whether this consumer had to receive every record in between.
         let must_get = |send: &Event| match from {
             Some(_) => is_judged || all_answered,
             None => {
@@ -401,7 +402,7 @@ fn defined(events: &[Event]) -> &'static str {
 }
 
 #[test]
-fn kafka_is_as_defined() {
+fn kafka_matches_definition() {
     let patterns = [
         "inconsistent-offsets",
         "duplicate",

@@ -1,5 +1,5 @@
-//! Workloads of Jepsen: each definition against a literal one that tries all orders, on random small histories,
-//! and every certificate checked.
+//! Tests of the Jepsen workloads. On small random histories, each checker is compared with a literal definition that
+//! tries all orders, and every certificate is verified.
 
 mod by_hand;
 mod causes;
@@ -29,7 +29,7 @@ fn reader(text: &str) -> Reader {
     Reader::from_read(bytes, Path::new("h"), None).unwrap()
 }
 
-/// Checks a history, and its certificate if there is one.
+/// Checks a history, and verifies its certificate if there is one.
 fn checked(text: &str, options: &Options) -> Report {
     let report = check(reader(text), options).unwrap_or_else(|error| panic!("{error}\n{text}"));
     assert_eq!(
@@ -56,7 +56,7 @@ fn verdict(report: &Report) -> &'static str {
     }
 }
 
-/// The anomalies found, or why nothing was decided.
+/// Returns the anomalies found, or the reason why the history is undecided.
 fn reasons(report: &Report) -> String {
     match &report.decision {
         Decision::Valid => String::new(),

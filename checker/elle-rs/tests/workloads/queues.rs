@@ -1,11 +1,11 @@
-//! `total-queue` beside its definition.
+//! Compares `total-queue` with its definition.
 
 use elle_rs::workloads::{Model, Options};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::claims::compare;
-use crate::timed::{Answer, Timed, answer, moments};
+use crate::timed::{Completion, Timed, answer, moments};
 
 fn draw(rng: &mut ChaCha8Rng) -> Vec<Timed> {
     let count = rng.random_range(2..=7);
@@ -29,7 +29,7 @@ fn draw(rng: &mut ChaCha8Rng) -> Vec<Timed> {
             input: if is_enqueue { value } else { "nil".to_owned() },
             output: "nil".to_owned(),
             answer: if start == end {
-                Answer::Ok
+                Completion::Ok
             } else {
                 answer(rng)
             },
@@ -37,7 +37,7 @@ fn draw(rng: &mut ChaCha8Rng) -> Vec<Timed> {
             stop,
         });
     }
-    // What was put in comes out, but for errors.
+    // Every enqueued value is dequeued, except for injected errors.
     let errs = rng.random_range(0.0..0.2);
     let enqueues = operations
         .iter()
@@ -87,8 +87,8 @@ fn taken(operations: &[Timed]) -> Vec<(&Timed, &str)> {
     taken.collect()
 }
 
-/// Gives each missing value to an open operation that may have taken it, in every way there is. The fewest that
-/// are left over.
+/// Tries every assignment of missing values to open operations that may have taken them. Returns the smallest number
+/// of values that remain unassigned.
 fn left_over(missing: usize, open: &[&Timed]) -> usize {
     match open {
         _ if missing == 0 => 0,
@@ -122,7 +122,7 @@ fn defined(operations: &[Timed]) -> &'static str {
         let times = taken.iter().filter(|(_, taken)| *taken == value).count();
         let acknowledged = enqueues(value).into_iter().filter(|one| one.is_ok());
         let acknowledged: Vec<&Timed> = acknowledged.collect();
-        // The most that any finding of an empty queue shows.
+        // Take the largest loss that any observation of an empty queue proves.
         let shown = empty.iter().map(|empty| {
             let before = acknowledged.iter().filter(|put| put.is_before(empty));
             before.count().saturating_sub(times)
@@ -146,7 +146,7 @@ fn defined(operations: &[Timed]) -> &'static str {
 }
 
 #[test]
-fn total_queue_is_as_defined() {
+fn total_queue_matches_definition() {
     let options = Options::new(Model::TotalQueue);
     compare(&options, &["lost", "unexpected"], draw, defined);
 }

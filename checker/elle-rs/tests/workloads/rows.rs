@@ -1,4 +1,4 @@
-//! `comments`, `sequential` and `adya-g2` beside their definitions.
+//! Compares `comments`, `sequential` and `adya-g2` with their definitions.
 
 use elle_rs::workloads::{Model, Options};
 use rand::RngExt;
@@ -26,7 +26,7 @@ fn timed(
     }
 }
 
-/// Reads have most of what was written by then.
+/// Generates writes, and reads that return most of the rows written so far.
 fn comments(rng: &mut ChaCha8Rng) -> Vec<Timed> {
     let count = rng.random_range(3..=8);
     let forgets = rng.random_range(0.0..0.3);
@@ -90,7 +90,8 @@ fn comments_defined(operations: &[Timed]) -> &'static str {
     if is_silent { "undecided" } else { "valid" }
 }
 
-/// Writes of keys, and reads of three rows under each: mostly some of the first inserted.
+/// Generates writes of keys, and reads of three rows per key. A read usually returns a prefix of the rows in
+/// insertion order.
 fn sequential(rng: &mut ChaCha8Rng) -> Vec<Timed> {
     let count = rng.random_range(2..=6);
     let errs = rng.random_range(0.0..0.2);
@@ -144,7 +145,7 @@ fn inserts(rng: &mut ChaCha8Rng) -> Vec<Timed> {
         let value = format!("[{} [nil {}]]", rng.random_range(0..9), operations.len());
         let mut insert = timed(rng, "insert", moments, [value.clone(), value]);
         if rng.random() {
-            insert.answer = crate::timed::Answer::Fail;
+            insert.answer = crate::timed::Completion::Fail;
         }
         operations.push(insert);
     }
@@ -168,14 +169,14 @@ fn inserts_defined(operations: &[Timed]) -> &'static str {
 }
 
 #[test]
-fn comments_are_as_defined() {
+fn comments_match_definition() {
     let options = Options::new(Model::Comments);
     let patterns = ["causal-reverse", "unexpected"];
     compare(&options, &patterns, comments, comments_defined);
 }
 
 #[test]
-fn rows_of_one_process_are_as_defined() {
+fn sequential_matches_definition() {
     let options = Options::new(Model::Sequential);
     let keys = [Some("0"), Some("1")];
     let patterns = ["out-of-order", "unexpected"];
@@ -190,7 +191,7 @@ fn rows_of_one_process_are_as_defined() {
 }
 
 #[test]
-fn adya_g2_is_as_defined() {
+fn adya_g2_matches_definition() {
     let options = Options::new(Model::AdyaG2);
     let keys = ["0", "1", "2", "3"].map(Some);
     compare_drawn(

@@ -1,15 +1,16 @@
-//! `set-full` and `eventual-set` beside their definitions.
+//! Compares `set-full` and `eventual-set` with their definitions.
 
 use elle_rs::workloads::{Model, Options};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::claims::compare;
-use crate::timed::{Answer, Timed, answer, by_last, last_in_some_order, moments};
+use crate::timed::{Completion, Timed, answer, by_last, last_in_some_order, moments};
 
 const ELEMENTS: [&str; 3] = ["1", "2", "3"];
 
-/// A few adds and reads. Most reads have most of what was added by then; `is_tidy`: and end after all else.
+/// Generates a few adds and reads. Most reads return most of the elements added so far, and half of the histories end
+/// with a final read.
 fn draw(rng: &mut ChaCha8Rng) -> Vec<Timed> {
     let count = rng.random_range(2..=7);
     let moments = moments(rng, count);
@@ -35,7 +36,7 @@ fn draw(rng: &mut ChaCha8Rng) -> Vec<Timed> {
             function: "read",
             input: "nil".to_owned(),
             output: String::new(),
-            answer: Answer::Ok,
+            answer: Completion::Ok,
             start: end,
             stop: end + 1,
         });
@@ -85,7 +86,7 @@ fn adds<'t>(operations: &'t [Timed], element: &str) -> Vec<&'t Timed> {
     adds.filter(|add| add.input == element).collect()
 }
 
-/// Whether a read has what can't be there.
+/// Returns whether a read contains an element that can't have been added yet.
 fn is_unexpected(operations: &[Timed], read: &Timed, element: &str) -> bool {
     let adds = adds(operations, element);
     has(read, element) && !adds.iter().any(|add| add.has_begun_by(read))
@@ -107,7 +108,7 @@ fn full(operations: &[Timed]) -> &'static str {
             .into_iter()
             .filter(|add| add.is_ok());
         let known: Vec<&Timed> = acknowledged.chain(seen.iter().copied()).collect();
-        // The reads that tell about the element: those that have it, and those that began after it was known.
+        // The relevant reads are those that contain the element, and those that started after it was known to exist.
         let missed = missed.into_iter();
         let missed = missed.filter(|read| known.iter().any(|one| one.is_before(read)));
         let told: Vec<&Timed> = seen.into_iter().chain(missed).collect();
@@ -120,7 +121,7 @@ fn full(operations: &[Timed]) -> &'static str {
     gravest(&verdicts)
 }
 
-/// Of several elements; `undecided` if there are none.
+/// Returns the most severe of the elements' verdicts, or `undecided` if there are none.
 fn gravest(verdicts: &[&str]) -> &'static str {
     let order = ["violated", "undecided", "valid"];
     let gravest = order.into_iter().find(|one| verdicts.contains(one));
@@ -150,13 +151,13 @@ fn eventual(operations: &[Timed]) -> &'static str {
 }
 
 #[test]
-fn set_full_is_as_defined() {
+fn set_full_matches_definition() {
     let patterns = ["lost", "duplicated", "unexpected"];
     compare(&Options::new(Model::SetFull), &patterns, draw, full);
 }
 
 #[test]
-fn eventual_set_is_as_defined() {
+fn eventual_set_matches_definition() {
     let patterns = ["lost", "unexpected"];
     compare(&Options::new(Model::EventualSet), &patterns, draw, eventual);
 }

@@ -1,12 +1,12 @@
-//! Small histories of operations with their moments, and all orders in which they can have taken effect.
+//! Small histories of timed operations, and all orders in which they can have taken effect.
 
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
-/// How an operation ends in a history.
+/// How an operation completes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum Completion {
     Ok,
     Fail,
     Info,
@@ -16,46 +16,46 @@ pub enum Answer {
 /// An operation.
 #[derive(Clone, Debug)]
 pub struct Timed {
-    /// The client's number; `None` gives the operation a client of its own.
+    /// The client's number, or `None` to give the operation its own client.
     pub process: Option<usize>,
     pub function: &'static str,
-    /// In EDN.
+    /// The request value, in EDN.
     pub input: String,
     pub output: String,
-    pub answer: Answer,
+    pub answer: Completion,
     pub start: usize,
-    /// Of an operation that is open for ever, when it is said so.
+    /// The completion time. For an indeterminate operation, this is the time of its `info` event.
     pub stop: usize,
 }
 
 impl Timed {
     pub fn is_ok(&self) -> bool {
-        self.answer == Answer::Ok
+        self.answer == Completion::Ok
     }
 
     pub fn may_be(&self) -> bool {
-        self.answer != Answer::Fail
+        self.answer != Completion::Fail
     }
 
     pub fn is_open(&self) -> bool {
-        matches!(self.answer, Answer::Info | Answer::Never)
+        matches!(self.answer, Completion::Info | Completion::Never)
     }
 
-    /// Whether it was answered for good when the other one began.
+    /// Returns whether this operation had a definite outcome before `other` started.
     pub fn is_before(&self, other: &Timed) -> bool {
         !self.is_open() && self.stop < other.start
     }
 
-    /// Whether it had begun when the other one was complete.
+    /// Returns whether this operation started before `other` completed.
     pub fn has_begun_by(&self, other: &Timed) -> bool {
         other.is_open() || self.start < other.stop
     }
 }
 
-/// Moments for this many operations, overlapping as they like.
+/// Generates arbitrarily overlapping start and stop times for `count` operations.
 pub fn moments(rng: &mut ChaCha8Rng, count: usize) -> Vec<[usize; 2]> {
     let mut moments: Vec<usize> = (0..2 * count).collect();
-    // Near ones more often than far ones: else everything overlaps.
+    // Swap only neighbors, because a full shuffle would make everything overlap.
     for _ in 0..rng.random_range(0..3 * count) {
         let at = rng.random_range(1..moments.len());
         moments.swap(at - 1, at);
@@ -67,17 +67,17 @@ pub fn moments(rng: &mut ChaCha8Rng, count: usize) -> Vec<[usize; 2]> {
     pairs
 }
 
-/// Mostly `ok`.
-pub fn answer(rng: &mut ChaCha8Rng) -> Answer {
+/// Generates a completion type, usually `ok`.
+pub fn answer(rng: &mut ChaCha8Rng) -> Completion {
     match rng.random_range(0..12) {
-        0 => Answer::Fail,
-        1 => Answer::Info,
-        2 => Answer::Never,
-        _ => Answer::Ok,
+        0 => Completion::Fail,
+        1 => Completion::Info,
+        2 => Completion::Never,
+        _ => Completion::Ok,
     }
 }
 
-/// The history as Jepsen writes it.
+/// Formats the history as Jepsen EDN.
 pub fn edn(operations: &[Timed]) -> String {
     let mut events: Vec<(usize, String)> = Vec::new();
     for (number, operation) in operations.iter().enumerate() {
@@ -91,17 +91,17 @@ pub fn edn(operations: &[Timed]) -> String {
         };
         push(operation.start, "invoke", &operation.input);
         match operation.answer {
-            Answer::Ok => push(operation.stop, "ok", &operation.output),
-            Answer::Fail => push(operation.stop, "fail", &operation.input),
-            Answer::Info => push(operation.stop, "info", &operation.input),
-            Answer::Never => {}
+            Completion::Ok => push(operation.stop, "ok", &operation.output),
+            Completion::Fail => push(operation.stop, "fail", &operation.input),
+            Completion::Info => push(operation.stop, "info", &operation.input),
+            Completion::Never => {}
         }
     }
     events.sort();
     events.into_iter().map(|(_, event)| event).collect()
 }
 
-/// The operations that come last in some order that agrees with time, found by trying all orders.
+/// Returns the operations that come last in some order that respects real time, by trying all orders.
 pub fn last_in_some_order<'t>(operations: &[&'t Timed]) -> Vec<&'t Timed> {
     fn walk<'t>(left: &[&'t Timed], last: Option<&'t Timed>, found: &mut Vec<&'t Timed>) {
         if left.is_empty() {
@@ -123,8 +123,8 @@ pub fn last_in_some_order<'t>(operations: &[&'t Timed]) -> Vec<&'t Timed> {
     found
 }
 
-/// A verdict that rests on which operation came last: what is wrong in each order is wrong, and what is wrong in
-/// some is undecided.
+/// Returns a verdict that depends on which operation came last: `violated` if every candidate is wrong, and
+/// `undecided` if only some are.
 pub fn by_last(last: &[&Timed], is_wrong: impl Fn(&Timed) -> bool) -> &'static str {
     match last.iter().filter(|one| is_wrong(one)).count() {
         0 => "valid",

@@ -1,11 +1,11 @@
-//! Checks the operations of an anomaly that is no cycle.
+//! Verifies anomalies that are not cycles.
 
 use super::history::{Access, History, Step, Transaction};
 use super::{forbids, order_search};
 use crate::certificate::Shows;
 use crate::levels::Level;
 
-/// Checks that the named operations show the anomaly, and that the level forbids it.
+/// Checks that the listed operations exhibit the anomaly, and that the level forbids it.
 pub(super) fn refute(
     history: &History,
     level: Level,
@@ -23,7 +23,7 @@ pub(super) fn refute(
         .iter()
         .map(|&place| history.at(place))
         .collect::<Result<_, _>>()?;
-    let key = || shows.key.ok_or("no key is given");
+    let key = || shows.key.ok_or("the certificate has no key");
     let is_there = match (anomaly, &named[..], &shows.values[..]) {
         ("long-fork", &[a, b], &[first, second]) => fork(history, [a, b], [first, second]),
         ("internal", &[one], &[]) => one.is_ok() && one.reads(key()?).contradicts,
@@ -86,7 +86,7 @@ pub(super) fn refute(
         }
         _ => {
             return Err(format!(
-                "{anomaly:?} is not shown by {} operations and {} values",
+                "wrong number of operations ({}) or values ({}) for {anomaly:?}",
                 named.len(),
                 shows.values.len()
             ));
@@ -94,9 +94,9 @@ pub(super) fn refute(
     };
     match is_there {
         true => Ok(format!(
-            "{anomaly}: the operations read and wrote what it says"
+            "{anomaly}: the reads and writes match the certificate"
         )),
-        false => Err(format!("the operations named do not show {anomaly:?}")),
+        false => Err(format!("the listed operations do not exhibit {anomaly:?}")),
     }
 }
 
@@ -130,7 +130,7 @@ fn alone(history: &History, writer: &Transaction, key: i64, value: i64) -> bool 
     !writer.failed && writer.wrote(key, value) && writes(history, key, value).0 == 1
 }
 
-/// Whether a transaction wrote one value before the other.
+/// Returns whether a transaction wrote `first` before `second`.
 fn in_order(writer: &Transaction, key: i64, first: i64, second: i64) -> bool {
     let mut writes = writer.writes(key);
     writes.any(|value| value == first) && writes.any(|value| value == second)
@@ -147,14 +147,14 @@ fn was_read(history: &History, key: i64, [first, later]: [i64; 2]) -> bool {
     all.any(|list| stands_behind(list, first, later))
 }
 
-/// Whether both transactions read the same version of the key and wrote to it afterwards.
+/// Returns whether both transactions read the same version of the key and then wrote to it.
 fn lost_update([a, b]: [&Transaction; 2], key: i64) -> bool {
     let alike = a.reads(key).others == b.reads(key).others;
     let both = a.overwrites(key).is_some() && b.overwrites(key).is_some();
     a.invoked != b.invoked && both && alike
 }
 
-/// Whether each transaction overwrote a version of another, so that no version can be the first.
+/// Returns whether each transaction overwrote the version of another, so that no version can be the first.
 fn all_round(history: &History, round: &[&Transaction], key: i64) -> bool {
     round.iter().all(|t| {
         let writes = |step: &Step| step.key == key && matches!(step.did, Access::Write(_));
@@ -171,14 +171,14 @@ fn all_round(history: &History, round: &[&Transaction], key: i64) -> bool {
     })
 }
 
-/// Whether two reads contradict each other: neither list is a prefix of the other.
+/// Returns whether two reads contradict each other because neither list is a prefix of the other.
 fn incompatible([a, b]: [&Transaction; 2], key: i64) -> bool {
     let differ = |one: &[i64], other: &[i64]| !one.starts_with(other) && !other.starts_with(one);
     let mut reads = of_others(a, key);
     a.is_ok() && b.is_ok() && reads.any(|one| of_others(b, key).any(|other| differ(one, other)))
 }
 
-/// The results of a transaction's reads of a key, without its own writes at the end.
+/// Returns the results of a transaction's reads of a key, with its own trailing writes removed.
 fn of_others(transaction: &Transaction, key: i64) -> impl Iterator<Item = &[i64]> {
     let steps = transaction.steps.iter().enumerate();
     let steps = steps.filter(move |(_, step)| step.key == key);
@@ -198,7 +198,7 @@ fn of_others(transaction: &Transaction, key: i64) -> impl Iterator<Item = &[i64]
     })
 }
 
-/// Whether each reader saw one of two writes and missed the other, with each key written once.
+/// Returns whether each reader saw a different one of two writes and missed the other. Each key must be written once.
 fn fork(history: &History, [a, b]: [&Transaction; 2], [first, second]: [i64; 2]) -> bool {
     let saw = |t: &Transaction, key: i64| t.reads(key).others.map(|read| !read.is_empty());
     let alone = |t: &Transaction, seen: i64, missed: i64| {

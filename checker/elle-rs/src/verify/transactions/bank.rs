@@ -1,8 +1,8 @@
-//! Checks the totals and balances of a bank.
+//! Verifies the totals and balances of a bank history.
 
 use std::collections::HashMap;
 
-use super::super::{VerifyError, same_length};
+use super::super::{VerifyError, plural, same_length};
 use super::forbids;
 use crate::certificate::Certificate;
 use crate::history::Kind;
@@ -13,7 +13,7 @@ use crate::levels::Level;
 #[derive(Clone)]
 struct Read {
     bank: String,
-    /// `None` if a balance is missing.
+    /// The sum of the balances, or `None` if a balance is missing.
     total: Option<i128>,
     least: i64,
     accounts: usize,
@@ -42,21 +42,21 @@ pub(super) fn verify(
     }
     same_length(certificate, entries)?;
     let shown = match certificate.verdict.as_str() {
-        "valid" if reader.torn().is_some() => Err("the history is torn".to_owned()),
+        "valid" if reader.torn().is_some() => Err("the history is truncated".to_owned()),
         "valid" => holds(certificate, level, &reads),
         "violated" => broken(certificate, level, &reads),
-        other => Err(format!("its verdict, {other:?}, is none")),
+        other => Err(format!("unknown verdict {other:?}")),
     };
     shown.map_err(VerifyError::Refuted)
 }
 
-/// The balances in an answer, unless the operation is a transfer.
+/// Returns the balances in a response, or `None` if the entry is not an acknowledged read.
 fn read(entry: &Entry<'_>) -> Option<Read> {
     let moved = entry.function == Some(known::TRANSFER);
     if entry.kind != Kind::Ok || moved {
         return None;
     }
-    // Without a field for the key, the bank stands before its balances.
+    // Without a key field, the value may have the form `[bank balances]`.
     let (bank, said) = match entry.value.pair() {
         Some([bank, said])
             if entry.key.is_nil() && bank.parts().is_none() && said.parts().is_some() =>
@@ -96,7 +96,7 @@ fn holds(
         return Ok(format!("{level} permits any total"));
     }
     if certificate.total.is_none() && certificate.totals.is_empty() {
-        return Err("it names no total".to_owned());
+        return Err("the certificate has no total".to_owned());
     }
     let total = |read: &Read| {
         let total = certificate.totals.get(&read.bank).copied();
@@ -111,10 +111,10 @@ fn holds(
     wrong.sort_unstable();
     match wrong.first() {
         _ if reads.values().all(|read| read.accounts == 0) => {
-            Err("nobody read the accounts".to_owned())
+            Err("no operation read the accounts".to_owned())
         }
-        Some(place) => Err(format!("the read invoked at {place} has another total")),
-        None => Ok(format!("added up {} reads of the accounts", reads.len())),
+        Some(place) => Err(format!("the read invoked at event {place} has a wrong total or balance")),
+        None => Ok(format!("summed the balances in {}", plural(reads.len(), "read"))),
     }
 }
 
@@ -127,13 +127,13 @@ fn broken(
     if !forbids(level, anomaly) {
         return Err(format!("{level} does not forbid {anomaly:?}"));
     }
-    let shows = certificate.shows.as_ref().ok_or("no reads are named")?;
+    let shows = certificate.shows.as_ref().ok_or("the certificate lists no reads")?;
     let named: Vec<Read> = shows
         .ops
         .iter()
         .map(|place| reads.get(place).cloned())
         .collect::<Option<_>>()
-        .ok_or("what is named is no read of the accounts")?;
+        .ok_or("a listed operation is not a read of the accounts")?;
     let is_there = match (anomaly, &named[..]) {
         ("wrong-total", [a, b]) => {
             let are_known = a.total.is_some() && b.total.is_some();
@@ -147,7 +147,7 @@ fn broken(
         _ => false,
     };
     match is_there {
-        true => Ok(format!("{anomaly}: the balances are as it says")),
-        false => Err(format!("the reads named do not show {anomaly:?}")),
+        true => Ok(format!("{anomaly}: the balances match the certificate")),
+        false => Err(format!("the listed reads do not exhibit {anomaly:?}")),
     }
 }

@@ -1,4 +1,4 @@
-//! Checks each edge of a cycle, and that the level forbids the cycle.
+//! Verifies each edge of a cycle, and that the level forbids the cycle.
 
 use std::collections::HashMap;
 
@@ -6,26 +6,26 @@ use super::history::{Access, History, Step, Transaction};
 use crate::certificate::Hop;
 use crate::levels::Level;
 
-/// Checks that the cycle shows a violation of the level.
+/// Checks that the cycle proves a violation of the level.
 pub(super) fn refute(history: &History, level: Level, cycle: &[Hop]) -> Result<String, String> {
     if cycle.len() < 2 {
-        return Err("a cycle has two steps at least".to_owned());
+        return Err("a cycle needs at least two edges".to_owned());
     }
     for (at, hop) in cycle.iter().enumerate() {
         let next = &cycle[(at + 1) % cycle.len()];
         if hop.after != next.before {
-            return Err(format!("step {at} does not lead to the next one"));
+            return Err(format!("edge {at} does not connect to the next edge"));
         }
         holds(history, level, hop).map_err(|reason| {
             format!(
-                "{} does not come before {}: {reason}",
+                "transaction {} does not precede transaction {}: {reason}",
                 hop.before, hop.after
             )
         })?;
     }
     forbidden(level, cycle)?;
     Ok(format!(
-        "each of the {} steps of the cycle is as it says",
+        "all {} edges of the cycle match the history",
         cycle.len()
     ))
 }
@@ -40,7 +40,7 @@ fn forbidden(level: Level, cycle: &[Hop]) -> Result<(), String> {
             .any(|hop| hop.kind == what || hop.rule.as_deref() == Some(what))
     };
     if (by("realtime") && !strict) || (by("process") && !strict && !session) {
-        return Err(format!("{name} knows no such order of time"));
+        return Err(format!("{name} does not enforce the process or real-time order that the cycle uses"));
     }
     let missed = |at: usize| cycle[at % cycle.len()].kind == "rw";
     let allowed = if name.ends_with("read-uncommitted") {
@@ -53,7 +53,7 @@ fn forbidden(level: Level, cycle: &[Hop]) -> Result<(), String> {
         false
     };
     if allowed {
-        return Err(format!("{name} allows it"));
+        return Err(format!("{name} allows this cycle"));
     }
     Ok(())
 }
@@ -76,31 +76,31 @@ fn took_effect(history: &History, transaction: &Transaction) -> bool {
 fn holds(history: &History, level: Level, hop: &Hop) -> Result<(), String> {
     let (before, after) = (history.at(hop.before)?, history.at(hop.after)?);
     if !took_effect(history, before) || !took_effect(history, after) {
-        return Err("one of them did not take effect".to_owned());
+        return Err("one of the transactions did not take effect".to_owned());
     }
     match hop.kind.as_str() {
         "process" => {
             let in_order = before.process == after.process && before.invoked < after.invoked;
             in_order
                 .then_some(())
-                .ok_or("it is not one process's".to_owned())
+                .ok_or("the transactions are not in process order".to_owned())
         }
         "realtime" => {
             let complete = before
                 .completed
                 .is_some_and(|completed| completed < after.invoked);
-            complete.then_some(()).ok_or("they overlap".to_owned())
+            complete.then_some(()).ok_or("the transactions overlap".to_owned())
         }
         "wr" | "ww" | "rw" => {
-            let key = hop.key.ok_or("no key is given")?;
+            let key = hop.key.ok_or("the edge has no key")?;
             data(history, level, hop, key, before, after)
         }
-        other => Err(format!("{other:?} is no kind of step")),
+        other => Err(format!("unknown edge kind {other:?}")),
     }
 }
 
-/// Whether some read of a key by a transaction satisfies a condition. At levels that permit reads of one
-/// transaction to differ, each of them counts.
+/// Returns whether any of a transaction's reads of a key satisfies a condition. Every read counts, because some
+/// levels allow the reads of one transaction to differ.
 fn some_read(transaction: &Transaction, key: i64, is_such: impl Fn(&Access) -> bool) -> bool {
     let mut steps = transaction.steps.iter().filter(|step| step.key == key);
     steps.any(|step| is_such(&step.did))
@@ -114,7 +114,7 @@ fn reads_register(transaction: &Transaction, key: i64, value: Option<i64>) -> bo
     )
 }
 
-/// Whether a transaction read `value` and then wrote `next` to the key.
+/// Returns whether a transaction read `value` and then wrote `next` to the key.
 fn overwrites(transaction: &Transaction, key: i64, value: i64, next: i64) -> bool {
     let on_key = |step: &&Step| step.key == key;
     let mut steps = transaction.steps.iter().filter(on_key);
@@ -131,7 +131,7 @@ fn data(
     after: &Transaction,
 ) -> Result<(), String> {
     if hop.kind == "wr" {
-        let value = hop.value.ok_or("no value is given")?;
+        let value = hop.value.ok_or("the edge has no value")?;
         let read = some_read(after, key, |did| match did {
             Access::List(list) => list.contains(&value),
             Access::Value(read) => *read == Some(value),
@@ -140,16 +140,16 @@ fn data(
         let shown = before.wrote(key, value) && read && only_writer(history, key, value);
         return shown
             .then_some(())
-            .ok_or("the value was not read, or not from there".to_owned());
+            .ok_or("the second transaction did not read the value from the first".to_owned());
     }
-    let next = hop.next.ok_or("no later value is given")?;
+    let next = hop.next.ok_or("the edge has no later value")?;
     if !after.wrote(key, next) || !only_writer(history, key, next) {
-        return Err(format!("the second did not write {next}"));
+        return Err(format!("the second transaction is not the only writer of {next}"));
     }
     if hop.kind == "ww" {
-        let value = hop.value.ok_or("no value is given")?;
+        let value = hop.value.ok_or("the edge has no value")?;
         if !before.wrote(key, value) || !only_writer(history, key, value) {
-            return Err(format!("the first did not write {value}"));
+            return Err(format!("the first transaction is not the only writer of {value}"));
         }
     }
     if history.lists {
@@ -166,10 +166,10 @@ fn data(
         };
         return shown
             .then_some(())
-            .ok_or("no list read shows it".to_owned());
+            .ok_or("no list read proves this order".to_owned());
     }
     if hop.kind == "rw" && !reads_register(before, key, hop.value) {
-        return Err("the first read something else".to_owned());
+        return Err("the first transaction read a different value".to_owned());
     }
     let later = match (hop.value, hop.rule.as_deref()) {
         (None, _) => true,
@@ -180,7 +180,7 @@ fn data(
     };
     later
         .then_some(())
-        .ok_or("nothing shows which value is the later".to_owned())
+        .ok_or("the history does not prove which value is later".to_owned())
 }
 
 fn reads_of(history: &History, key: i64) -> impl Iterator<Item = &[i64]> {
@@ -201,7 +201,7 @@ fn only_writer(history: &History, key: i64, value: i64) -> bool {
     writers.count() == 1
 }
 
-/// Whether transactions that used the values show that one is later.
+/// Returns whether the transactions that read or wrote the two values prove that `next` is later than `value`.
 fn by_others(history: &History, level: Level, rule: &str, key: i64, value: i64, next: i64) -> bool {
     let all = || history.transactions.iter().filter(|t| !t.failed);
     let met =
@@ -223,7 +223,7 @@ fn by_others(history: &History, level: Level, rule: &str, key: i64, value: i64, 
     }
     let name = level.name();
     let known = name.ends_with("serializable") || name.ends_with("snapshot-isolation");
-    // The first completion of a transaction that wrote or read `value`: of all, or by process.
+    // The earliest completion of a transaction that wrote or read `value`, overall (`None`) and per process.
     let mut ends: HashMap<Option<i64>, u64> = HashMap::new();
     for transaction in all().filter(|t| met(t, value)) {
         let Some(end) = transaction.completed else {

@@ -1,5 +1,5 @@
-//! Reads transactions for the verifier, with every step as written. This code is separate from `txn::read`
-//! and `txn::builder`, so that it finds their mistakes.
+//! Reads transactions for the verifier and keeps every step as recorded. This code is independent of `txn::read` and
+//! `txn::builder` so that it can catch their bugs.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -22,7 +22,8 @@ pub(super) struct Step {
 }
 
 pub(super) struct Transaction {
-    /// The places of its entries; the second is `None` unless the transaction was acknowledged.
+    /// The indexes of the invocation and completion events. `completed` is `None` unless the transaction was
+    /// acknowledged.
     pub invoked: u64,
     pub completed: Option<u64>,
     pub process: i64,
@@ -33,12 +34,12 @@ pub(super) struct Transaction {
 pub(super) struct History {
     pub entries: u64,
     pub torn: bool,
-    /// The transactions by the place of their invocations.
+    /// The transactions, sorted by invocation index.
     pub transactions: Vec<Transaction>,
     pub lists: bool,
-    /// Whether the model has growing values.
+    /// Whether the model's values only increase.
     pub growing: bool,
-    /// Whether the history has only completions, each of which is a transaction.
+    /// Whether the history has no invocations, so that each completion is a transaction.
     pub completions_only: bool,
 }
 
@@ -49,7 +50,7 @@ impl History {
             .binary_search_by_key(&place, |transaction| transaction.invoked);
         match found {
             Ok(at) => Ok(&self.transactions[at]),
-            Err(_) => Err(format!("entry {place} invokes no transaction")),
+            Err(_) => Err(format!("event {place} does not invoke a transaction")),
         }
     }
 }
@@ -66,7 +67,7 @@ impl Transaction {
     }
 }
 
-/// Reads a history. The inner error: its entries form no transactions.
+/// Reads a history. The inner error means that the entries don't form transactions.
 pub(super) fn read(mut reader: Reader, lists: bool) -> Result<Result<History, String>, ReadError> {
     let mut history = History {
         entries: 0,
@@ -105,7 +106,7 @@ impl History {
             is_list(entry.value.token()) && first.is_some_and(|first| is_list(first.token()));
         let is_unsaid = entry.value.is_nil() && entry.function == Some(known::TXN);
         if !entry.key.is_nil() && !has_steps && !is_unsaid {
-            // Operations on single keys belong to another workload.
+            // Single-key operations belong to another workload.
             return Ok(());
         }
         let field = (!entry.key.is_nil()).then_some(entry.key);
@@ -115,9 +116,9 @@ impl History {
             Token::Open(Shape::Sequence, _) => parts()
                 .map(|step| step_of(object, step, entry, self.lists, names))
                 .collect::<Option<Vec<Step>>>()
-                .ok_or("a step that is neither a read nor a write")?,
+                .ok_or("a step is neither a read nor a write")?,
             Token::Nil if entry.kind != Kind::Ok => Vec::new(),
-            _ => return Err("a client's event that is no transaction".to_owned()),
+            _ => return Err("a client event is not a transaction".to_owned()),
         };
         if entry.kind == Kind::Invoke {
             if self.completions_only && !self.transactions.is_empty() {
@@ -125,7 +126,7 @@ impl History {
             }
             self.completions_only = false;
             if open.insert(process, self.transactions.len()).is_some() {
-                return Err("a process does two things at once".to_owned());
+                return Err("a process has two concurrent transactions".to_owned());
             }
             self.transactions.push(Transaction {
                 invoked: entry.place,
@@ -146,12 +147,12 @@ impl History {
             });
             return Ok(());
         }
-        let at = open.remove(&process).ok_or("nothing was invoked")?;
+        let at = open.remove(&process).ok_or("a completion has no invocation")?;
         let transaction = &mut self.transactions[at];
         if entry.kind == Kind::Ok {
             transaction.completed = Some(entry.place);
         }
-        // Some clients record the steps only at the end.
+        // Some clients record the steps only on completion.
         if entry.kind == Kind::Ok || transaction.steps.is_empty() {
             transaction.steps = steps;
         }
@@ -160,14 +161,14 @@ impl History {
     }
 }
 
-/// Numbers the values that are no numbers, from the least number on.
+/// Assigns numbers to non-integer values, counting up from `i64::MIN`.
 #[derive(Default)]
 struct Names(HashMap<String, i64>);
 
 impl Names {
     fn number(&mut self, value: Value<'_>, symbols: &Symbols) -> i64 {
         match value.int() {
-            // Numbers as low as these are treated as names.
+            // The lowest 2^32 integers are reserved for assigned numbers, so they are interned like other values.
             Some(number)
                 if number
                     .checked_sub(i64::MIN)
@@ -183,7 +184,7 @@ impl Names {
     }
 }
 
-/// The text of a value, which is the same for equal sets and maps.
+/// Returns a canonical string for a value, which ignores the order within sets and maps.
 fn spelled(value: Value<'_>, symbols: &Symbols) -> String {
     let parts = || value.parts().into_iter().flatten();
     let spell = |part| spelled(part, symbols);
@@ -212,7 +213,7 @@ fn step_of(
     let key = parts.next()?;
     let key = match object {
         None => number(key),
-        // The object is a part of the key.
+        // The object is part of the key.
         Some(object) => {
             let mut both = [object.tokens(), key.tokens()].concat();
             both.insert(0, Token::Open(Shape::Sequence, both.len() as u32));
@@ -237,12 +238,12 @@ fn step_of(
 }
 
 pub(super) struct Reads<'a> {
-    /// The value of other transactions: a list without the transaction's own appends at its end, or a
-    /// register's value if it had one. Taken from the first read before any write to a register.
+    /// What the transaction read from other transactions: a list without its own trailing appends, or a register's
+    /// value if it had one. For a register, this is the first read before any write.
     pub others: Option<&'a [i64]>,
     /// The position of that read among the steps.
     pub at: usize,
-    /// Whether a read contradicts earlier reads and the transaction's own writes.
+    /// Whether a read contradicts the transaction's earlier reads or its own writes.
     pub contradicts: bool,
 }
 
@@ -286,7 +287,7 @@ impl Transaction {
         reads
     }
 
-    /// The value of other transactions that an acknowledged transaction read and then overwrote.
+    /// Returns the value that an acknowledged transaction read from other transactions and then overwrote.
     pub fn overwrites(&self, key: i64) -> Option<&[i64]> {
         let reads = self.reads(key);
         let mut later = self.steps[reads.at..].iter();
@@ -294,7 +295,7 @@ impl Transaction {
         reads.others.filter(|_| wrote && self.is_ok())
     }
 
-    /// Its writes to a key, in order.
+    /// Returns the transaction's writes to a key, in order.
     pub fn writes(&self, key: i64) -> impl DoubleEndedIterator<Item = i64> + '_ {
         let steps = self.steps.iter().filter(move |step| step.key == key);
         steps.filter_map(|step| match step.did {
@@ -303,7 +304,7 @@ impl Transaction {
         })
     }
 
-    /// The distinct keys of its steps.
+    /// Returns the distinct keys that the transaction uses.
     pub fn keys(&self) -> Vec<i64> {
         let mut keys: Vec<i64> = self.steps.iter().map(|step| step.key).collect();
         keys.sort_unstable();
@@ -311,7 +312,7 @@ impl Transaction {
         keys
     }
 
-    /// Whether some read of a key returned this value.
+    /// Returns whether any read of a key returned this value.
     pub fn read(&self, key: i64, value: i64) -> bool {
         let mut steps = self.steps.iter().filter(|step| step.key == key);
         steps.any(|step| match &step.did {

@@ -1,7 +1,7 @@
-//! Certificates of verdicts on transactions.
+//! Verifies certificates for transaction histories.
 //!
-//! An order is replayed, or compared with what was read, in linear time; a step of a cycle and what
-//! shows an anomaly take a pass or two over the history.
+//! Replaying an order, or comparing it with the reads, takes linear time. Verifying an edge of a cycle or the
+//! evidence for an anomaly takes one or two passes over the history.
 
 mod anomaly;
 mod bank;
@@ -20,31 +20,31 @@ use crate::levels::Level;
 pub(super) fn verify(certificate: &Certificate, reader: Reader) -> Result<String, VerifyError> {
     let refuted = VerifyError::Refuted;
     let name = certificate.level.as_deref();
-    let name = name.ok_or_else(|| refuted("it names no level".to_owned()))?;
+    let name = name.ok_or_else(|| refuted("the certificate has no isolation level".to_owned()))?;
     let level: Level = name
         .parse()
-        .map_err(|error| refuted(format!("its level: {error}")))?;
+        .map_err(|error| refuted(format!("invalid isolation level: {error}")))?;
     if certificate.model == "bank" {
         return bank::verify(certificate, level, reader);
     }
     let lists = match certificate.model.as_str() {
         "list-append" => true,
         "rw-register" | "rmw" | "long-fork" | "monotonic" => false,
-        other => return Err(refuted(format!("its model, {other:?}, is not known"))),
+        other => return Err(refuted(format!("unknown model {other:?}"))),
     };
     let mut history = history::read(reader, lists)?.map_err(refuted)?;
     history.growing = certificate.model == "monotonic";
     super::same_length(certificate, history.entries)?;
     let shown = match certificate.verdict.as_str() {
         _ if history.completions_only && rests_on_time(certificate, level) => {
-            Err("nothing was invoked, so nobody knows what came first in real time".to_owned())
+            Err("the history has no invocations, so its real-time order is unknown".to_owned())
         }
-        "valid" if history.torn => Err("the history is torn".to_owned()),
+        "valid" if history.torn => Err("the history is truncated".to_owned()),
         "valid" => match (&certificate.order, &certificate.moments) {
             (Some(order), _) if is_weak(level) => weak::in_order(&history, level, order),
             (Some(order), _) => order::serial(&history, level, order),
             (None, Some(moments)) => order::apart(&history, level, moments),
-            (None, None) => Err("it has no order".to_owned()),
+            (None, None) => Err("the certificate has no order".to_owned()),
         },
         "violated" => match (&certificate.cycle, &certificate.shows) {
             (Some(cycle), _) => cycle::refute(&history, level, cycle),
@@ -52,20 +52,20 @@ pub(super) fn verify(certificate: &Certificate, reader: Reader) -> Result<String
                 let anomaly = certificate.anomaly.as_deref().unwrap_or_default();
                 anomaly::refute(&history, level, anomaly, shows)
             }
-            (None, None) => Err("it has neither a cycle nor an anomaly".to_owned()),
+            (None, None) => Err("the certificate has neither a cycle nor an anomaly".to_owned()),
         },
-        other => Err(format!("its verdict, {other:?}, is none")),
+        other => Err(format!("unknown verdict {other:?}")),
     };
     shown.map_err(refuted)
 }
 
-/// Whether a level permits reads that missed a write.
+/// Returns whether a level allows reads to miss writes.
 fn is_weak(level: Level) -> bool {
     let name = level.name();
     name.ends_with("read-committed") || name.ends_with("read-uncommitted")
 }
 
-/// Whether a verdict depends on real time.
+/// Returns whether a verdict depends on real-time order.
 fn rests_on_time(certificate: &Certificate, level: Level) -> bool {
     let mut hops = certificate.cycle.iter().flatten();
     match certificate.verdict.as_str() {

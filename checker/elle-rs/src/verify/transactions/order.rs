@@ -2,13 +2,14 @@
 
 use std::collections::HashMap;
 
+use super::super::plural;
 use super::history::{Access, History, Transaction};
 use crate::levels::Level;
 
-/// The contents of all keys. A register is a list of which only the last element counts.
+/// The contents of all keys. A register is modeled as a list of which only the last element matters.
 type Contents = HashMap<i64, Vec<i64>>;
 
-/// Runs a transaction's steps on its view, and collects its writes in `own`.
+/// Runs a transaction's steps against `contents`, and collects its writes in `own`.
 fn run(
     history: &History,
     transaction: &Transaction,
@@ -34,10 +35,10 @@ fn run(
         };
         if !explained {
             return Err(format!(
-                "at its place in the order, transaction {} would read something else of key {}{}",
+                "at its position in the order, transaction {} would read key {} as a different {}",
                 transaction.invoked,
                 step.key,
-                if history.lists { " than its list" } else { "" }
+                if history.lists { "list" } else { "value" }
             ));
         }
     }
@@ -54,7 +55,7 @@ fn apply(history: &History, contents: &mut Contents, own: &HashMap<i64, Vec<i64>
     }
 }
 
-/// Whether a level respects the order of processes, and real time.
+/// Returns whether a level enforces process order, and whether it enforces real-time order.
 pub(super) fn asks_for(level: Level) -> (bool, bool) {
     let name = level.name();
     let strict = name == "strict-serializable"
@@ -62,7 +63,7 @@ pub(super) fn asks_for(level: Level) -> (bool, bool) {
     (strict || name.starts_with("strong-session-"), strict)
 }
 
-/// Checks that the order has each acknowledged transaction once, and no failed one.
+/// Checks that the order contains each acknowledged transaction exactly once, and no failed transaction.
 pub(super) fn all_there(
     history: &History,
     happened: &HashMap<u64, u8>,
@@ -79,7 +80,7 @@ pub(super) fn all_there(
         };
         if !wanted {
             return Err(format!(
-                "transaction {} stands in the order {times} times",
+                "transaction {} has the wrong number of entries ({times}) in the order",
                 transaction.invoked
             ));
         }
@@ -87,7 +88,7 @@ pub(super) fn all_there(
     Ok(())
 }
 
-/// Checks that an order respects time: no transaction may have ended before an earlier one of the order began.
+/// Checks that an order respects time. No transaction may have completed before one that is ordered earlier started.
 #[derive(Default)]
 pub(super) struct Clock {
     latest_invoked: u64,
@@ -100,7 +101,7 @@ impl Clock {
         let last = self.last_of_process.entry(transaction.process).or_insert(0);
         if processes && *last > transaction.invoked {
             return Err(format!(
-                "transaction {} stands behind a later one of its process",
+                "transaction {} is ordered after a later transaction of the same process",
                 transaction.invoked
             ));
         }
@@ -116,7 +117,7 @@ impl Clock {
             .is_some_and(|completed| completed < self.latest_invoked);
         if real_time && late {
             return Err(format!(
-                "transaction {} stands behind one that began after it was complete",
+                "transaction {} is ordered after a transaction that started after it completed",
                 transaction.invoked
             ));
         }
@@ -124,7 +125,7 @@ impl Clock {
     }
 }
 
-/// Replays transactions one after the other.
+/// Replays the transactions serially.
 pub(super) fn serial(history: &History, level: Level, order: &[u64]) -> Result<String, String> {
     let mut contents = Contents::new();
     let mut own = HashMap::new();
@@ -140,8 +141,8 @@ pub(super) fn serial(history: &History, level: Level, order: &[u64]) -> Result<S
     }
     all_there(history, &happened, 1)?;
     Ok(format!(
-        "replayed {} transactions in their order",
-        order.len()
+        "replayed {} in order",
+        plural(order.len(), "transaction")
     ))
 }
 
@@ -151,12 +152,12 @@ struct Running {
     commits: Vec<(i64, u64)>,
 }
 
-/// Replays starts and commits: a transaction reads the state at its start, and commits only if no other has
-/// committed since then to a key that it writes.
+/// Replays starts and commits. A transaction reads the state at its start, and can commit only if no other
+/// transaction has since committed to a key that it writes.
 pub(super) fn apart(history: &History, level: Level, moments: &[i64]) -> Result<String, String> {
     let is_snapshot = level.name().ends_with("snapshot-isolation");
     if !is_snapshot {
-        return Err(format!("starts and commits show nothing about {level}"));
+        return Err(format!("an order of starts and commits can't prove {level}"));
     }
     let mut contents = Contents::new();
     let mut commits: HashMap<i64, u64> = HashMap::new();
@@ -176,7 +177,7 @@ pub(super) fn apart(history: &History, level: Level, moments: &[i64]) -> Result<
             clock.begins(level, transaction)?;
             let before = open_of_process.insert(transaction.process, place);
             if processes && before.is_some() {
-                return Err(format!("{place} starts before its process is done"));
+                return Err(format!("transaction {place} starts before the previous transaction of its process commits"));
             }
             let mut own = HashMap::new();
             run(history, transaction, &contents, &mut own)?;
@@ -188,11 +189,11 @@ pub(super) fn apart(history: &History, level: Level, moments: &[i64]) -> Result<
         clock.ends(level, transaction)?;
         open_of_process.remove(&transaction.process);
         let done = running.remove(&place);
-        let done = done.ok_or_else(|| format!("{place} commits without a start"))?;
+        let done = done.ok_or_else(|| format!("transaction {place} commits without having started"))?;
         for (key, seen) in &done.commits {
             let now = commits.entry(*key).or_insert(0);
             if *now != *seen {
-                return Err(format!("{place} commits to key {key}, which has changed"));
+                return Err(format!("transaction {place} commits to key {key}, which has changed since it started"));
             }
             *now += 1;
         }

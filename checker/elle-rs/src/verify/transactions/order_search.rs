@@ -1,17 +1,19 @@
-//! Tries every order of a few transactions. If none explains what they read of each other, no order of all
-//! transactions does.
+//! Searches all orders of a small set of transactions. If no order explains what they read from each other, no order
+//! of the entire history does.
 
 use std::collections::{BTreeMap, HashSet};
 
+use super::super::plural;
 use super::history::{Access, History, Step, Transaction};
 use super::order::asks_for;
 use crate::levels::Level;
 
-/// The limits of situations and of transactions.
+/// The maximum numbers of search states and of transactions.
 const SITUATIONS_MAX: usize = 5_000_000;
-const FEW: usize = 32;
+const TRANSACTIONS_MAX: usize = 32;
 
-/// The transactions started and committed, and the contents of the keys. A register is a list with one element.
+/// A search state: the started and committed transactions, and the contents of the keys. A register is a list with
+/// one element.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Situation {
     started: u32,
@@ -22,7 +24,8 @@ struct Situation {
 struct OrderSearch<'a> {
     history: &'a History,
     all: Vec<&'a Transaction>,
-    /// Values that other transactions wrote too, so that a read may be of one of those writes.
+    /// The values that transactions outside the set also wrote. A read of such a value may come from one of those
+    /// writes.
     not_told: HashSet<(i64, i64)>,
     /// Whether starts and commits are separate, as in snapshot isolation.
     apart: bool,
@@ -33,7 +36,7 @@ struct OrderSearch<'a> {
     known: HashSet<Situation>,
 }
 
-/// Checks that the transactions show an anomaly for any order of versions.
+/// Checks that the transactions exhibit an anomaly under every version order.
 pub(super) fn refute(
     history: &History,
     level: Level,
@@ -56,8 +59,8 @@ pub(super) fn refute(
     if !is_forbidden {
         return Err(format!("{level} does not forbid {anomaly:?}"));
     }
-    if ops.is_empty() || ops.len() > FEW {
-        return Err(format!("{} transactions are not a few", ops.len()));
+    if ops.is_empty() || ops.len() > TRANSACTIONS_MAX {
+        return Err(format!("the certificate must list 1 to {TRANSACTIONS_MAX} transactions, not {}", ops.len()));
     }
     let all: Vec<&Transaction> = ops
         .iter()
@@ -91,12 +94,12 @@ pub(super) fn refute(
         contents: BTreeMap::new(),
     };
     if few.has_order(&beginning)? {
-        return Err("an order of the transactions named explains what they read".to_owned());
+        return Err("an order of the listed transactions explains their reads".to_owned());
     }
     Ok(format!(
-        "no order of {} transactions explains what they read: looked into {} situations",
-        ops.len(),
-        few.known.len()
+        "no order of {} explains the reads; searched {}",
+        plural(ops.len(), "transaction"),
+        plural(few.known.len(), "state")
     ))
 }
 
@@ -111,7 +114,7 @@ impl OrderSearch<'_> {
         }
         if self.known.len() > SITUATIONS_MAX {
             return Err(format!(
-                "the search was given up after {SITUATIONS_MAX} situations"
+                "the search exceeded its limit of {SITUATIONS_MAX} states"
             ));
         }
         for at in 0..self.all.len() {
@@ -201,7 +204,7 @@ impl OrderSearch<'_> {
         this.steps.iter().enumerate().all(explained)
     }
 
-    /// Applies a transaction's writes; `false` if a growing value would shrink.
+    /// Applies a transaction's writes. Returns `false` if a monotonic value would not increase.
     fn commit(&self, at: usize, contents: &mut BTreeMap<i64, Vec<i64>>) -> bool {
         let this = self.all[at];
         for key in this.keys() {

@@ -1,12 +1,12 @@
-//! Checks an order of transactions for levels that permit reads to miss writes.
+//! Verifies an order of transactions for levels that allow reads to miss writes.
 //!
-//! An order of transactions gives each key an order of versions. The check fails if a list has another
-//! order, or a read returned an invalid value. If it succeeds, the writes form no cycle (G0), and at read
-//! committed writes and reads form none (G1c), and no read returned a value of a failed transaction (G1a)
-//! or one that its own transaction overwrote (G1b).
+//! An order of transactions implies a version order for each key. The check fails if a list has a different order or
+//! a read returned an invalid value. Success proves that there is no write cycle (G0). At read committed, it also
+//! proves that there is no cycle of writes and reads (G1c), no aborted read (G1a) and no intermediate read (G1b).
 
 use std::collections::{HashMap, HashSet};
 
+use super::super::plural;
 use super::history::{Access, History, Reads, Transaction};
 use super::order::{Clock, all_there};
 use crate::levels::Level;
@@ -15,7 +15,7 @@ use crate::levels::Level;
 type Version = (i64, i64);
 
 struct Written {
-    /// The transactions that wrote the value and did not fail, each with its position in the order.
+    /// The non-failed transactions that wrote the value, with their positions in the order.
     by: Vec<(u64, Option<usize>)>,
     /// Whether the value is the last that its transaction wrote to the key.
     is_last: bool,
@@ -79,8 +79,8 @@ pub(super) fn in_order(history: &History, level: Level, order: &[u64]) -> Result
         check.growing()?;
     }
     Ok(format!(
-        "compared what was written and read with an order of {} transactions",
-        order.len()
+        "checked all reads and writes against an order of {}",
+        plural(order.len(), "transaction")
     ))
 }
 
@@ -104,14 +104,14 @@ impl Check<'_> {
         }
     }
 
-    /// The position of a value's only writer; `None` if all its writers failed.
+    /// Returns the position of a value's only writer, or `None` if all its writers failed.
     fn writer(&self, key: i64, value: i64) -> Result<Option<usize>, String> {
         let written = self.written.get(&(key, value));
-        let written = written.ok_or_else(|| format!("nobody wrote {value}"))?;
+        let written = written.ok_or_else(|| format!("no transaction wrote {value}"))?;
         match written.by[..] {
             [] => Ok(None),
             [(_, Some(place))] => Ok(Some(place)),
-            [(writer, None)] => Err(format!("its writer {writer} is not in the order")),
+            [(writer, None)] => Err(format!("the value's writer, transaction {writer}, is not in the order")),
             _ => Err(format!("{value} was written more than once")),
         }
     }
@@ -126,7 +126,7 @@ impl Check<'_> {
             };
             let mut met = HashSet::new();
             if let Some(value) = list.iter().find(|&&value| !met.insert(value)) {
-                return Err(format!("{value} stands in the list twice"));
+                return Err(format!("{value} appears twice in the list"));
             }
         }
         for &value in read.others.into_iter().flatten() {
@@ -134,21 +134,22 @@ impl Check<'_> {
             if !self.committed {
                 continue;
             }
-            let writer = writer.ok_or_else(|| format!("who wrote {value} failed"))?;
+            let writer = writer.ok_or_else(|| format!("the transaction that wrote {value} failed"))?;
             if self.places.get(&reader.invoked) <= Some(&writer) {
-                return Err(format!("{value} is of one that does not stand before it"));
+                return Err(format!("the writer of {value} is not ordered before the reader"));
             }
         }
         let last = read.others.and_then(|read| read.last());
         let is_last = |value: &i64| self.written.get(&(key, *value)).is_some_and(|w| w.is_last);
         if self.committed && !last.is_none_or(is_last) {
-            return Err("what it ends with was an intermediate state".to_owned());
+            return Err("the last value is an intermediate write".to_owned());
         }
         Ok(())
     }
 
-    /// Checks that the longest read of each key has its writers in order, that every other read is a prefix
-    /// of it, and that unread appends come later. Below read committed, one of the longest reads is enough.
+    /// Checks that the writers in the longest read of each key are in order, that every other read is a prefix of it,
+    /// and that unread appends come later. Below read committed, it is enough that one of the longest reads is in
+    /// order.
     fn lists(&self, longest: &HashMap<i64, Vec<&[i64]>>) -> Result<(), String> {
         for (&key, candidates) in longest {
             let mut wrong = Err(String::new());
@@ -165,7 +166,7 @@ impl Check<'_> {
             for transaction in self.history.transactions.iter().filter(|t| t.is_ok()) {
                 let read = transaction.reads(key).others.unwrap_or_default();
                 if !candidates[0].starts_with(read) {
-                    return Err(format!("key {key}: the lists read contradict each other"));
+                    return Err(format!("key {key}: the list reads contradict each other"));
                 }
             }
         }
@@ -181,7 +182,7 @@ impl Check<'_> {
                 continue;
             };
             if writer < latest {
-                return Err(format!("{value} stands in the list behind a later one"));
+                return Err(format!("{value} appears in the list after the value of a later transaction"));
             }
             latest = writer;
         }
@@ -196,7 +197,7 @@ impl Check<'_> {
             let unread = own.contains(&None);
             if unread && !list.is_empty() && place < latest {
                 return Err(format!(
-                    "what transaction {} appended was not read, and stands before what was",
+                    "an append of transaction {} was not read, but is ordered before appends that were",
                     transaction.invoked
                 ));
             }
@@ -207,7 +208,7 @@ impl Check<'_> {
             };
             if own.windows(2).any(out_of_order) {
                 return Err(format!(
-                    "what transaction {} appended is not in its order",
+                    "the appends of transaction {} are out of order",
                     transaction.invoked
                 ));
             }
@@ -215,7 +216,7 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// Checks that no chain of overwrites is a cycle.
+    /// Checks that no chain of overwrites forms a cycle.
     fn overwritten(&self) -> Result<(), String> {
         let mut before: HashMap<(i64, u64), u64> = HashMap::new();
         for transaction in &self.history.transactions {
@@ -239,7 +240,7 @@ impl Check<'_> {
                     Some(walk) if *walk == from => {
                         let (key, place) = at;
                         return Err(format!(
-                            "transaction {place} overwrote in key {key} what came of its own write"
+                            "in key {key}, transaction {place} overwrote a value that derives from its own write"
                         ));
                     }
                     Some(_) => break,
@@ -251,7 +252,7 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// Checks that the greater of two values of a key is the later.
+    /// Checks that the values of each key increase along the order.
     fn growing(&self) -> Result<(), String> {
         let mut versions: Vec<(Version, usize)> = Vec::new();
         for (&version, written) in self.written.iter().filter(|(_, written)| written.is_last) {
@@ -265,7 +266,7 @@ impl Check<'_> {
             .find(|pair| pair[0].0.0 == pair[1].0.0 && pair[0].1 > pair[1].1);
         match wrong {
             None => Ok(()),
-            Some(pair) => Err(format!("{} stands before a lesser value", pair[1].0.1)),
+            Some(pair) => Err(format!("{} is ordered before a smaller value", pair[1].0.1)),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Registers, by the definition of `causal`.
+//! Checks registers against the definition of `causal`.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -9,9 +9,9 @@ use crate::history::stream::{Token, Value};
 type RegisterValue<'s> = (&'s Option<String>, Value<'s>);
 
 pub struct Causes<'s> {
-    /// Effective operations and possible writes, by their invocations.
+    /// The acknowledged operations and indeterminate writes, by invocation index.
     operations: BTreeMap<u64, (&'s Operation, RegisterValue<'s>)>,
-    /// The direct effects of each operation.
+    /// The direct causal successors of each operation.
     effects: HashMap<u64, Vec<u64>>,
     writes: HashMap<RegisterValue<'s>, u64>,
     initial: i64,
@@ -29,7 +29,7 @@ impl<'s> Causes<'s> {
             for operation in &subject.operations {
                 let is_write = operation.function == "write";
                 if !is_write && !["read", "read-init"].contains(&&*operation.function) {
-                    return Err(format!("event {} is not of a register", operation.start));
+                    return Err(format!("event {} is not a register operation", operation.start));
                 }
                 let value = if is_write {
                     operation.asked()
@@ -65,7 +65,7 @@ impl<'s> Causes<'s> {
         Ok(causes)
     }
 
-    /// All direct and indirect effects of an operation.
+    /// Returns all direct and transitive causal successors of an operation.
     fn caused_by(&self, start: u64) -> Vec<u64> {
         let mut open = self.effects.get(&start).cloned().unwrap_or_default();
         let mut found = std::collections::BTreeSet::new();
@@ -84,8 +84,9 @@ impl<'s> Causes<'s> {
 
     /// Visits the operations in causal order, and checks each read against the writes that precede it.
     ///
-    /// A chain is a process's acknowledged operations, or one indeterminate write. The frontier of an operation has,
-    /// for each chain, the start of the latest operation that precedes it or is it.
+    /// A chain is either the acknowledged operations of one process or a single indeterminate write. The frontier of
+    /// an operation is a vector clock: for each chain, it holds the start of the latest operation that precedes or
+    /// equals it.
     fn check_reads(&self) -> Result<(), String> {
         let mut chains: HashMap<(i64, Option<u64>), usize> = HashMap::new();
         let mut chain_of: HashMap<u64, usize> = HashMap::new();
@@ -143,12 +144,12 @@ impl<'s> Causes<'s> {
                     })
                 };
                 if let Some(write) = writes[..before].last().filter(replaces) {
-                    return Err(format!("event {write} replaced what was seen later"));
+                    return Err(format!("event {write} overwrote a value that a causally later read observed"));
                 }
             }
         }
         match waiting.iter().find(|(_, causes)| **causes > 0) {
-            Some(_) => Err("some events cause themselves".to_owned()),
+            Some(_) => Err("the causal order has a cycle".to_owned()),
             None => Ok(()),
         }
     }
@@ -163,7 +164,7 @@ impl Definition for Causes<'_> {
             says_something |= is_read && is_written;
             if is_read && !is_written && !self.is_initial(held) {
                 return Err(format!(
-                    "event {} read what was never written",
+                    "event {} read a value that was never written",
                     operation.start
                 ));
             }

@@ -1,4 +1,4 @@
-//! Counters, by the definitions of `eventual-counter` and `counter-bounds`.
+//! Checks counters against the definitions of `eventual-counter` and `counter-bounds`.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -6,27 +6,28 @@ use super::Definition;
 use super::operations::{ObjectOperations, Operation};
 use crate::history::stream::conventions::integer;
 
-/// The limit of disjoint ranges of sums. It is above the checker's, so that every violation can be confirmed.
+/// The maximum number of disjoint ranges of sums. It exceeds the checker's limit so that every violation can be
+/// confirmed.
 const RANGES_MAX: usize = 1 << 17;
 
-/// The value of an acknowledged read, and the possible values.
+/// The value of an acknowledged read, and the bounds on its possible values.
 struct Read {
     start: u64,
     stop: u64,
     value: i128,
     is_final: bool,
-    /// The bounds with all additions that were acknowledged before it began.
+    /// The bounds if the read includes all additions that were acknowledged before it started.
     exact: [i128; 2],
-    /// The bounds with any choice of additions.
+    /// The bounds if the read includes an arbitrary subset of the additions.
     any: [i128; 2],
 }
 
 pub struct Counter {
     reads: Vec<Read>,
     initial: i128,
-    /// The start, the acknowledgement and the amount of each addition that did not fail.
+    /// The start, acknowledgement and amount of each addition that did not fail.
     additions: Vec<(u64, u64, i128)>,
-    /// The acknowledgement of the last addition that is not zero.
+    /// The time at which the last nonzero addition was acknowledged.
     added_until: u64,
     has_additions: bool,
     is_eventual: bool,
@@ -46,7 +47,7 @@ impl Counter {
             has_additions: false,
             is_eventual,
         };
-        // All starts and ends in order, with the bounds at that time.
+        // Sweep over all invocations and completions in order, tracking the bounds.
         let mut moments: Vec<(u64, bool, &Operation)> = Vec::new();
         for operation in &subject.operations {
             moments.push((operation.start, false, operation));
@@ -64,7 +65,7 @@ impl Counter {
                     sure.insert(moment, [any[0] - exact[0], any[1] - exact[1]]);
                     continue;
                 }
-                // Additions that were acknowledged when the read began narrow the bounds.
+                // Additions that were acknowledged before the read started narrow the bounds.
                 let [low, high] = sure[&operation.start];
                 counter.reads.push(Read {
                     start: operation.start,
@@ -74,7 +75,7 @@ impl Counter {
                         initial
                     } else {
                         integer(operation.answer(), subject.symbols)
-                            .ok_or("a read saw no number")?
+                            .ok_or("a read did not return a number")?
                             .into()
                     },
                     exact: [any[0] - low, any[1] - high],
@@ -85,12 +86,12 @@ impl Counter {
             let amount = i128::from(if operation.asked().is_nil() {
                 1
             } else {
-                integer(operation.asked(), subject.symbols).ok_or("an addition of no number")?
+                integer(operation.asked(), subject.symbols).ok_or("the amount of an addition is not a number")?
             });
             let amount = match &*operation.function {
                 "add" | "inc" => amount,
                 "dec" => -amount,
-                _ => return Err(format!("event {} is not of a counter", operation.start)),
+                _ => return Err(format!("event {} is not a counter operation", operation.start)),
             };
             if operation.is_failed() || amount == 0 {
                 continue;
@@ -124,13 +125,14 @@ impl Counter {
         self.reads.iter().filter(is_last)
     }
 
-    /// Whether the read saw all earlier additions and some of the others; `None` if there are too many choices.
+    /// Returns whether the read equals the sum of all earlier additions and a subset of the concurrent ones, or
+    /// `None` if there are too many subsets.
     fn is_complete(&self, read: &Read) -> Option<bool> {
         if !is_in(read, read.exact) {
             return Some(false);
         }
         let mut rest = read.value - self.initial;
-        // The reachable sums as inclusive ranges, by their lower end.
+        // The reachable sums as inclusive ranges, keyed by their lower bound.
         let mut sums = BTreeMap::from([(0, 0)]);
         for &(start, stop, amount) in &self.additions {
             if stop < read.start {
@@ -173,7 +175,7 @@ impl Definition for Counter {
             false => !is_in(read, read.exact),
         });
         if let Some(read) = wrong {
-            return Err(format!("the read at {} is out of bounds", read.start));
+            return Err(format!("the read invoked at event {} is out of bounds", read.start));
         }
         if self.is_eventual
             && self
@@ -186,7 +188,7 @@ impl Definition for Counter {
             return Err("the counter was never read".to_owned());
         }
         if self.is_eventual && self.reads.iter().all(|read| read.start < self.added_until) {
-            return Err("the last read came too early".to_owned());
+            return Err("the last read started before the last addition was acknowledged".to_owned());
         }
         Ok(self.has_additions)
     }
@@ -223,8 +225,8 @@ impl Definition for Counter {
         Some(is_impossible || (self.is_eventual && !named.is_empty() && are_last && are_wrong))
     }
 
-    /// In an `eventual-counter`, a read that no choice of additions explains is wrong in any case; a last
-    /// read may be followed by a later one.
+    /// In an `eventual-counter`, a read that no subset of the additions explains is always wrong. A stale last read
+    /// could still be followed by a correct one.
     fn is_final(&self, _: &str) -> bool {
         self.is_eventual && self.reads.iter().all(|read| is_in(read, read.any))
     }

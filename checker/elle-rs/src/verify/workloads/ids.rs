@@ -1,4 +1,4 @@
-//! Ids, by the definition of `unique-ids`.
+//! Checks IDs against the definition of `unique-ids`.
 
 use std::collections::HashSet;
 
@@ -12,11 +12,11 @@ impl Definition for Ids<'_> {
         let mut ids = HashSet::new();
         for operation in &self.0.operations {
             if operation.function != "generate" {
-                return Err(format!("event {} generates no id", operation.start));
+                return Err(format!("event {} does not generate an ID", operation.start));
             }
             if operation.is_ok() && (operation.answer().is_nil() || !ids.insert(operation.answer()))
             {
-                return Err(format!("event {} has no id of its own", operation.start));
+                return Err(format!("event {} returned a nil or duplicate ID", operation.start));
             }
         }
         Ok(ids.len() > 1)

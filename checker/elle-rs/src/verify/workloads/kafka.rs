@@ -1,4 +1,4 @@
-//! Logs, by the definition of `kafka`.
+//! Checks logs against the definition of `kafka`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -14,7 +14,7 @@ struct Record<'s> {
     operation: &'s Operation,
     message: Message<'s>,
     offset: Option<i64>,
-    /// For a poll: the number of its answer, and of the assignments of its consumer before.
+    /// For a poll, the sequence number of its response. `epoch` counts the consumer's earlier assignments.
     batch: u32,
     epoch: u32,
 }
@@ -22,12 +22,13 @@ struct Record<'s> {
 pub struct Logs<'s> {
     sent: Vec<Record<'s>>,
     polled: Vec<Record<'s>>,
-    /// The last assignment of each consumer; `u64::MAX` after an operation without an answer.
+    /// The time of each consumer's assignment, by process and epoch. It is `u64::MAX` after an operation without a
+    /// response.
     begun: HashMap<(i64, u32), u64>,
-    /// Consumers with logs that the store may assign to others.
+    /// The consumers whose logs the store may reassign to other consumers.
     shared: HashSet<(i64, u32)>,
     all_answered: bool,
-    /// The starts of indeterminate transactions of which a message was polled.
+    /// The starts of the indeterminate transactions that had one of their messages polled.
     committed: HashSet<u64>,
 }
 
@@ -53,7 +54,7 @@ impl<'s> Logs<'s> {
                 function if has_data && !function.starts_with("debug") => {
                     let polls = logs.add(subject, operation, *epoch, &mut batch);
                     let polls =
-                        polls.ok_or_else(|| format!("event {} is of no log", operation.start))?;
+                        polls.ok_or_else(|| format!("event {} is not a log operation", operation.start))?;
                     if polls && !operation.is_ok() {
                         logs.all_answered = false;
                         begins = Some(u64::MAX);
@@ -79,7 +80,8 @@ impl<'s> Logs<'s> {
         Ok(logs)
     }
 
-    /// An acknowledged poll of a message that was sent once shows its offset, and that its transaction committed.
+    /// Infers facts from acknowledged polls. If a message was sent once, a poll reveals its offset and proves that
+    /// its transaction committed.
     fn learn_from_polls(&mut self) {
         let mut offsets: HashMap<&Message<'s>, HashSet<Option<i64>>> = HashMap::new();
         for one in self.polled.iter().filter(|one| one.operation.is_ok()) {
@@ -105,7 +107,7 @@ impl<'s> Logs<'s> {
         send.is_ok() || self.committed.contains(&send.start)
     }
 
-    /// Adds an operation; returns whether it polls, or `None` if it is unknown.
+    /// Adds an operation and returns whether it polls, or `None` if it is not recognized.
     fn add(
         &mut self,
         subject: &ObjectOperations<'_>,
@@ -134,7 +136,7 @@ impl<'s> Logs<'s> {
                     return None;
                 };
                 let told = answer.get(2).and_then(|told| told.pair());
-                // Histories of completions only have the value alone.
+                // A history without invocations has no request value to compare with.
                 let is_alone = operation.start == operation.stop || asked.is_empty();
                 let told = told.filter(|[_, same]| *same == value || is_alone);
                 self.sent.push(Record {
@@ -170,7 +172,7 @@ impl<'s> Logs<'s> {
         Some(polls)
     }
 
-    /// The sends of a message that had begun by a time.
+    /// Returns the sends of a message that started before `by`.
     fn sends<'l>(
         &'l self,
         message: &'l Message<'s>,
@@ -181,7 +183,8 @@ impl<'s> Logs<'s> {
         sent.map(|one| one.operation)
     }
 
-    /// Successive records that a consumer got from a log; the first one has no predecessor.
+    /// Returns the pairs of consecutive records that each consumer received from each log. The first record has no
+    /// predecessor.
     fn steps(&self) -> Vec<(Option<&Record<'s>>, &Record<'s>)> {
         let mut last: HashMap<(i64, &str, u32), &Record<'s>> = HashMap::new();
         let polled = self.polled.iter();
@@ -189,7 +192,8 @@ impl<'s> Logs<'s> {
             let consumer = (one.operation.process, &*one.message.0, one.epoch);
             (last.insert(consumer, one), one)
         });
-        // Without offsets, or for operations that were not acknowledged, only records of one answer are in order.
+        // Skip records without offsets. In an unacknowledged operation, only records of the same response are
+        // ordered.
         let steps = steps.filter(|(from, to)| {
             let is_known = to.offset.is_some() && from.is_none_or(|from| from.offset.is_some());
             let at_once = from.is_some_and(|from| from.batch == to.batch);
@@ -198,7 +202,7 @@ impl<'s> Logs<'s> {
         steps.collect()
     }
 
-    /// Whether other consumers may have had the log between two answers.
+    /// Returns whether the log may have been assigned to other consumers between two responses.
     fn is_shared(&self, to: &Record<'_>) -> bool {
         self.shared.contains(&(to.operation.process, to.epoch))
     }
@@ -208,7 +212,8 @@ impl<'s> Logs<'s> {
         from.offset < to.offset || (from.batch != to.batch && self.is_shared(to))
     }
 
-    /// Whether a consumer with this step must have got the record of an operation between the two.
+    /// Returns whether a consumer that received these two records must also have received a record of `send` that
+    /// lies between them.
     fn must_have_got(
         &self,
         (from, to): (Option<&Record<'_>>, &Record<'_>),
@@ -224,7 +229,7 @@ impl<'s> Logs<'s> {
         }
     }
 
-    /// The records that are certainly in a log, by offset: those of acknowledged operations.
+    /// Returns the records of acknowledged operations, which are definitely in a log, by key and offset.
     fn known(&self) -> BTreeMap<(&str, i64), Vec<&Record<'s>>> {
         let mut known: BTreeMap<_, Vec<&Record<'s>>> = BTreeMap::new();
         for one in self
@@ -273,7 +278,7 @@ impl Definition for Logs<'_> {
             });
             if before.is_some_and(|before| Some(before) >= one.offset) {
                 return Err(
-                    "a process sent messages, and the later has the lower offset".to_owned(),
+                    "a process sent two messages whose offsets do not increase".to_owned(),
                 );
             }
         }
@@ -300,7 +305,7 @@ impl Definition for Logs<'_> {
                 || sends.iter().any(|send| send.start == one.operation.start)
             {
                 return Err(format!(
-                    "event {} polled what was not committed",
+                    "event {} polled an uncommitted message",
                     one.operation.start
                 ));
             }
@@ -315,7 +320,7 @@ impl Definition for Logs<'_> {
         let known = self.known();
         for step @ (from, to) in self.steps() {
             if !self.is_in_order(step) {
-                return Err(format!("event {} polled backwards", to.operation.start));
+                return Err(format!("event {} polled a non-increasing offset", to.operation.start));
             }
             let Some(from) = from.filter(|from| from.batch == to.batch || !self.is_shared(to))
             else {
@@ -324,7 +329,7 @@ impl Definition for Logs<'_> {
             let [from, until] = [from, to].map(|one| (&*to.message.0, one.offset.unwrap_or(0)));
             if known.range(from..until).any(|(place, _)| *place != from) {
                 return Err(format!(
-                    "event {} polled past a message",
+                    "the poll at event {} skipped a message",
                     to.operation.start
                 ));
             }

@@ -1,5 +1,5 @@
-//! Checks certificates of workloads. Each definition is implemented again, read by read, and a valid
-//! history is decided anew as a whole.
+//! Verifies certificates for Jepsen workloads. Each definition is reimplemented here, read by read. To verify a
+//! `valid` verdict, the entire history is checked again.
 
 mod causal;
 mod counters;
@@ -10,19 +10,19 @@ mod queue;
 mod rows;
 mod sets;
 
-use super::{Verified, VerifyError, same_length};
+use super::{Verified, VerifyError, plural, same_length};
 use crate::certificate::{Certificate, Proof};
 use crate::history::stream::Reader;
 use operations::{Keys, ObjectOperations, Operation};
 
-/// The definition of a workload, for one object.
+/// The definition of a workload, applied to one object.
 trait Definition {
-    /// Whether the object satisfies the definition; `false` if no answer could have been wrong. The error
-    /// is the anomaly, or the reason why it is undecided.
+    /// Checks that the object satisfies the definition. Returns `false` if no response could have been wrong. The
+    /// error describes the anomaly, or why the history is undecided.
     fn holds(&self) -> Result<bool, String>;
 
-    /// Whether these operations form the pattern; `None` if there is no such pattern. `key` matters only
-    /// where an object has several.
+    /// Returns whether these operations form the pattern, or `None` if the pattern is unknown. `key` matters only if
+    /// the object has several keys.
     fn shows(
         &self,
         key: Option<&str>,
@@ -30,7 +30,8 @@ trait Definition {
         operations: &[Option<&Operation>],
     ) -> Option<bool>;
 
-    /// Whether no later operation could explain the pattern.
+    /// Returns whether the pattern depends on the end of the history, so that operations missing from a truncated
+    /// history could explain it.
     fn is_final(&self, pattern: &str) -> bool {
         pattern == "lost"
     }
@@ -44,10 +45,10 @@ pub fn verify(certificate: &Certificate, reader: Reader) -> Result<Verified, Ver
     let keys = keys(&certificate.model).map_err(refuted)?;
     let subjects = history.objects(keys).map_err(refuted)?;
     let rests_on = match certificate.verdict.as_str() {
-        "valid" if history.is_torn => Err("the history is torn".to_owned()),
+        "valid" if history.is_torn => Err("the history is truncated".to_owned()),
         "valid" => holds(certificate, &subjects),
         "violated" => shown(certificate, &subjects, history.is_torn),
-        other => Err(format!("its verdict, {other:?}, is none")),
+        other => Err(format!("unknown verdict {other:?}")),
     };
     Ok(Verified {
         verdict: certificate.verdict.clone(),
@@ -65,11 +66,11 @@ fn keys(model: &str) -> Result<Keys, String> {
         "adya-g2" => Ok(Keys::Always),
         "kafka" | "sequential" => Ok(Keys::Never),
         "causal" => Ok(Keys::If(&["read", "read-init"])),
-        _ => Err(format!("its model, {model:?}, is not known")),
+        _ => Err(format!("unknown model {model:?}")),
     }
 }
 
-/// The operations that a definition applies to: one object, or several that belong together.
+/// The operations that a definition applies to, on one object or on several related objects.
 struct Scope<'s> {
     key: Option<&'s str>,
     operations: Vec<&'s Operation>,
@@ -124,7 +125,7 @@ fn definition<'s>(
 
 fn holds(certificate: &Certificate, subjects: &[ObjectOperations<'_>]) -> Result<String, String> {
     if !certificate.parts.is_empty() {
-        return Err("a valid history needs no parts".to_owned());
+        return Err("the certificate of a valid history must not have parts".to_owned());
     }
     let mut says_something = false;
     for scope in scopes(certificate, subjects)? {
@@ -140,10 +141,11 @@ fn holds(certificate: &Certificate, subjects: &[ObjectOperations<'_>]) -> Result
         .sum();
     match says_something {
         true => Ok(format!(
-            "decided {operations} operations anew by the definition of {}",
+            "rechecked {} against the definition of {}",
+            plural(operations, "operation"),
             certificate.model
         )),
-        false => Err("the history says nothing that could have been wrong".to_owned()),
+        false => Err("no response in the history could have been wrong".to_owned()),
     }
 }
 
@@ -153,10 +155,10 @@ fn shown(
     is_torn: bool,
 ) -> Result<String, String> {
     let [part] = &certificate.parts[..] else {
-        return Err("a violation is shown by one part".to_owned());
+        return Err("a violation must have exactly one part".to_owned());
     };
-    let Proof { pattern, ops } = part.proof.as_ref().ok_or("its part has no proof")?;
-    // Definitions over several keys compare the key themselves.
+    let Proof { pattern, ops } = part.proof.as_ref().ok_or("the violated part has no proof")?;
+    // Definitions that span several keys compare the key themselves.
     let judges_all = matches!(&*certificate.model, "kafka" | "sequential" | "causal");
     let mut scopes = scopes(certificate, subjects)?.into_iter();
     let scope = scopes.find(|scope| judges_all || scope.key == part.key.as_deref());
@@ -170,20 +172,20 @@ fn shown(
                 .find(|operation| operation.start == *place);
             operation
                 .map(|operation| Some(*operation))
-                .ok_or_else(|| format!("event {place} invokes nothing there"))
+                .ok_or_else(|| format!("event {place} does not invoke an operation on this key"))
         }
     };
     let operations: Vec<Option<&Operation>> =
         ops.iter().map(operation).collect::<Result<_, String>>()?;
     if is_torn && scope.definition.is_final(pattern) {
-        return Err("the history is torn, and what is missing may excuse it".to_owned());
+        return Err("the history is truncated, and the missing events may explain the anomaly".to_owned());
     }
     match scope
         .definition
         .shows(part.key.as_deref(), pattern, &operations)
     {
-        Some(true) => Ok(format!("{pattern}: the operations are as it says")),
-        Some(false) => Err(format!("the operations named do not show {pattern:?}")),
+        Some(true) => Ok(format!("{pattern}: the operations match the certificate")),
+        Some(false) => Err(format!("the listed operations do not exhibit {pattern:?}")),
         None => Err(super::unknown(pattern)),
     }
 }

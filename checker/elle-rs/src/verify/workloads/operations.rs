@@ -17,21 +17,21 @@ pub enum End {
 pub struct Operation {
     pub process: i64,
     pub start: u64,
-    /// `u64::MAX` if the operation was not answered.
+    /// The index of the completion event, or `u64::MAX` if the operation is indeterminate.
     pub stop: u64,
     pub end: End,
     pub function: String,
-    /// The values of the request and of the answer.
+    /// The values of the request and the response.
     pub asked: Vec<Token>,
     pub answer: Vec<Token>,
     /// Whether a failed dequeue means that the queue was empty.
     pub found_nothing: bool,
-    /// Whether it has `:final? true`.
+    /// Whether the operation has `:final? true`.
     pub is_final: bool,
     key: Vec<Token>,
 }
 
-/// The operations on one object, by invocation.
+/// The operations on one object, in invocation order.
 pub struct ObjectOperations<'h> {
     pub key: Option<String>,
     pub operations: Vec<Operation>,
@@ -42,7 +42,7 @@ pub struct ObjectOperations<'h> {
 #[derive(Clone, Copy)]
 pub enum Keys {
     Never,
-    /// All values are `[key value]` if these functions ask for `[key nil]`.
+    /// All values have the form `[key value]` if these functions are invoked with `[key nil]`.
     If(&'static [&'static str]),
     Always,
 }
@@ -71,7 +71,7 @@ impl Operation {
         Value::over(&self.answer)
     }
 
-    /// The value that the operation puts into a set or queue, if known.
+    /// Returns the value that the operation adds to a set or queue, if known.
     pub fn put(&self) -> Option<Value<'_>> {
         if !self.asked().is_nil() {
             return Some(self.asked());
@@ -79,7 +79,7 @@ impl Operation {
         (self.is_ok() && !self.answer().is_nil()).then(|| self.answer())
     }
 
-    /// The elements in the answer; none for `nil`.
+    /// Returns the elements in the response. `nil` has no elements.
     pub fn elements(&self) -> Result<Vec<Value<'_>>, String> {
         match self.answer().token() {
             Token::Nil => Ok(Vec::new()),
@@ -87,14 +87,15 @@ impl Operation {
                 Ok(self.answer().parts().into_iter().flatten().collect())
             }
             _ => Err(format!(
-                "the answer to event {} is no list of elements",
+                "the response to event {} is not a list of elements",
                 self.start
             )),
         }
     }
 }
 
-/// Reads a history. The inner error: a process has several open operations, or completes one without an invocation.
+/// Reads a history. The inner error means that a process has concurrent operations, or completes one that it did not
+/// invoke.
 pub fn read(mut reader: Reader) -> Result<Result<History, String>, ReadError> {
     let mut operations: Vec<Operation> = Vec::new();
     let mut open: BTreeMap<i64, usize> = BTreeMap::new();
@@ -121,7 +122,7 @@ pub fn read(mut reader: Reader) -> Result<Result<History, String>, ReadError> {
                 key: entry.key.tokens().to_vec(),
             };
             if open.insert(process, operations.len()).is_some() {
-                return Ok(Err(format!("process {process} does two things at once")));
+                return Ok(Err(format!("process {process} has two concurrent operations")));
             }
             operations.push(operation);
         }
@@ -130,7 +131,7 @@ pub fn read(mut reader: Reader) -> Result<Result<History, String>, ReadError> {
         }
         let Some(begun) = open.remove(&process) else {
             return Ok(Err(format!(
-                "process {process} completes what it did not invoke"
+                "process {process} completes an operation that it did not invoke"
             )));
         };
         let operation = &mut operations[begun];
@@ -166,7 +167,7 @@ pub fn read(mut reader: Reader) -> Result<Result<History, String>, ReadError> {
     }))
 }
 
-/// Converts `"19"` to 19, if clients send only numbers, or only text.
+/// Converts `"19"` to 19, provided that clients send either only numbers or only quoted numbers.
 fn unquote(operations: &mut [Operation], symbols: &Symbols) {
     let number = |token: &Token| {
         let Token::Text(text) = token else {
@@ -224,7 +225,7 @@ impl History {
                     Some([same, answer]) if same == key => answer.tokens().to_vec(),
                     Some(_) if operation.is_ok() && questions.contains(&&*operation.function) => {
                         return Err(format!(
-                            "event {} is answered by another key",
+                            "the response to event {} has a different key",
                             operation.start
                         ));
                     }

@@ -1,4 +1,4 @@
-//! Queues, by the definition of `total-queue`.
+//! Checks queues against the definition of `total-queue`.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -7,7 +7,7 @@ use super::operations::{End, ObjectOperations, Operation};
 use crate::history::stream::Value;
 
 pub struct Queue<'s> {
-    /// Enqueues that did not fail.
+    /// The enqueues that did not fail.
     enqueues: HashMap<Value<'s>, Vec<&'s Operation>>,
     /// The values that each dequeue and drain took.
     taken: Vec<(&'s Operation, Vec<Value<'s>>)>,
@@ -42,7 +42,7 @@ impl<'s> Queue<'s> {
                 "drain" => operation.elements()?,
                 "dequeue" if operation.answer().is_nil() => Vec::new(),
                 "dequeue" => match operation.elements() {
-                    // The answer has several values.
+                    // The response is a batch of several values.
                     Ok(values)
                         if !enqueues.contains_key(&operation.answer())
                             && values.iter().all(|value| enqueues.contains_key(value)) =>
@@ -51,7 +51,7 @@ impl<'s> Queue<'s> {
                     }
                     _ => vec![operation.answer()],
                 },
-                _ => return Err(format!("event {} is not of a queue", operation.start)),
+                _ => return Err(format!("event {} is not a queue operation", operation.start)),
             };
             taken.push((operation, values));
         }
@@ -70,7 +70,7 @@ impl<'s> Queue<'s> {
         times
     }
 
-    /// Whether a value was put in by the time of the operation that took it.
+    /// Returns whether an enqueue of the value started before the operation that took it completed.
     fn is_explained(&self, operation: &Operation, value: &Value<'_>) -> bool {
         let mut enqueues = self.enqueues.get(value).into_iter().flatten();
         enqueues.any(|enqueue| enqueue.start < operation.stop)
@@ -129,7 +129,7 @@ impl Definition for Queue<'_> {
                 .all(|value| self.is_explained(operation, value))
             {
                 return Err(format!(
-                    "event {} took what was never put in",
+                    "event {} dequeued a value that was never enqueued",
                     operation.start
                 ));
             }
@@ -139,7 +139,7 @@ impl Definition for Queue<'_> {
         for (value, enqueues) in &self.enqueues {
             let acknowledged = enqueues.iter().filter(|enqueue| enqueue.is_ok()).count();
             if acknowledged > taken.get(value).copied().unwrap_or(0) {
-                return Err("an acknowledged value did not come out".to_owned());
+                return Err("an acknowledged value was never dequeued".to_owned());
             }
             put_in += acknowledged;
         }

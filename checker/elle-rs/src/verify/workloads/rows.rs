@@ -1,4 +1,4 @@
-//! Rows, by the definitions of `sequential` and `adya-g2`.
+//! Checks rows against the definitions of `sequential` and `adya-g2`.
 
 use std::collections::HashMap;
 
@@ -6,7 +6,7 @@ use super::Definition;
 use super::operations::{ObjectOperations, Operation};
 use crate::history::stream::{Token, Value};
 
-/// `adya-g2`, of one key.
+/// The `adya-g2` model, for one key.
 pub struct Inserts<'s>(pub &'s ObjectOperations<'s>);
 
 impl Definition for Inserts<'_> {
@@ -16,7 +16,7 @@ impl Definition for Inserts<'_> {
             .iter()
             .any(|operation| operation.function != "insert")
         {
-            return Err("there is more than inserts".to_owned());
+            return Err("the history has operations other than inserts".to_owned());
         }
         match operations
             .iter()
@@ -42,7 +42,7 @@ impl Definition for Inserts<'_> {
     }
 }
 
-/// `sequential`.
+/// The `sequential` model.
 pub struct Sequential<'s> {
     subject: &'s ObjectOperations<'s>,
     reads: Vec<Read<'s>>,
@@ -50,7 +50,7 @@ pub struct Sequential<'s> {
     written: HashMap<Value<'s>, u64>,
 }
 
-/// The rows that a read returned for its key, the last inserted first.
+/// The rows that a read returned for its key, in reverse insertion order.
 struct Read<'s> {
     operation: &'s Operation,
     key: Value<'s>,
@@ -67,11 +67,11 @@ impl<'s> Sequential<'s> {
         {
             let [key, rows] = match operation.answer().pair() {
                 _ if operation.function != "read" => {
-                    return Err("there is more than rows".to_owned());
+                    return Err("the history has operations other than reads and writes".to_owned());
                 }
                 _ if !operation.is_ok() => continue,
                 Some(pair) => pair,
-                None => return Err(format!("the read at {} saw no rows", operation.start)),
+                None => return Err(format!("the read invoked at event {} returned no rows", operation.start)),
             };
             let rows = rows.parts().into_iter().flatten();
             let is_there = rows.map(|row| row.token() != Token::Nil).collect();
@@ -81,7 +81,7 @@ impl<'s> Sequential<'s> {
                 is_there,
             });
         }
-        // Of several writes of a key, the earliest is inserted last.
+        // Iterate in reverse so that the earliest write of each key wins in the map.
         let writes = subject
             .operations
             .iter()
@@ -95,7 +95,7 @@ impl<'s> Sequential<'s> {
         })
     }
 
-    /// Whether a write of the key had begun when the read completed.
+    /// Returns whether a write of the key started before the read completed.
     fn is_written(&self, read: &Read<'s>) -> bool {
         self.written
             .get(&read.key)
@@ -120,7 +120,7 @@ impl Definition for Sequential<'_> {
             .iter()
             .find(|read| read.is_out_of_order() || (!read.is_empty() && !self.is_written(read)));
         match wrong {
-            Some(read) => Err(format!("the read at {} is wrong", read.operation.start)),
+            Some(read) => Err(format!("the read invoked at event {} returned out-of-order or unwritten rows", read.operation.start)),
             None => Ok(self
                 .reads
                 .iter()

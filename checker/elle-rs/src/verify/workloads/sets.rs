@@ -1,4 +1,4 @@
-//! Sets, by the definitions of `set-full`, `eventual-set` and `comments`.
+//! Checks sets against the definitions of `set-full`, `eventual-set` and `comments`.
 
 use rustc_hash::FxHashMap;
 
@@ -41,7 +41,7 @@ impl<'s> Sets<'s> {
                 });
             } else if operation.function != add {
                 return Err(format!(
-                    "event {} is no operation on a set",
+                    "event {} is not a set operation",
                     operation.start
                 ));
             } else if !operation.is_failed() {
@@ -61,13 +61,13 @@ impl<'s> Sets<'s> {
             .find(|read| read.operation.start == operation.start)
     }
 
-    /// The earliest time at which an element was certainly present.
+    /// Returns the earliest time at which an element was definitely present.
     fn added(&self, element: &Value<'_>) -> Option<u64> {
         let adds = self.adds.get(element).into_iter().flatten();
         adds.filter(|add| add.is_ok()).map(|add| add.stop).min()
     }
 
-    /// Whether a read returned an element that was not added before it completed.
+    /// Returns whether a read contains an element that no operation had started to add when the read completed.
     fn has_unexpected(&self, read: &Read<'_>) -> bool {
         read.elements.keys().any(|element| {
             let mut adds = self.adds.get(element).into_iter().flatten();
@@ -82,7 +82,7 @@ impl<'s> Sets<'s> {
     }
 }
 
-/// `set-full`.
+/// The `set-full` model.
 pub struct SetFull<'s>(pub Sets<'s>);
 
 impl SetFull<'_> {
@@ -115,10 +115,10 @@ impl Definition for SetFull<'_> {
         for (number, read) in reads.iter().enumerate() {
             let start = read.operation.start;
             if self.0.has_unexpected(read) {
-                return Err(format!("the read at {start} has what was never added"));
+                return Err(format!("the read invoked at event {start} contains an element that was never added"));
             }
             if read.elements.values().any(|&times| times > 1) {
-                return Err(format!("the read at {start} has an element twice"));
+                return Err(format!("the read invoked at event {start} contains a duplicate element"));
             }
             for element in read.elements.keys() {
                 seen.entry(*element).or_default().push(number);
@@ -136,15 +136,15 @@ impl Definition for SetFull<'_> {
             let Some(known) = known else { continue };
             let is_later = |read: &Read<'_>| read.operation.start > known;
             if with.is_empty() && !reads.last().is_some_and(is_later) {
-                return Err("an element was added that no read could show".to_owned());
+                return Err("an element was added too late for any read to observe it".to_owned());
             }
             if finals
                 .iter()
                 .any(|read| is_later(read) && !read.elements.contains_key(element))
             {
-                return Err("an element is missing in a final read".to_owned());
+                return Err("an element is missing from a final read".to_owned());
             }
-            // Each read that this skips either has the element or overlaps `known`, so the search stays linear.
+            // Every read skipped here either contains the element or overlaps `known`, so the search stays linear.
             let missed = by_stop
                 .iter()
                 .take_while(|&&read| reads[read].operation.stop > known)
@@ -153,7 +153,8 @@ impl Definition for SetFull<'_> {
                 && !seen().any(|read| read.start > missed)
             {
                 return Err(format!(
-                    "an element is missing in the read complete at {missed}, and in no later one"
+                    "an element is missing from the read that completed at event {missed}, and no later read \
+                     contains it"
                 ));
             }
         }
@@ -181,11 +182,12 @@ impl Definition for SetFull<'_> {
     }
 }
 
-/// `eventual-set`.
+/// The `eventual-set` model.
 pub struct EventualSet<'s>(pub Sets<'s>);
 
 impl<'s> EventualSet<'s> {
-    /// The reads with `:final?`, or else those that completed after all others had begun.
+    /// Returns the reads marked `:final?`. If there are none, returns the reads that completed after all others had
+    /// started.
     fn last(&self) -> Vec<&Read<'s>> {
         let finals = Vec::from_iter(self.0.reads.iter().filter(|read| read.operation.is_final));
         if !finals.is_empty() {
@@ -203,7 +205,7 @@ impl Definition for EventualSet<'_> {
         let last = self.last();
         for read in &last {
             if self.0.has_unexpected(read) {
-                return Err("a last read has what was never added".to_owned());
+                return Err("a last read contains an element that was never added".to_owned());
             }
         }
         for element in self.0.adds.keys() {
@@ -214,10 +216,10 @@ impl Definition for EventualSet<'_> {
                 .iter()
                 .filter(|read| !read.elements.contains_key(element));
             if without.clone().count() == last.len() {
-                return Err("no last read has an element that was added".to_owned());
+                return Err("an added element is missing from all last reads".to_owned());
             }
             if without.any(|read| added < read.operation.start) {
-                return Err("a last read lacks an element that was added before it".to_owned());
+                return Err("a last read is missing an element that was added before the read started".to_owned());
             }
         }
         Ok(last.iter().any(|read| !read.elements.is_empty()))
@@ -266,7 +268,7 @@ impl Definition for EventualSet<'_> {
     }
 }
 
-/// `comments`.
+/// The `comments` model.
 pub struct Comments<'s>(pub Sets<'s>);
 
 impl Definition for Comments<'_> {
@@ -281,9 +283,9 @@ impl Definition for Comments<'_> {
         by_time.sort_by_key(|&(added, _)| added);
         for read in &self.0.reads {
             if self.0.has_unexpected(read) {
-                return Err("a read has what was never written".to_owned());
+                return Err("a read contains a row that was never written".to_owned());
             }
-            // For the latest row read, all rows completed before its write began must have been read too.
+            // The read must contain every row whose write completed before the write of its newest row started.
             let begun = read.elements.keys().filter_map(|row| {
                 let writes = self.0.adds.get(row)?.iter();
                 writes.map(|write| write.start).min()
@@ -292,7 +294,7 @@ impl Definition for Comments<'_> {
             for (_, row) in by_time.iter().take_while(|(added, _)| *added < begun) {
                 says_something = true;
                 if !read.elements.contains_key(*row) {
-                    return Err("a read lacks what was written before what it has".to_owned());
+                    return Err("a read contains a row but is missing one that was written earlier".to_owned());
                 }
             }
         }
@@ -316,7 +318,7 @@ impl Definition for Comments<'_> {
                 let (Some((missing, seen)), Some(read)) = (rows, self.0.find(*read)) else {
                     return Some(false);
                 };
-                // The row may be from an earlier write.
+                // If the row was written several times, the read may have seen an earlier write.
                 let mut writes = self.0.adds.get(&seen).into_iter().flatten();
                 let is_later = writes.all(|write| first.stop < write.start);
                 let has = |row| read.elements.contains_key(row);
