@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
 use elle_rs::history::Phase;
@@ -17,9 +17,10 @@ use super::catch_up::wait_for_catch_up;
 use super::disk_steps::write_disk_steps;
 use super::environment::Environment;
 use super::error::RunError;
-use super::evidence::{Evidence, MachineWatch, without_keys};
+use super::evidence::{DelayWatch, Evidence, without_keys};
 use super::exits::watch_exits;
 use super::groups::keep_leaders;
+use super::probe::probe;
 use super::running_cluster::RunningCluster;
 use crate::observer::RunState;
 
@@ -69,9 +70,9 @@ async fn phases(
         begun = begin(environment) => begun?,
         _ = stopped.wait_for(|stop| *stop) => return Err(stopped_early()),
     };
-    let machine = MachineWatch::start(Instant::now() - environment.recorder.elapsed());
     let requests = evidence.as_ref().map(Evidence::requests);
     let running = Arc::new(RunningCluster::new(environment, cluster, requests));
+    let delays = DelayWatch::start(running.clone());
     ensure!(
         running.place_leaders(running.plan.cluster.leaders).await,
         "the leaders of the Raft groups could not be brought to their nodes; see the nodes' logs"
@@ -86,7 +87,14 @@ async fn phases(
         recorder: running.recorder.clone(),
     };
     running.recorder.phase(Phase::Main)?;
-    let (summary, lost) = main_phase(&running, &setup, stop, stopped).await?;
+    let (stop_probe, probe_stopped) = watch::channel(false);
+    let main = async {
+        let result = main_phase(&running, &setup, stop, stopped).await;
+        stop_probe.send_replace(true);
+        result
+    };
+    let (result, probes) = tokio::join!(main, probe(&running, probe_stopped));
+    let (summary, lost) = result?;
     environment.end_phase("main");
     let read_within = match lost {
         Some(_) => LOST_FINAL_WITHIN,
@@ -105,10 +113,11 @@ async fn phases(
         ));
     }
     let settled = wait_for_catch_up(&running).await;
-    let machine = machine.load();
-    tell_starved(&running, &machine);
+    let machine = delays.load();
+    report_starvation(&running, &machine);
     let known = EvidenceIndex {
         machine: Some(machine),
+        probes,
         ..settled
     };
     running.recorder.phase(Phase::End)?;
@@ -237,14 +246,13 @@ async fn repair(environment: &Environment, running: &RunningCluster) -> anyhow::
     Ok(())
 }
 
-/// Notes that processes waited for a processor for more than a tenth of the run. What only such times show is no
-/// finding.
-fn tell_starved(running: &RunningCluster, machine: &MachineLoad) {
+/// Warns if the nodes were starved of CPU time for more than a tenth of the run.
+fn report_starvation(running: &RunningCluster, machine: &MachineLoad) {
     let starved = Duration::from_nanos(machine.starved_ns(0, u64::MAX));
     if starved * 10 > running.recorder.elapsed() {
         running.observer.note(&format!(
-            "this machine was busy: for {} s of the run, processes waited for a processor most of the time. \
-             Whether the store served in time can't be told then; run it again with less beside it",
+            "the host was overloaded: nodes were starved of CPU time for {} s. An outage in that time makes the run \
+             inconclusive",
             starved.as_secs()
         ));
     }

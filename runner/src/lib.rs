@@ -19,6 +19,7 @@ mod info;
 mod keys;
 mod majority;
 mod observer;
+mod probe;
 mod rehearsal;
 mod releases;
 mod running_cluster;

@@ -108,6 +108,11 @@ impl RunningCluster {
         keyquake_nemesis::run(faults, cluster, probes, self, &self.active, ended).await;
     }
 
+    /// Returns the time on the history's clock.
+    pub fn now_ns(&self) -> u64 {
+        self.recorder.elapsed().as_nanos() as u64
+    }
+
     /// When all members must have connected to each other again, on the history's clock.
     pub fn reconnected_ns(&self) -> u64 {
         self.outages().reconnected_ns()
@@ -202,7 +207,7 @@ impl Watcher for RunningCluster {
 /// recorder that can't write has stopped the run already.
 impl FaultSink for RunningCluster {
     fn record(&self, record: FaultRecord) {
-        let now_ns = self.recorder.elapsed().as_nanos() as u64;
+        let now_ns = self.now_ns();
         match record.state {
             FaultStep::Armed => self.outages().begin(&record.nodes, now_ns),
             _ => self.outages().go_on(&record.nodes, now_ns),

@@ -254,12 +254,23 @@ pub(super) fn aborted<A>(cause: &str) -> Completion<A> {
     Completion::Fail(Rejected("exec-abort").with(cause))
 }
 
-/// A reply that the command can't have.
+/// Returns the outcome of a command whose reply has an unexpected type.
 pub(super) fn unexpected<A>(reply: &BytesFrame, effect: Effect) -> Completion<A> {
-    indeterminate(
-        MalformedResponse.with(format!("the reply was {reply:?}")),
-        effect,
-    )
+    // Any command can fail, also inside a transaction, so an error is not a malformed response.
+    let kind = if has_error(reply) {
+        Rejected("unexpected")
+    } else {
+        MalformedResponse
+    };
+    indeterminate(kind.with(format!("the reply was {reply:?}")), effect)
+}
+
+fn has_error(reply: &BytesFrame) -> bool {
+    match reply {
+        BytesFrame::Error(_) => true,
+        BytesFrame::Array(parts) => parts.iter().any(has_error),
+        _ => false,
+    }
 }
 
 /// Returns an error followed by its sources.

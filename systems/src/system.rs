@@ -215,6 +215,11 @@ pub trait System: Send + Sync {
         Duration::ZERO
     }
 
+    /// How long a node may take no part in a failover after it was paused, slowed, or given a wrong clock.
+    fn stall_recovery(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Whether the store, in all its releases, is part of keyquake's own binary.
     fn is_built_in(&self) -> bool {
         false

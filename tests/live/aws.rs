@@ -86,6 +86,12 @@ fn dynamo_is_valid_on_moto() {
     assert_valid("dynamo", &all, &["LIN", "SSER", "DUR", "OBJ"]);
 }
 
+#[test]
+fn a_canceled_transaction_that_took_effect_is_a_violation() {
+    let append = "name = \"append\"\nrate = 30.0";
+    assert_violated("dynamo", append, "false-cancellation", "ERR");
+}
+
 mod slow {
     use super::*;
 

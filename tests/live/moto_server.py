@@ -67,6 +67,8 @@ def answer(request):
         response.set_data(json.dumps({"Items": json.loads(body)["Items"][1:]}))
     elif call == "GetItem" and b".25" in body and is_turn("rounded-number"):
         response.set_data(body.replace(b'.25"', b'"'))
+    elif call == "TransactWriteItems" and response.status_code == 200 and is_turn("false-cancellation"):
+        return Response(json.dumps({"__type": "TransactionCanceledException", "message": "conflict"}), status=400)
     return response
 
 

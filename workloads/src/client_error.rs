@@ -24,7 +24,7 @@ pub enum ClientErrorKind {
     Timeout,
     /// The server responded with an error. A write may still have taken effect.
     Rejected(&'static str),
-    /// The response does not fit the request.
+    /// The request can't have this response. The checker reports it as a violation.
     MalformedResponse,
     /// The client abandoned the operation, because a step that it depends on failed.
     Aborted(&'static str),
@@ -51,7 +51,7 @@ impl ClientErrorKind {
             Self::ConnectionRefused | Self::ConnectFailed => "connect",
             Self::ConnectionLost => "connection",
             Self::Timeout => "timeout",
-            Self::MalformedResponse => "unexpected",
+            Self::MalformedResponse => "malformed",
             Self::Unsupported => "unsupported",
             Self::Adapter => "adapter",
             Self::ClientBug => "client-bug",
@@ -80,7 +80,7 @@ mod tests {
             (Transport("canceled"), "canceled: x"),
             (Timeout, "timeout: x"),
             (Rejected("not-leader"), "not-leader: x"),
-            (MalformedResponse, "unexpected: x"),
+            (MalformedResponse, "malformed: x"),
             (Aborted("conflict"), "conflict: x"),
             (Unsupported, "unsupported: x"),
             (Adapter, "adapter: x"),

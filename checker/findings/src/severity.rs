@@ -27,7 +27,8 @@ const DATA_LOSS: [Anomaly; 4] = [
     Anomaly::DroppedKeyInUse,
     Anomaly::LostWithThePower,
 ];
-const EXPOSURE: [Anomaly; 5] = [
+const EXPOSURE: [Anomaly; 6] = [
+    Anomaly::KeyFileAccessible,
     Anomaly::CanaryInTheClear,
     Anomaly::ClearValue,
     Anomaly::ClearAboveCutover,

@@ -19,7 +19,7 @@ use crate::due::DueTimes;
 use crate::expectations::Expectations;
 use crate::finding::{Finding, Location};
 use crate::judgement::{InvariantVerdict, Verdict};
-use crate::run::{Judge, Run, Workload, count, inconclusive, valid, violated};
+use crate::run::{Judge, Run, Workload, count, inconclusive, seconds, valid, violated};
 use crate::service::Service;
 use crate::service_stop::{SHOWN, Scope, ServiceKind, ServiceStop};
 use crate::unserved_majority;
@@ -172,41 +172,51 @@ impl<'a> ObservedService<'a> {
             }
         }
         let findings = outages.findings;
-        let bound = words::time(expectations.recovery_bound_ns);
+        let bound = seconds(expectations.recovery_bound_ns);
         if findings.is_empty()
             && let Some(verdict) =
                 not_served_under_faults(run, &interruptions.under_faults, expectations)
         {
             return Some(verdict);
         }
-        let moments = count(calms.len(), "moment");
+        let moments = count(calms.len(), "fault-free period");
         // A store without service is not reported as slow too.
         let is_served = findings.is_empty();
         let stalls = interruptions.stalls.filter(|_| is_served);
         let slowdown = interruptions.slowdown.filter(|_| is_served);
-        Some(if let Some(slowdown) = slowdown {
-            let reason = "the store was slower than at other times of the run".to_owned();
-            violated(ID, reason, vec![slowdown.finding()])
-        } else if let Some(stalls) = stalls {
-            let reason = "the store, or a node, stopped again and again".to_owned();
-            violated(ID, reason, vec![stalls])
-        } else if !findings.is_empty() {
-            let reason = format!(
-                "{failed} of {judged} times, a workload or a node did not recover within {bound}"
-            );
-            violated(ID, reason, findings)
-        } else if judged == 0 {
-            let reason = format!("none of {moments} without a fault lasted long enough to tell");
-            inconclusive(ID, reason)
-        } else {
-            let longest = words::time(longest);
-            let outages = by_design(run.events);
-            let reason = format!(
-                "at {moments} when nothing was broken (any more), operations succeeded within {longest} \
-                 at the longest; the bound is {bound}{outages}"
-            );
-            valid(ID, reason)
-        })
+        Some(
+            if let Some(slowdown) = slowdown.as_ref().filter(|one| one.is_certain) {
+                let reason = "the store was slower than at other times of the run".to_owned();
+                violated(ID, reason, vec![slowdown.finding()])
+            } else if let Some(stalls) = stalls {
+                let reason = "the store, or a node, stopped again and again".to_owned();
+                violated(ID, reason, vec![stalls])
+            } else if !findings.is_empty() {
+                let reason = format!(
+                    "{failed} of {judged} times, a workload or a node did not recover within {bound}"
+                );
+                violated(ID, reason, findings)
+            } else if let Some(slowdown) = slowdown {
+                let reason = format!(
+                    "{}. Other users of the host's disk can cause this too; repeat the run on an idle host",
+                    slowdown.finding().explanation
+                );
+                inconclusive(ID, reason)
+            } else if judged == 0 {
+                let reason = format!("none of {moments} was long enough to check recovery");
+                inconclusive(ID, reason)
+            } else {
+                let (longest, outages) = (seconds(longest), by_design(run.events));
+                let probe = match expectations.probes {
+                    Some(_) => "",
+                    None => "; without a probe, outages during operator steps were not checked",
+                };
+                let reason = format!(
+                    "served in {moments}, slowest recovery {longest}, limit {bound}{outages}{probe}"
+                );
+                valid(ID, reason)
+            },
+        )
     }
 }
 
@@ -230,9 +240,9 @@ pub(crate) fn without_starved_times(
 fn too_busy(found: &str, starved: &[StarvedTime]) -> String {
     let all = starved.iter().map(|time| time.until_ns - time.from_ns);
     format!(
-        "{found}; but the machine was too busy to blame the store: for {} of the run its processes waited for a \
-         processor. Run it again with less beside it",
-        words::time(all.sum())
+        "{found}, but the host was too busy to blame the store: its nodes waited for a CPU for {} of the run. Repeat \
+         the run on a less loaded host",
+        seconds(all.sum())
     )
 }
 

@@ -7,7 +7,7 @@ use crate::due::DueTimes;
 use crate::expectations::Expectations;
 use crate::halted::HaltedTimes;
 use crate::judgement::Stats;
-use crate::majority::MajorityTime;
+use crate::majority::{MajorityTime, without};
 use crate::recorded::Recorded;
 use crate::run::Run;
 use crate::survey::Survey;
@@ -32,7 +32,7 @@ impl CheckContext {
         let starved = [&[][..], &expectations.starved];
         Ok(CheckContext {
             stats: std::mem::take(&mut survey.counter).finish(torn.as_ref(), expectations),
-            majorities: starved.map(|starved| survey.majorities.without(starved)),
+            majorities: starved.map(|starved| without(&survey.majorities.found, starved)),
             halted: HaltedTimes::of(&timeline),
             timeline,
             survey,

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use elle_rs::history::Key;
-use keyquake_record::{Facts, FailedProcess, Leadership, StarvedTime, TimeApart};
+use keyquake_record::{Facts, FailedProcess, Leadership, ProbeLog, StarvedTime, TimeApart};
 
 /// The bounds a run is judged by, and what is known of its faults and leaders.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +21,10 @@ pub struct Expectations {
     /// The longest that a node waits before it tries again to connect to another, in nanoseconds. It waits no
     /// longer than the other was out of reach, and operations may take so much longer to succeed again.
     pub max_backoff_ns: u64,
+    /// How long a node may take no part in a failover after it was paused, slowed, or given a wrong clock.
+    pub stall_recovery_ns: u64,
+    /// The results of the availability probe, if the run had one.
+    pub probes: Option<ProbeLog>,
     /// When the machine had no time for the store's processes, oldest first. Nothing is asked of the store then.
     pub starved: Vec<StarvedTime>,
     /// The processes that exited with an error code, whether or not the history records that.
@@ -94,6 +98,12 @@ pub enum FaultEffect {
     Hampers,
     /// It cuts links, which its facts list.
     CutsLinks,
+    /// Its nodes have wrong clocks, and otherwise run normally.
+    SkewsClocks,
+    /// It is an operator step, which must not interrupt the service of the cluster.
+    Step,
+    /// It is a maintenance task, which may block its nodes.
+    Task,
 }
 
 /// What a step does to a node's membership.
@@ -127,6 +137,8 @@ impl Expectations {
             min_contended_per_workload: 1,
             recovery_bound_ns: 10_000_000_000,
             max_backoff_ns: 0,
+            stall_recovery_ns: 0,
+            probes: None,
             starved: Vec::new(),
             failed_processes: Vec::new(),
             busy: Vec::new(),

@@ -1,18 +1,19 @@
-//! The times of a run in which a fault lasts and a majority is left alone: up, connected and not slowed.
+//! The periods in which service is due, because a majority of the voters is up, connected and not slowed.
 //!
-//! What a fault does to its nodes is known by its kind, and which links it cuts by its facts. While an
-//! operator's step is under way, or the cluster can't serve by design, no majority is looked for.
+//! The effect of a fault follows from its kind, and the links that it cuts from its facts. Only the probe records when
+//! operator steps take processes down, so the checks of the workloads have no majority while a step is in progress.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use elle_rs::history::{Event, FaultEvent, FaultStep, Kind, Phase};
-use keyquake_record::{Facts, FaultFacts, Leadership, StarvedTime};
+use keyquake_record::{Facts, FaultFacts, Leadership, ProbeLog, StarvedTime, StepOutcome};
 use keyquake_rollout::Outcome;
 
 use crate::expectations::{Expectations, FaultEffect, MemberChange};
 use crate::outages::NodeOutages;
+use crate::run::Run;
 
-/// A time in which the same members must serve though a fault lasts.
+/// A period in which the same members must serve.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct MajorityTime {
     pub since_ns: u64,
@@ -20,12 +21,23 @@ pub(crate) struct MajorityTime {
     /// The members that make up a majority and reach each other, and when each had to be ready to serve at
     /// the earliest: when a fault last hit the leader, the majority or the member itself.
     pub members: BTreeMap<u16, u64>,
+    /// The number of voters in the cluster.
+    voters: usize,
+    pub has_fault: bool,
+    pub has_step: bool,
 }
 
 impl MajorityTime {
     /// When a fault last hit the leader or the majority.
     pub fn hit_ns(&self) -> u64 {
         self.members.values().copied().min().unwrap_or_default()
+    }
+
+    /// Returns when enough members for a quorum had to be ready.
+    pub fn quorum_ready_ns(&self) -> u64 {
+        let mut ready = Vec::from_iter(self.members.values().copied());
+        ready.sort_unstable();
+        ready.get(self.voters / 2).copied().unwrap_or(u64::MAX)
     }
 
     /// The part of it behind a moment at which nothing was ready.
@@ -37,6 +49,7 @@ impl MajorityTime {
             members: members
                 .map(|(node, ready)| (*node, time_ns.max(*ready)))
                 .collect(),
+            ..*self
         }
     }
 }
@@ -51,12 +64,35 @@ enum Disturbance {
     Cut(Vec<(u16, u16)>),
     /// It may hit any node.
     Anywhere,
+    /// Clocks are wrong, which does not excuse any node.
+    WrongClocks,
+    /// An operator step. If it adds or removes a node, that node counts as a voter that is unavailable.
+    Step(Option<u16>),
+}
+
+/// A change that has no event in the history.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Transition {
+    Down(u16),
+    Up(u16),
+    /// The nodes of this fault have recovered from their stall.
+    Recovered(u32),
 }
 
 /// Finds these times, event by event.
 #[derive(Default)]
 pub(crate) struct Majorities {
-    found: Vec<MajorityTime>,
+    pub found: Vec<MajorityTime>,
+    /// Whether this is the model for the probe, which also covers steps and fault-free periods.
+    is_for_probe: bool,
+    /// The steps that halted nodes or caused an outage by design. The history records that only afterwards.
+    disruptive_steps: BTreeSet<u32>,
+    transitions: BTreeSet<(u64, Transition)>,
+    /// The nodes that have no process.
+    down: BTreeSet<u16>,
+    stall_recovery_ns: u64,
+    /// The faults that always restart their nodes.
+    restarting_faults: Vec<&'static str>,
     /// `None` where the members are not known.
     members: Option<BTreeSet<u16>>,
     facts: Facts,
@@ -87,7 +123,40 @@ impl Majorities {
             leaders: expectations.leaders.iter().copied().collect(),
             bound_ns: expectations.recovery_bound_ns,
             outages: NodeOutages::new(expectations.max_backoff_ns),
+            stall_recovery_ns: expectations.stall_recovery_ns,
+            restarting_faults: expectations.ending_faults.always.clone(),
             ..Majorities::default()
+        }
+    }
+
+    pub fn for_probe(expectations: &Expectations, log: &ProbeLog, run: &Run<'_>) -> Majorities {
+        let is_disruptive = |outcome: &&StepOutcome| match outcome.event.node {
+            Some(_) => outcome.observed != Some(Outcome::Serves),
+            None => matches!(outcome.observed, Some(Outcome::Halts(_))),
+        };
+        let outcomes = run.timeline.outcomes.iter().filter(is_disruptive);
+        let mut disruptive_steps = BTreeSet::from_iter(outcomes.map(|outcome| outcome.event.fault));
+        for event in run
+            .events
+            .iter()
+            .filter(|event| matches!(event, Event::Outage(_)))
+        {
+            let active = run.timeline.faults.values().filter(|fault| {
+                (fault.start_ns()..=fault.end_ns().unwrap_or(u64::MAX)).contains(&event.time_ns())
+            });
+            disruptive_steps.extend(active.map(|fault| fault.position));
+        }
+        let transitions = log.downtimes.iter().flat_map(|down| {
+            [
+                (down.from_ns, Transition::Down(down.node)),
+                (down.until_ns, Transition::Up(down.node)),
+            ]
+        });
+        Majorities {
+            is_for_probe: true,
+            disruptive_steps,
+            transitions: transitions.collect(),
+            ..Majorities::new(expectations)
         }
     }
 
@@ -96,10 +165,17 @@ impl Majorities {
             return;
         }
         let now_ns = event.time_ns();
-        while let Some(next) = self.leaders.pop_front_if(|next| next.since_ns <= now_ns) {
-            self.leader = Some(next.node);
-            self.look(next.since_ns);
+        while self
+            .transitions
+            .first()
+            .is_some_and(|(time_ns, _)| *time_ns <= now_ns)
+            && let Some((time_ns, transition)) = self.transitions.pop_first()
+        {
+            self.change_leaders(time_ns);
+            self.apply(transition, time_ns);
+            self.look(time_ns);
         }
+        self.change_leaders(now_ns);
         match event {
             Event::Op(op) => {
                 let serves = op.kind == Kind::Ok && !self.ended.is_empty();
@@ -129,24 +205,29 @@ impl Majorities {
         self.look(now_ns);
     }
 
-    /// The times that were found. Times in which the machine was `starved` are none, and behind them the members have
-    /// to get ready again.
-    pub fn without(&self, starved: &[StarvedTime]) -> Vec<MajorityTime> {
-        let mut left = Vec::new();
-        for one in &self.found {
-            let next = starved.partition_point(|time| time.until_ns <= one.since_ns);
-            let before = next.checked_sub(1).map_or(0, |last| starved[last].until_ns);
-            let mut rest = one.behind(before);
-            let within = starved[next..].iter();
-            for time in within.take_while(|time| time.from_ns < one.until_ns) {
-                let behind = rest.behind(time.until_ns);
-                rest.until_ns = time.from_ns;
-                left.push(std::mem::replace(&mut rest, behind));
-            }
-            left.push(rest);
+    /// Applies the changes of leader up to this time.
+    fn change_leaders(&mut self, now_ns: u64) {
+        while let Some(next) = self.leaders.pop_front_if(|next| next.since_ns <= now_ns) {
+            self.leader = Some(next.node);
+            self.look(next.since_ns);
         }
-        left.retain(|one| one.since_ns < one.until_ns);
-        left
+    }
+
+    fn apply(&mut self, transition: Transition, now_ns: u64) {
+        match transition {
+            Transition::Down(node) => {
+                self.down.insert(node);
+                self.outages.begin(&[node], now_ns);
+            }
+            Transition::Up(node) => {
+                self.down.remove(&node);
+                self.ended.remove(&node);
+                self.outages.go_on(&[node], now_ns);
+            }
+            Transition::Recovered(fault) => {
+                self.active.remove(&fault);
+            }
+        }
     }
 
     fn fault(&mut self, fault: &FaultEvent) {
@@ -154,14 +235,41 @@ impl Majorities {
             FaultStep::Armed => self.outages.begin(&fault.nodes, fault.time_ns),
             _ => self.outages.go_on(&fault.nodes, fault.time_ns),
         }
+        let FaultFacts { kind, cuts, .. } = self.facts.of_fault(fault);
+        let effect = self.effects.get(&*kind);
+        let stalls = self.stall_recovery_ns > 0
+            && !self.restarting_faults.contains(&&*kind)
+            && matches!(
+                effect,
+                Some(FaultEffect::TakesAway | FaultEffect::Hampers | FaultEffect::SkewsClocks)
+            );
         if fault.step == FaultStep::Healed {
             self.active.remove(&fault.fault);
+            if stalls {
+                self.active
+                    .insert(fault.fault, Disturbance::Hampered(fault.nodes.clone()));
+                let recovered_ns = fault.time_ns.saturating_add(self.stall_recovery_ns);
+                self.transitions
+                    .insert((recovered_ns, Transition::Recovered(fault.fault)));
+            }
             return;
         }
-        let FaultFacts { kind, cuts, .. } = self.facts.of_fault(fault);
-        let disturbance = match self.effects.get(&*kind) {
+        let disturbance = match effect {
+            Some(FaultEffect::Step)
+                if self.is_for_probe && !self.disruptive_steps.contains(&fault.fault) =>
+            {
+                Disturbance::Step(self.changes.get(&fault.fault).map(|change| change.node))
+            }
+            Some(FaultEffect::Task) if self.is_for_probe => {
+                Disturbance::Hampered(fault.nodes.clone())
+            }
+            Some(FaultEffect::SkewsClocks) if self.is_for_probe && !stalls => {
+                Disturbance::WrongClocks
+            }
             Some(FaultEffect::TakesAway) => Disturbance::Away(fault.nodes.clone()),
-            Some(FaultEffect::Hampers) => Disturbance::Hampered(fault.nodes.clone()),
+            Some(FaultEffect::Hampers | FaultEffect::SkewsClocks) => {
+                Disturbance::Hampered(fault.nodes.clone())
+            }
             Some(FaultEffect::CutsLinks)
                 if fault.step == FaultStep::Effective && !cuts.is_empty() =>
             {
@@ -203,40 +311,63 @@ impl Majorities {
             Some(since_ns) if leader_stays => (node, *since_ns),
             _ => (node, ready_ns),
         });
-        let members: BTreeMap<u16, u64> = members.collect();
-        let before = std::mem::replace(&mut self.now, members);
-        let is_under_fault = !self.active.is_empty();
+        self.now = members.collect();
+        let is_step = |one: &Disturbance| matches!(one, Disturbance::Step(_));
+        let next = MajorityTime {
+            since_ns: now_ns,
+            until_ns: u64::MAX,
+            members: self.now.clone(),
+            voters: self.voters().map_or(0, |voters| voters.len()),
+            has_fault: !self.active.values().all(is_step),
+            has_step: self.active.values().any(is_step),
+        };
+        // The checks of the workloads have their own fault-free periods.
+        let is_due = !next.members.is_empty() && (next.has_fault || self.is_for_probe);
         if let Some(last) = self
             .found
             .last_mut()
             .filter(|last| last.until_ns == u64::MAX)
         {
-            if before == self.now && is_under_fault {
+            let since_ns = now_ns;
+            if is_due
+                && next
+                    == (MajorityTime {
+                        since_ns,
+                        ..last.clone()
+                    })
+            {
                 return;
             }
             last.until_ns = now_ns;
         }
-        if is_under_fault && !self.now.is_empty() {
-            self.found.push(MajorityTime {
-                since_ns: now_ns,
-                until_ns: u64::MAX,
-                members: self.now.clone(),
-            });
+        if is_due {
+            self.found.push(next);
         }
+    }
+
+    /// Returns the voters, including those that a step is adding or removing.
+    fn voters(&self) -> Option<BTreeSet<u16>> {
+        let mut voters = self.members.clone()?;
+        for one in self.active.values() {
+            if let Disturbance::Step(node) = one {
+                voters.extend(node);
+            }
+        }
+        Some(voters)
     }
 
     /// The members that make up a majority and reach each other; none if there is no such majority, or if it can't be
     /// told.
     fn majority(&self) -> BTreeSet<u16> {
         let is_anywhere = |one: &Disturbance| matches!(one, Disturbance::Anywhere);
-        let Some(all) = self.members.as_ref().filter(|_| !self.is_out_by_design) else {
+        let Some(all) = self.voters().filter(|_| !self.is_out_by_design) else {
             return BTreeSet::new();
         };
         if self.is_over || self.active.values().any(is_anywhere) {
             return BTreeSet::new();
         }
-        let (mut up, mut cut, mut is_hampered) =
-            (&(all - &self.ended) - &self.halted, Vec::new(), false);
+        let mut up = &(&(&all - &self.ended) - &self.halted) - &self.down;
+        let (mut cut, mut is_hampered) = (Vec::new(), false);
         for one in self.active.values() {
             match one {
                 Disturbance::Away(nodes) => up.retain(|node| !nodes.contains(node)),
@@ -245,7 +376,8 @@ impl Majorities {
                     is_hampered = true;
                 }
                 Disturbance::Cut(links) => cut.extend(links),
-                Disturbance::Anywhere => {}
+                Disturbance::Step(changing) => up.retain(|node| Some(*node) != *changing),
+                Disturbance::Anywhere | Disturbance::WrongClocks => {}
             }
         }
         let reached_by = |node: u16| {
@@ -266,4 +398,23 @@ impl Majorities {
         let whole = groups.find(is_whole).filter(|_| !is_hampered);
         whole.or(by_leader).unwrap_or_default()
     }
+}
+
+/// Removes the starved times from these periods. The recovery bound restarts after each of them.
+pub fn without(periods: &[MajorityTime], starved: &[StarvedTime]) -> Vec<MajorityTime> {
+    let mut left = Vec::new();
+    for one in periods {
+        let next = starved.partition_point(|time| time.until_ns <= one.since_ns);
+        let before = next.checked_sub(1).map_or(0, |last| starved[last].until_ns);
+        let mut rest = one.behind(before);
+        let within = starved[next..].iter();
+        for time in within.take_while(|time| time.from_ns < one.until_ns) {
+            let behind = rest.behind(time.until_ns);
+            rest.until_ns = time.from_ns;
+            left.push(std::mem::replace(&mut rest, behind));
+        }
+        left.push(rest);
+    }
+    left.retain(|one| one.since_ns < one.until_ns);
+    left
 }

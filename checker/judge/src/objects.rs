@@ -26,6 +26,7 @@ use crate::former_leader::{FaultTimes, may_explain, without_late_reads};
 use crate::groups::{self, Recheck};
 use crate::judgement::{InvariantVerdict, Verdict, WorkloadStats};
 use crate::lost_elements::lost_elements;
+use crate::malformed_responses::MalformedResponses;
 use crate::run::{Run, count, inconclusive};
 use crate::service_stop::{ServiceKind, ServiceStop};
 use crate::stats::Counting;
@@ -178,6 +179,9 @@ impl ObjectHistory {
             finding.history = Some(self.name.clone());
         }
         judged.invariants.extend(unserved);
+        judged
+            .invariants
+            .extend(survey.malformed.verdict(Some(&self.name)));
         let stats = BTreeMap::from([(self.workload.to_owned(), survey.stats)]);
         judged
             .invariants
@@ -314,6 +318,7 @@ struct Survey {
     /// Answers that hold what was never written.
     corrupt: Vec<Finding>,
     duplicates: Duplicates,
+    malformed: MalformedResponses,
     /// Times without service.
     stops: Vec<ServiceStop>,
 }
@@ -364,6 +369,11 @@ impl Survey {
                 continue;
             }
             let operation = open.remove(&line.process).unwrap_or(line.index);
+            if let Some(error) = &line.error {
+                survey
+                    .malformed
+                    .add(error, operation, entry.service.node, line.time_ns);
+            }
             if let Some(error) = line.error.filter(|_| line.kind == Kind::Ok)
                 && !survey.duplicates.take(line.key, &error, operation)
             {

@@ -25,6 +25,9 @@ const COMPARED: (usize, usize) = (4, 10);
 /// machine makes as much of a difference.
 const TIMES: u64 = 3;
 const LONGER_NS: u64 = 50_000_000;
+/// A smaller increase is suspicious if the median is this many times as long, and this much longer. Other users of the
+/// disk can cause that too, so the run is inconclusive.
+const SUSPICIOUS: (u64, u64) = (10, 5_000_000);
 
 /// The answers to clients in a window.
 #[derive(Clone, Copy, Default)]
@@ -75,6 +78,8 @@ pub(crate) struct Slowdown {
     when: Compared,
     before: Speed,
     after: Speed,
+    /// Whether the increase is too large to be explained by the host.
+    pub is_certain: bool,
 }
 
 /// The times that are compared.
@@ -175,24 +180,23 @@ impl Pace {
             (Compared::Leader(node), others, under_it)
         });
         let compared = ends_of_all.into_iter().chain(changes).chain(by_leader);
-        let mut slow = compared.filter_map(|(when, before, after)| {
+        let of_cluster = compared.filter_map(|(when, before, after)| {
             let is_enough = before.len().min(after.len()) >= COMPARED.0;
             slower((None, when), median(&before), &after).filter(|_| is_enough)
         });
-        if let Some(slowdown) = slow.next() {
-            return Some(slowdown);
-        }
         let nodes = self.nodes.iter();
         let nodes: Vec<_> = nodes
             .filter_map(|(node, windows)| Some((*node, ends(&enough(windows))?)))
             .collect();
         // Followers are slower than the leader, and which node leads may have changed.
         let firsts = nodes.iter().map(|(_, (first, _))| median(first));
-        let before = firsts.max_by_key(|speed| speed.wait_ns)?;
-        let mut slow = nodes
+        let before = firsts.max_by_key(|speed| speed.wait_ns);
+        let of_nodes = nodes
             .iter()
-            .filter_map(|(node, (_, last))| slower((Some(*node), Compared::Ends), before, last));
-        slow.next()
+            .filter_map(|(node, (_, last))| slower((Some(*node), Compared::Ends), before?, last));
+        of_cluster
+            .chain(of_nodes)
+            .min_by_key(|slowdown| !slowdown.is_certain)
     }
 }
 
@@ -246,8 +250,12 @@ fn slower(
         return None;
     }
     let best_ns = last.iter().map(|(_, one)| one.wait_ns()).min()?;
-    let is_slow = best_ns >= before.wait_ns * TIMES && best_ns - before.wait_ns >= LONGER_NS;
+    let longer_ns = best_ns.saturating_sub(before.wait_ns);
+    let is_certain = longer_ns >= LONGER_NS;
+    let is_suspicious = after.wait_ns >= before.wait_ns * SUSPICIOUS.0 && longer_ns >= SUSPICIOUS.1;
+    let is_slow = best_ns >= before.wait_ns * TIMES && (is_certain || is_suspicious);
     is_slow.then(|| Slowdown {
+        is_certain,
         node,
         when,
         since_ns: last.first().map_or(0, |(at, _)| *at),

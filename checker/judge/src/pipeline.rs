@@ -4,7 +4,6 @@ use std::path::Path;
 
 use elle_rs::history::file::{ReadError, TornTail};
 use elle_rs::history::{Event, Key, Value};
-use keyquake_invariants::Invariant;
 use keyquake_record::{EVENT_BYTES_MAX, RecordedRun};
 
 use crate::certified::Judged;
@@ -12,8 +11,9 @@ use crate::context::CheckContext;
 use crate::duplicate_writes::{self, WrittenTwice};
 use crate::expectations::Expectations;
 use crate::former_leader::{self, WithoutLateReads};
-use crate::judgement::{InvariantVerdict, Judgement, Verdict};
+use crate::judgement::{InvariantVerdict, Judgement};
 use crate::objects::{self, JudgedObjects, ObjectHistory};
+use crate::probed_service::{self, is_outage};
 use crate::recorded::{InMemory, Recorded};
 use crate::{leaders_apart, lost_writes, operations};
 
@@ -92,19 +92,20 @@ fn histories<H: Recorded + ?Sized>(
         })?;
     }
     let objects = objects::judge(objects, &context, expectations);
-    add_objects(&mut judged.judgement, objects);
+    let judgement = &mut judged.judgement;
+    add_verdicts(judgement, objects.invariants);
+    judgement.stats.workloads.extend(objects.stats);
+    add_verdicts(judgement, context.survey.malformed_responses.verdict(None));
+    add_verdicts(judgement, probed_service::judge(&context, expectations));
     Ok(judged)
 }
 
-fn add_objects(judgement: &mut Judgement, objects: JudgedObjects) {
-    // An outage that the registers and lists show is not reported again.
-    let is_outage =
-        |one: &InvariantVerdict| one.id == Invariant::Avail && one.verdict == Verdict::Violated;
+/// Merges further verdicts. Once one source has reported an outage, the others would only repeat it.
+fn add_verdicts(judgement: &mut Judgement, verdicts: impl IntoIterator<Item = InvariantVerdict>) {
     let is_reported = judgement.invariants.iter().any(is_outage);
-    for verdict in objects.invariants {
+    for verdict in verdicts {
         if !(is_reported && is_outage(&verdict)) {
             judgement.merge_history(verdict);
         }
     }
-    judgement.stats.workloads.extend(objects.stats);
 }

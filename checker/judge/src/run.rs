@@ -190,6 +190,16 @@ pub(crate) fn anomalies(findings: &[Finding]) -> String {
     names.join(", ")
 }
 
+/// Formats a time or duration for people: "1.4 s".
+pub(crate) fn seconds(ns: u64) -> String {
+    let tenths = ns.saturating_add(50_000_000) / 100_000_000;
+    match tenths % 10 {
+        _ if tenths == 0 && ns > 0 => format!("{} ms", ns.div_ceil(1_000_000)),
+        0 => format!("{} s", tenths / 10),
+        tenth => format!("{}.{tenth} s", tenths / 10),
+    }
+}
+
 /// "1 key", "2 keys".
 pub(crate) fn count(number: usize, noun: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };

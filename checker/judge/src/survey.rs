@@ -11,6 +11,7 @@ use crate::calm::Calms;
 use crate::expectations::Expectations;
 use crate::last_tries::reopened;
 use crate::majority::Majorities;
+use crate::malformed_responses::MalformedResponses;
 use crate::stats::Counter;
 use crate::wellformed::Checks;
 
@@ -34,6 +35,9 @@ pub(crate) struct Survey {
     /// Operations by process that are about to change something, and the last one that did.
     changing: FxHashMap<u32, u64>,
     pub last_change: Option<u64>,
+    pub malformed_responses: MalformedResponses,
+    /// The index of the last invocation of each process.
+    invocations: FxHashMap<u32, u64>,
 }
 
 /// The keys in the order in which they were first used, each with the bytes of its events.
@@ -74,6 +78,14 @@ impl Survey {
             self.frame.push(event.clone());
         }
         self.keys.add(op, size_of_event(event));
+        if op.kind == Kind::Invoke {
+            self.invocations.insert(op.process, op.index);
+        } else if let (Some(invocation), Some(error)) =
+            (self.invocations.remove(&op.process), &op.error)
+        {
+            self.malformed_responses
+                .add(error, invocation, op.node, op.time_ns);
+        }
         match op.kind {
             Kind::Invoke if changes(&op.action) => {
                 self.changing.insert(op.process, op.index);

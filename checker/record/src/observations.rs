@@ -7,6 +7,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::node::node_position;
+use crate::probes::ProbeLog;
 
 /// The observations in `evidence.json`. Each list is sorted by time, and empty if the run did not record it.
 #[derive(Clone, Debug, Default)]
@@ -21,6 +22,7 @@ pub struct Observations {
     pub starved: Vec<StarvedTime>,
     /// When it had less than the store needed. This includes the starved times.
     pub busy: Vec<StarvedTime>,
+    pub probes: Option<ProbeLog>,
 }
 
 /// A node's process that exited with an error code.
@@ -61,6 +63,7 @@ struct Stored {
     leaders: Vec<StoredLeader>,
     leaders_apart: Vec<TimeApart>,
     machine: Option<StoredLoad>,
+    probes: Option<ProbeLog>,
     sidecars: Vec<StoredSidecar>,
     loads: Vec<StoredProcess>,
 }
@@ -166,6 +169,7 @@ impl Observations {
                 .collect(),
             starved,
             busy,
+            probes: stored.probes,
         }
     }
 }

@@ -8,7 +8,7 @@ use keyquake_judge::{
     EndingFaults, Expectations, FaultEffect, KeyGroups, MemberChange, ObjectHistory, WrongClock,
 };
 use keyquake_nemesis::{FAULTS, FaultKind, planned_clock_change};
-use keyquake_operator::{Member, MemberChange as Change};
+use keyquake_operator::{CATALOGUE, Member, MemberChange as Change, TASK};
 use keyquake_plan::Plan;
 use keyquake_record::{RecordedRun, Timeline};
 use keyquake_results::RunFolder;
@@ -25,7 +25,10 @@ pub fn general_expectations() -> Expectations {
         };
         names.push(kind.name);
     }
-    let effects = FAULTS.iter().map(|kind| (kind.name, effect(kind)));
+    let effects = FAULTS
+        .iter()
+        .chain(CATALOGUE.steps)
+        .map(|kind| (kind.name, effect(kind)));
     Expectations {
         fault_effects: effects.collect(),
         ..Expectations::new(ending)
@@ -34,6 +37,9 @@ pub fn general_expectations() -> Expectations {
 
 fn effect(kind: &FaultKind) -> FaultEffect {
     match kind.isolates {
+        _ if *kind == TASK => FaultEffect::Task,
+        _ if kind.step => FaultEffect::Step,
+        _ if kind.needs_clocks => FaultEffect::SkewsClocks,
         _ if kind.needs_links => FaultEffect::CutsLinks,
         Some(_) => FaultEffect::TakesAway,
         None => FaultEffect::Hampers,
@@ -59,6 +65,8 @@ pub fn of_run(plan: &Plan, run: &RecordedRun) -> Expectations {
     Expectations {
         recovery_bound_ns: system.recovery_bound().as_nanos() as u64,
         max_backoff_ns: system.max_backoff().as_nanos() as u64,
+        stall_recovery_ns: system.stall_recovery().as_nanos() as u64,
+        probes: observed.probes,
         members: Some(plan.cluster.nodes),
         member_changes: member_changes(plan),
         planned_faults: Some(plan.faults.len() as u32),

@@ -52,6 +52,9 @@ pub struct Plan {
     /// Faults that were asked for by name and that the schedule has no time for. They make the run inconclusive.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub untried: Vec<String>,
+    /// Whether the availability probe sends requests to every node. A plan that needs an idle cluster turns it off.
+    #[serde(default = "enabled", skip_serializing_if = "is_enabled")]
+    pub probe: bool,
     /// The nodes, and how they are started.
     pub cluster: ClusterPlan,
     /// The workloads of the clients.
@@ -150,6 +153,14 @@ impl ClusterPlan {
 
 fn faults<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<PlannedFault>, D::Error> {
     CATALOGUE.deserialize(deserializer)
+}
+
+fn enabled() -> bool {
+    true
+}
+
+fn is_enabled(flag: &bool) -> bool {
+    *flag
 }
 
 fn is_zero(count: &u16) -> bool {

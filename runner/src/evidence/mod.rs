@@ -8,8 +8,8 @@
 
 mod collect;
 mod copy;
-mod machine;
 mod requests;
+mod scheduling;
 mod watch;
 
 use std::fmt::Display;
@@ -25,8 +25,8 @@ use keyquake_workloads::Recorder;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-pub use self::machine::MachineWatch;
 pub use self::requests::Requests;
+pub use self::scheduling::DelayWatch;
 
 use self::collect::Collector;
 use super::environment::Environment;
@@ -148,6 +148,7 @@ impl Evidence {
         index.complete = true;
         (index.settled, index.leaders) = (known.settled, known.leaders);
         index.machine = known.machine;
+        index.probes = known.probes;
         index.further_groups = known.further_groups;
         index.leaders_apart = known.leaders_apart;
         self.shared.folder.write_evidence(&index)?;

@@ -126,6 +126,7 @@ fn sidecar(shared: &Shared, position: u16, node: &mut WatchedNode) {
     // The time is read before the file, so that the version is of this time or later.
     let now = shared.now_ns();
     let about = std::fs::metadata(&node.sidecar).ok();
+    let mode = about.as_ref().map(|about| about.mode() & 0o7777);
     let version = about.map(|about| (about.ino(), about.mtime(), about.mtime_nsec(), about.len()));
     // While a node is down, its disk may be away because of a power loss.
     let is_up = || shared.cluster.status(position).is_up();
@@ -161,6 +162,7 @@ fn sidecar(shared: &Shared, position: u16, node: &mut WatchedNode) {
         storage_on: keys.storage_cutover,
         raft_cutover: keys.raft_cutover,
         epoch,
+        mode,
     });
 }
 

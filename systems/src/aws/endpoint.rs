@@ -19,6 +19,16 @@ pub(super) struct Endpoint {
     service: Service,
     address: SocketAddr,
     http: reqwest::Client,
+    cancellation: Cancellation,
+}
+
+/// What `TransactionCanceledException` means for a store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cancellation {
+    /// The transaction had no effect, as DynamoDB specifies.
+    Definite,
+    /// The store retries transactions internally, so an earlier attempt may have committed.
+    Indeterminate,
 }
 
 pub(super) struct HttpRequest {
@@ -56,6 +66,10 @@ pub(super) enum RequestError {
     Broken(String),
     /// The status says success, and the body does not fit the request.
     Unexpected(String),
+    /// The result has several pages, so it is not an atomic snapshot.
+    Paginated(String),
+    /// The server canceled a transaction, and promises that it had no effect.
+    Canceled(String),
     Refused {
         status: u16,
         /// The protocol's name for the error: `NoSuchKey`.
@@ -118,6 +132,8 @@ impl RequestError {
         let text = self.text();
         let kind = match &self {
             Self::NotSent(error) => return Completion::Fail(error.clone()),
+            Self::Canceled(_) => return Completion::Fail(Rejected("txn-canceled").with(text)),
+            Self::Paginated(_) => Aborted("unexpected"),
             Self::Broken(_) => ConnectionLost,
             Self::Unexpected(_) => MalformedResponse,
             Self::Refused { status, code, .. } => {
@@ -137,7 +153,10 @@ impl RequestError {
     fn text(&self) -> String {
         match self {
             Self::NotSent(error) => error.to_string(),
-            Self::Broken(text) | Self::Unexpected(text) => text.clone(),
+            Self::Broken(text)
+            | Self::Unexpected(text)
+            | Self::Paginated(text)
+            | Self::Canceled(text) => text.clone(),
             Self::Refused {
                 status,
                 code,
@@ -158,8 +177,9 @@ impl From<reqwest::Error> for RequestError {
 }
 
 impl Endpoint {
-    pub(super) fn new(service: Service, address: SocketAddr) -> Self {
+    pub(super) fn new(service: Service, address: SocketAddr, cancellation: Cancellation) -> Self {
         Self {
+            cancellation,
             service,
             address,
             http: http::client(CONNECT_TIMEOUT),
@@ -204,10 +224,16 @@ impl Endpoint {
         let etag = answer.headers().get("etag");
         let etag = etag.and_then(|etag| Some(etag.to_str().ok()?.to_owned()));
         let body = answer.bytes().await?;
-        match status.is_success() {
-            true => Ok(HttpAnswer { etag, body }),
-            false => Err(RequestError::refused(status.as_u16(), &body)),
+        if status.is_success() {
+            return Ok(HttpAnswer { etag, body });
         }
+        let error = RequestError::refused(status.as_u16(), &body);
+        if self.cancellation == Cancellation::Definite
+            && error.code() == "TransactionCanceledException"
+        {
+            return Err(RequestError::Canceled(error.text()));
+        }
+        Err(error)
     }
 
     /// Makes a call of DynamoDB or SQS, which speak JSON.

@@ -19,6 +19,7 @@ use keyquake_workloads::ClientErrorKind::Unsupported;
 use keyquake_workloads::{Capabilities, Client, Completion, Connect, Protocol};
 
 pub(crate) use self::dynamo::TABLES;
+pub(crate) use self::endpoint::Cancellation;
 use self::endpoint::Endpoint;
 use self::resources::Resources;
 pub(crate) use self::s3::{BUCKETS, bucket_name};
@@ -71,14 +72,16 @@ impl Service {
 
 /// Makes the clients of one cluster, which share what they know of its resources.
 pub(crate) struct AwsClients {
+    cancellation: Cancellation,
     canary: Canary,
     resources: Arc<Resources>,
     etags: Arc<s3::Etags>,
 }
 
 impl AwsClients {
-    pub(crate) fn new(canary: Canary) -> Self {
+    pub(crate) fn new(canary: Canary, cancellation: Cancellation) -> Self {
         Self {
+            cancellation,
             canary,
             resources: Arc::default(),
             etags: Arc::default(),
@@ -86,7 +89,7 @@ impl AwsClients {
     }
 
     pub(crate) fn client(&self, service: Service, address: SocketAddr) -> Box<dyn Client> {
-        let endpoint = Endpoint::new(service, address);
+        let endpoint = Endpoint::new(service, address, self.cancellation);
         let (canary, resources) = (self.canary.clone(), self.resources.clone());
         match service {
             Service::DynamoDb => Box::new(dynamo::DynamoClient {
@@ -120,7 +123,7 @@ pub(crate) fn connector(
         service,
         addresses,
         capabilities,
-        clients: AwsClients::new(canary),
+        clients: AwsClients::new(canary, Cancellation::Definite),
     })
 }
 

@@ -283,7 +283,7 @@ impl S3Client {
         let page: ListingPage = xml(&self.send(key, request).await?.body)?;
         if page.is_truncated {
             let text = format!("the listing of {prefix} has several pages");
-            return Err(RequestError::Unexpected(text));
+            return Err(RequestError::Paginated(text));
         }
         let element = |ListedObject { name }: &ListedObject| {
             reader.value(key, name.strip_prefix(&prefix).unwrap_or(name).as_bytes())

@@ -30,6 +30,13 @@ pub struct StoreFile {
     /// How long after a fault operations may still fail.
     #[serde(default = "five_seconds", with = "duration_text")]
     pub recovers_within: Duration,
+    /// How long a node may take no part in a failover after it was paused, slowed, or given a wrong clock.
+    #[serde(
+        default,
+        with = "duration_text",
+        skip_serializing_if = "Duration::is_zero"
+    )]
+    pub stall_recovery: Duration,
     pub start: Start,
     /// Texts that are made of all nodes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

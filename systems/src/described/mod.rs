@@ -294,18 +294,22 @@ impl System for DescribedSystem {
         let all = nodes.iter().map(|node| self.ready(node, deadline));
         join_all(all).await.into_iter().collect::<Result<(), _>>()?;
         loop {
-            let written = match self.leader(nodes).await {
-                Some(leader) => {
-                    let write = Action::Write {
-                        key: PROBED,
-                        value: 1,
-                    };
-                    let place = nodes.iter().position(|node| node.index == leader);
-                    let place = place.unwrap_or_default() as u16;
-                    let written = self.probe(nodes, place, write).await;
-                    written.map(|()| leader).map_err(|error| error.text)
+            // The write is sent even without a leader, because the first write may create the group that has one.
+            let leader = self.leader(nodes).await;
+            let position = nodes.iter().position(|node| Some(node.index) == leader);
+            let write = Action::Write {
+                key: PROBED,
+                value: 1,
+            };
+            let written = match self
+                .probe(nodes, position.unwrap_or_default() as u16, write)
+                .await
+            {
+                Ok(()) => leader.ok_or_else(|| "no node reports a leader".to_owned()),
+                Err(error) if leader.is_none() => {
+                    Err(format!("no node reports a leader ({})", error.text))
                 }
-                None => Err("no node says that it leads".to_owned()),
+                Err(error) => Err(error.text),
             };
             match written {
                 Ok(leader) => return Ok(leader),
@@ -427,6 +431,10 @@ impl System for DescribedSystem {
 
     fn recovery_bound(&self) -> Duration {
         self.file().recovers_within
+    }
+
+    fn stall_recovery(&self) -> Duration {
+        self.file().stall_recovery
     }
 
     fn takes_snapshots(&self) -> bool {

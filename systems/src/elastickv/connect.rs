@@ -23,7 +23,7 @@ impl Connector {
         Self {
             store,
             nodes: nodes.to_vec(),
-            aws: AwsClients::new(canary.clone()),
+            aws: AwsClients::new(canary.clone(), crate::aws::Cancellation::Indeterminate),
             canary,
         }
     }

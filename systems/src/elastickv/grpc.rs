@@ -13,7 +13,7 @@ use elastickv_wire::raw_kv_client::RawKvClient;
 use elastickv_wire::{RawGetRequest, RawPutRequest};
 use elle_rs::history::{Action, Key, Value};
 use keyquake_formats::canary::Canary;
-use keyquake_workloads::ClientErrorKind::{MalformedResponse, Unsupported};
+use keyquake_workloads::ClientErrorKind::{Rejected, Unsupported};
 use keyquake_workloads::{Client, Completion};
 use tonic::Status;
 use tonic::transport::Channel;
@@ -116,6 +116,6 @@ async fn write(
     Ok(match response.success {
         true => Completion::Ok(Action::Write { key, value }),
         // The protocol gives this answer no meaning, so the outcome is unknown.
-        false => Completion::Info(MalformedResponse.with("RawPut answered success=false")),
+        false => Completion::Info(Rejected("unexpected").with("RawPut answered success=false")),
     })
 }

@@ -382,7 +382,7 @@ mod tests {
         ] {
             info(
                 single_answer(&canary(), &asked, &reply, Effect::Possible),
-                "unexpected: ",
+                "malformed: ",
             );
         }
         match single_answer(&canary(), &read(None), &bulk("garbage"), Effect::None) {
@@ -438,10 +438,10 @@ mod tests {
         );
         // EXEC ran in spite of a refused step.
         let partly = BytesFrame::Array(vec![BytesFrame::Array(vec![])]);
-        info(answer(&[ok(), refused, queued(), partly]), "unexpected: ");
+        info(answer(&[ok(), refused, queued(), partly]), "malformed: ");
         // A missing result, an error in place of a result, and no results at all.
         let short = BytesFrame::Array(vec![BytesFrame::Integer(1)]);
-        info(answer(&[ok(), queued(), queued(), short]), "unexpected: ");
+        info(answer(&[ok(), queued(), queued(), short]), "malformed: ");
         let mixed = BytesFrame::Array(vec![BytesFrame::Integer(1), error("WRONGTYPE x")]);
         info(answer(&[ok(), queued(), queued(), mixed]), "unexpected: ");
         info(

@@ -1,5 +1,6 @@
 //! MULTI, some commands and EXEC, sent in one go.
 
+use keyquake_workloads::ClientErrorKind::Rejected;
 use keyquake_workloads::Completion;
 use redis_protocol::resp2::types::BytesFrame;
 
@@ -48,6 +49,11 @@ pub(super) fn results<A>(
         }
         (BytesFrame::Error(error), _) => Err(errors::of_reply(&error, effect)),
         (BytesFrame::Array(results), None) if results.len() == queued.len() => Ok(results),
+        // A null reply is how Redis aborts a transaction. Other stores may use it for their own conflicts.
+        (BytesFrame::Null, _) => {
+            let error = Rejected("unexpected").with("EXEC returned a null reply");
+            Err(errors::indeterminate(error, effect))
+        }
         (other, _) => Err(errors::unexpected(&other, effect)),
     }
 }

@@ -44,6 +44,9 @@ pub struct EvidenceIndex {
     /// How busy the machine was; `None` if that was not recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<MachineLoad>,
+    /// The results of the availability probe, if the run had one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub probes: Option<keyquake_record::ProbeLog>,
 }
 
 /// A node that led when another had led before, by the nodes' own answers.
@@ -181,6 +184,9 @@ pub struct SidecarCopy {
     pub raft_cutover: u64,
     /// The node's epoch under the active storage key.
     pub epoch: u16,
+    /// The permission bits of the sidecar. Copies and archives of a run don't preserve them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<u32>,
 }
 
 /// One process of a node, from its start to its end.

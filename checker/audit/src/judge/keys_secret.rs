@@ -1,10 +1,15 @@
 //! ENC-KEYS-SECRET: neither the KEK nor a key that it opens stands anywhere.
 
+use std::collections::BTreeMap;
+use std::path::Path;
+
 use keyquake_invariants::{Anomaly, Invariant};
 
 use super::{Basis, DiskInvariant, Gathered, Judge, some};
+use crate::evidence::SidecarCopy;
 use crate::finding::Findings;
 use crate::look::{Need, Needle, Occurrence};
+use crate::{Location, Place};
 
 const ID: Invariant = Invariant::EncKeysSecret;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -30,6 +35,9 @@ impl Judge for KeysSecret {
     }
 
     fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
+        if let Some(evidence) = all.known.evidence() {
+            accessible_sidecars(&evidence.index.sidecars, &mut all.findings);
+        }
         let scanned = &all.tally.scanned;
         (all.known.has_kek || all.tally.missing.has_no_kek()).then(|| {
             some(scanned.bytes, "there is not one byte", || {
@@ -39,5 +47,23 @@ impl Judge for KeysSecret {
                 )
             })
         })
+    }
+}
+
+/// Reports the sidecars that a node wrote with permissions for its group or for other users.
+fn accessible_sidecars(states: &[SidecarCopy], findings: &mut Findings) {
+    let mut last_pids = BTreeMap::new();
+    for state in states {
+        // The first state after a restart may come from the suite, which replaces and restores sidecars.
+        let last_pid = last_pids.insert(&state.node, state.pid);
+        let is_by_node = last_pid.is_none_or(|pid| pid.is_some() && pid == state.pid);
+        if let Some(mode) = state.mode.filter(|mode| is_by_node && mode & 0o077 != 0) {
+            let file = Path::new(state.file.as_deref().unwrap_or_default());
+            let location = Location::new(&state.node, Place::Other, file);
+            let text = format!(
+                "the sidecar has mode {mode:04o}; only its owner may have access to it (0600)"
+            );
+            findings.add_by_cause(ID, Anomaly::KeyFileAccessible, "sidecar", location, text);
+        }
     }
 }

@@ -87,6 +87,10 @@ pub fn name(
     if invariant == Invariant::Avail && finding.anomaly == Anomaly::Unavailable {
         return Some((Kind::Service, unavailable(finding, context)));
     }
+    if finding.anomaly == Anomaly::MalformedResponse {
+        let name = "clients: malformed responses";
+        return Some((Kind::Answers(Symptom::Corrupt), name.to_owned()));
+    }
     if finding.anomaly == Anomaly::LeadersApart {
         let name = "clients: refused while different nodes lead the Raft groups";
         return Some((Kind::Service, name.to_owned()));

@@ -55,6 +55,9 @@ pub fn title(defect: &Defect<'_>, context: Option<&FindingContext>) -> String {
         return format!("{subject} {}{expected}", verb(&observed).0);
     }
     match defect.kind {
+        _ if finding.anomaly == Anomaly::MalformedResponse => {
+            "Responses don't match their requests".to_owned()
+        }
         Kind::PowerLoss => "Acknowledged writes are lost at a power loss".to_owned(),
         Kind::Answers(Symptom::Order) => of_order(defect),
         Kind::Answers(symptom) => of_symptom(symptom).to_owned(),
@@ -225,6 +228,7 @@ fn of_anomaly(defect: &Defect<'_>) -> String {
             return format!("Plaintext values on disk after the cutover ({file})");
         }
         Some(A::KeyInTheClear) => return format!("Unwrapped key on disk ({file})"),
+        Some(A::KeyFileAccessible) => "Other users have access to the key file",
         Some(A::ClearAboveCutover) => "Plaintext Raft entries after the cutover",
         Some(A::NonceReused) => "A nonce is reused with the same key",
         Some(A::NodeIdUnknown) => "A nonce has a node ID that no member has",

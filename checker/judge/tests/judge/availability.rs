@@ -340,6 +340,25 @@ fn what_has_become_slower_is_noticed() {
     }
 }
 
+#[test]
+fn a_tenfold_slowdown_of_a_fast_store_is_inconclusive() {
+    let check = |later_ms| {
+        let mut history = History::new();
+        let mut value = 0;
+        // Each operation takes 1 ms plus the delay.
+        for delay_ms in [0, later_ms] {
+            for _ in 0..7_000 / (2 + delay_ms) {
+                value += 1;
+                let begun = history.begin(write(1, value));
+                history.wait(delay_ms).end(&begun, Kind::Ok);
+            }
+        }
+        history.judged()
+    };
+    assert_valid(&check(5), "AVAIL");
+    assert_inconclusive(&check(14), "AVAIL", "idle host");
+}
+
 /// Clients go on at all nodes, and each second those of these nodes get no answer for a while.
 fn stopping(history: &mut History, seconds: u64, (nodes, stops_ms): (&[u16], u64)) {
     for second in 0..seconds {

@@ -13,6 +13,7 @@ mod json;
 mod last_tries;
 mod objects;
 mod own;
+mod probes;
 mod queues;
 mod restart;
 mod rollout;

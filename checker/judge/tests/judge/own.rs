@@ -179,3 +179,23 @@ fn nonempty_says_what_is_lacking() {
     assert_eq!(judgement.verdict, Verdict::Inconclusive);
     assert_eq!(judgement.stats.faults.effective, 1);
 }
+
+#[test]
+fn a_malformed_response_is_a_violation() {
+    let check = |error: &str| {
+        let mut history = History::new();
+        history.ok(write(1, 1)).run(write(1, 2), Kind::Info);
+        if let Some(Event::Op(op)) = history.events.last_mut() {
+            op.error = Some(error.to_owned());
+        }
+        history.judged()
+    };
+    let judgement = check("malformed: the reply was Array([])");
+    assert_violated(&judgement, "ERR", &["malformed-response"]);
+    assert_eq!(on(&judgement, "ERR").findings[0].ops, [3]);
+    assert!(
+        check("unexpected: the listing has several pages")
+            .invariant("ERR")
+            .is_none()
+    );
+}

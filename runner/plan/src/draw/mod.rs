@@ -114,6 +114,7 @@ fn plan_that_takes(
         seed,
         time,
         untried: Vec::new(),
+        probe: true,
         cluster: ClusterPlan {
             release,
             snapshot_every: (cluster.snapshot_every).or(variety::snapshot_every(seed, system)),
@@ -200,6 +201,11 @@ fn plan_that_takes(
     };
     let chosen = events::most_eventful((0..candidates).map(with_schedule));
     let mut plan = chosen.unwrap_or(plan);
+    // Pauses test an idle cluster, and the probe would fill them.
+    plan.probe = plan
+        .workloads
+        .iter()
+        .any(|workload| workload.load != Load::Pauses);
     if words.is_empty() && next_key::can_be_turned(&plan) {
         next_key::turn_at_the_end(&mut plan);
     }

@@ -44,6 +44,7 @@ pub fn plan(
         seed,
         time,
         untried: Vec::new(),
+        probe: true,
         cluster: ClusterPlan {
             runtime: cluster.runtime,
             network: cluster.network,

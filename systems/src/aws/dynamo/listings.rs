@@ -91,7 +91,7 @@ async fn page(
     let page = client.call(operation, body).await?;
     match page["LastEvaluatedKey"].get(KEY) {
         None => Ok(page),
-        Some(_) => Err(RequestError::Unexpected(format!(
+        Some(_) => Err(RequestError::Paginated(format!(
             "the {operation} has several pages"
         ))),
     }

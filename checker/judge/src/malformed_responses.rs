@@ -1,0 +1,57 @@
+//! ERR: every response is one that its request can have.
+//!
+//! A response of the wrong type or length usually belongs to another request, or to another client. A response that was
+//! mixed up in the same way but happens to have the right type can't be recognized.
+
+use elle_rs::history::words;
+use keyquake_invariants::{Anomaly, Invariant};
+
+use crate::finding::{Finding, Location};
+use crate::judgement::InvariantVerdict;
+use crate::run::{count, violated};
+
+/// The class of client errors for such responses, including the separator.
+const CLASS: &str = "malformed: ";
+
+/// Counts the malformed responses of one history, and keeps the first.
+#[derive(Default)]
+pub(crate) struct MalformedResponses {
+    first: Option<Finding>,
+    count: usize,
+}
+
+impl MalformedResponses {
+    /// Processes the error of an operation that completed at this time. `invocation` is the index of its invocation.
+    pub fn add(&mut self, error: &str, invocation: u64, node: Option<u16>, time_ns: u64) {
+        let Some(detail) = error.strip_prefix(CLASS) else {
+            return;
+        };
+        self.count += 1;
+        self.first.get_or_insert_with(|| {
+            let subject = node.map_or("a node".to_owned(), |node| words::node(node).to_string());
+            Finding {
+                anomaly: Anomaly::MalformedResponse.into(),
+                ops: vec![invocation],
+                explanation: format!(
+                    "{subject} sent a response that does not match its request: {detail}"
+                ),
+                time_ns: Some(time_ns),
+                location: node.map(Location::of_node).unwrap_or_default(),
+                ..Finding::default()
+            }
+        });
+    }
+
+    /// Returns a violation if there was such a response. `history` is `None` for `history.kqh`.
+    pub fn verdict(&self, history: Option<&str>) -> Option<InvariantVerdict> {
+        let finding = Finding {
+            history: history.map(str::to_owned),
+            ..self.first.clone()?
+        };
+        let reason = format!(
+            "{} did not match the request",
+            count(self.count, "response")
+        );
+        Some(violated(Invariant::Err, reason, vec![finding]))
+    }
+}

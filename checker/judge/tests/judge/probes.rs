@@ -1,0 +1,220 @@
+//! AVAIL according to the probe. The recovery bound of these tests is 100 ms, and n1 is the leader.
+
+use std::ops::Range;
+
+use elle_rs::history::FaultStep::{Armed, Effective, Healed};
+use elle_rs::history::{Event, Phase};
+use keyquake_judge::{Expectations, FaultEffect, Judgement};
+use keyquake_record::{Downtime, Leadership, ProbeGap, ProbeLog, ProbeOperation, StarvedTime};
+
+use crate::build::{
+    History, MILLISECOND, assert_inconclusive, assert_valid, assert_violated, modest, on,
+};
+
+const ALL: [u16; 3] = [0, 1, 2];
+const END_MS: u64 = 3_000;
+
+/// A fault or step: its kind, its nodes, and its time in milliseconds.
+type Planned = (&'static str, &'static [u16], Range<u64>);
+
+/// Returns the expectations for a run in which writes failed on these nodes during this time.
+fn with_gap(nodes: &[u16], ms: Range<u64>) -> Expectations {
+    let gap = |node: &u16| ProbeGap {
+        node: *node,
+        operation: ProbeOperation::Write,
+        from_ns: ms.start * MILLISECOND,
+        until_ns: ms.end * MILLISECOND,
+        error: Some("no-leader: leader not found".to_owned()),
+    };
+    Expectations {
+        fault_effects: vec![
+            ("kill", FaultEffect::TakesAway),
+            ("pause", FaultEffect::TakesAway),
+            ("slow-cpu", FaultEffect::Hampers),
+            ("clock", FaultEffect::SkewsClocks),
+            ("admin", FaultEffect::Step),
+            ("roll", FaultEffect::Step),
+        ],
+        members: Some(3),
+        leaders: vec![Leadership {
+            since_ns: 1,
+            node: 0,
+        }],
+        probes: Some(ProbeLog {
+            nodes: 3,
+            from_ns: 0,
+            until_ns: END_MS * MILLISECOND,
+            gaps: nodes.iter().map(gap).collect(),
+            downtimes: Vec::new(),
+        }),
+        ..modest()
+    }
+}
+
+/// Returns a history without operations. `during` adds events to each fault just before it is healed.
+fn history(faults: &[Planned], during: impl Fn(&mut History)) -> History {
+    let mut history = History::new();
+    let wait_until = |history: &mut History, ms: u64| {
+        let now_ms = history.events.last().unwrap().time_ns() / MILLISECOND;
+        history.wait(ms - now_ms);
+    };
+    // `History::outcome` refers to step 3.
+    for (position, (kind, nodes, ms)) in (3..).zip(faults) {
+        wait_until(&mut history, ms.start);
+        for step in [Armed, Effective, Healed] {
+            if step == Healed {
+                wait_until(&mut history, ms.end);
+                during(&mut history);
+            }
+            history.fault_of(kind, position, step);
+            if let Some(Event::Fault(event)) = history.events.last_mut() {
+                event.nodes = nodes.to_vec();
+            }
+        }
+    }
+    wait_until(&mut history, END_MS);
+    history.phase(Phase::Final).phase(Phase::End);
+    history
+}
+
+fn check(faults: &[Planned], expectations: &Expectations) -> Judgement {
+    history(faults, |_| {}).judged_by(expectations)
+}
+
+#[test]
+fn reports_an_outage_without_a_fault_once() {
+    assert_valid(&check(&[], &with_gap(&ALL, 500..590)), "AVAIL");
+    let judgement = check(&[], &with_gap(&ALL, 500..700));
+    assert_violated(&judgement, "AVAIL", &["unavailable"]);
+    let [finding] = &on(&judgement, "AVAIL").findings[..] else {
+        panic!("{judgement}");
+    };
+    assert_eq!(finding.about.as_deref(), Some("writes"));
+    assert_eq!(finding.time_ns, Some(500 * MILLISECOND));
+    assert!(
+        finding
+            .explanation
+            .ends_with("n1: no-leader: leader not found"),
+        "{finding:?}"
+    );
+}
+
+#[test]
+fn the_bound_counts_once_from_the_loss_of_the_leader() {
+    let kill = [("kill", &[0][..], 500..1_500)];
+    assert_valid(&check(&kill, &with_gap(&ALL, 500..590)), "AVAIL");
+    let judgement = check(&kill, &with_gap(&ALL, 500..650));
+    assert_violated(&judgement, "AVAIL", &["majority-unserved"]);
+}
+
+#[test]
+fn a_second_disruption_restarts_the_bound() {
+    let kills = [("kill", &[0][..], 500..570), ("kill", &[0][..], 640..710)];
+    assert_valid(&check(&kills, &with_gap(&ALL, 500..780)), "AVAIL");
+}
+
+#[test]
+fn service_is_due_during_steps_and_under_wrong_clocks() {
+    for (kind, anomaly) in [("admin", "unavailable"), ("clock", "majority-unserved")] {
+        let judgement = check(&[(kind, &ALL, 500..1_500)], &with_gap(&ALL, 600..800));
+        assert_violated(&judgement, "AVAIL", &[anomaly]);
+    }
+}
+
+#[test]
+fn states_how_long_an_outage_was_not_checked() {
+    for fault in [
+        ("kill", &[0, 1][..], 500..1_500),
+        ("slow-cpu", &[0][..], 500..1_500),
+    ] {
+        let judgement = check(&[fault], &with_gap(&ALL, 500..1_550));
+        assert_valid(&judgement, "AVAIL");
+        let reason = &on(&judgement, "AVAIL").reason;
+        assert!(
+            reason.ends_with(", 1 s without service not checked"),
+            "{reason}"
+        );
+    }
+}
+
+#[test]
+fn a_step_that_takes_a_majority_down_is_excused() {
+    let mut expectations = with_gap(&ALL, 600..1_000);
+    let roll = [("roll", &ALL[..], 500..1_500)];
+    let mut take_down = |node| {
+        expectations
+            .probes
+            .as_mut()
+            .unwrap()
+            .downtimes
+            .push(Downtime {
+                node,
+                from_ns: 600 * MILLISECOND,
+                until_ns: 950 * MILLISECOND,
+            });
+        check(&roll, &expectations)
+    };
+    assert_violated(&take_down(1), "AVAIL", &["unavailable"]);
+    assert_valid(&take_down(2), "AVAIL");
+}
+
+#[test]
+fn a_step_that_halts_the_cluster_is_excused_before_the_halt_is_recorded() {
+    let halt = |history: &mut History| {
+        history
+            .outcome("ROL-HALT", &["halts"], "halts")
+            .outage(true);
+    };
+    let history = history(&[("admin", &[0], 500..1_500)], halt);
+    assert_valid(&history.judged_by(&with_gap(&ALL, 600..END_MS)), "AVAIL");
+}
+
+#[test]
+fn each_node_must_serve_writes_unless_only_the_leader_accepts_them() {
+    let at_followers = with_gap(&[1, 2], 0..END_MS);
+    let judgement = check(&[], &at_followers);
+    let findings = &on(&judgement, "AVAIL").findings;
+    let nodes = findings
+        .iter()
+        .map(|finding| finding.location.node.as_deref());
+    assert_eq!(Vec::from_iter(nodes), [Some("n2"), Some("n3")]);
+    let at_leader_only = Expectations {
+        changes_at_leader_only: true,
+        ..at_followers
+    };
+    assert_valid(&check(&[], &at_leader_only), "AVAIL");
+    // The former leader's successes don't count, so a missing failover is found.
+    let judgement = check(&[("kill", &[0], 500..1_500)], &at_leader_only);
+    assert_violated(&judgement, "AVAIL", &["majority-unserved"]);
+}
+
+#[test]
+fn no_failover_is_due_while_a_node_recovers_from_a_stall() {
+    let faults = [
+        ("pause", &[2][..], 200..300),
+        ("kill", &[0][..], 500..1_500),
+    ];
+    let recovers_within = |ms| Expectations {
+        stall_recovery_ns: ms * MILLISECOND,
+        ..with_gap(&ALL, 500..1_000)
+    };
+    assert_valid(&check(&faults, &recovers_within(650)), "AVAIL");
+    assert_violated(
+        &check(&faults, &recovers_within(400)),
+        "AVAIL",
+        &["majority-unserved"],
+    );
+}
+
+#[test]
+fn an_outage_of_starved_nodes_is_inconclusive() {
+    let starved = |ms: Range<u64>| Expectations {
+        starved: vec![StarvedTime {
+            from_ns: ms.start * MILLISECOND,
+            until_ns: ms.end * MILLISECOND,
+        }],
+        ..with_gap(&ALL, 500..900)
+    };
+    assert_inconclusive(&check(&[], &starved(500..850)), "AVAIL", "too busy");
+    assert_violated(&check(&[], &starved(500..700)), "AVAIL", &["unavailable"]);
+}

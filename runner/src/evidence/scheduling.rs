@@ -1,0 +1,194 @@
+//! Measures how long the nodes wait for a CPU, to determine when the store can't be blamed for being slow.
+//!
+//! The load of the host would excuse too much: a node that sleeps or is deadlocked waits for no CPU, however busy the
+//! host is. The kernel reports the scheduling delay of each thread in `/proc/PID/task/TID/schedstat`.
+
+use std::collections::HashMap;
+use std::fs;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use keyquake_audit::MachineLoad;
+use keyquake_cluster::NodeStatus;
+use keyquake_record::StarvedTime;
+use tokio::task::JoinHandle;
+
+use crate::running_cluster::RunningCluster;
+
+const SOURCE: &str = "/proc/PID/task/TID/schedstat";
+const WINDOW: Duration = Duration::from_secs(1);
+/// A node is starved if one of its threads waits for a CPU for more than this percentage of a window.
+const STARVED_ABOVE: u64 = 80;
+/// Above this percentage, latencies are not compared with those of other times.
+const BUSY_ABOVE: u64 = 35;
+/// The delay counters don't advance while a VM is paused or a control group is throttled. A window that lasts this long
+/// shows that the suite itself was stopped.
+const STOPPED_NS: u64 = 2 * WINDOW.as_nanos() as u64;
+
+/// Samples the scheduling delay of the nodes until it is dropped.
+pub struct DelayWatch {
+    windows: Arc<Mutex<DelayWindows>>,
+    task: JoinHandle<()>,
+}
+
+impl DelayWatch {
+    pub fn start(running: Arc<RunningCluster>) -> DelayWatch {
+        let windows = Arc::<Mutex<DelayWindows>>::default();
+        let task = tokio::spawn(sample(running, windows.clone()));
+        DelayWatch { windows, task }
+    }
+
+    /// Returns the delays since the start.
+    pub fn load(&self) -> MachineLoad {
+        let windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
+        MachineLoad {
+            source: SOURCE.to_owned(),
+            waiting_percent: 100 * windows.waited_ns / windows.total_ns.max(1),
+            starved: windows.starved.clone(),
+            busy: windows.busy.clone(),
+        }
+    }
+}
+
+impl Drop for DelayWatch {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+async fn sample(running: Arc<RunningCluster>, windows: Arc<Mutex<DelayWindows>>) {
+    let mut before = node_delays(&running);
+    let mut from_ns = running.now_ns();
+    loop {
+        tokio::time::sleep(WINDOW).await;
+        let (now, until_ns) = (node_delays(&running), running.now_ns());
+        let waited_ns = longest_wait(&before, &now);
+        let mut windows = windows.lock().unwrap_or_else(PoisonError::into_inner);
+        windows.add(StarvedTime { from_ns, until_ns }, waited_ns);
+        (before, from_ns) = (now, until_ns);
+    }
+}
+
+/// The total scheduling delay of threads in nanoseconds, by their directory in `/proc`.
+type Delays = HashMap<PathBuf, u64>;
+
+fn node_delays(running: &RunningCluster) -> Delays {
+    let mut delays = Delays::new();
+    let faults = running.active.now();
+    for node in 0..running.cluster.node_count() {
+        // A node whose CPU the nemesis limits must not excuse the others.
+        let mut limits = faults.iter().filter(|fault| fault.kind.needs_groups);
+        if !limits.any(|fault| fault.nodes.contains(&node))
+            && let NodeStatus::Running { pid } = running.cluster.status(node)
+        {
+            read_delays(pid, &mut delays);
+        }
+    }
+    delays
+}
+
+/// Adds the threads of a process and of its descendants. Those that have exited or can't be read are skipped.
+fn read_delays(pid: u32, delays: &mut Delays) {
+    let threads = fs::read_dir(format!("/proc/{pid}/task"))
+        .into_iter()
+        .flatten();
+    for thread in threads.flatten().map(|entry| entry.path()) {
+        let read = |file| fs::read_to_string(thread.join(file)).unwrap_or_default();
+        for child in read("children").split_whitespace().flat_map(str::parse) {
+            read_delays(child, delays);
+        }
+        // The fields are the CPU time, the delay, and the number of time slices.
+        if let Some(Ok(delay_ns)) = read("schedstat").split(' ').nth(1).map(str::parse) {
+            delays.insert(thread, delay_ns);
+        }
+    }
+}
+
+/// Returns the longest time that one thread waited between two samples. The sum over all threads would exceed the window
+/// on a host that has enough CPU time, because threads also wait for each other.
+fn longest_wait(before: &Delays, now: &Delays) -> u64 {
+    let wait = |(thread, total_ns): (&PathBuf, &u64)| total_ns.checked_sub(*before.get(thread)?);
+    now.iter().filter_map(wait).max().unwrap_or(0)
+}
+
+#[derive(Default)]
+struct DelayWindows {
+    total_ns: u64,
+    waited_ns: u64,
+    starved: Vec<StarvedTime>,
+    busy: Vec<StarvedTime>,
+}
+
+impl DelayWindows {
+    fn add(&mut self, window: StarvedTime, waited_ns: u64) {
+        let length_ns = window.until_ns - window.from_ns;
+        let waited_ns = if length_ns >= STOPPED_NS {
+            length_ns
+        } else {
+            waited_ns.min(length_ns)
+        };
+        self.total_ns += length_ns;
+        self.waited_ns += waited_ns;
+        for (above, periods) in [
+            (STARVED_ABOVE, &mut self.starved),
+            (BUSY_ABOVE, &mut self.busy),
+        ] {
+            if 100 * waited_ns > above * length_ns {
+                match periods.last_mut() {
+                    Some(last) if last.until_ns == window.from_ns => {
+                        last.until_ns = window.until_ns
+                    }
+                    _ => periods.push(window),
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn merges_consecutive_windows_above_a_threshold() {
+        const SECOND: u64 = 1_000_000_000;
+        let mut windows = DelayWindows::default();
+        let mut from_ns = 0;
+        // The last window is three times as long as it should be.
+        for (seconds, percent) in [(1, 0), (1, 95), (1, 85), (1, 60), (1, 10), (3, 0)] {
+            let until_ns = from_ns + seconds * SECOND;
+            windows.add(StarvedTime { from_ns, until_ns }, SECOND * percent / 100);
+            from_ns = until_ns;
+        }
+        let seconds = |periods: &[StarvedTime]| {
+            Vec::from_iter(
+                periods
+                    .iter()
+                    .map(|one| (one.from_ns / SECOND, one.until_ns / SECOND)),
+            )
+        };
+        assert_eq!(seconds(&windows.starved), [(1, 3), (5, 8)]);
+        assert_eq!(seconds(&windows.busy), [(1, 4), (5, 8)]);
+    }
+
+    #[test]
+    fn a_paused_process_does_not_wait() {
+        use nix::sys::signal::{Signal, kill};
+        use nix::sys::wait::{WaitPidFlag, waitpid};
+        let mut child = std::process::Command::new("sleep")
+            .arg("60")
+            .spawn()
+            .unwrap();
+        let pid = nix::unistd::Pid::from_raw(child.id() as i32);
+        kill(pid, Signal::SIGSTOP).unwrap();
+        waitpid(pid, Some(WaitPidFlag::WUNTRACED)).unwrap();
+        let [mut before, mut now] = [Delays::new(), Delays::new()];
+        read_delays(child.id(), &mut before);
+        std::thread::sleep(Duration::from_millis(20));
+        read_delays(child.id(), &mut now);
+        child.kill().unwrap();
+        child.wait().unwrap();
+        assert_eq!((now.len(), longest_wait(&before, &now)), (1, 0));
+    }
+}

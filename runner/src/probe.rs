@@ -1,0 +1,254 @@
+//! The availability probe: writes and reads a key of its own on every node, independently of the workloads.
+//!
+//! Workloads can miss an outage: their clients may all wait at a dead leader, or may have stopped while operator steps
+//! continue. The probe starts its requests on a timer, so a request that hangs does not delay the next one.
+
+use std::time::Duration;
+
+use elle_rs::history::{Action, Key};
+use futures_util::StreamExt;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
+use keyquake_cluster::NodeStatus;
+use keyquake_record::{Downtime, ProbeGap, ProbeLog, ProbeOperation};
+use keyquake_systems::{Canary, SLOTS};
+use keyquake_workloads::{Client, Completion, Connect, Protocol};
+use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval, timeout};
+
+use super::running_cluster::RunningCluster;
+
+/// The time between two requests to a node. Writes and reads alternate.
+const INTERVAL: Duration = Duration::from_millis(250);
+/// Together with the interval, this limits the number of open requests per node.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// Shorter gaps are not recorded.
+const GAP_MIN_NS: u64 = 1_200_000_000;
+/// The first key of the probe. No workload uses keys this large, and it is in slot 0.
+const FIRST_KEY: Key = Key::MAX - 255;
+const OPERATIONS: [ProbeOperation; 2] = [ProbeOperation::Write, ProbeOperation::Read];
+
+/// Probes all nodes until `stop` is true. Returns `None` if the plan turns the probe off or the store has no registers.
+pub async fn probe(running: &RunningCluster, stop: watch::Receiver<bool>) -> Option<ProbeLog> {
+    // The audit must not take these values for those of the history, so they get a different canary.
+    let canary = Canary::of_seed(!running.plan.seed);
+    let connect = running.system.connect(&running.specs, canary);
+    if !running.plan.probe || !connect.capabilities(Protocol::Resp).registers {
+        return None;
+    }
+    let from_ns = running.now_ns();
+    let nodes = running.cluster.node_count();
+    let probes = (0..nodes).map(|node| probe_node(running, &*connect, node, stop.clone()));
+    let mut trackers = join_all(probes).await;
+    let until_ns = running.now_ns();
+    let mut log = ProbeLog {
+        nodes,
+        from_ns,
+        until_ns,
+        ..ProbeLog::default()
+    };
+    for tracker in &mut trackers {
+        tracker.finish(until_ns);
+        log.gaps.append(&mut tracker.gaps);
+        log.downtimes.append(&mut tracker.downtimes);
+    }
+    Some(log)
+}
+
+async fn probe_node(
+    running: &RunningCluster,
+    connect: &dyn Connect,
+    node: u16,
+    mut stop: watch::Receiver<bool>,
+) -> Tracker {
+    // Each node has its own key, so that writes don't conflict. It belongs to the first Raft group, because that is the
+    // group whose leader the run records.
+    let slots = running.plan.cluster.sharding().slots;
+    let slot = slots.iter().position(|group| *group == 1).unwrap_or(0);
+    let key = FIRST_KEY + (usize::from(node) * SLOTS + slot) as Key;
+    let mut tracker = Tracker::new(node, running.now_ns());
+    let mut idle: Vec<Box<dyn Client>> = Vec::new();
+    let mut requests = FuturesUnordered::new();
+    let mut ticks = interval(INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut sent = 0;
+    loop {
+        tokio::select! {
+            _ = stop.wait_for(|stop| *stop) => return tracker,
+            Some((operation, result)) = requests.next() => match result {
+                Ok(client) => {
+                    tracker.succeeded(operation, running.now_ns());
+                    idle.push(client);
+                }
+                Err(error) => tracker.failed(operation, error),
+            },
+            _ = ticks.tick() => {
+                let pid = match running.cluster.status(node) {
+                    NodeStatus::Running { pid } | NodeStatus::Paused { pid } => Some(pid),
+                    NodeStatus::NeverStarted | NodeStatus::Exited(_) => None,
+                };
+                tracker.observe_process(pid, running.now_ns());
+                if pid.is_some() {
+                    let client = idle.pop().unwrap_or_else(|| connect.connect(Protocol::Resp, node));
+                    // A burst of late responses would otherwise leave many connections open.
+                    idle.truncate(1);
+                    requests.push(request(client, key, sent));
+                    sent += 1;
+                }
+            }
+        }
+    }
+}
+
+/// Sends the request with this sequence number. Returns the client for reuse if the request succeeded.
+async fn request(
+    mut client: Box<dyn Client>,
+    key: Key,
+    sequence: u64,
+) -> (ProbeOperation, Result<Box<dyn Client>, String>) {
+    let operation = OPERATIONS[(sequence % 2) as usize];
+    let action = match operation {
+        // The audit reports a value that is stored twice, so each value is unique.
+        ProbeOperation::Write => Action::Write {
+            key,
+            value: sequence + 1,
+        },
+        ProbeOperation::Read => Action::Read { key, value: None },
+    };
+    let result = match timeout(TIMEOUT, client.invoke(&action)).await {
+        Ok(Completion::Ok(_) | Completion::Corrupt { .. }) => Ok(client),
+        Ok(Completion::Fail(error) | Completion::Info(error)) => Err(error.to_string()),
+        Err(_) => Err(format!("no response within {} s", TIMEOUT.as_secs())),
+    };
+    (operation, result)
+}
+
+/// Turns the probe results of one node into gaps and downtimes.
+struct Tracker {
+    /// For each operation, the gap since its last success.
+    open: [ProbeGap; 2],
+    gaps: Vec<ProbeGap>,
+    node: u16,
+    pid: Option<u32>,
+    /// When the node was last seen with a process; `None` before the first observation.
+    up_ns: Option<u64>,
+    downtimes: Vec<Downtime>,
+}
+
+impl Tracker {
+    fn new(node: u16, now_ns: u64) -> Tracker {
+        Tracker {
+            open: OPERATIONS.map(|operation| ProbeGap {
+                node,
+                operation,
+                from_ns: now_ns,
+                until_ns: now_ns,
+                error: None,
+            }),
+            gaps: Vec::new(),
+            node,
+            pid: None,
+            up_ns: None,
+            downtimes: Vec::new(),
+        }
+    }
+
+    fn succeeded(&mut self, operation: ProbeOperation, now_ns: u64) {
+        let open = &mut self.open[operation as usize];
+        open.until_ns = now_ns;
+        if now_ns - open.from_ns >= GAP_MIN_NS {
+            self.gaps.push(open.clone());
+        }
+        (open.from_ns, open.error) = (now_ns, None);
+    }
+
+    fn failed(&mut self, operation: ProbeOperation, error: String) {
+        self.open[operation as usize].error.get_or_insert(error);
+    }
+
+    /// Records the node's process. A restart between two observations counts as a downtime too.
+    fn observe_process(&mut self, pid: Option<u32>, now_ns: u64) {
+        let is_first = self.up_ns.is_none();
+        let up_ns = *self.up_ns.get_or_insert(now_ns);
+        if pid.is_some() {
+            if pid != self.pid && !is_first {
+                self.add_downtime(up_ns, now_ns);
+            }
+            self.up_ns = Some(now_ns);
+        }
+        self.pid = pid;
+    }
+
+    fn add_downtime(&mut self, from_ns: u64, until_ns: u64) {
+        self.downtimes.push(Downtime {
+            node: self.node,
+            from_ns,
+            until_ns,
+        });
+    }
+
+    /// Closes the open gaps and the open downtime.
+    fn finish(&mut self, now_ns: u64) {
+        for operation in OPERATIONS {
+            self.succeeded(operation, now_ns);
+        }
+        if let (None, Some(up_ns)) = (self.pid, self.up_ns) {
+            self.add_downtime(up_ns, now_ns);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: u64 = 1_000_000_000;
+
+    #[test]
+    fn records_long_gaps_with_their_first_error() {
+        let mut tracker = Tracker::new(1, 0);
+        tracker.failed(ProbeOperation::Write, "early".to_owned());
+        tracker.succeeded(ProbeOperation::Write, SECOND);
+        tracker.failed(ProbeOperation::Write, "first".to_owned());
+        tracker.failed(ProbeOperation::Write, "second".to_owned());
+        tracker.succeeded(ProbeOperation::Write, 4 * SECOND);
+        tracker.finish(5 * SECOND);
+        let gaps = tracker.gaps.iter();
+        let gaps = gaps.map(|gap| {
+            (
+                gap.operation,
+                gap.from_ns,
+                gap.until_ns,
+                gap.error.as_deref(),
+            )
+        });
+        let expected = [
+            (ProbeOperation::Write, SECOND, 4 * SECOND, Some("first")),
+            (ProbeOperation::Read, 0, 5 * SECOND, None),
+        ];
+        assert_eq!(Vec::from_iter(gaps), expected);
+    }
+
+    #[test]
+    fn records_downtimes_and_restarts() {
+        let downtimes = |pids: &[Option<u32>]| {
+            let mut tracker = Tracker::new(1, 0);
+            for (now_ns, pid) in (0..).zip(pids) {
+                tracker.observe_process(*pid, now_ns);
+            }
+            tracker.finish(10);
+            Vec::from_iter(
+                tracker
+                    .downtimes
+                    .iter()
+                    .map(|down| (down.from_ns, down.until_ns)),
+            )
+        };
+        assert_eq!(downtimes(&[Some(7), Some(7)]), []);
+        assert_eq!(
+            downtimes(&[Some(7), None, None, Some(8), Some(9)]),
+            [(0, 3), (3, 4)]
+        );
+        assert_eq!(downtimes(&[None, Some(7), None]), [(0, 1), (1, 10)]);
+    }
+}
