@@ -282,6 +282,20 @@ bugs! {
         "the storage cutover takes effect in the first Raft group only",
     TimestampWithoutGroup "timestamp-without-group" breaks "SSER":
         "each group counts its timestamps alike, so that a transaction is taken for another group's that is committed already",
+    WaitsForOldLeader "waits-for-old-leader" breaks "AVAIL":
+        "nodes vote only for the last leader that they knew, so the cluster never fails over",
+    SlowFailover "slow-failover" breaks "AVAIL":
+        "nodes take part in no election for the first 6.5 seconds after they lose the leader",
+    RotationBlocksCommands "rotation-blocks-commands" breaks "AVAIL":
+        "the leader rejects all commands for 7 seconds while it handles a key rotation",
+    CutoverBlocksCommands "cutover-blocks-commands" breaks "AVAIL":
+        "the leader rejects all commands for 7 seconds while it handles the storage cutover",
+    ClockJumpStopsService "clock-jump-stops-service" breaks "AVAIL":
+        "the leader rejects all commands while its wall clock is wrong by more than a second",
+    WrongReplyType "wrong-reply-type" breaks "ERR":
+        "every 500th command gets an empty array as its reply",
+    SidecarWorldReadable "sidecar-world-readable" breaks "ENC-KEYS-SECRET":
+        "the sidecar is written with mode 0644",
 }
 
 /// The bugs of this process.

@@ -174,6 +174,10 @@ impl Sidecar {
             .mode(0o600)
             .open(&temporary)
             .map_err(disk(&temporary))?;
+        if bugs::acts(Bug::SidecarWorldReadable) {
+            let readable = std::os::unix::fs::PermissionsExt::from_mode(0o644);
+            file.set_permissions(readable).map_err(disk(&temporary))?;
+        }
         file.write_all(&text).map_err(disk(&temporary))?;
         if !bugs::acts(Bug::SidecarNotSynced) {
             file.sync_all().map_err(disk(&temporary))?;

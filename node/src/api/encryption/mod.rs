@@ -24,6 +24,7 @@ use tonic::{Code, Request, Response, Status};
 
 pub use membership::Admission;
 
+use crate::api::seeded::outages::block_commands;
 use crate::bugs::{self, Bug};
 use crate::consensus::{KeysApplied, Node, Refusal};
 use crate::encryption::{Encryption, KeyEntry, Purpose, Sidecar, SidecarError, WriterRow};
@@ -274,6 +275,7 @@ impl EncryptionAdmin for EncryptionService {
         &self,
         request: Request<RotateDekRequest>,
     ) -> Result<Response<RotateDekResponse>, Status> {
+        block_commands(Bug::RotationBlocksCommands).await;
         self.require_mutator(Release::Stage6B).await?;
         let entry = arguments::rotate(&request.into_inner())?;
         let applied = self.propose(0x05, entry).await?;
@@ -298,6 +300,7 @@ impl EncryptionAdmin for EncryptionService {
         &self,
         request: Request<EnableStorageEnvelopeRequest>,
     ) -> Result<Response<EnableStorageEnvelopeResponse>, Status> {
+        block_commands(Bug::CutoverBlocksCommands).await;
         let request = request.into_inner();
         let proposer = (request.proposer_node_id, request.proposer_local_epoch);
         let (applied, capability_summary) = self

@@ -4,6 +4,9 @@
 mod answers;
 mod durations;
 mod lease;
+pub(super) mod outages;
+
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::executor::{Executed, Executor, LocalError};
 use crate::bugs::{self, Bug};
@@ -12,6 +15,9 @@ use crate::command;
 use crate::consensus::Refusal;
 use crate::fsm::Writes;
 use crate::wire::{self, Command, Replies, Reply, SetIf, Step, command::Body, reply, step::Op};
+
+/// The number of commands that this node has executed with `wrong-reply-type`.
+static EXECUTED: AtomicU64 = AtomicU64::new(0);
 
 impl Executor {
     /// Whether a seeded bug keeps this node from passing a command on.
@@ -30,6 +36,14 @@ impl Executor {
         &self,
         command: &Command,
     ) -> Result<Option<Executed>, LocalError> {
+        if outages::rejects_commands() {
+            return Err(super::ExecuteError::NoLeader.into());
+        }
+        if bugs::on(Bug::WrongReplyType) && EXECUTED.fetch_add(1, Ordering::Relaxed) % 500 == 499 {
+            bugs::took_effect(Bug::WrongReplyType);
+            let shape = Some(reply::Shape::Array(Replies::default()));
+            return Ok(Some((Reply { shape }, 0)));
+        }
         match &command.body {
             Some(Body::Single(Step { op: Some(op) })) => {
                 // Where a member is new, its collection's head is written too.

@@ -1,4 +1,4 @@
-//! The seeded bug `votes-rarely`.
+//! The seeded bugs that prevent or delay elections.
 
 use std::time::{Duration, Instant};
 
@@ -12,27 +12,48 @@ use crate::consensus::RaftLog;
 const RESTS_FOR: Duration = Duration::from_secs(10);
 /// The term of a cluster's first leader.
 const FIRST_TERM: u64 = 2;
+/// How long `slow-failover` delays an election: more than the recovery bound, and less than twice as much.
+const FAILOVER_DELAY: Duration = Duration::from_millis(6_500);
 
-/// The last election that a node knows of, the cluster's first aside.
+/// What a node remembers of earlier elections.
 #[derive(Default)]
-pub(super) struct LastElection(Option<(u64, Instant)>);
+pub(super) struct LastElection {
+    /// The term and time of the last election, other than the first.
+    election: Option<(u64, Instant)>,
+    /// The last known leader, and when the node last followed it.
+    leader: Option<(u64, Instant)>,
+}
 
 impl LastElection {
-    /// Notes the leader that a node follows, or that it is.
+    /// Records the node's current leader.
     pub(super) fn note(&mut self, node: &RawNode<RaftLog>) {
         let (term, leader) = (node.raft.term, node.raft.leader_id);
-        let is_new = self.0.is_none_or(|(known, _)| known != term);
-        if leader != raft::INVALID_ID && term > FIRST_TERM && is_new {
-            self.0 = Some((term, Instant::now()));
+        if leader == raft::INVALID_ID {
+            return;
+        }
+        self.leader = Some((leader, Instant::now()));
+        if term > FIRST_TERM && self.election.is_none_or(|(known, _)| known != term) {
+            self.election = Some((term, Instant::now()));
         }
     }
 
-    /// Whether a message asks for a vote so soon that it is dropped. A transfer of leadership is no matter.
+    /// Returns whether a bug drops this vote request. Requests that belong to a leadership transfer are never dropped.
     pub(super) fn drops(&self, message: &Message) -> bool {
         let kind = message.get_msg_type();
-        let asks = [MessageType::MsgRequestPreVote, MessageType::MsgRequestVote].contains(&kind)
-            && message.context.is_empty();
+        let is_request =
+            [MessageType::MsgRequestPreVote, MessageType::MsgRequestVote].contains(&kind);
+        if !is_request || !message.context.is_empty() {
+            return false;
+        }
         let is_soon = |(term, at): (u64, Instant)| message.term > term && at.elapsed() < RESTS_FOR;
-        asks && self.0.is_some_and(is_soon) && bugs::acts(Bug::VotesRarely)
+        let is_rival = self
+            .leader
+            .is_some_and(|(leader, _)| leader != message.from);
+        let is_early = self
+            .leader
+            .is_some_and(|(_, at)| at.elapsed() < FAILOVER_DELAY);
+        (self.election.is_some_and(is_soon) && bugs::acts(Bug::VotesRarely))
+            || (is_rival && bugs::acts(Bug::WaitsForOldLeader))
+            || (is_early && bugs::acts(Bug::SlowFailover))
     }
 }

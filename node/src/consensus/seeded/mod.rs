@@ -59,12 +59,12 @@ impl Seeded {
         }
     }
 
-    /// `votes-rarely`: notes the leader of a term.
+    /// Records the leader, for the bugs in elections.
     pub(super) fn note_leader(&mut self, node: &RawNode<RaftLog>) {
         self.last_election.note(node);
     }
 
-    /// `votes-rarely`: whether a message that has come or is to go out is dropped.
+    /// Returns whether a bug in elections drops an incoming or outgoing message.
     pub(super) fn drops(&self, message: &Message) -> bool {
         self.last_election.drops(message)
     }

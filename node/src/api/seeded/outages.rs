@@ -1,0 +1,45 @@
+//! Seeded bugs that make a node reject all commands for a while.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant};
+
+use crate::bugs::{self, Bug};
+use crate::clock;
+
+/// How long a key change blocks commands. This is longer than the recovery bound of 5 s.
+const BLOCKS_FOR: Duration = Duration::from_secs(7);
+/// The clock error above which `clock-jump-stops-service` rejects commands.
+const JUMP_MS: u64 = 1_000;
+
+/// The number of calls that currently block commands.
+static BLOCKING_CALLS: AtomicU32 = AtomicU32::new(0);
+/// The monotonic time and the wall-clock time of the first command.
+static FIRST_COMMAND: OnceLock<(Instant, u64)> = OnceLock::new();
+
+/// Blocks all commands for some seconds if this bug is enabled.
+pub(in crate::api) async fn block_commands(bug: Bug) {
+    if bugs::acts(bug) {
+        BLOCKING_CALLS.fetch_add(1, Ordering::Relaxed);
+        // A separate task releases the block even if the caller cancels its request.
+        let release = tokio::spawn(async {
+            tokio::time::sleep(BLOCKS_FOR).await;
+            BLOCKING_CALLS.fetch_sub(1, Ordering::Relaxed);
+        });
+        let _ = release.await;
+    }
+}
+
+/// Returns whether one of these bugs rejects commands now.
+pub(super) fn rejects_commands() -> bool {
+    BLOCKING_CALLS.load(Ordering::Relaxed) > 0
+        || (bugs::on(Bug::ClockJumpStopsService)
+            && has_clock_jumped()
+            && bugs::acts(Bug::ClockJumpStopsService))
+}
+
+fn has_clock_jumped() -> bool {
+    let (instant, wall_ms) = FIRST_COMMAND.get_or_init(|| (Instant::now(), clock::now_ms()));
+    let expected_ms = wall_ms + instant.elapsed().as_millis() as u64;
+    expected_ms.abs_diff(clock::now_ms()) > JUMP_MS
+}
