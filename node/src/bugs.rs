@@ -302,6 +302,20 @@ bugs! {
     TimestampWithoutGroup "timestamp-without-group" breaks "SSER":
         "all groups generate the same sequence of timestamps, so a transaction is mistaken for an already \
          committed one from another group",
+    WaitsForOldLeader "waits-for-old-leader" breaks "AVAIL":
+        "nodes vote only for the last leader that they knew, so the cluster never fails over",
+    SlowFailover "slow-failover" breaks "AVAIL":
+        "nodes take part in no election for the first 6.5 seconds after they lose the leader",
+    RotationBlocksCommands "rotation-blocks-commands" breaks "AVAIL":
+        "the leader rejects all commands for 7 seconds while it handles a key rotation",
+    CutoverBlocksCommands "cutover-blocks-commands" breaks "AVAIL":
+        "the leader rejects all commands for 7 seconds while it handles the storage cutover",
+    ClockJumpStopsService "clock-jump-stops-service" breaks "AVAIL":
+        "the leader rejects all commands while its wall clock is wrong by more than a second",
+    WrongReplyType "wrong-reply-type" breaks "ERR":
+        "every 500th command gets an empty array as its reply",
+    SidecarWorldReadable "sidecar-world-readable" breaks "ENC-KEYS-SECRET":
+        "the sidecar is written with mode 0644",
 }
 
 /// The bugs that are enabled in this process.

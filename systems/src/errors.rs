@@ -254,12 +254,23 @@ pub(super) fn aborted<A>(cause: &str) -> Completion<A> {
     Completion::Fail(Rejected("exec-abort").with(cause))
 }
 
-/// Returns the completion for a reply that is invalid for the command.
+/// Returns the outcome of a command whose reply has an unexpected type.
 pub(super) fn unexpected<A>(reply: &BytesFrame, effect: Effect) -> Completion<A> {
-    indeterminate(
-        MalformedResponse.with(format!("unexpected reply {reply:?}")),
-        effect,
-    )
+    // Any command can fail, also inside a transaction, so an error is not a malformed response.
+    let kind = if has_error(reply) {
+        Rejected("unexpected")
+    } else {
+        MalformedResponse
+    };
+    indeterminate(kind.with(format!("unexpected reply {reply:?}")), effect)
+}
+
+fn has_error(reply: &BytesFrame) -> bool {
+    match reply {
+        BytesFrame::Error(_) => true,
+        BytesFrame::Array(parts) => parts.iter().any(has_error),
+        _ => false,
+    }
 }
 
 /// Returns an error followed by its sources.

@@ -216,6 +216,11 @@ pub trait System: Send + Sync {
         Duration::ZERO
     }
 
+    /// Returns how long a node may take no part in a failover after it was paused, slowed, or given a wrong clock.
+    fn stall_recovery(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Returns true if all releases of the store are built into the keyquake binary.
     fn is_built_in(&self) -> bool {
         false

@@ -12,7 +12,7 @@ use elastickv_wire::raw_kv_client::RawKvClient;
 use elastickv_wire::{RawGetRequest, RawPutRequest};
 use elle_rs::history::{Action, Key, Value};
 use keyquake_formats::canary::Canary;
-use keyquake_workloads::ClientErrorKind::{MalformedResponse, Unsupported};
+use keyquake_workloads::ClientErrorKind::{Rejected, Unsupported};
 use keyquake_workloads::{Client, Completion};
 use tonic::Status;
 use tonic::transport::Channel;
@@ -115,6 +115,6 @@ async fn write(
     Ok(match response.success {
         true => Completion::Ok(Action::Write { key, value }),
         // The protocol does not define this response, so the outcome is unknown.
-        false => Completion::Info(MalformedResponse.with("RawPut returned success=false")),
+        false => Completion::Info(Rejected("unexpected").with("RawPut returned success=false")),
     })
 }

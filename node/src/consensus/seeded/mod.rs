@@ -59,12 +59,12 @@ impl Seeded {
         }
     }
 
-    /// For `votes-rarely`: records the leader of the current term.
+    /// Records the leader, for the bugs in elections.
     pub(super) fn note_leader(&mut self, node: &RawNode<RaftLog>) {
         self.last_election.note(node);
     }
 
-    /// For `votes-rarely`: returns true if an incoming or outgoing message should be dropped.
+    /// Returns whether a bug in elections drops an incoming or outgoing message.
     pub(super) fn drops(&self, message: &Message) -> bool {
         self.last_election.drops(message)
     }
