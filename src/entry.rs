@@ -7,7 +7,7 @@
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use keyquake_runner::Elsewhere;
+use keyquake_runner::OtherNamespace;
 use keyquake_trials::clock;
 use nix::sys::signal::{SigHandler, Signal, signal};
 
@@ -19,7 +19,7 @@ pub use keyquake_trials::clock::Clock;
 ///
 /// # Panics
 /// If it is called twice in one process.
-pub fn main_with(runner: Arc<dyn Elsewhere>, clock: Arc<dyn Clock>) -> ExitCode {
+pub fn main_with(runner: Arc<dyn OtherNamespace>, clock: Arc<dyn Clock>) -> ExitCode {
     keyquake_trials::runner::install(runner);
     clock::install(clock);
     main()
@@ -91,7 +91,9 @@ pub fn main() -> ExitCode {
         Command::ManPages(args) => commands::install::man_pages(&args),
         // These variants exist only for the help text. Both commands were handled above.
         Command::Node | Command::Agent => {
-            unreachable!("the commands `node` and `agent` are handled before clap parses the arguments")
+            unreachable!(
+                "the commands `node` and `agent` are handled before clap parses the arguments"
+            )
         }
     };
     exit::exit_code(outcome)

@@ -27,7 +27,7 @@ pub use keyquake_cluster::{NetworkKind, allow_own_networks, can_lose_power, ente
 pub use keyquake_docker::ImageSource;
 pub use keyquake_plan::{self as plan, Plan, Programs, names};
 pub use keyquake_runner::{
-    Elsewhere, ExactRuns, Observer, RunError, RunErrorKind, RunOptions, RunState, StepChange,
+    ExactRuns, Observer, OtherNamespace, RunError, RunErrorKind, RunOptions, RunState, StepChange,
     StepEvent, StopToken, exact, heal, host, journal_dir, run, with_causes,
 };
 

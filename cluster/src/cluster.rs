@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Mutex;
 
-use crate::cgroup::Allowance;
+use crate::cgroup::NodeResources;
 use crate::disk::{
     Disk, DiskError, DiskFailure, DiskStep, Disks, HeldStep, Loss, Lost, StepPattern,
 };
@@ -22,7 +22,7 @@ use crate::runtime::{Running, Runtime, RuntimeError};
 use crate::spec::NodeSpec;
 use crate::status::{Ending, NodeStatus};
 
-use clocks::LastingChange;
+use clocks::ActiveClockChange;
 pub use freeze::FrozenNode;
 
 #[derive(Debug, thiserror::Error)]
@@ -35,9 +35,7 @@ pub enum ClusterError {
     Journal(#[from] JournalError),
     #[error(transparent)]
     Disk(#[from] DiskError),
-    #[error(
-        "node specs must be at positions 0, 1, 2, … of a network of the same size: {0}"
-    )]
+    #[error("node specs must be at positions 0, 1, 2, … of a network of the same size: {0}")]
     Specs(String),
     #[error("failed to write the heal journal: keyquake is shutting down")]
     Ending,
@@ -63,7 +61,7 @@ struct Node {
     /// When the node's last process exited.
     ended: Option<Instant>,
     /// The active clock change, if any.
-    clocks: Option<LastingChange>,
+    clocks: Option<ActiveClockChange>,
 }
 
 impl Cluster {
@@ -299,7 +297,7 @@ impl Cluster {
         Ok(self.runtime.limit_memory(&node.spec.id, bytes).await?)
     }
 
-    pub async fn allowance(&self, node: u16) -> Result<Allowance, ClusterError> {
+    pub async fn allowance(&self, node: u16) -> Result<NodeResources, ClusterError> {
         Ok(self.runtime.allowance(self.id(node)).await?)
     }
 

@@ -160,7 +160,7 @@ fn heal_run(
     };
     match contents.owner.state(here) {
         OwnerState::Alive => report.live.push(run.to_owned()),
-        OwnerState::Elsewhere => report.left_alone.push(format!(
+        OwnerState::OtherNamespace => report.left_alone.push(format!(
             "{}: the run belongs to another container or PID namespace; run `keyquake heal` there, or remove the \
              file once that container is gone",
             path.display()
@@ -191,7 +191,7 @@ fn undo_all(
             Undo::Process { node } => nodes.push(node),
             Undo::Cgroup { path } => groups.push(path),
             Undo::Disks { folder } => disks.push(folder),
-            other => undo_elsewhere(&contents.marker, &other, undoers, &mut healed),
+            other => delegate_undo(&contents.marker, &other, undoers, &mut healed),
         }
     }
     for (number, text) in &contents.unreadable {
@@ -229,9 +229,10 @@ fn undo_all(
         && let Err(error) = fs::remove_file(path)
         && error.kind() != io::ErrorKind::NotFound
     {
-        healed
-            .failed
-            .push(format!("failed to remove the journal {}: {error}", path.display()));
+        healed.failed.push(format!(
+            "failed to remove the journal {}: {error}",
+            path.display()
+        ));
     }
     Ok(healed)
 }
@@ -251,7 +252,7 @@ fn remove_group(path: &Path, marker: &str, healed: &mut HealedRun) {
 }
 
 /// Passes an undo entry to the crate that handles it.
-fn undo_elsewhere(marker: &str, what: &Undo, undoers: &[&dyn Undoer], healed: &mut HealedRun) {
+fn delegate_undo(marker: &str, what: &Undo, undoers: &[&dyn Undoer], healed: &mut HealedRun) {
     let answer = undoers
         .iter()
         .find_map(|undoer| undoer.undo(marker, what))

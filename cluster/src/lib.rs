@@ -29,12 +29,12 @@ mod runtime;
 mod spec;
 mod status;
 
-pub use answers::{AnswerCounts, AnswerProxy, WithheldAnswers};
-pub use cgroup::{Allowance, CgroupError, Groups};
+pub use answers::{ResponseCounts, ResponseProxy, WithheldResponses};
+pub use cgroup::{CgroupError, Groups, NodeResources};
 pub use cluster::{Cluster, ClusterError, FrozenNode};
 pub use disk::{
     Disk, DiskError, DiskFailure, DiskFill, DiskKind, DiskStep, Disks, FailureKind, FileEvent,
-    FileSystem, HeldStep, Loss, Lost, NodeFolders, StepPattern,
+    FileSystem, HeldStep, Loss, Lost, NodeDirs, StepPattern,
 };
 pub use heal::{HealReport, HealedRun, heal};
 pub use lossy_switch::{Affected, Diversion, Impairment, LinkCounts, PacketSwitch, check_devices};
@@ -49,8 +49,8 @@ pub use process_clock::{
     ClockChange, ClockError, ClockReading, ClockReadings, check_possible as check_clocks,
 };
 pub use runtime::{
-    ClockOrder, ClockState, EFFECT_SECONDS, LINE_BYTES_MAX, LogTail, NodeLog, ProcessRuntime,
-    Running, Runtime, RuntimeError, check_directory, done_by, order_clocks_of_others,
+    ClockCommand, ClockState, EFFECT_SECONDS, LINE_BYTES_MAX, LogTail, NodeLog, ProcessRuntime,
+    Running, Runtime, RuntimeError, check_directory, control_clocks_of_others, done_by,
 };
 pub use spec::{Launch, LaunchFile, NodeAddresses, NodeSpec, node_name};
 pub use status::{Ending, NodeStatus};

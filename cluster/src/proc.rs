@@ -64,7 +64,7 @@ fn parse_stat(text: &str) -> Option<Stat> {
 }
 
 /// Returns whether a process has exited, even if it has not been reaped yet.
-pub(crate) fn has_ended(pid: u32) -> bool {
+pub(crate) fn has_exited(pid: u32) -> bool {
     stat(&format!("/proc/{pid}/stat")).map_or(true, |stat| matches!(stat.state, 'Z' | 'X'))
 }
 

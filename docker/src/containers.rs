@@ -134,7 +134,8 @@ async fn make(
     labels: &RunLabels,
     sockets: &Path,
 ) -> Result<ClusterParts, DockerError> {
-    fs::create_dir_all(sockets).map_err(io(|| format!("create the directory {}", sockets.display())))?;
+    fs::create_dir_all(sockets)
+        .map_err(io(|| format!("create the directory {}", sockets.display())))?;
     let name = labels.name("net");
     let at = |host: u32| Ipv4Addr::from(u32::from(run.subnet) + host);
     // Use the same layout as with namespaces: nodes start at .1, and the host's end of the bridge is last.

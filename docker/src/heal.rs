@@ -15,7 +15,7 @@ use crate::labels::MARKER;
 /// request that the suite sent just before it died. An idle engine creates a network in about 0.1 s.
 const QUIET: Duration = Duration::from_secs(3);
 /// The interval at which the engine is polled.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long removed containers may take to disappear.
 const GONE_WITHIN: Duration = Duration::from_secs(10);
 
@@ -58,7 +58,7 @@ async fn remove_network(
             Ok(()) => return Ok(undone),
             Err(error) if Instant::now() > deadline => return Err(error),
             Err(_) => {
-                tokio::time::sleep(LOOK_AGAIN).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
                 undone.extend(remove_containers(engine, marker).await?);
             }
         }
@@ -101,7 +101,7 @@ async fn remove_containers(engine: &Engine, marker: &str) -> Result<Vec<String>,
         match refusal {
             Some(error) if Instant::now() > deadline => return Err(error),
             // A container that was still being created may have joined a pause container's network.
-            Some(_) => tokio::time::sleep(LOOK_AGAIN).await,
+            Some(_) => tokio::time::sleep(POLL_INTERVAL).await,
             None => {}
         }
     }
@@ -132,7 +132,7 @@ fn undo(marker: &str, engine: &str, sockets: &Path) -> Result<Vec<String>, Docke
         let mut undone = remove(&engine, marker, sockets).await?;
         let mut quiet = Instant::now();
         while quiet.elapsed() < QUIET {
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let late = remove(&engine, marker, sockets).await?;
             if !late.is_empty() {
                 undone.extend(late);

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use keyquake_cluster::{
-    AnswerCounts, Diversion, LinkRule, Links, Matrix, NetworkError, PacketSwitch, ProbeSocket,
-    Prober, Wiring, WithheldAnswers, node_name, probe,
+    Diversion, LinkRule, Links, Matrix, NetworkError, PacketSwitch, ProbeSocket, Prober,
+    ResponseCounts, Wiring, WithheldResponses, node_name, probe,
 };
 use tokio::sync::Mutex;
 
@@ -159,13 +159,13 @@ impl Links for ContainerLinks {
     async fn withhold_answers(
         &self,
         index: u16,
-        answers: Option<WithheldAnswers>,
+        answers: Option<WithheldResponses>,
     ) -> Result<(), NetworkError> {
         let withheld = self.agent(index)?.withhold(answers).await;
         withheld.map_err(withholding)
     }
 
-    async fn answer_counts(&self, index: u16) -> Result<AnswerCounts, NetworkError> {
+    async fn answer_counts(&self, index: u16) -> Result<ResponseCounts, NetworkError> {
         self.agent(index)?.withheld().await.map_err(withholding)
     }
 

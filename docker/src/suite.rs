@@ -49,7 +49,7 @@ impl Engine {
             });
         }
         let missing = [
-            (self.facts.limits_processor, "CPU time"),
+            (self.facts.limits_cpu, "CPU time"),
             (self.facts.limits_memory, "memory"),
         ];
         match missing.iter().find(|(has, _)| limits && !has) {

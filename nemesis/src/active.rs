@@ -38,7 +38,7 @@ impl ActiveFaults {
     }
 
     /// Checks whether the fault with this schedule index has started.
-    pub fn was_begun(&self, fault: u32) -> bool {
+    pub fn has_started(&self, fault: u32) -> bool {
         self.shown().begun.contains(&fault)
     }
 

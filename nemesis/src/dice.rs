@@ -11,9 +11,9 @@ const STEP: u64 = 100;
 
 /// A seeded RNG whose output never changes between versions.
 #[derive(Clone)]
-pub struct Dice(ChaCha8Rng);
+pub struct SeededRng(ChaCha8Rng);
 
-impl Dice {
+impl SeededRng {
     /// Creates an RNG. `key` identifies its purpose, so that different kinds of schedule use independent numbers. The
     /// seed replaces bytes 17 to 24 of the key.
     pub fn new(mut key: [u8; 32], seed: u64) -> Self {

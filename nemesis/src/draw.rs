@@ -1,10 +1,10 @@
 //! Generates a schedule of consecutive faults from a seed.
 //!
-//! The same inputs always produce the same schedule (see [`Dice`]).
+//! The same inputs always produce the same schedule (see [`SeededRng`]).
 
 use std::time::Duration;
 
-use crate::dice::Dice;
+use crate::dice::SeededRng;
 use crate::faults::FAULTS;
 use crate::kind::FaultKind;
 use crate::planned::PlannedFault;
@@ -15,10 +15,10 @@ const FIRST_AT: (u64, u64) = (1_800, 2_400);
 /// The range of fault durations.
 pub const HOLD: (u64, u64) = (1_500, 3_500);
 /// The range of fault-free periods between two faults.
-pub const CALM: (u64, u64) = (1_000, 2_000);
+pub const FAULT_GAP: (u64, u64) = (1_000, 2_000);
 /// The bounds of the recovery period after the last fault. It is 2 s in a short run, 6 s in a 30 s run, and never
 /// more than 15 s.
-const CALM_AT_END: (u64, u64) = (2_000, 15_000);
+const FINAL_RECOVERY: (u64, u64) = (2_000, 15_000);
 /// Two fifths of a run's duration beyond this threshold are reserved for recovery.
 const SHORT: u64 = 15_000;
 
@@ -26,13 +26,13 @@ const SHORT: u64 = 15_000;
 pub fn last_heal(duration: Duration) -> u64 {
     let whole = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let calm = whole.saturating_sub(SHORT) / 5 * 2;
-    whole.saturating_sub(calm.clamp(CALM_AT_END.0, CALM_AT_END.1))
+    whole.saturating_sub(calm.clamp(FINAL_RECOVERY.0, FINAL_RECOVERY.1))
 }
 
 /// Returns the duration of a run whose last fault is healed at this time. This is the inverse of [`last_heal`].
 fn time_until(last_heal: u64) -> u64 {
     let between = last_heal.saturating_sub(SHORT / 5 * 2).div_ceil(3) * 5;
-    between.clamp(last_heal + CALM_AT_END.0, last_heal + CALM_AT_END.1)
+    between.clamp(last_heal + FINAL_RECOVERY.0, last_heal + FINAL_RECOVERY.1)
 }
 
 /// Generates the schedule for a run of `duration` on `nodes` nodes: consecutive faults, with each enabled kind
@@ -51,7 +51,7 @@ pub fn draw(
     if kinds.is_empty() {
         return schedule;
     }
-    let mut dice = Dice::new(*b"keyquake nemesis ________ plan 1", seed);
+    let mut dice = SeededRng::new(*b"keyquake nemesis ________ plan 1", seed);
     let end = last_heal(duration);
     let mut at = dice.between(FIRST_AT);
     let lower = seed & u64::from(u32::MAX);
@@ -71,14 +71,14 @@ pub fn draw(
         let target = target(&mut dice, kind, nodes);
         let hold = dice.between(HOLD).min(end - at);
         schedule.push(PlannedFault::drawn(&mut dice, at, hold, kind, target));
-        at += hold + dice.between(CALM);
+        at += hold + dice.between(FAULT_GAP);
     }
     schedule
 }
 
 /// Returns the run duration in which every seed schedules each of `kinds` fault kinds once.
 pub fn time_for(kinds: u64) -> Duration {
-    let before_the_last = kinds.saturating_sub(1) * (HOLD.1 + CALM.1);
+    let before_the_last = kinds.saturating_sub(1) * (HOLD.1 + FAULT_GAP.1);
     Duration::from_millis(time_until(FIRST_AT.1 + before_the_last + HOLD.0))
 }
 
@@ -90,7 +90,7 @@ pub fn possible(nodes: u16, enabled: &[&'static FaultKind]) -> Vec<&'static Faul
 }
 
 /// Picks a random target for a fault.
-pub fn target(dice: &mut Dice, kind: &FaultKind, nodes: u16) -> Target {
+pub fn target(dice: &mut SeededRng, kind: &FaultKind, nodes: u16) -> Target {
     let order = dice.shuffled(&(0..nodes).collect::<Vec<_>>());
     (kind.draw_target)(dice, order)
 }

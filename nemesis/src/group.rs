@@ -14,12 +14,12 @@ use crate::trigger::Trigger;
 /// The groups of a schedule. They are computed in one pass, because a schedule that lasts weeks has about 100,000
 /// entries.
 pub(crate) struct Groups {
-    places: Vec<EntryPlace>,
+    places: Vec<GroupedEntry>,
 }
 
 /// An entry's relation to its group.
 #[derive(Clone, Copy)]
-struct EntryPlace {
+struct GroupedEntry {
     /// The entry with `at` that starts the group, or `None` for triggers before the first `at`.
     anchor: Option<usize>,
     /// When the group starts, if no earlier entry is delayed.
@@ -51,7 +51,7 @@ impl Groups {
                     call = calls.iter().find(|(call, _)| Some(*call) == hit);
                 }
             }
-            places.push(EntryPlace {
+            places.push(GroupedEntry {
                 anchor,
                 begins,
                 ends: begins + waits + planned.hold,
@@ -131,7 +131,7 @@ struct ResourceHold {
 }
 
 impl<'a> ActiveEntries<'a> {
-    pub(crate) fn at_the_beginning(schedule: &'a [PlannedFault], groups: &'a Groups) -> Self {
+    pub(crate) fn at_schedule_start(schedule: &'a [PlannedFault], groups: &'a Groups) -> Self {
         Self {
             schedule,
             groups,
@@ -269,7 +269,7 @@ mod tests {
     fn tracks_only_active_entries() {
         let schedule = long(3_000);
         let groups = Groups::of(&schedule);
-        let mut active = ActiveEntries::at_the_beginning(&schedule, &groups);
+        let mut active = ActiveEntries::at_schedule_start(&schedule, &groups);
         for number in 0..schedule.len() {
             active.next(number).unwrap();
             assert!(active.certain.len() <= 3, "at {number}");
@@ -281,7 +281,7 @@ mod tests {
         let mut schedule = long(9);
         schedule[8].target = Target::All;
         let groups = Groups::of(&schedule);
-        let mut active = ActiveEntries::at_the_beginning(&schedule, &groups);
+        let mut active = ActiveEntries::at_schedule_start(&schedule, &groups);
         let refused = (0..9)
             .map(|number| active.next(number))
             .find_map(Result::err);

@@ -169,6 +169,9 @@ mod tests {
         unsent.over();
         assert_eq!(unsent.reach(AFTER).await.unwrap_err(), "it was never sent");
         assert!(unsent.was_sent().await.is_err());
-        assert!(flight.was_sent().await.is_ok(), "the first send is remembered");
+        assert!(
+            flight.was_sent().await.is_ok(),
+            "the first send is remembered"
+        );
     }
 }

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
 
-use crate::dice::Dice;
+use crate::dice::SeededRng;
 use crate::target::{Target, Targets};
 
 #[derive(Clone, Copy, Serialize)]
@@ -53,7 +53,7 @@ pub struct FaultKind {
     pub isolates: Option<Isolation>,
     /// Whether the fault always terminates its nodes' processes.
     #[serde(skip)]
-    pub ends_nodes: bool,
+    pub terminates_nodes: bool,
     /// Checks whether the fault explains this exit status of one of its nodes.
     #[serde(skip)]
     pub explains: fn(Ending) -> bool,
@@ -62,10 +62,10 @@ pub struct FaultKind {
     pub targets: Targets,
     /// Picks a random target, given the nodes in random order.
     #[serde(skip)]
-    pub draw_target: fn(&mut Dice, Vec<u16>) -> Target,
+    pub draw_target: fn(&mut SeededRng, Vec<u16>) -> Target,
     /// Generates the kind-specific fields for this target.
     #[serde(skip)]
-    pub draw_details: fn(&mut Dice, &Target) -> Table,
+    pub draw_details: fn(&mut SeededRng, &Target) -> Table,
     /// The kind-specific fields of a plan entry, in the order in which they are serialized.
     #[serde(skip)]
     pub fields: &'static [Field],
@@ -107,10 +107,10 @@ impl FaultKind {
         only_by_name: false,
         holds_nodes: true,
         isolates: None,
-        ends_nodes: false,
+        terminates_nodes: false,
         explains: |_| false,
         targets: Targets::NODES,
-        draw_target: Dice::one_node,
+        draw_target: SeededRng::one_node,
         draw_details: |_, _| Table::new(),
         fields: &[],
         describe: |_| Ok(String::new()),
@@ -138,7 +138,7 @@ impl FaultKind {
         kinds
     }
 
-    pub fn may_end_nodes(&self) -> bool {
+    pub fn may_terminate_nodes(&self) -> bool {
         (self.explains)(Ending::Unknown)
     }
 
@@ -146,7 +146,9 @@ impl FaultKind {
     pub(crate) fn check_target(&self, target: &Target) -> Result<(), String> {
         if !(self.targets.fits)(target) {
             let all = self.targets.all;
-            return Err(format!("the target of `{self}` must be {all}, not `{target}`"));
+            return Err(format!(
+                "the target of `{self}` must be {all}, not `{target}`"
+            ));
         }
         let mut named = target.named();
         named.sort_unstable();
@@ -169,7 +171,9 @@ impl FaultKind {
         match (self.targets.left_out, missing) {
             (Some(place), Some(node)) => {
                 let name = node_name(node);
-                Err(format!("{name} is {place}; the target must include every node"))
+                Err(format!(
+                    "{name} is {place}; the target must include every node"
+                ))
             }
             _ => Ok(()),
         }
@@ -236,12 +240,12 @@ mod tests {
             let ending = FAULTS.iter().filter(|kind| ends(kind));
             ending.map(|kind| kind.name).collect::<Vec<_>>()
         };
-        let always = names(|kind| kind.ends_nodes);
+        let always = names(|kind| kind.terminates_nodes);
         assert_eq!(
             always,
             ["kill", "restart", "crash-loop", "power-loss", "bit-flip"]
         );
-        let mut may = names(FaultKind::may_end_nodes);
+        let mut may = names(FaultKind::may_terminate_nodes);
         may.retain(|kind| !always.contains(kind));
         assert_eq!(may, ["memory-limit", "full-disk", "disk-error"]);
     }

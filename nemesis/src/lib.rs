@@ -28,7 +28,7 @@ mod until;
 
 pub use active::{ActiveFault, ActiveFaults};
 pub use catalogue::{CallKind, Catalogue, UnknownFault};
-pub use dice::Dice;
+pub use dice::SeededRng;
 pub use fault::{
     Context, Fault, HEAL_WITHIN, Health, LeaderFinder, NO_LOG_LINE, NoOperator, Supervisor,
     exit_log_line,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use toml::Table;
 
-use crate::dice::Dice;
+use crate::dice::SeededRng;
 use crate::kind::FaultKind;
 use crate::target::Target;
 use crate::trigger::{Trigger, When};
@@ -46,7 +46,7 @@ impl PlannedFault {
 
     /// Like [`PlannedFault::held`], but with randomly generated details.
     pub fn drawn(
-        dice: &mut Dice,
+        dice: &mut SeededRng,
         at: u64,
         hold: u64,
         kind: &'static FaultKind,
@@ -91,6 +91,6 @@ impl PlannedFault {
     /// Checks whether the fault terminates a node when it performs a given file operation.
     pub(crate) fn crashes_at_file(&self) -> bool {
         let at_file = |when: &When| matches!(when.trigger, Trigger::File { .. });
-        self.kind.ends_nodes && self.when.as_ref().is_some_and(at_file)
+        self.kind.terminates_nodes && self.when.as_ref().is_some_and(at_file)
     }
 }

@@ -57,7 +57,7 @@ pub struct Targets {
     /// If the target must list every node, the phrase that describes an omitted node in error messages.
     pub left_out: Option<&'static str>,
     /// Whether the target defaults to the leader.
-    pub leader_if_unsaid: bool,
+    pub defaults_to_leader: bool,
     /// Whether a node can be in several groups.
     pub may_overlap: bool,
 }
@@ -68,7 +68,7 @@ impl Targets {
         fits: |target| !matches!(target, Target::Groups(_) | Target::Cuts(_)),
         all: "\"leader\", \"follower\", \"all\" or nodes (\"n2\", [\"n1\", \"n2\"])",
         left_out: None,
-        leader_if_unsaid: false,
+        defaults_to_leader: false,
         may_overlap: false,
     };
 
@@ -141,7 +141,9 @@ fn list(items: Vec<Item>) -> Result<Target, String> {
     }
     match (words.is_empty(), groups.is_empty()) {
         (true, true) => Err("the list of targets is empty".into()),
-        (false, false) => Err("a list of targets must contain either groups or names, not both".into()),
+        (false, false) => {
+            Err("a list of targets must contain either groups or names, not both".into())
+        }
         (true, false) => Ok(Target::Groups(groups)),
         (false, true) if words.iter().any(|word| word.contains("->")) => Ok(Target::Cuts(
             words

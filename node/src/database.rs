@@ -159,7 +159,10 @@ mod tests {
         let unfinished = path.with_extension(UNFINISHED);
         fs::create_dir_all(&unfinished).expect("create directory");
         fs::write(unfinished.join("version"), "").expect("a file");
-        assert!(open(&unfinished).is_err(), "fjall should reject a partially created database");
+        assert!(
+            open(&unfinished).is_err(),
+            "fjall should reject a partially created database"
+        );
         let (database, rows) = open_or_make(&path).expect("a database");
         rows.insert("a", "1").expect("a row");
         drop((database, rows));

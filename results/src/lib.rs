@@ -1,6 +1,6 @@
 //! The run store and its reports.
 //!
-//! Each run is a directory. [`Runs`] creates, finds and lists runs, and [`RunFolder`] reads and writes the files of
+//! Each run is a directory. [`Runs`] creates, finds and lists runs, and [`RunDir`] reads and writes the files of
 //! one run. [`Report`] turns a history and its verdict into an HTML page, a JUnit file and a terminal summary.
 
 #![allow(
@@ -25,7 +25,7 @@ pub use run_info::{
     RUN_FORMAT, RunInfo,
 };
 pub use store::{
-    DATA, DISK_STEPS_FORMAT, DiskSteps, ListedRun, RecordedStep, RunFolder, RunInUse, Runs,
-    StoreError, StoredCertificate, VERDICT_FORMAT, digest, digest_file, know_digest,
-    repeat_command, shell_word,
+    DATA, DISK_STEPS_FORMAT, DiskSteps, ListedRun, RecordedStep, RunDir, RunInUse, Runs,
+    StoreError, StoredCertificate, VERDICT_FORMAT, cache_digest, digest, digest_file,
+    repeat_command, shell_quote,
 };

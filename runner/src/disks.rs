@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::anyhow;
 use keyquake_cluster::journal::Journal;
-use keyquake_cluster::{DiskKind, Disks, NodeFolders, NodeSpec};
+use keyquake_cluster::{DiskKind, Disks, NodeDirs, NodeSpec};
 use keyquake_plan::{DiskSize, Plan};
 
 /// The extension of the folder with a node's sidecar.
@@ -25,7 +25,7 @@ pub async fn make(
     if kind.bytes.is_none() && !kind.has_power {
         return Ok(None);
     }
-    let nodes = specs.iter().map(|spec| NodeFolders {
+    let nodes = specs.iter().map(|spec| NodeDirs {
         node: spec.id.clone(),
         data: spec.data_dir.clone(),
         keys: spec.data_dir.with_extension(KEYS),

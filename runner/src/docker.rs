@@ -29,7 +29,7 @@ impl Docker {
         let engine = Engine::find().await?;
         engine.check_fit(plan.needs_groups()).await?;
         // Containers are traced by their agents, with the rights that this takes.
-        if let Err(error @ ClockError::Processor(_)) = check_clocks()
+        if let Err(error @ ClockError::UnsupportedArch(_)) = check_clocks()
             && plan.needs_clocks()
         {
             let cause =

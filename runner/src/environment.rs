@@ -12,7 +12,7 @@ use keyquake_cluster::{
 };
 use keyquake_operator::Operator;
 use keyquake_plan::{Encryption, Plan};
-use keyquake_results::{PhaseTiming, RunFolder, RunInUse, RunInfo, Runs, counted};
+use keyquake_results::{PhaseTiming, RunDir, RunInUse, RunInfo, Runs, counted};
 use keyquake_systems::{System, SystemOptions, system_of};
 use keyquake_workloads::Recorder;
 
@@ -32,7 +32,7 @@ const GRACE: Duration = Duration::from_millis(500);
 /// A run that is set up: folder, journal, store. The cluster comes with [`Environment::start_cluster`].
 pub struct Environment {
     pub plan: Plan,
-    pub folder: RunFolder,
+    pub folder: RunDir,
     in_use: RunInUse,
     pub info: RunInfo,
     pub system: Arc<dyn System>,
@@ -61,7 +61,7 @@ pub struct Environment {
 
 /// A run between the end of its cluster and its verdict.
 pub struct EndedRun {
-    pub folder: RunFolder,
+    pub folder: RunDir,
     pub info: RunInfo,
     /// When its last phase ended.
     pub since: Instant,

@@ -25,7 +25,7 @@ pub enum RunErrorKind {
     /// The plan can't be run, or not with these programs: no machine would do.
     Plan,
     /// The machine lacks or refuses something that the plan needs.
-    Machine,
+    HostCapabilities,
     /// The cluster did not serve in time, though its nodes ran: a machine with less to do may help.
     TooSlow,
     /// A node ended while the cluster was started.
@@ -77,7 +77,7 @@ fn kind_of(cause: &anyhow::Error) -> RunErrorKind {
     let store = cause.downcast_ref().map(|error| match error {
         Store::NotReady { .. } | Store::NoLeader(_) => RunErrorKind::TooSlow,
         Store::Io { .. } | Store::PortTaken { .. } | Store::NoFreePorts { .. } => {
-            RunErrorKind::Machine
+            RunErrorKind::HostCapabilities
         }
         _ => RunErrorKind::Plan,
     });
@@ -86,7 +86,7 @@ fn kind_of(cause: &anyhow::Error) -> RunErrorKind {
     store.unwrap_or(match (is_plan, is_slow) {
         (true, _) => RunErrorKind::Plan,
         (_, true) => RunErrorKind::TooSlow,
-        _ => RunErrorKind::Machine,
+        _ => RunErrorKind::HostCapabilities,
     })
 }
 
@@ -136,6 +136,9 @@ mod tests {
         assert_eq!(kind(RunError::plan(no_leader()).into()), RunErrorKind::Plan);
         let image = DockerError::NoImage("x".to_owned());
         assert_eq!(kind(image.into()), RunErrorKind::Plan);
-        assert_eq!(kind(anyhow!("no space left")), RunErrorKind::Machine);
+        assert_eq!(
+            kind(anyhow!("no space left")),
+            RunErrorKind::HostCapabilities
+        );
     }
 }

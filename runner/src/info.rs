@@ -9,14 +9,14 @@ use keyquake_cluster::{NetworkKind, NodeSpec};
 use keyquake_docker::ImageSource;
 use keyquake_plan::{Plan, Programs, RuntimeName};
 use keyquake_results::{
-    BinaryInfo, HostInfo, NetworkInfo, NodeInfo, RUN_FORMAT, RunFolder, RunInfo, digest_file,
-    shell_word,
+    BinaryInfo, HostInfo, NetworkInfo, NodeInfo, RUN_FORMAT, RunDir, RunInfo, digest_file,
+    shell_quote,
 };
 
 /// Everything but programs and images.
 pub fn run_info(
     plan: &Plan,
-    folder: &RunFolder,
+    folder: &RunDir,
     specs: &[NodeSpec],
     network: &NetworkKind,
     programs: &Programs,
@@ -100,7 +100,7 @@ pub fn binaries(
 }
 
 /// The plan as executed and the programs are the whole input of a run.
-fn repeat_command(folder: &RunFolder, programs: &Programs) -> String {
+fn repeat_command(folder: &RunDir, programs: &Programs) -> String {
     keyquake_results::repeat_command(&folder.plan(), &program_words(programs))
 }
 
@@ -120,7 +120,7 @@ pub fn program_words(programs: &Programs) -> String {
             named.push(word);
             word = named;
         }
-        format!("{option} {}", shell_word(&word))
+        format!("{option} {}", shell_quote(&word))
     });
     let words: Vec<_> = words.collect();
     words.join(" ")

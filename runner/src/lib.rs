@@ -124,7 +124,7 @@ pub(crate) fn record(plan: &Plan, options: &RunOptions) -> Result<EndedRun, RunE
 
 fn judge(plan: &Plan, ended: EndedRun) -> anyhow::Result<JudgedRun> {
     // Stores fill their logs with zeros before they write them. What can't be made smaller stays as it is.
-    let _ = keyquake_audit::dig_holes(&ended.folder.nodes());
+    let _ = keyquake_audit::punch_holes(&ended.folder.nodes());
     let _in_use = ended.in_use;
     StoredRun::new(ended.folder, plan.clone())?.judge_and_store(ended.info, Some(ended.since))
 }

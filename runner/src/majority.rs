@@ -66,7 +66,7 @@ impl RunningCluster {
         let to_come = steps.filter(move |(number, planned)| {
             let named = planned.target.named();
             let is_active = active.iter().any(|fault| fault.fault == *number);
-            (is_active || !self.active.was_begun(*number))
+            (is_active || !self.active.has_started(*number))
                 && planned.kind == &ROLL
                 && (named.is_empty() || named.contains(&node))
         });
@@ -75,7 +75,7 @@ impl RunningCluster {
 
     fn describe(&self, lost: &BTreeMap<u16, LostNode>) -> String {
         let untried =
-            (0..self.plan.faults.len() as u32).filter(|fault| !self.active.was_begun(*fault));
+            (0..self.plan.faults.len() as u32).filter(|fault| !self.active.has_started(*fault));
         format!(
             "no majority can come back: {}; {} of {} faults and steps were not tried",
             causes(lost, &self.plan.faults, |node| self

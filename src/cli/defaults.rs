@@ -89,8 +89,8 @@ impl Defaults {
                 folder
             };
             let defaults = Defaults::parse(&text, base);
-            let mut defaults = defaults
-                .with_context(|| format!("invalid defaults in {}", path.display()))?;
+            let mut defaults =
+                defaults.with_context(|| format!("invalid defaults in {}", path.display()))?;
             defaults.origin = Some(Origin { path, text });
             return Ok(defaults);
         }
@@ -155,7 +155,9 @@ impl Defaults {
             let mut lines = origin.text.lines();
             let line = 1 + lines.position(|line| line.trim_start().starts_with(name))?;
             let (values, path) = (values.join(", "), origin.path.display());
-            Some(format!("`{name}` is set to {values} on line {line} of {path}"))
+            Some(format!(
+                "`{name}` is set to {values} on line {line} of {path}"
+            ))
         };
         named.filter_map(line).collect()
     }

@@ -36,7 +36,8 @@ pub fn with_grouped_help(command: Command) -> Command {
         }
     }
     template += &format!("\n{header}Options:{header:#}\n");
-    template += "{options}\n\nRun `keyquake help COMMAND` for the options of a command.{after-help}";
+    template +=
+        "{options}\n\nRun `keyquake help COMMAND` for the options of a command.{after-help}";
     command.help_template(template)
 }
 

@@ -297,7 +297,12 @@ pub struct HistoryArgs {
     #[arg(long, value_name = "FILE", requires = "model")]
     pub certificate: Option<PathBuf>,
     /// Write an SVG diagram of the counterexample to this file
-    #[arg(long = "diagram", alias = "picture", value_name = "FILE", requires = "model")]
+    #[arg(
+        long = "diagram",
+        alias = "picture",
+        value_name = "FILE",
+        requires = "model"
+    )]
     pub picture: Option<PathBuf>,
     /// Export the history to this file, as JSON if its name ends in .json and as EDN otherwise; given a directory,
     /// write one file per register

@@ -128,8 +128,9 @@ fn timestamp(text: &str) -> Result<Timestamp, String> {
     }
     let day = text.parse::<Date>().map(|day| day.at(0, 0, 0, 0));
     let time = text.parse::<DateTime>().or(day);
-    let time = time
-        .map_err(|_| "expected a date (2027-03-01), a time (2027-03-01T22:00), or a duration (7d)")?;
+    let time = time.map_err(
+        |_| "expected a date (2027-03-01), a time (2027-03-01T22:00), or a duration (7d)",
+    )?;
     let zoned = time.to_zoned_datetime(TimeZone::system());
     zoned
         .map(|zoned| zoned.timestamp())

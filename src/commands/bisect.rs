@@ -1,7 +1,7 @@
 //! `keyquake bisect`: finds the build that introduced a finding, or the build that fixed it.
 
 use anyhow::{anyhow, ensure};
-use keyquake_campaigns::repeat::bisect::{Beginning, SURE};
+use keyquake_campaigns::repeat::bisect::{Bisection, SURE};
 use keyquake_campaigns::repeat::hints::hints;
 use keyquake_campaigns::repeat::kept_plan::run_all_on;
 use keyquake_campaigns::repeat::rate::Tally;
@@ -46,8 +46,9 @@ pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
     let last = builds.len() - 1;
     if !try_build(&mut session, args, &mut builds[last], FIRST)? {
         let name = &builds[last].name;
-        let error =
-            anyhow!("failed to build {name}, which must reproduce the finding; see the output of --build above");
+        let error = anyhow!(
+            "failed to build {name}, which must reproduce the finding; see the output of --build above"
+        );
         session.close(false)?;
         return Err(input(error));
     }
@@ -65,7 +66,7 @@ pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
         return Err(Failure::Suite(error));
     }
     let (first, probability) = loop {
-        let mut beginning = Beginning::among(builds.len(), FIRST);
+        let mut beginning = Bisection::among(builds.len(), FIRST);
         for (at, build) in builds.iter().enumerate() {
             beginning.learn(at, build.tally);
         }
@@ -106,7 +107,10 @@ fn try_build(
         run_all_on(&mut plan, &build.name);
     }
     build.tally += session.trials.run_times(&plan, trials)?;
-    say(format_args!("{}: reproduced in {}", build.name, build.tally));
+    say(format_args!(
+        "{}: reproduced in {}",
+        build.name, build.tally
+    ));
     Ok(true)
 }
 

@@ -11,11 +11,11 @@ use keyquake_campaigns::campaign::fixed::{FixedTrial, FixedTrials, fixed_trials}
 use keyquake_campaigns::campaign::lacks::CampaignNotes;
 use keyquake_campaigns::campaign::named::Untried;
 use keyquake_campaigns::campaign::new_findings::NewFindings;
-use keyquake_campaigns::campaign::nightly::{AROUND, Nightly};
+use keyquake_campaigns::campaign::nightly::{CampaignQueue, TRIAL_OVERHEAD};
 use keyquake_campaigns::campaign::on_new::OnNew;
 use keyquake_campaigns::campaign::page;
-use keyquake_campaigns::campaign::patience::Patience;
-use keyquake_campaigns::campaign::releases::{leave_out_missing, warn_of_missing};
+use keyquake_campaigns::campaign::patience::FailureBackoff;
+use keyquake_campaigns::campaign::releases::{drop_missing_releases, warn_of_missing};
 use keyquake_campaigns::campaign::shared::OpenShare;
 use keyquake_campaigns::campaign::summary::CampaignSummary;
 use keyquake_campaigns::findings::known::KnownFile;
@@ -24,8 +24,8 @@ use keyquake_campaigns::share::job::SharedJob;
 use keyquake_cluster::{NetworkMode, can_lose_power};
 use keyquake_nemesis::{FAULTS, FaultKind};
 use keyquake_plan::Programs;
-use keyquake_plan::draw::Machine;
-use keyquake_results::shell_word;
+use keyquake_plan::draw::HostCapabilities;
+use keyquake_results::shell_quote;
 use keyquake_terminal::screen::print_markdown;
 use keyquake_trials::engine::run_all;
 use keyquake_trials::setup::TrialSetup;
@@ -61,7 +61,7 @@ pub fn campaign(args: CampaignArgs) -> Result<Done, Failure> {
     let known = KnownFile::open(file.known.clone()).map_err(input)?;
     let programs = file.programs().map_err(input)?;
     let words = Untried::of(&file);
-    let missing = leave_out_missing(&mut file, &programs).map_err(input)?;
+    let missing = drop_missing_releases(&mut file, &programs).map_err(input)?;
     if args.coverage {
         return coverage(&args, &file, &programs);
     }
@@ -70,7 +70,7 @@ pub fn campaign(args: CampaignArgs) -> Result<Done, Failure> {
     }
     warn_of_missing(&missing);
     let job = shared_job(&args.share, path, file.share.as_ref())?;
-    check_time(args.time, file.time + AROUND).map_err(input)?;
+    check_time(args.time, file.time + TRIAL_OVERHEAD).map_err(input)?;
     let given = GivenCampaign {
         path,
         file,
@@ -124,7 +124,7 @@ fn run(args: &CampaignArgs, given: GivenCampaign<'_>) -> Result<Done, Failure> {
     // Offset the seed, so that a restarted shard continues with different trials.
     let own_seed = seed.wrapping_add(before as u64);
     let network = setup.options.network.clone();
-    let machine = Machine {
+    let machine = HostCapabilities {
         network: Some(&network),
         power,
     };
@@ -152,7 +152,7 @@ fn run(args: &CampaignArgs, given: GivenCampaign<'_>) -> Result<Done, Failure> {
         )
     });
     setup.options.mark = uploads.as_ref().map(|uploads| uploads.mark.clone());
-    let nightly = Nightly {
+    let nightly = CampaignQueue {
         file: &file,
         fixed: FixedTrials {
             all: fixed,
@@ -177,7 +177,7 @@ fn run(args: &CampaignArgs, given: GivenCampaign<'_>) -> Result<Done, Failure> {
         running: 0,
         began: clock::timestamp(),
         stop: setup.options.stop.clone(),
-        patience: Patience::new(args.time),
+        patience: FailureBackoff::new(args.time),
         known,
         notes: CampaignNotes {
             untried: words,
@@ -207,11 +207,11 @@ fn open_setup(
 /// Runs trials until the time is up. Returns the summary, and an inner error if some of this shard's results did not
 /// reach the share.
 fn run_trials(
-    mut nightly: Nightly<'_>,
+    mut nightly: CampaignQueue<'_>,
     side_by_side: Option<u32>,
     setup: TrialSetup,
 ) -> anyhow::Result<(CampaignSummary, anyhow::Result<()>)> {
-    nightly.take_up()?;
+    nightly.resume_repeats()?;
     nightly.write_page();
     let width = match side_by_side {
         None => Width::measured(),
@@ -245,7 +245,7 @@ fn print_summary(results: &Path, summary: &CampaignSummary, is_json: bool) -> an
 fn command(args: &CampaignArgs, file: &Path, seed: u64) -> String {
     let mut words = vec![
         "keyquake campaign".to_owned(),
-        shell_word(file.as_os_str()),
+        shell_quote(file.as_os_str()),
         format!(
             "--time {}",
             humantime::format_duration(args.time)

@@ -10,12 +10,12 @@ use keyquake_campaigns::campaign::lacks::once;
 use keyquake_campaigns::campaign::page;
 use keyquake_campaigns::campaign::session::CampaignResults;
 use keyquake_campaigns::findings::store::{self, of_system};
-use keyquake_campaigns::share::place::SharedPlace;
+use keyquake_campaigns::share::place::ShareStore;
 use keyquake_cluster::can_lose_power;
 use keyquake_nemesis::{FAULTS, FaultKind};
 use keyquake_operator::CATALOGUE;
 use keyquake_plan::Programs;
-use keyquake_plan::draw::Machine;
+use keyquake_plan::draw::HostCapabilities;
 use keyquake_trials::needs::{MissingNeed, Needs, missing};
 use keyquake_trials::width::Width;
 use keyquake_trials::{Coverage, Shard, TrialRecord};
@@ -32,7 +32,7 @@ pub fn dry_run(
     without_program: Vec<String>,
 ) -> Result<Done, Failure> {
     let nothing_tried = std::iter::empty();
-    let machine = Machine {
+    let machine = HostCapabilities {
         network: None,
         power: true,
     };
@@ -112,14 +112,14 @@ pub fn coverage(
     file: &CampaignFile,
     programs: &Programs,
 ) -> Result<Done, Failure> {
-    let machine = Machine {
+    let machine = HostCapabilities {
         network: None,
         power: can_lose_power(),
     };
     let mut chooser = Chooser::new(file, programs, machine, 0, Shard::WHOLE);
     let mut trials = store::read(&args.results.root)?;
     if let Some(place) = args.share.share.as_ref().or(file.share.as_ref()) {
-        let place = SharedPlace::existing(place).map_err(input)?;
+        let place = ShareStore::existing(place).map_err(input)?;
         let found = CampaignResults::read(&place, None, |trials| trials)?;
         let known: BTreeSet<String> = trials.iter().map(|trial| trial.id.clone()).collect();
         let others = found.trials.into_values();

@@ -46,7 +46,11 @@ pub fn crash_points(args: &CrashPointsArgs) -> Result<Done, Failure> {
             args.operation
         )));
     }
-    eprintln!("{} performs {}:", operation.node, keyquake_results::counted(steps.len() as u64, "disk operation"));
+    eprintln!(
+        "{} performs {}:",
+        operation.node,
+        keyquake_results::counted(steps.len() as u64, "disk operation")
+    );
     for step in &steps {
         eprintln!("{:>4} {step}", step.place);
     }

@@ -69,7 +69,9 @@ pub fn delete(args: &DeleteArgs) -> Result<Done, Failure> {
             _ if folder.is_in_use() || live.contains(&id) => "it is still in progress".to_owned(),
             _ if foreign.is_some() => foreign.map_or(String::new(), |error| error.to_string()),
             Some(finding) => {
-                format!("it is needed to reproduce {finding} (use --with-findings to delete it anyway)")
+                format!(
+                    "it is needed to reproduce {finding} (use --with-findings to delete it anyway)"
+                )
             }
             None => {
                 folders.push(folder);

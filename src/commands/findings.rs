@@ -2,7 +2,7 @@
 
 use keyquake_campaigns::campaign::bug_report;
 use keyquake_campaigns::campaign::page::minute;
-use keyquake_campaigns::findings::behind::look_behind;
+use keyquake_campaigns::findings::behind::unmasking_advice;
 use keyquake_campaigns::findings::evidence::{evidence, observed};
 use keyquake_campaigns::findings::find::{find, find_among};
 use keyquake_campaigns::findings::known::{KnownFinding, KnownFindings};
@@ -202,7 +202,7 @@ fn accept(args: FindingsAcceptArgs) -> Result<Done, Failure> {
         for consequence in finding.consequences() {
             println!("  also accepted: {consequence}");
         }
-        if let Some(how) = look_behind(&finding, &trials) {
+        if let Some(how) = unmasking_advice(&finding, &trials) {
             println!("  {how}");
         }
     }
@@ -236,7 +236,11 @@ fn pin(args: FindingsPinArgs) -> Result<Done, Failure> {
     must.check().map_err(input)?;
     plan.must = Some(must);
     write_new(&args.file, &as_comment(&text), &plan).map_err(input)?;
-    println!("saved the plan of {} to {}", finding.id, args.file.display());
+    println!(
+        "saved the plan of {} to {}",
+        finding.id,
+        args.file.display()
+    );
     if frequency.is_none() {
         println!(
             "the reproduction rate of this plan is unknown; to record it in the plan, run `keyquake replay {}` \

@@ -8,8 +8,8 @@ use keyquake_campaigns::campaign::chooser::Chooser;
 use keyquake_campaigns::campaign::dry_run::{DiskUse, DryRun, PlannedTrial, drawn_from};
 use keyquake_campaigns::campaign::file::{CampaignFile, for_store};
 use keyquake_campaigns::campaign::named::Untried;
-use keyquake_campaigns::campaign::nightly::AROUND;
-use keyquake_campaigns::campaign::releases::{leave_out_missing, warn_of_missing};
+use keyquake_campaigns::campaign::nightly::TRIAL_OVERHEAD;
+use keyquake_campaigns::campaign::releases::{drop_missing_releases, warn_of_missing};
 use keyquake_campaigns::findings::known::KnownFile;
 use keyquake_campaigns::gate::baseline::Baseline;
 use keyquake_campaigns::gate::parts::{of_shard, take_settled};
@@ -23,9 +23,9 @@ use keyquake_campaigns::share::job::SharedJob;
 use keyquake_campaigns::share::kind::JobKind;
 use keyquake_campaigns::share::planned::resume;
 use keyquake_cluster::{NetworkMode, allow_own_networks, can_lose_power};
-use keyquake_plan::draw::Machine;
+use keyquake_plan::draw::HostCapabilities;
 use keyquake_plan::{Plan, Programs};
-use keyquake_results::{counted, shell_word};
+use keyquake_results::{counted, shell_quote};
 use keyquake_terminal::screen::print_markdown;
 use keyquake_trials::engine::{Trial, run_all};
 use keyquake_trials::needs::{MissingNeed, Needs, missing};
@@ -78,7 +78,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
         0 => Untried::default(),
         _ => Untried::drawn(&file),
     };
-    let missing = leave_out_missing(&mut file, &programs).map_err(input)?;
+    let missing = drop_missing_releases(&mut file, &programs).map_err(input)?;
     let job = shared_job(&args.share, path, file.share.as_ref())?;
     check_share(&args, job.as_ref()).map_err(input)?;
     let part = job.as_ref().map(|job| job.part.clone());
@@ -91,7 +91,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     let results = args.results.root.as_path();
     let folder = (".gate", "gate");
     let mut setup = TrialSetup::open(results, folder, NetworkMode::Auto, programs.clone())?;
-    let machine = Machine {
+    let machine = HostCapabilities {
         network: Some(&setup.options.network),
         power: can_lose_power(),
     };
@@ -211,7 +211,10 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     print_report(results, &report, args.json)?;
     if let Some(Some(path)) = save.filter(|_| report.verdict.exit_code() == 0) {
         report.baseline().write(path)?;
-        eprintln!("saved the baseline for the next build to {}", path.display());
+        eprintln!(
+            "saved the baseline for the next build to {}",
+            path.display()
+        );
     }
     ended.transpose()?;
     Ok(Done::Stored(report.verdict))
@@ -233,8 +236,7 @@ fn compared_builds(
     else {
         return Ok(None);
     };
-    let previous =
-        programs::parse(binaries, images).context("invalid previous release")?;
+    let previous = programs::parse(binaries, images).context("invalid previous release")?;
     ComparedBuilds::new(&args.results.root, candidate, previous).map(Some)
 }
 
@@ -267,10 +269,7 @@ fn open_share(
     setup.options.mark = Some(share.mark.clone());
     let earlier = earlier.into_iter().flat_map(|work| work.done).collect();
     for (trial, result) in take_settled(trials, earlier, queue.baseline, queue.slower)? {
-        eprintln!(
-            "gate: {} already ran as {}",
-            trial.name, result.trial.id
-        );
+        eprintln!("gate: {} already ran as {}", trial.name, result.trial.id);
         if let Some(tried) = result.trial.tried() {
             queue.untried.note(&trial.named, tried);
         }
@@ -324,7 +323,7 @@ fn named_digest(trial: &Trial<GateTrial>) -> anyhow::Result<(String, String)> {
 fn random_trials(
     file: &CampaignFile,
     programs: &Programs,
-    machine: Machine<'_>,
+    machine: HostCapabilities<'_>,
     seed: u64,
 ) -> Result<Vec<Trial<GateTrial>>, Failure> {
     let mut chooser = Chooser::new(file, programs, machine, seed, Shard::WHOLE);
@@ -347,7 +346,7 @@ fn random_trials(
 }
 
 fn command(args: &GateArgs, file: &Path) -> String {
-    let file = shell_word(file.as_os_str());
+    let file = shell_quote(file.as_os_str());
     let mut words = vec![format!(
         "keyquake gate {file} --seed {} --parallel {}",
         args.seed, args.side_by_side
@@ -359,12 +358,12 @@ fn command(args: &GateArgs, file: &Path) -> String {
         words.extend(
             values
                 .iter()
-                .map(|value| format!("{option} {}", shell_word(value.as_ref()))),
+                .map(|value| format!("{option} {}", shell_quote(value.as_ref()))),
         );
     }
     words.push(format!(
         "--results {}",
-        shell_word(args.results.root.as_os_str())
+        shell_quote(args.results.root.as_os_str())
     ));
     words.extend(args.save_baseline.then(|| "--save-baseline".to_owned()));
     words.extend(share_options(&args.share));
@@ -382,7 +381,7 @@ fn dry_run(
 ) -> Result<Done, Failure> {
     let power = can_lose_power();
     let network = allow_own_networks(NetworkMode::Auto)?;
-    let machine = Machine {
+    let machine = HostCapabilities {
         network: Some(&network),
         power,
     };
@@ -393,7 +392,7 @@ fn dry_run(
     let needs: Vec<Needs> = needs.collect();
     let mut missing = missing(&needs, programs)?;
     missing.extend(MissingNeed::programs(without_program));
-    let times = all().map(|trial| trial.plan.time + AROUND);
+    let times = all().map(|trial| trial.plan.time + TRIAL_OVERHEAD);
     let longest = times.clone().max().unwrap_or_default();
     let side_by_side = args.side_by_side as usize;
     let takes = (times.sum::<Duration>() / args.side_by_side).max(longest);

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 use keyquake_plan::Plan;
-use keyquake_results::{RunFolder, Runs, StoreError};
+use keyquake_results::{RunDir, Runs, StoreError};
 use keyquake_workloads::{HISTORIES, object_history};
 
 use crate::exit::{Failure, input};
@@ -46,7 +46,7 @@ pub fn history_files(name: &str, model: &str, runs: &Runs) -> Result<Vec<PathBuf
 }
 
 /// Returns the histories of a run's workloads that use this model. Registers and lists are in the run's main history.
-fn of_run(run: &RunFolder, model: &str) -> Result<Vec<PathBuf>, Failure> {
+fn of_run(run: &RunDir, model: &str) -> Result<Vec<PathBuf>, Failure> {
     run.require_data().map_err(input)?;
     let plan = Plan::parse(&run.read_plan().map_err(input)?).map_err(input)?;
     let workloads = (0..).zip(&plan.workloads);

@@ -9,7 +9,7 @@ use keyquake_campaigns::findings::find::find as find_finding;
 use keyquake_campaigns::repeat::programs::programs_of;
 use keyquake_campaigns::repeat::stored_plan::StoredPlan;
 use keyquake_campaigns::repeat::subject::{exact_run, is_finding};
-use keyquake_results::{RunFolder, Runs, shell_word};
+use keyquake_results::{RunDir, Runs, shell_quote};
 use keyquake_runner::{ExactRuns, RunOptions};
 use keyquake_terminal as terminal;
 
@@ -43,7 +43,7 @@ pub fn look(args: &LookArgs) -> Result<Done, Failure> {
 }
 
 /// Returns the named run or, for a finding, the newest exact run that reproduces it.
-fn find(args: &LookArgs) -> anyhow::Result<RunFolder> {
+fn find(args: &LookArgs) -> anyhow::Result<RunDir> {
     let (results, name) = (&args.results.root, &args.run);
     if !is_finding(name) {
         return Ok(Runs::at(results).find(name)?);
@@ -65,7 +65,7 @@ fn startup_script() -> anyhow::Result<String> {
     }
     let (rows, columns) = Term::stdout().size();
     let kind = std::env::var_os("TERM").unwrap_or_else(|| "linux".into());
-    let kind = shell_word(&kind);
+    let kind = shell_quote(&kind);
     Ok(format!(
         "stty rows {rows} cols {columns}\nexport TERM={kind}"
     ))

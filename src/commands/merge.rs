@@ -10,10 +10,10 @@ use keyquake_campaigns::campaign::summary::CampaignSummary;
 use keyquake_campaigns::findings::known::KnownFindings;
 use keyquake_campaigns::findings::store::{FOLDER, TrialStore};
 use keyquake_campaigns::share::kind::JobKind;
-use keyquake_campaigns::share::place::SharedPlace;
+use keyquake_campaigns::share::place::ShareStore;
 use keyquake_campaigns::{gate, repeat};
 use keyquake_judge::Verdict;
-use keyquake_results::{counted, shell_word};
+use keyquake_results::{counted, shell_quote};
 use keyquake_terminal::screen::print_markdown;
 use keyquake_trials::clock;
 use keyquake_trials::work_dir::WorkDir;
@@ -39,7 +39,7 @@ struct Merged<'a> {
 }
 
 pub fn merge(args: &MergeArgs) -> Result<Done, Failure> {
-    let place = SharedPlace::existing(&args.place).map_err(input)?;
+    let place = ShareStore::existing(&args.place).map_err(input)?;
     match merged_job(args, &place)? {
         (JobKind::Gate, job) => merge_gate(args, &place, &job),
         (JobKind::Replay, job) => merge_replay(args, &place, &job),
@@ -47,11 +47,11 @@ pub fn merge(args: &MergeArgs) -> Result<Done, Failure> {
     }
 }
 
-fn merge_gate(args: &MergeArgs, place: &SharedPlace, job: &str) -> Result<Done, Failure> {
+fn merge_gate(args: &MergeArgs, place: &ShareStore, job: &str) -> Result<Done, Failure> {
     let known = KnownFindings::read(&args.known).map_err(input)?;
     let results = args.results.root.as_path();
     let mut report = gate::merge::merge(place, job, &known, results)?;
-    let share = shell_word(args.place.as_ref());
+    let share = shell_quote(args.place.as_ref());
     report.command = format!("keyquake merge {share} --job {job}");
     print_report(results, &report, args.json)?;
     if report.verdict == Verdict::Valid {
@@ -60,14 +60,14 @@ fn merge_gate(args: &MergeArgs, place: &SharedPlace, job: &str) -> Result<Done, 
     Ok(Done::Stored(report.verdict))
 }
 
-fn merge_replay(args: &MergeArgs, place: &SharedPlace, job: &str) -> Result<Done, Failure> {
+fn merge_replay(args: &MergeArgs, place: &ShareStore, job: &str) -> Result<Done, Failure> {
     let (text, verdict) =
         repeat::merge::merge(place, job, &args.results.root)?.render(args.json)?;
     println!("{text}");
     Ok(verdict.map_or(Done::Fine, Done::Judged))
 }
 
-fn merge_campaigns(args: &MergeArgs, place: &SharedPlace) -> Result<Done, Failure> {
+fn merge_campaigns(args: &MergeArgs, place: &ShareStore) -> Result<Done, Failure> {
     let known = KnownFindings::read(&args.known).map_err(input)?;
     let found = CampaignResults::read(place, None, |trials| trials)?;
     let name = place.name();

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context, anyhow, ensure};
 use keyquake_campaigns::share::job::SharedJob;
 use keyquake_campaigns::share::kind::JobKind;
-use keyquake_campaigns::share::place::SharedPlace;
+use keyquake_campaigns::share::place::ShareStore;
 use keyquake_campaigns::share::planned::job_names;
 use keyquake_plan::names::unknown;
 
@@ -13,7 +13,7 @@ use crate::cli::MergeArgs;
 use crate::exit::{Failure, input};
 
 /// Returns the kind and name of the selected job. All campaigns are merged together, so their name is empty.
-pub fn merged_job(args: &MergeArgs, place: &SharedPlace) -> Result<(JobKind, String), Failure> {
+pub fn merged_job(args: &MergeArgs, place: &ShareStore) -> Result<(JobKind, String), Failure> {
     let campaigns = (JobKind::Campaign, String::new());
     let planned = [
         (JobKind::Gate, job_names(place, JobKind::Gate)?),
@@ -58,7 +58,7 @@ fn own_or_latest(share: &str, jobs: &[String], has_campaigns: bool) -> anyhow::R
     // Under a scheduler, use only its current job, so that the gate of another build cannot pass this one.
     let file = "gate";
     match SharedJob::new(share, None, None, Path::new(file)) {
-        Ok(own) if own.is_one_of_its_kind => {
+        Ok(own) if own.is_resumable => {
             let id = own.part.job.strip_prefix(file).unwrap_or_default();
             let own = jobs.iter().rfind(|job| job.ends_with(id));
             let own = own.with_context(|| {

@@ -1,6 +1,6 @@
 //! `keyquake plan`: prints the plan for a seed or scenario.
 
-use keyquake_plan::draw::{self, Machine};
+use keyquake_plan::draw::{self, HostCapabilities};
 
 use crate::cli::PlanArgs;
 use crate::exit::{Done, Failure, input};
@@ -16,7 +16,7 @@ pub fn print(mut args: Box<PlanArgs>) -> Result<Done, Failure> {
         print!("{}", plan.to_toml()?);
         return Ok(Done::Fine);
     }
-    let machine = Machine {
+    let machine = HostCapabilities {
         network: None,
         power: keyquake_cluster::can_lose_power(),
     };
@@ -48,7 +48,7 @@ mod tests {
         let Ok(Command::Plan(args)) = Cli::try_parse_from(words).map(|cli| cli.command) else {
             panic!("invalid arguments for `plan`");
         };
-        let machine = Machine {
+        let machine = HostCapabilities {
             network: None,
             power: true,
         };

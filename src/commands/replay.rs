@@ -2,7 +2,7 @@
 //! expectation.
 
 use anyhow::{anyhow, ensure};
-use keyquake_campaigns::repeat::answer::{ReplayAnswer, expected};
+use keyquake_campaigns::repeat::answer::{ReplayResult, expected};
 use keyquake_campaigns::repeat::kept_plan::run_all_on;
 use keyquake_campaigns::repeat::rate::{MOST, Tally, enough, missed};
 use keyquake_campaigns::repeat::session::{NO_LIMIT, Session};
@@ -72,7 +72,7 @@ pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
     }
     tally += earlier;
     let side_by_side = session.trials.side_by_side;
-    let mut answer = ReplayAnswer::new(&session.subject, &plan, tally, side_by_side)?;
+    let mut answer = ReplayResult::new(&session.subject, &plan, tally, side_by_side)?;
     answer.until_found = args.until_found;
     answer.run = session.close(args.until_found)?;
     let (text, verdict) = match job.filter(|job| !job.part.shard.is_whole()) {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use keyquake_campaigns::repeat::cuts::until;
-use keyquake_campaigns::repeat::exact::{ExactFinding, bring_back, show_again, use_seeds};
+use keyquake_campaigns::repeat::exact::{ExactFinding, reproduce_exactly, show_again, use_seeds};
 use keyquake_campaigns::repeat::kept_plan::run_all_on;
 use keyquake_campaigns::repeat::session::{NO_LIMIT, Session};
 use keyquake_campaigns::repeat::trials::PlanRunner;
@@ -77,7 +77,7 @@ fn find(session: &mut Session, plan: &Plan, most: u32) -> anyhow::Result<Option<
     let seen_at = session.subject.seen_at;
     let short = seen_at.and_then(|seen_at| until(plan, seen_at));
     let plans: Vec<&Plan> = short.as_ref().into_iter().chain([plan]).collect();
-    bring_back(session, &plans, most)
+    reproduce_exactly(session, &plans, most)
 }
 
 /// Branches an exact run at a given time with many seeds, and counts the branches that reproduce the finding.

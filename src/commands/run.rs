@@ -9,7 +9,7 @@ use keyquake_cluster::{
     EnterError, NetworkKind, allow_own_networks, can_lose_power, enter_own_mounts,
 };
 use keyquake_docker::ImageSource;
-use keyquake_plan::draw::{self, Machine};
+use keyquake_plan::draw::{self, HostCapabilities};
 use keyquake_plan::{Plan, Programs};
 use keyquake_runner::{ExactRuns, RunError, RunErrorKind, RunOptions};
 use keyquake_terminal as terminal;
@@ -22,7 +22,7 @@ use crate::progress::RunProgress;
 
 /// Runs a scenario, a stored plan or a random plan, and prints the verdict.
 pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
-    terminal::outlive_terminal()?;
+    terminal::ignore_write_signals()?;
     if args.plan.is_none() {
         args.shape.set_runtime();
     }
@@ -64,7 +64,7 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
             plan
         }
         None => {
-            let machine = Machine {
+            let machine = HostCapabilities {
                 network: runtime.is_process().then_some(&options.network),
                 power: args.exact.is_some() || can_lose_power(),
             };
@@ -181,7 +181,8 @@ mod tests {
             detail: "unshare: denied".to_owned(),
             hint: "sysctl x=1".to_owned(),
         };
-        let said = without_mounts(error, "remove the faults that need mounts from --faults").to_string();
+        let said =
+            without_mounts(error, "remove the faults that need mounts from --faults").to_string();
         assert!(said.contains("denied") && said.contains("x=1"), "{said}");
         assert!(
             said.ends_with("remove the faults that need mounts from --faults"),

@@ -5,8 +5,8 @@ use std::path::Path;
 use anyhow::anyhow;
 use keyquake_campaigns::share::job::SharedJob;
 use keyquake_campaigns::share::kind::JobKind;
-use keyquake_campaigns::share::place::SharedPlace;
-use keyquake_results::shell_word;
+use keyquake_campaigns::share::place::ShareStore;
+use keyquake_results::shell_quote;
 
 use crate::cli::ShareArgs;
 use crate::exit::{Failure, input};
@@ -28,8 +28,8 @@ pub fn shared_job(
 }
 
 /// Opens the share of a job, and checks that no job of another kind has its name. Starts threads.
-pub fn open_place(job: &SharedJob, kind: JobKind) -> Result<SharedPlace, Failure> {
-    let place = SharedPlace::open(&job.place).map_err(input)?;
+pub fn open_place(job: &SharedJob, kind: JobKind) -> Result<ShareStore, Failure> {
+    let place = ShareStore::open(&job.place).map_err(input)?;
     job.check_name(&place, kind).map_err(input)?;
     Ok(place)
 }
@@ -40,7 +40,7 @@ pub fn share_options(ShareArgs { shard, share, job }: &ShareArgs) -> impl Iterat
         shard.map(|shard| format!("--shard {shard}")),
         share
             .as_ref()
-            .map(|share| format!("--share {}", shell_word(share.as_ref()))),
+            .map(|share| format!("--share {}", shell_quote(share.as_ref()))),
         job.as_ref().map(|job| format!("--job {job}")),
     ];
     options.into_iter().flatten()

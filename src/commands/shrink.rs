@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
-use keyquake_campaigns::repeat::exact::bring_back;
+use keyquake_campaigns::repeat::exact::reproduce_exactly;
 use keyquake_campaigns::repeat::hints::hints;
 use keyquake_campaigns::repeat::kept_plan::{as_comment, write_new};
 use keyquake_campaigns::repeat::rate::Tally;
@@ -106,7 +106,7 @@ fn size(plan: &Plan) -> String {
 /// Writes the plan with a seed that reproduces the finding every time.
 fn keep_exact(mut session: Session, mut plan: Plan, path: &Path) -> Result<Done, Failure> {
     let id = session.subject.id.clone();
-    let found = bring_back(&mut session, &[&plan], MEASURED)?;
+    let found = reproduce_exactly(&mut session, &[&plan], MEASURED)?;
     let found = found.ok_or_else(|| {
         Failure::Suite(anyhow!(
             "{id} did not reproduce in {MEASURED} runs of the shrunk plan"

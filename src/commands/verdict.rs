@@ -4,7 +4,7 @@ use keyquake_check::JudgedRun;
 use keyquake_invariants::Invariant;
 use keyquake_judge::{InvariantVerdict, Judgement, Verdict};
 use keyquake_results::{
-    InvariantLine, RunFolder, Summary, invariant_label, invariant_name, shell_word, symbol,
+    InvariantLine, RunDir, Summary, invariant_label, invariant_name, shell_quote, symbol,
 };
 use keyquake_runner::with_causes;
 use keyquake_terminal::lines::beginning;
@@ -130,11 +130,11 @@ fn print_as(run: &JudgedRun, form: Form) {
 }
 
 /// Returns the ID of a run, or its path if it is not in the default results directory.
-fn name_of(run: &RunFolder) -> String {
+fn name_of(run: &RunDir) -> String {
     let usual = results_root().join(run.id());
     match usual.canonicalize().ok() == run.path().canonicalize().ok() {
         true => run.id().to_owned(),
-        false => shell_word(run.path().as_os_str()),
+        false => shell_quote(run.path().as_os_str()),
     }
 }
 
@@ -173,7 +173,11 @@ fn few_lines(screen: &mut Screen, summary: &Summary, described: &[(Invariant, &s
         };
         for line in told {
             let reason = beginning(&line.reason, TEXT);
-            screen.hanging(2, &[mark(verdict)], format!("{}: {reason}", invariant_label(&line.id)));
+            screen.hanging(
+                2,
+                &[mark(verdict)],
+                format!("{}: {reason}", invariant_label(&line.id)),
+            );
         }
         let mut ids: Vec<&str> = named.iter().map(|line| line.id.as_str()).collect();
         for (id, meaning) in described {
@@ -195,7 +199,11 @@ fn details(screen: &mut Screen, summary: &Summary) {
     screen.blank();
     for line in &summary.invariants {
         let id = TonedText::new(format!("{:<13}", line.id), Tone::Bold);
-        screen.hanging(2, &[mark(line.verdict), id], with_name(&line.id, &line.reason));
+        screen.hanging(
+            2,
+            &[mark(line.verdict), id],
+            with_name(&line.id, &line.reason),
+        );
         for finding in &line.findings {
             screen.hanging(6, &["-".into()], finding.as_str());
         }

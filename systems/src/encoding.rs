@@ -2,7 +2,7 @@
 
 use elle_rs::history::{Key, Value};
 use keyquake_formats::canary::Canary;
-use keyquake_workloads::{CORRUPT_VALUE, Completion, EMPTY_VALUE, with_letters};
+use keyquake_workloads::{CORRUPT_VALUE, Completion, EMPTY_VALUE, pad_value};
 
 // The disk audit must use the same constant.
 const _: () = assert!(EMPTY_VALUE == keyquake_formats::canary::EMPTY_VALUE);
@@ -22,7 +22,7 @@ pub(super) fn value(canary: &Canary, key: Key, value: Value) -> Vec<u8> {
     if value == EMPTY_VALUE {
         return Vec::new();
     }
-    with_letters(canary.text(key, value), value)
+    pad_value(canary.text(key, value), value)
 }
 
 fn value_of(canary: &Canary, key: Key, bytes: &[u8]) -> Option<Value> {

@@ -150,7 +150,9 @@ pub enum SystemError {
         node: String,
         reason: String,
     },
-    #[error("failed to find {count} consecutive free ports on 127.0.0.1 between {first} and {last}")]
+    #[error(
+        "failed to find {count} consecutive free ports on 127.0.0.1 between {first} and {last}"
+    )]
     NoFreePorts { count: u16, first: u16, last: u16 },
     #[error("{node} is not ready: {waiting_for} (last error: {last}); see its log {log}", last = .last.text, log = .log.display())]
     NotReady {

@@ -43,7 +43,7 @@ pub use recorder::{
     WorkloadLive, object_history,
 };
 pub use runner::{RunError, RunSummary, Setup, WorkloadSummary, run};
-pub use sizes::{EMPTY_VALUE, LENGTH_MAX, with_letters};
+pub use sizes::{EMPTY_VALUE, LENGTH_MAX, pad_value};
 pub use target::Target;
 pub use validated::Validated;
 pub use workload::{Generator, Workload, WorkloadOptions};

@@ -17,14 +17,14 @@ use crate::workload::WorkloadOptions;
 const WAITING_PER_CLIENT: u32 = 8;
 
 /// A client's operation in flight.
-pub(crate) type Performing = BoxFuture<'static, Progress>;
+pub(crate) type PendingOperation = BoxFuture<'static, Progress>;
 
 pub(crate) enum Progress {
     Done(LogicalClient, Result<bool, RecordError>),
     /// The operation of a replaced client has completed.
     Late(LogicalClient, Result<bool, RecordError>),
     /// The client with this index is still waiting for its response.
-    Waits(u32, Performing),
+    Waits(u32, PendingOperation),
 }
 
 /// The listeners of one workload, which are every second client of each node.
@@ -62,7 +62,11 @@ impl Listeners {
     }
 
     /// Wraps a listener's operation so that it yields [`Progress::Waits`] once the regular timeout has passed.
-    pub(crate) fn watch(&self, position: u32, mut performing: Performing) -> Performing {
+    pub(crate) fn watch(
+        &self,
+        position: u32,
+        mut performing: PendingOperation,
+    ) -> PendingOperation {
         if self.patience(position).is_none() {
             return performing;
         }
@@ -77,7 +81,7 @@ impl Listeners {
     }
 
     /// Continues waiting for a listener's operation. Also returns whether another client may replace the listener.
-    pub(crate) fn wait_on(&mut self, performing: Performing) -> (Performing, bool) {
+    pub(crate) fn wait_on(&mut self, performing: PendingOperation) -> (PendingOperation, bool) {
         if self.waiting == self.waiting_max {
             return (performing, false);
         }

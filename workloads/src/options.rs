@@ -39,7 +39,7 @@ pub enum OptionsError {
         range: &'static str,
     },
     #[error("workload {workload} has no option {option:?}; it belongs to workload {owner}")]
-    NotItsOption {
+    UnsupportedOption {
         workload: &'static Workload,
         /// The option's name in plans.
         option: &'static str,
@@ -204,7 +204,7 @@ impl TryFrom<OptionsText> for WorkloadOptions {
                 .iter()
                 .find(|owner| owner.own_options.contains(&option));
             if let Some(owner) = owner.filter(|owner| given && **owner != text.name) {
-                return Err(OptionsError::NotItsOption {
+                return Err(OptionsError::UnsupportedOption {
                     workload: text.name,
                     option,
                     owner,

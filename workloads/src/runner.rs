@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use crate::client::{Connect, LeaderHint};
 use crate::generator::{Purpose, generator, stream};
-use crate::listeners::{Listeners, Performing, Progress};
+use crate::listeners::{Listeners, PendingOperation, Progress};
 use crate::load::Load;
 use crate::logical_client::{ClientContext, LogicalClient};
 use crate::options::OptionsError;
@@ -161,7 +161,7 @@ struct Driver {
     end: Instant,
     seed: u64,
     idle: VecDeque<LogicalClient>,
-    open: FuturesUnordered<Performing>,
+    open: FuturesUnordered<PendingOperation>,
     listeners: Listeners,
     operations: u64,
     client_bugs: u64,

@@ -30,7 +30,7 @@ const WRITES: f64 = 0.55;
 pub const EMPTY_VALUE: Value = 5 * RANGE;
 
 /// Pads a value's text with pseudorandom letters to the size that its number specifies.
-pub fn with_letters(text: String, value: Value) -> Vec<u8> {
+pub fn pad_value(text: String, value: Value) -> Vec<u8> {
     let mut bytes = text.into_bytes();
     if let Some(length) = value_length(value) {
         // Xorshift is very cheap, and its output does not compress well.

@@ -141,10 +141,10 @@ mod tests {
     use crate::client_error::ClientErrorKind::ClientBug;
     use crate::object::{Collection, CollectionKind};
 
-    struct FixedAnswer(Completion);
+    struct FixedResponse(Completion);
 
     #[async_trait]
-    impl Client for FixedAnswer {
+    impl Client for FixedResponse {
         async fn invoke(&mut self, _: &Action) -> Completion {
             self.0.clone()
         }
@@ -199,7 +199,7 @@ mod tests {
         ] {
             let said = Completion::Ok(answer);
             assert_eq!(
-                Validated(FixedAnswer(said.clone())).invoke(&asked).await,
+                Validated(FixedResponse(said.clone())).invoke(&asked).await,
                 said
             );
         }
@@ -228,7 +228,7 @@ mod tests {
                     note: "corrupt".into(),
                 },
             ] {
-                match Validated(FixedAnswer(said)).invoke(&asked).await {
+                match Validated(FixedResponse(said)).invoke(&asked).await {
                     Completion::Info(error) => assert_eq!(error.kind, ClientBug, "{error}"),
                     other => panic!("request {asked:?} with result {answer:?} became {other:?}"),
                 }

@@ -4,8 +4,8 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
-use keyquake_findings::{is_crash, lasting_words, shortened};
-use keyquake_results::{RunFolder, counted};
+use keyquake_findings::{is_crash, log_template, shortened};
+use keyquake_results::{RunDir, counted};
 
 use super::page::minute;
 use crate::findings::evidence::{evidence, observed};
@@ -20,7 +20,7 @@ const TRACE: usize = 16;
 const LINE: usize = 400;
 
 /// Returns the bug report as Markdown. Parts of the run that cannot be read are omitted.
-pub fn markdown(finding: &TrackedFinding, run: &RunFolder) -> String {
+pub fn markdown(finding: &TrackedFinding, run: &RunDir) -> String {
     let sighting = &finding.sighting;
     let mut text = format!("# {}\n\n", finding.title);
     let _ = writeln!(text, "**Severity:** {}\n", finding.severity);
@@ -61,10 +61,7 @@ pub fn markdown(finding: &TrackedFinding, run: &RunFolder) -> String {
     );
     if run.report_html().is_file() {
         let id = run.id();
-        let _ = writeln!(
-            text,
-            "\nSee `report.html` of run {id} for a diagram."
-        );
+        let _ = writeln!(text, "\nSee `report.html` of run {id} for a diagram.");
     }
     without_paths(&text, run.id())
 }
@@ -92,7 +89,7 @@ fn without_paths(text: &str, run: &str) -> String {
 }
 
 /// Returns the log excerpt that leads up to the line `said`, or `None` if no log has that line with any context.
-fn log(run: &RunFolder, said: &str) -> Option<String> {
+fn log(run: &RunDir, said: &str) -> Option<String> {
     let logs = fs::read_dir(run.logs()).into_iter().flatten().flatten();
     let mut found = logs.filter_map(|entry| lines_before(&entry.path(), said));
     found.next().filter(|log| log.contains('\n'))
@@ -104,7 +101,7 @@ fn lines_before(path: &Path, said: &str) -> Option<String> {
     let at = lines.iter().position(|line| line.contains(said))?;
     let mut kept: Vec<(String, String)> = Vec::new();
     for line in lines[..=at].iter().rev() {
-        let words = lasting_words(line);
+        let words = log_template(line);
         if kept.iter().all(|(known, _)| *known != words) {
             kept.push((words, shortened(line, LINE)));
         }

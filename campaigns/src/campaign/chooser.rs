@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Context;
 use keyquake_nemesis::Dice;
 use keyquake_operator::Leaders;
-use keyquake_plan::draw::{self, Machine, PlanOptions};
+use keyquake_plan::draw::{self, HostCapabilities, PlanOptions};
 use keyquake_plan::untried::OPERATOR;
 use keyquake_plan::{ClusterPlan, Plan, Programs};
 use keyquake_trials::plan_features::features;
@@ -30,7 +30,7 @@ struct Choice {
 }
 
 /// A generated plan, and the values of the campaign file that it was generated from.
-pub struct DrawnPlan {
+pub struct GeneratedPlan {
     pub plan: Plan,
     pub named: BTreeSet<Named>,
 }
@@ -39,7 +39,7 @@ pub struct DrawnPlan {
 pub struct Chooser<'a> {
     file: &'a CampaignFile,
     programs: &'a Programs,
-    machine: Machine<'a>,
+    machine: HostCapabilities<'a>,
     dice: Dice,
     shard: Shard,
     /// A counter over the trials of all shards, which selects the seeded bugs round-robin.
@@ -51,7 +51,7 @@ impl<'a> Chooser<'a> {
     pub fn new(
         file: &'a CampaignFile,
         programs: &'a Programs,
-        machine: Machine<'a>,
+        machine: HostCapabilities<'a>,
         seed: u64,
         shard: Shard,
     ) -> Self {
@@ -85,14 +85,21 @@ impl<'a> Chooser<'a> {
             return Ok(());
         };
         match named.into_iter().find(|one| !used.contains(one)) {
-            Some(one) => Err(error.context(format!("`{}` cannot be used in any trial", one.word.trim_end()))),
+            Some(one) => Err(error.context(format!(
+                "`{}` cannot be used in any trial",
+                one.word.trim_end()
+            ))),
             None => Ok(()),
         }
     }
 
     /// Returns the next plan. Half of the plans omit the features in `avoid`, if possible.
-    pub fn next(&mut self, coverage: &mut Coverage, avoid: &Features) -> anyhow::Result<DrawnPlan> {
-        let mut best: Option<((bool, f64), DrawnPlan)> = None;
+    pub fn next(
+        &mut self,
+        coverage: &mut Coverage,
+        avoid: &Features,
+    ) -> anyhow::Result<GeneratedPlan> {
+        let mut best: Option<((bool, f64), GeneratedPlan)> = None;
         let mut refused = None;
         self.turn += self.shard.total() as usize;
         // Decide this before generating candidates. Plans with an operator cover more combinations, so a plan without
@@ -113,7 +120,7 @@ impl<'a> Chooser<'a> {
                     let worth = (is_free, coverage.worth(&features));
                     if best.as_ref().is_none_or(|(most, _)| worth > *most) {
                         let named = choice.named;
-                        best = Some((worth, DrawnPlan { plan, named }));
+                        best = Some((worth, GeneratedPlan { plan, named }));
                     }
                 }
                 Err(error) => refused = Some(error),
@@ -127,7 +134,7 @@ impl<'a> Chooser<'a> {
     }
 
     fn plan(&self, choice: &Choice, tried: &BTreeMap<String, u32>) -> anyhow::Result<Plan> {
-        let mut plan = draw::plan_beside(&choice.shape, self.programs, self.machine, tried)?;
+        let mut plan = draw::candidate_plan(&choice.shape, self.programs, self.machine, tried)?;
         if let Some(when) = &choice.when {
             plan = triggered(&plan, when)?;
         }

@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use super::file::CampaignFile;
 use super::named::Untried;
-use super::nightly::AROUND;
+use super::nightly::TRIAL_OVERHEAD;
 use crate::findings::store::{self, of_system};
 
 #[derive(Debug, Serialize)]
@@ -108,7 +108,7 @@ pub fn drawn_from(file: &CampaignFile) -> BTreeMap<String, Vec<String>> {
 
 /// Returns how many trials of duration `one` fit into `time`.
 pub fn fitting(time: Duration, one: Duration, side_by_side: usize) -> usize {
-    let in_a_row = time.as_secs() / (one + AROUND).as_secs().max(1);
+    let in_a_row = time.as_secs() / (one + TRIAL_OVERHEAD).as_secs().max(1);
     in_a_row as usize * side_by_side
 }
 
@@ -149,17 +149,9 @@ impl fmt::Display for DryRun {
             format!("about {}", size(needed))
         });
         let free = free.map_or(String::new(), |free| format!(", {} free", size(free)));
-        writeln!(
-            f,
-            "disk space: {needed}; limit {}{free}",
-            size(*keep)
-        )?;
+        writeln!(f, "disk space: {needed}; limit {}{free}", size(*keep))?;
         for MissingNeed { what, why } in &self.missing {
-            writeln!(
-                f,
-                "unavailable on this host: {}: {why}",
-                what.join(", ")
-            )?;
+            writeln!(f, "unavailable on this host: {}: {why}", what.join(", "))?;
         }
         Ok(())
     }

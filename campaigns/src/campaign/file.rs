@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use keyquake_operator::Leaders;
 use keyquake_plan::{Encryption, Programs, RuntimeName, names};
-use keyquake_systems::{SystemError, SystemName, in_folder, text_file};
+use keyquake_systems::{SystemError, SystemName, in_directory, text_file};
 use keyquake_trials::programs::{self, split_release};
 use serde::{Deserialize, Deserializer, de};
 use toml::Table;
@@ -170,7 +170,9 @@ fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::E
     let text = String::deserialize(deserializer)?;
     let time = humantime::parse_duration(&text);
     time.map_err(|error| {
-        de::Error::custom(format!("invalid duration {text:?} ({error}); expected a value such as \"40s\""))
+        de::Error::custom(format!(
+            "invalid duration {text:?} ({error}); expected a value such as \"40s\""
+        ))
     })
 }
 
@@ -186,7 +188,11 @@ fn bytes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
         let number: u64 = text.strip_suffix(unit)?.trim_end().parse().ok()?;
         number.checked_mul(*bytes)
     });
-    size.ok_or_else(|| de::Error::custom(format!("invalid size {text:?}; expected a value such as \"20GB\"")))
+    size.ok_or_else(|| {
+        de::Error::custom(format!(
+            "invalid size {text:?}; expected a value such as \"20GB\""
+        ))
+    })
 }
 
 impl CampaignFile {
@@ -195,7 +201,8 @@ impl CampaignFile {
         let text = text_file::read(path)
             .with_context(|| format!("failed to read the campaign file {}", path.display()))?;
         let folder = path.parent().unwrap_or(Path::new(""));
-        let file = in_folder(folder, || CampaignFile::parse(&text)).map(|file| file.within(folder));
+        let file =
+            in_directory(folder, || CampaignFile::parse(&text)).map(|file| file.within(folder));
         file.with_context(|| format!("invalid campaign file {}", path.display()))
     }
 

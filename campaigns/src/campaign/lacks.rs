@@ -88,7 +88,9 @@ pub fn inconclusive_reasons(trials: &[&TrialRecord], notes: &CampaignNotes) -> V
     let untried: Vec<String> = notes.untried.all().map(ToString::to_string).collect();
     if !untried.is_empty() {
         let untried = untried.join(", ");
-        lacks.push(format!("no trial covered these values of the campaign file: {untried}"));
+        lacks.push(format!(
+            "no trial covered these values of the campaign file: {untried}"
+        ));
     }
     lacks
 }

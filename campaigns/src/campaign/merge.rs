@@ -18,8 +18,8 @@ use crate::findings::store::TrialStore;
 use crate::share::archive::RunPart;
 use crate::share::fetch::fetch_run;
 use crate::share::jobs::{Job, ShardState};
-use crate::share::place::SharedPlace;
-use crate::share::room::{SharedRoom, data_sizes};
+use crate::share::place::ShareStore;
+use crate::share::room::{ShareQuota, data_sizes};
 
 /// The maximum number of trials that a job's summary lists.
 const LISTED: usize = 1000;
@@ -38,7 +38,7 @@ pub fn join_records(found: &CampaignResults, store: &mut TrialStore) -> anyhow::
 
 /// Downloads the shortest run of each finding. Returns a message for each run that could not be downloaded.
 pub fn fetch_runs(
-    place: &SharedPlace,
+    place: &ShareStore,
     found: &CampaignResults,
     known: &KnownFindings,
     store: &mut TrialStore,
@@ -67,11 +67,11 @@ pub fn fetch_runs(
 }
 
 /// Deletes run data from the share until it fits the storage limit of the latest job.
-pub fn make_room(place: &SharedPlace, found: &CampaignResults) -> anyhow::Result<()> {
+pub fn make_room(place: &ShareStore, found: &CampaignResults) -> anyhow::Result<()> {
     let Some(latest) = found.sessions.last() else {
         return Ok(());
     };
-    let mut room = SharedRoom::new(latest.work.keep, data_sizes(place)?, found.trials.values());
+    let mut room = ShareQuota::new(latest.work.keep, data_sizes(place)?, found.trials.values());
     let excess = room.excess();
     excess
         .iter()

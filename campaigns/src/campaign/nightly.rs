@@ -23,7 +23,7 @@ use super::lacks::CampaignNotes;
 use super::named::{Named, NamedKind};
 use super::new_findings::NewFindings;
 use super::page;
-use super::patience::Patience;
+use super::patience::FailureBackoff;
 use super::progress::{how, percent};
 use super::session::CampaignWork;
 use super::summary::CampaignSummary;
@@ -33,7 +33,7 @@ use crate::findings::store::{TrialStore, of_system};
 use crate::share::uploads::Uploads;
 
 /// The time that a trial needs in addition to its workloads, for starting the cluster and checking the results.
-pub const AROUND: Duration = Duration::from_secs(15);
+pub const TRIAL_OVERHEAD: Duration = Duration::from_secs(15);
 /// Repetitions are run in batches of this size, because all other trials must finish before a batch can start.
 const REPEAT_TOGETHER: usize = 3;
 /// How often the stop token is polled during a backoff.
@@ -53,7 +53,7 @@ pub struct TrialReason {
 }
 
 /// The trial queue of a campaign. It chooses trials and records their results until the deadline.
-pub struct Nightly<'a> {
+pub struct CampaignQueue<'a> {
     pub file: &'a CampaignFile,
     pub fixed: FixedTrials,
     pub chooser: Chooser<'a>,
@@ -65,7 +65,7 @@ pub struct Nightly<'a> {
     pub began: Timestamp,
     pub until: Instant,
     pub stop: StopToken,
-    pub patience: Patience,
+    pub patience: FailureBackoff,
     pub new_findings: NewFindings,
     /// Whether to stop the campaign at the first new finding.
     pub until_found: bool,
@@ -87,7 +87,7 @@ pub struct Nightly<'a> {
     pub uploads: Option<Uploads<CampaignWork>>,
 }
 
-impl Nightly<'_> {
+impl CampaignQueue<'_> {
     fn time_left(&self) -> Duration {
         self.until.saturating_duration_since(clock::now())
     }
@@ -157,7 +157,7 @@ impl Nightly<'_> {
     }
 
     fn choose(&mut self) -> anyhow::Result<NextTrial<TrialReason>> {
-        let one = self.file.time + AROUND;
+        let one = self.file.time + TRIAL_OVERHEAD;
         let left = self.time_left();
         let repeats = self.repeats.len() as u32;
         if repeats > 0 && (repeats as usize >= REPEAT_TOGETHER || left < one * (repeats + 2)) {
@@ -187,7 +187,7 @@ impl Nightly<'_> {
     }
 }
 
-impl TrialQueue for Nightly<'_> {
+impl TrialQueue for CampaignQueue<'_> {
     type About = TrialReason;
     type Result = ExaminedTrial;
 

@@ -187,10 +187,7 @@ fn reason(summary: &CampaignSummary) -> String {
     let new = summary.open.iter().filter(|one| one.is_new).count();
     match (summary.verdict, summary.lacks.first()) {
         (Verdict::Violated, _) => match summary.open.len() {
-            1 => format!(
-                "1 open finding{}",
-                if new == 1 { " (new)" } else { "" }
-            ),
+            1 => format!("1 open finding{}", if new == 1 { " (new)" } else { "" }),
             open => format!("{open} open findings, {new} of them new"),
         },
         (Verdict::Inconclusive, Some(why)) => why.clone(),

@@ -13,16 +13,16 @@ const FAILURES: u32 = 6;
 const PART: u32 = 20;
 
 /// Tracks consecutive trials that failed to run.
-pub struct Patience {
+pub struct FailureBackoff {
     failures: u32,
     since: Instant,
     limit: Duration,
 }
 
-impl Patience {
+impl FailureBackoff {
     /// Creates the backoff for a campaign of duration `time`.
-    pub fn new(time: Duration) -> Patience {
-        Patience {
+    pub fn new(time: Duration) -> FailureBackoff {
+        FailureBackoff {
             failures: 0,
             since: clock::now(),
             limit: time / PART,
@@ -60,7 +60,7 @@ mod tests {
     #[test]
     fn backs_off_and_eventually_aborts() {
         let run = |time: Duration| {
-            let mut patience = Patience::new(time);
+            let mut patience = FailureBackoff::new(time);
             let mut now = Instant::now();
             let begun = now;
             loop {
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn successful_trial_resets_backoff() {
-        let mut patience = Patience::new(Duration::ZERO);
+        let mut patience = FailureBackoff::new(Duration::ZERO);
         for _ in 0..5 {
             assert_eq!(patience.failed(Instant::now()), None);
         }

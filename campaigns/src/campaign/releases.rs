@@ -10,7 +10,7 @@ use super::file::CampaignFile;
 
 /// Removes the releases that have no binary from the values for random trials, and returns them. A binary without a
 /// release name counts as the newest release that has no binary of its own.
-pub fn leave_out_missing(
+pub fn drop_missing_releases(
     file: &mut CampaignFile,
     programs: &Programs,
 ) -> anyhow::Result<Vec<String>> {
@@ -69,7 +69,7 @@ mod tests {
             );
             let mut file = CampaignFile::parse(&text).unwrap();
             let programs = file.programs().unwrap();
-            let missing = leave_out_missing(&mut file, &programs);
+            let missing = drop_missing_releases(&mut file, &programs);
             missing.map(|missing| (file.combine.release, missing.len()))
         };
         assert_eq!(drawn("\"6F=./a\"").unwrap(), (vec!["6f".to_owned()], 2));

@@ -2,22 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use keyquake_findings::Sighting;
+use keyquake_findings::FindingOccurrence;
 use keyquake_judge::Verdict;
 use keyquake_plan::Plan;
 use keyquake_results::Runs;
 use keyquake_trials::TrialRecord;
 use keyquake_trials::engine::Trial;
 
-use super::nightly::{Nightly, TrialReason};
-use crate::findings::tracked::Certain;
+use super::nightly::{CampaignQueue, TrialReason};
+use crate::findings::tracked::ConfirmedFindings;
 
 /// The number of repetitions that must miss a finding before it is attributed to host load.
 const REPEATS: usize = 2;
 
-impl Nightly<'_> {
+impl CampaignQueue<'_> {
     /// Schedules the repetitions that an earlier campaign had no time for.
-    pub fn take_up(&mut self) -> anyhow::Result<()> {
+    pub fn resume_repeats(&mut self) -> anyhow::Result<()> {
         // A run whose directory was deleted cannot be repeated.
         let may_need = |trial: &&TrialRecord| {
             let is_doubtful = trial.verdict != Some(Verdict::Valid) && trial.note.side_by_side > 1;
@@ -55,8 +55,8 @@ impl Nightly<'_> {
 
     /// Returns whether host load could explain all findings of a trial, or its inconclusive result.
     pub(super) fn is_doubtful(&self, trial: &TrialRecord) -> bool {
-        let certain = Certain::of(self.store.trials());
-        let is_doubtful = |one: &Sighting| !certain.has(trial, one);
+        let certain = ConfirmedFindings::of(self.store.trials());
+        let is_doubtful = |one: &FindingOccurrence| !certain.has(trial, one);
         trial.verdict != Some(Verdict::Valid)
             && trial.note.side_by_side > 1
             && trial.sightings.iter().all(is_doubtful)
@@ -74,8 +74,8 @@ impl Nightly<'_> {
         if repeated.contains(&trial.id) {
             return false;
         }
-        let certain = Certain::of(self.store.trials());
-        let is_open = |one: &Sighting| {
+        let certain = ConfirmedFindings::of(self.store.trials());
+        let is_open = |one: &FindingOccurrence| {
             let trials = self.store.trials();
             let shown = trials.filter(|other| other.shows(&one.signature));
             let repeated = shown.filter(|other| repeated.contains(&other.id));

@@ -82,10 +82,7 @@ fn missing(
 ) -> Vec<String> {
     let mut missing = Vec::new();
     for (state, text) in [
-        (
-            ShardState::Died,
-            "died; rerun them as part of this job",
-        ),
+        (ShardState::Died, "died; rerun them as part of this job"),
         (ShardState::NeverBegan, "never started"),
         (ShardState::AtWork, "are still running"),
     ] {

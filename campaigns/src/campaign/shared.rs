@@ -17,15 +17,15 @@ use super::session::{CampaignResults, CampaignWork};
 use crate::findings::store::{TrialStore, of_system};
 use crate::share::job::SharedJob;
 use crate::share::kind::JobKind;
-use crate::share::place::SharedPlace;
-use crate::share::room::{SharedRoom, data_sizes};
+use crate::share::place::ShareStore;
+use crate::share::room::{ShareQuota, data_sizes};
 use crate::share::session::ShardSession;
 use crate::share::uploads::{Uploader, Uploads};
 
 /// An open share and its content.
 pub struct OpenShare<'a> {
     job: &'a SharedJob,
-    place: SharedPlace,
+    place: ShareStore,
     pub found: CampaignResults,
     /// False if the share was unreachable.
     is_read: bool,
@@ -43,7 +43,7 @@ impl<'a> OpenShare<'a> {
         coverage: &mut Coverage,
     ) -> anyhow::Result<OpenShare<'a>> {
         let began = Instant::now();
-        let place = SharedPlace::open(&job.place)?;
+        let place = ShareStore::open(&job.place)?;
         let read = CampaignResults::read(&place, None, |trials| {
             let of_store: Vec<&TrialRecord> = of_system(trials.iter(), system).collect();
             let tried = once(&of_store).into_iter();
@@ -75,9 +75,8 @@ impl<'a> OpenShare<'a> {
 
     /// Returns `time` minus the time that this shard has used in earlier sessions since its last completed one.
     pub fn time_left(&self, time: Duration) -> Duration {
-        let is_own = |session: &&ShardSession<_>| {
-            self.job.is_one_of_its_kind && session.part == self.job.part
-        };
+        let is_own =
+            |session: &&ShardSession<_>| self.job.is_resumable && session.part == self.job.part;
         let own = self.found.sessions.iter().filter(is_own);
         let used = own.fold(Duration::ZERO, |used, session| {
             let worked = session.seen.duration_since(session.began);
@@ -128,7 +127,7 @@ impl<'a> OpenShare<'a> {
         data.retain(|id, _| shard.owns(stable_hash(id.as_bytes())));
         let keep = file.keep / u64::from(shard.total());
         let mut uploads = Uploader::new(self.place, session, results, work_dir)
-            .with_ledger(SharedRoom::new(keep, data, found.trials.values()))
+            .with_ledger(ShareQuota::new(keep, data, found.trials.values()))
             .start(self.job.clone());
         let is_missing = |trial: &&TrialRecord| {
             let is_there = found.trials.contains_key(&trial.id) && found.stored.contains(&trial.id);

@@ -167,9 +167,7 @@ impl TrialQueue for Sweep<'_> {
         let crash = &mut trial.about;
         if is_doubtful {
             let (step, place) = (&crash.step, crash.step.place);
-            say(format_args!(
-                "{place:>4} {step}: retrying in isolation"
-            ));
+            say(format_args!("{place:>4} {step}: retrying in isolation"));
             crash.alone += 1;
             self.trials.repeat(trial);
             return folder.as_deref().map_or(Ok(()), remove);

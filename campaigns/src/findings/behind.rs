@@ -17,7 +17,7 @@ const MOST_OFTEN: f64 = 0.9;
 const NO_SNAPSHOTS: u64 = 100_000;
 
 /// A plan feature that a finding has never occurred without.
-pub struct Companion {
+pub struct RequiredFeature {
     pub feature: String,
     /// The number of trials with the feature, and how many of them show the finding.
     with: (usize, usize),
@@ -26,7 +26,7 @@ pub struct Companion {
 }
 
 /// Returns the feature that a finding most likely requires, given the trials on its store.
-pub fn companion(finding: &TrackedFinding, trials: &[&TrialRecord]) -> Option<Companion> {
+pub fn companion(finding: &TrackedFinding, trials: &[&TrialRecord]) -> Option<RequiredFeature> {
     // Records from other hosts may have no features.
     let trials = trials.iter().filter(|trial| !trial.features.is_empty());
     let trials: Vec<&TrialRecord> = trials.copied().collect();
@@ -46,7 +46,7 @@ pub fn companion(finding: &TrackedFinding, trials: &[&TrialRecord]) -> Option<Co
             .iter()
             .filter(|trial| trial.features.contains(feature))
             .count();
-        Companion {
+        RequiredFeature {
             feature: feature.to_owned(),
             with: (with, showing.len()),
             without: trials.len() - with,
@@ -56,7 +56,7 @@ pub fn companion(finding: &TrackedFinding, trials: &[&TrialRecord]) -> Option<Co
     sure.min_by(|one, other| one.chance().total_cmp(&other.chance()))
 }
 
-impl Companion {
+impl RequiredFeature {
     /// Returns the probability that all trials without the feature miss the finding, if its rate did not depend on
     /// the feature.
     fn chance(&self) -> f64 {
@@ -67,7 +67,7 @@ impl Companion {
 }
 
 /// Returns advice on changing the campaign file to expose the bugs that a finding masks.
-pub fn look_behind(finding: &TrackedFinding, trials: &[TrialRecord]) -> Option<String> {
+pub fn unmasking_advice(finding: &TrackedFinding, trials: &[TrialRecord]) -> Option<String> {
     if finding.trials.len() < OCCURRENCES_MIN {
         return None;
     }
@@ -136,7 +136,7 @@ mod tests {
         let clean = (4..8).map(|id| with(id, &["nodes 3", "fault kill", "snapshots 500"], &[]));
         let trials: Vec<TrialRecord> = shown.chain(clean).collect();
         let finding = &findings(trials.iter())[0];
-        let told = look_behind(finding, &trials).unwrap();
+        let told = unmasking_advice(finding, &trials).unwrap();
         assert!(
             told.contains("4 of 4 trials with `step rotate-raft`, and in none of 4"),
             "{told}"
@@ -147,11 +147,11 @@ mod tests {
         );
         let once = &trials[3..];
         let finding = &findings(once.iter())[0];
-        assert_eq!(look_behind(finding, once), None);
+        assert_eq!(unmasking_advice(finding, once), None);
         assert!(companion(finding, &Vec::from_iter(once)).is_none());
         // With so few trials, those without the feature may have missed the finding by chance.
         let few: Vec<TrialRecord> = trials[..5].to_vec();
-        let told = look_behind(&findings(few.iter())[0], &few).unwrap();
+        let told = unmasking_advice(&findings(few.iter())[0], &few).unwrap();
         assert!(told.contains("snapshot-every = [100000]"), "{told}");
     }
 }

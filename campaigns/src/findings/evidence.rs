@@ -3,18 +3,21 @@
 use elle_rs::history::FaultStep;
 use elle_rs::history::file::Reader;
 use keyquake_check::object_histories;
-use keyquake_findings::Sighting;
+use keyquake_findings::FindingOccurrence;
 use keyquake_judge::{Finding, Judgement};
 use keyquake_plan::Plan;
 use keyquake_record::RecordedRun;
-use keyquake_results::{Collected, RunFolder, node_name};
+use keyquake_results::{Collected, RunDir, node_name};
 
 /// The number of operations that are listed.
 const OPERATIONS: usize = 12;
 const POWER_LOSS: &str = "power-loss";
 
 /// Returns the finding in a verdict that represents an occurrence.
-pub fn finding_of<'a>(judgement: &'a Judgement, sighting: &Sighting) -> Option<&'a Finding> {
+pub fn finding_of<'a>(
+    judgement: &'a Judgement,
+    sighting: &FindingOccurrence,
+) -> Option<&'a Finding> {
     let findings = &judgement.invariant(&sighting.invariant)?.findings;
     // The occurrence may have a shortened copy of the explanation.
     let start = sighting.explanation.trim_end_matches('…');
@@ -24,7 +27,7 @@ pub fn finding_of<'a>(judgement: &'a Judgement, sighting: &Sighting) -> Option<&
 }
 
 /// Returns the complete explanation of an occurrence, or the shortened one if the run has no verdict any longer.
-pub fn observed(run: &RunFolder, sighting: &Sighting) -> String {
+pub fn observed(run: &RunDir, sighting: &FindingOccurrence) -> String {
     let judgement = run.read_verdict().ok();
     let finding = judgement
         .as_ref()
@@ -36,14 +39,14 @@ pub fn observed(run: &RunFolder, sighting: &Sighting) -> String {
 
 /// Returns one line for each operation of the counterexample, or else its location on disk. Returns nothing if the
 /// run's data was deleted.
-pub fn evidence(run: &RunFolder, sighting: &Sighting) -> Vec<String> {
+pub fn evidence(run: &RunDir, sighting: &FindingOccurrence) -> Vec<String> {
     let mut lines = read(run, sighting).unwrap_or_default();
     lines.extend(power_loss(run));
     lines
 }
 
 /// Describes the files that the last power loss of a run changed.
-pub fn power_loss(run: &RunFolder) -> Option<String> {
+pub fn power_loss(run: &RunDir) -> Option<String> {
     let plan = Plan::parse(&run.read_plan().ok()?).ok()?;
     plan.faults
         .iter()
@@ -65,7 +68,7 @@ pub fn power_loss(run: &RunFolder) -> Option<String> {
     ))
 }
 
-fn read(run: &RunFolder, sighting: &Sighting) -> Option<Vec<String>> {
+fn read(run: &RunDir, sighting: &FindingOccurrence) -> Option<Vec<String>> {
     let judgement = run.read_verdict().ok()?;
     let finding = finding_of(&judgement, sighting)?;
     if finding.ops.is_empty() {

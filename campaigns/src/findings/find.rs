@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::anyhow;
-use keyquake_findings::Sighting;
+use keyquake_findings::FindingOccurrence;
 use keyquake_plan::names::unknown;
 use keyquake_trials::TrialRecord;
 
@@ -46,7 +46,7 @@ pub fn find_among(
 }
 
 /// Keeps only the wanted occurrences in a trial. A wanted consequence becomes a top-level occurrence.
-fn alone(trial: &mut TrialRecord, is_wanted: impl Fn(&Sighting) -> bool) {
+fn alone(trial: &mut TrialRecord, is_wanted: impl Fn(&FindingOccurrence) -> bool) {
     let all = std::mem::take(&mut trial.sightings).into_iter();
     let all = all.flat_map(|one| {
         let behind = one.behind.clone();

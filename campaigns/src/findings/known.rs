@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use jiff::civil::Date;
-use keyquake_findings::{Circumstances, Sighting, Signature, has};
+use keyquake_findings::{Circumstances, FindingOccurrence, Signature, has};
 use keyquake_plan::names::unknown_in_file;
 use keyquake_runner::with_causes;
 use keyquake_systems::text_file;
@@ -80,7 +80,9 @@ impl KnownFile {
             Err(error) => {
                 let error = with_causes(&error);
                 if self.last_warning.as_ref() != Some(&error) {
-                    warn(format_args!("{error}; using the previous content of the file"));
+                    warn(format_args!(
+                        "{error}; using the previous content of the file"
+                    ));
                     self.last_warning = Some(error);
                 }
             }
@@ -115,10 +117,10 @@ impl KnownFinding {
     }
 
     /// Whether the entry accepts one of the defects of a trial.
-    fn accepts(&self, sighting: &Sighting, trial: &[Sighting]) -> bool {
+    fn accepts(&self, sighting: &FindingOccurrence, trial: &[FindingOccurrence]) -> bool {
         let is_symptom = |name: &Signature| self.symptoms.contains(&name.id());
         let shows_cause = || {
-            let mut all = trial.iter().flat_map(Sighting::with_consequences);
+            let mut all = trial.iter().flat_map(FindingOccurrence::with_consequences);
             all.any(|one| self.is_cause(one))
         };
         let is_named = has_name(sighting, |name| self.names(name) || is_symptom(name));
@@ -126,7 +128,7 @@ impl KnownFinding {
     }
 
     /// Whether a defect is the entry's finding in the entry's circumstances.
-    fn is_cause(&self, sighting: &Sighting) -> bool {
+    fn is_cause(&self, sighting: &FindingOccurrence) -> bool {
         let circumstances = self.circumstances.as_ref().zip(sighting.circumstances());
         sighting.names().any(|name| self.names(name))
             && circumstances.is_none_or(|(needed, seen)| needed.is_subset(&seen))
@@ -160,7 +162,7 @@ impl KnownFinding {
 
 /// Returns whether `is_wanted` holds for a defect's signature, for its signature in the last release, or for every
 /// signature that older versions gave to its findings.
-fn has_name(sighting: &Sighting, is_wanted: impl Fn(&Signature) -> bool) -> bool {
+fn has_name(sighting: &FindingOccurrence, is_wanted: impl Fn(&Signature) -> bool) -> bool {
     let former = sighting.former.as_deref().unwrap_or_default();
     is_wanted(&sighting.signature)
         || sighting.renamed.first().is_some_and(&is_wanted)
@@ -219,8 +221,13 @@ impl KnownFindings {
     }
 
     /// Returns whether a defect of a trial and all its consequences are accepted on the date `today`.
-    pub fn accepts(&self, sighting: &Sighting, trial: &[Sighting], today: Date) -> bool {
-        let is_accepted = |one: &Sighting| {
+    pub fn accepts(
+        &self,
+        sighting: &FindingOccurrence,
+        trial: &[FindingOccurrence],
+        today: Date,
+    ) -> bool {
+        let is_accepted = |one: &FindingOccurrence| {
             let mut current = self.findings.iter().filter(|known| !known.is_over(today));
             current.any(|known| known.accepts(one, trial))
         };
@@ -228,11 +235,11 @@ impl KnownFindings {
             && sighting
                 .behind
                 .iter()
-                .all(|one| one.is_about_time() || is_accepted(one))
+                .all(|one| one.is_timing_related() || is_accepted(one))
     }
 
     /// Returns the entry that accepts a finding until the latest date, preferably as itself and not as a consequence.
-    fn entry(&self, sighting: &Sighting, trial: &[Sighting]) -> Option<usize> {
+    fn entry(&self, sighting: &FindingOccurrence, trial: &[FindingOccurrence]) -> Option<usize> {
         let entries = self.findings.iter().enumerate();
         let accepting = entries.filter(|(_, known)| known.accepts(sighting, trial));
         let (_, longest) = accepting.max_by_key(|(at, known)| {
@@ -254,13 +261,17 @@ impl KnownFindings {
 
     /// Returns the occurrences in a trial that `entry` accepts. For `None`, returns those that no entry accepts,
     /// including unaccepted consequences of accepted findings.
-    fn part(&self, sightings: &[Sighting], entry: Option<usize>) -> Vec<Sighting> {
-        let is_in = |one: &&Sighting| self.entry(one, sightings) == entry;
-        let mut part: Vec<Sighting> = sightings.iter().filter(is_in).cloned().collect();
+    fn part(
+        &self,
+        sightings: &[FindingOccurrence],
+        entry: Option<usize>,
+    ) -> Vec<FindingOccurrence> {
+        let is_in = |one: &&FindingOccurrence| self.entry(one, sightings) == entry;
+        let mut part: Vec<FindingOccurrence> = sightings.iter().filter(is_in).cloned().collect();
         if entry.is_none() {
             let accepted = sightings.iter().filter(|one| !is_in(one));
             for one in accepted.flat_map(|one| &one.behind) {
-                if is_in(&one) && !one.is_about_time() && !has(&part, &one.signature) {
+                if is_in(&one) && !one.is_timing_related() && !has(&part, &one.signature) {
                     part.push(one.clone());
                 }
             }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use keyquake_judge::Verdict;
-use keyquake_results::{RunFolder, Runs};
+use keyquake_results::{RunDir, Runs};
 use keyquake_runner::with_causes;
 use keyquake_systems::SystemName;
 use keyquake_trials::TrialRecord;
@@ -37,7 +37,7 @@ impl TrialStore {
             trials: ledger.all()?,
             ledger,
         };
-        for trial in read_folders(results, &store.trials)? {
+        for trial in read_new_runs(results, &store.trials)? {
             store.put(trial)?;
         }
         Ok(store)
@@ -142,7 +142,7 @@ pub fn read(results: &Path) -> anyhow::Result<Vec<TrialRecord>> {
         ));
         BTreeMap::new()
     });
-    for trial in read_folders(results, &trials)? {
+    for trial in read_new_runs(results, &trials)? {
         trials.insert(trial.id.clone(), trial);
     }
     Ok(trials.into_values().collect())
@@ -158,7 +158,7 @@ pub fn of_system<'a>(
 
 /// Reads the runs with a verdict that are not in `known`, or whose record is from an earlier version without
 /// circumstances.
-fn read_folders(
+fn read_new_runs(
     results: &Path,
     known: &BTreeMap<String, TrialRecord>,
 ) -> anyhow::Result<Vec<TrialRecord>> {
@@ -166,7 +166,7 @@ fn read_folders(
         .folders()
         .context("failed to list the runs")?;
     let mut new = Vec::new();
-    let is_complete = |run: &&RunFolder| {
+    let is_complete = |run: &&RunDir| {
         let known = known.get(run.id());
         known.is_some_and(|known| known.names_causes() || !run.has_data())
     };

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use keyquake_findings::{Circumstances, Severity, Sighting, Signature};
+use keyquake_findings::{Circumstances, FindingOccurrence, Severity, Signature};
 use keyquake_trials::TrialRecord;
 use serde::Serialize;
 
@@ -32,7 +32,7 @@ pub struct TrackedFinding {
     #[serde(skip)]
     pub common: Vec<&'static str>,
     /// The occurrence in the shortest trial.
-    pub sighting: Sighting,
+    pub sighting: FindingOccurrence,
     /// The IDs of the trials that show the finding, oldest first.
     pub trials: Vec<String>,
     /// The fraction of all trials on the same store that show the finding.
@@ -83,24 +83,24 @@ impl TrackedFinding {
 }
 
 /// The findings that trials have shown in isolation, which rules out host load as the cause.
-pub struct Certain<'a>(BTreeSet<(&'a Signature, Option<&'a str>)>);
+pub struct ConfirmedFindings<'a>(BTreeSet<(&'a Signature, Option<&'a str>)>);
 
-impl<'a> Certain<'a> {
-    pub fn of(trials: impl Iterator<Item = &'a TrialRecord>) -> Certain<'a> {
+impl<'a> ConfirmedFindings<'a> {
+    pub fn of(trials: impl Iterator<Item = &'a TrialRecord>) -> ConfirmedFindings<'a> {
         let alone = trials.filter(|trial| trial.note.side_by_side == 1);
         let shown = alone.flat_map(|trial| {
             let shown = trial.sightings.iter();
             shown.map(|one| (&one.signature, trial.machine.as_deref()))
         });
-        Certain(shown.collect())
+        ConfirmedFindings(shown.collect())
     }
 
     /// Returns whether an occurrence is confirmed. A timing-related finding must have occurred in isolation on the
     /// same kind of host, or on a host of unknown kind.
-    pub fn has(&self, trial: &TrialRecord, sighting: &Sighting) -> bool {
+    pub fn has(&self, trial: &TrialRecord, sighting: &FindingOccurrence) -> bool {
         let machine = trial.machine.as_deref();
         let is_shown = |machine| self.0.contains(&(&sighting.signature, machine));
-        match (sighting.is_about_time(), machine) {
+        match (sighting.is_timing_related(), machine) {
             (false, _) => true,
             (true, Some(_)) => is_shown(machine) || is_shown(None),
             (true, None) => self
@@ -136,11 +136,11 @@ pub fn findings_among<'a>(
     all: &TrialsByStore,
 ) -> Vec<TrackedFinding> {
     let trials = trials.filter(|trial| !trial.sightings.is_empty());
-    let certain = Certain::of(trials.clone());
+    let certain = ConfirmedFindings::of(trials.clone());
     let counting: Vec<&TrialRecord> = trials.filter(|trial| trial.note.counts).collect();
     let mut seen: BTreeMap<&Signature, BTreeSet<usize>> = BTreeMap::new();
     for (at, trial) in counting.iter().enumerate() {
-        let counts = |one: &&Sighting| certain.has(trial, one);
+        let counts = |one: &&FindingOccurrence| certain.has(trial, one);
         for sighting in trial.sightings.iter().filter(counts) {
             seen.entry(&sighting.signature).or_default().insert(at);
         }
@@ -167,7 +167,7 @@ fn tracked(
         let by_time = one.plan_s.total_cmp(&other.plan_s);
         by_time.then(one.entries.cmp(&other.entries))
     })?;
-    let sightings: Vec<Sighting> = trials.iter().filter_map(sighting).collect();
+    let sightings: Vec<FindingOccurrence> = trials.iter().filter_map(sighting).collect();
     let with_behind = (sightings.iter()).flat_map(|one| one.behind.iter().chain([one]));
     let former = with_behind.flat_map(|one| one.names().skip(1).cloned());
     let consequences = sightings.iter().flat_map(|one| one.behind.clone());
@@ -176,7 +176,7 @@ fn tracked(
         .collect();
     let seen: BTreeSet<Circumstances> = sightings
         .iter()
-        .filter_map(Sighting::circumstances)
+        .filter_map(FindingOccurrence::circumstances)
         .collect();
     let is_minimal = |one: &&Circumstances| {
         !seen
@@ -190,7 +190,7 @@ fn tracked(
         signature: signature.clone(),
         former: former.collect(),
         title: first.title(),
-        severity: sightings.iter().map(Sighting::severity).min()?,
+        severity: sightings.iter().map(FindingOccurrence::severity).min()?,
         circumstances: seen.iter().filter(is_minimal).cloned().collect(),
         symptom_titles: symptoms.values().cloned().collect(),
         symptoms: symptoms.into_keys().collect(),
@@ -214,7 +214,7 @@ pub mod tests {
 
     /// Returns a violated trial with one finding for each name in `found`.
     pub fn trial(id: &str, found: &[&str]) -> TrialRecord {
-        let sighting = |name: &&str| Sighting {
+        let sighting = |name: &&str| FindingOccurrence {
             signature: signature(name),
             invariant: "AVAIL".to_owned(),
             anomaly: (*name).to_owned(),
@@ -225,7 +225,7 @@ pub mod tests {
                 circumstances: Circumstances::new(),
                 extent: 1,
             }],
-            ..Sighting::default()
+            ..FindingOccurrence::default()
         };
         TrialRecord {
             id: id.to_owned(),

@@ -15,13 +15,13 @@ use crate::campaign::file::GateRules;
 use crate::campaign::named::Untried;
 use crate::findings::known::KnownFindings;
 use crate::share::fetch::fetch_run;
-use crate::share::place::SharedPlace;
-use crate::share::planned::{PlannedShards, different_programs, read_job};
+use crate::share::place::ShareStore;
+use crate::share::planned::{PlannedShards, mixed_builds, read_job};
 use crate::share::session::ShardWork;
 
 /// Returns the report of a job, and downloads the runs that it links to into `results`.
 pub fn merge(
-    place: &SharedPlace,
+    place: &ShareStore,
     job: &str,
     known: &KnownFindings,
     results: &Path,
@@ -48,7 +48,11 @@ pub fn merge(
 
 /// Returns the report for the sessions of one job, oldest first. The latest session defines the gate.
 fn whole_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport {
-    let PlannedShards { job, last, missing: unfinished } = PlannedShards::of(sessions);
+    let PlannedShards {
+        job,
+        last,
+        missing: unfinished,
+    } = PlannedShards::of(sessions);
     let outline = &job.latest().work.outline;
     let done = last.iter().flat_map(|one| one.work.done.clone());
     let mut done: Vec<GateResult> = done.collect();
@@ -124,7 +128,7 @@ fn whole_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport {
         }
     }
     let builds = done.iter().flat_map(|result| &result.trial.builds);
-    for (release, text) in different_programs(builds) {
+    for (release, text) in mixed_builds(builds) {
         let name = format!("release {release}");
         report.add(Problem::new(ProblemKind::Shard, &name, text, None));
     }

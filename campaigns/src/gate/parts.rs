@@ -9,7 +9,7 @@ use keyquake_trials::engine::Trial;
 use super::baseline::Baseline;
 use super::queue::GateTrial;
 use super::result::{GateResult, RANDOM, digest};
-use crate::campaign::nightly::AROUND;
+use crate::campaign::nightly::TRIAL_OVERHEAD;
 
 /// Returns the trials that are assigned to a shard. Every random trial is assumed to take the time `random`, because
 /// hosts may generate different plans but must compute the same assignment.
@@ -38,7 +38,7 @@ fn owners(times: &[Duration], shards: u32) -> Vec<u32> {
     for at in longest_first {
         let least = (0..work.len()).min_by_key(|shard| work[*shard]);
         let least = least.expect("there is a shard for the first trial");
-        work[least] += times[at] + AROUND;
+        work[least] += times[at] + TRIAL_OVERHEAD;
         owners[at] = least as u32 + 1;
     }
     owners
@@ -79,10 +79,11 @@ mod tests {
         let work = |shard: u32| -> u64 {
             let own = times.iter().zip(&owners);
             let own = own.filter(|(_, owner)| **owner == shard);
-            own.map(|(time, _)| (*time + AROUND).as_secs()).sum()
+            own.map(|(time, _)| (*time + TRIAL_OVERHEAD).as_secs())
+                .sum()
         };
         let work: Vec<u64> = (1..=8).map(work).collect();
-        let all: Duration = times.iter().map(|time| *time + AROUND).sum();
+        let all: Duration = times.iter().map(|time| *time + TRIAL_OVERHEAD).sum();
         assert_eq!(work.iter().sum::<u64>(), all.as_secs());
         let most = *work.iter().max().unwrap() as f64;
         assert!(most < 1.05 * all.as_secs_f64() / 8.0, "{work:?}");

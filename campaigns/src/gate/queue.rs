@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use anyhow::ensure;
 use keyquake_check::History;
-use keyquake_findings::Sighting;
+use keyquake_findings::FindingOccurrence;
 use keyquake_judge::Verdict;
 use keyquake_plan::Plan;
 use keyquake_trials::engine::{EndedTrial, NextTrial, Trial, TrialQueue};
@@ -23,10 +23,10 @@ use super::baseline::Baseline;
 use super::result::{GateResult, RANDOM, digest};
 use super::session::GateWork;
 use super::speed::Speed;
-use crate::campaign::chooser::DrawnPlan;
+use crate::campaign::chooser::GeneratedPlan;
 use crate::campaign::file::CampaignFile;
 use crate::campaign::named::{Named, Untried};
-use crate::campaign::nightly::AROUND;
+use crate::campaign::nightly::TRIAL_OVERHEAD;
 use crate::findings::known::KnownFile;
 use crate::share::uploads::Uploads;
 
@@ -41,7 +41,7 @@ pub struct GateTrial {
     /// The result of the first attempt, if this trial is a repetition in isolation.
     first: Option<GateResult>,
     /// The random trials that replace this one, in turn, if it is incomplete.
-    pub spares: Vec<DrawnPlan>,
+    pub spares: Vec<GeneratedPlan>,
 }
 
 impl GateTrial {
@@ -77,7 +77,10 @@ pub fn plans(file: &CampaignFile, path: &Path) -> anyhow::Result<Vec<Trial<GateT
     let plans = file.plans.iter().map(|fixed| {
         let name = fixed.file.strip_prefix(folder).unwrap_or(&fixed.file);
         let (plan, named) = (Plan::read(&fixed.file)?, BTreeSet::new());
-        Ok(trial(name.display().to_string(), DrawnPlan { plan, named }))
+        Ok(trial(
+            name.display().to_string(),
+            GeneratedPlan { plan, named },
+        ))
     });
     let guards = file.gate.startup_guards.then(|| startup_guards(file));
     plans.chain(guards).collect()
@@ -106,12 +109,12 @@ fn startup_guards(file: &CampaignFile) -> anyhow::Result<Trial<GateTrial>> {
     let named = BTreeSet::new();
     Ok(trial(
         "startup-guards".to_owned(),
-        DrawnPlan { plan, named },
+        GeneratedPlan { plan, named },
     ))
 }
 
 /// Creates a trial for a plan. `name` is the plan's name in the gate file.
-pub fn trial(name: String, DrawnPlan { plan, named }: DrawnPlan) -> Trial<GateTrial> {
+pub fn trial(name: String, GeneratedPlan { plan, named }: GeneratedPlan) -> Trial<GateTrial> {
     let about = GateTrial {
         name,
         named,
@@ -142,7 +145,7 @@ impl GateQueue<'_> {
     fn may_be_spoilt(&mut self, trial: &TrialRecord) -> bool {
         let today = clock::local().date();
         let known = self.known.read();
-        let is_open = |one: &&Sighting| !known.accepts(one, &trial.sightings, today);
+        let is_open = |one: &&FindingOccurrence| !known.accepts(one, &trial.sightings, today);
         let open: Vec<&str> = (trial.sightings.iter().filter(is_open))
             .map(|one| one.anomaly.as_str())
             .collect();
@@ -157,7 +160,7 @@ impl TrialQueue for GateQueue<'_> {
 
     fn next(&mut self) -> anyhow::Result<NextTrial<GateTrial>> {
         let next = self.trials.first();
-        if next.is_some_and(|next| clock::now() + next.plan.time + AROUND > self.until) {
+        if next.is_some_and(|next| clock::now() + next.plan.time + TRIAL_OVERHEAD > self.until) {
             self.give_up("the time limit was reached; increase `limit`");
         }
         Ok(self.trials.pop())
@@ -204,7 +207,8 @@ impl TrialQueue for GateQueue<'_> {
         let (record, folder) = match examined {
             Ok(Some(examined)) => examined,
             Ok(None) => {
-                self.missing.push((trial.name, "the trial was stopped".to_owned()));
+                self.missing
+                    .push((trial.name, "the trial was stopped".to_owned()));
                 return Ok(());
             }
             Err(reason) => {
@@ -257,7 +261,7 @@ impl TrialQueue for GateQueue<'_> {
         }
         if result.trial.is_incomplete
             && let Some(next) = trial.replacement()
-            && clock::now() + next.plan.time + AROUND <= self.until
+            && clock::now() + next.plan.time + TRIAL_OVERHEAD <= self.until
         {
             say(format_args!(
                 "{name} is incomplete; another trial replaces it"
@@ -321,7 +325,7 @@ mod tests {
         let plan = Plan::parse(text).unwrap();
         let planned = |name: &str| {
             let (plan, named) = (plan.clone(), BTreeSet::new());
-            super::trial(name.to_owned(), DrawnPlan { plan, named })
+            super::trial(name.to_owned(), GeneratedPlan { plan, named })
         };
         let baseline = Baseline::default();
         let mut queue = queue(&baseline, Some(planned("stopped")));

@@ -208,7 +208,8 @@ impl GateReport {
             done.iter().any(|one| one.name == name) || missing.iter().any(|(one, _)| one == name)
         };
         for name in baseline.plans.keys().filter(|name| !was_named(name)) {
-            let text = "the plan is in the baseline of the last release, but missing from the gate file";
+            let text =
+                "the plan is in the baseline of the last release, but missing from the gate file";
             problems.push(Problem::new(ProblemKind::Missing, name, text, None));
         }
         for result in done {

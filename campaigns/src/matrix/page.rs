@@ -88,7 +88,11 @@ pub fn summary(matrix: &Matrix) -> String {
         let _ = write!(text, "; {valid} of {runs} clean runs valid");
     }
     if matrix.missing > 0 {
-        let _ = write!(text, "; {} missing", keyquake_results::counted(matrix.missing, "run"));
+        let _ = write!(
+            text,
+            "; {} missing",
+            keyquake_results::counted(matrix.missing, "run")
+        );
     }
     text + "."
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use keyquake_judge::Verdict;
 use keyquake_plan::{Expected, Frequency, Plan};
-use keyquake_results::shell_word;
+use keyquake_results::shell_quote;
 use serde_json::json;
 
 use super::hints::hints;
@@ -13,7 +13,7 @@ use super::rate::{ERROR, Tally, enough, missed};
 use super::subject::Subject;
 use crate::share::job::SharedJob;
 
-pub struct ReplayAnswer {
+pub struct ReplayResult {
     id: String,
     what: String,
     /// The release of the nodes.
@@ -41,20 +41,20 @@ pub fn expected(plan: &Plan) -> anyhow::Result<Expected> {
     Ok(expected.transpose()?.unwrap_or(Expected::Anything))
 }
 
-impl ReplayAnswer {
+impl ReplayResult {
     /// Creates the result for the trials in `tally`, of which `side_by_side` ran concurrently.
     pub fn new(
         subject: &Subject,
         plan: &Plan,
         tally: Tally,
         side_by_side: u32,
-    ) -> anyhow::Result<ReplayAnswer> {
+    ) -> anyhow::Result<ReplayResult> {
         let expected = expected(plan)?;
         let hints = match tally.shown {
             0 if expected != Expected::Valid => hints(subject, side_by_side, tally.trials),
             _ => Vec::new(),
         };
-        Ok(ReplayAnswer {
+        Ok(ReplayResult {
             id: subject.id.clone(),
             what: subject.what.clone(),
             release: plan.cluster.release.clone(),
@@ -102,7 +102,7 @@ impl ReplayAnswer {
             "{}\nthis is only shard {}; for the overall rate, run:\n  keyquake merge {} --job {}",
             self.rate(),
             job.part.shard,
-            shell_word(job.place.as_ref()),
+            shell_quote(job.place.as_ref()),
             job.part.job
         ))
     }
@@ -149,7 +149,8 @@ fn held(expected: Expected, tally: Tally, known: Option<Frequency>) -> (String, 
     match missing.map(enough) {
         Some(needed) => {
             let few = keyquake_results::counted(tally.trials.into(), "trial");
-            let text = format!("{text}, but a sample of {few} is too small; use --times {needed} or more");
+            let text =
+                format!("{text}, but a sample of {few} is too small; use --times {needed} or more");
             (text, Some(Verdict::Inconclusive))
         }
         None if is_met => (text, Some(Verdict::Valid)),

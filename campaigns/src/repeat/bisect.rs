@@ -12,20 +12,20 @@ pub const SURE: f64 = 0.95;
 const BY_CHANCE: f64 = 0.01;
 
 /// The probability of each build being the first with the bug.
-pub struct Beginning {
+pub struct Bisection {
     /// The joint probabilities of the first build with the bug and the rate of the finding. The last element
     /// represents no build having the bug. With so few trials, assuming a single rate would make the result
     /// overconfident.
     probabilities: Vec<[f64; LIKELY_RATES.len()]>,
 }
 
-impl Beginning {
+impl Bisection {
     /// Returns the prior probabilities. A search starts only if the last build shows the finding within its `first`
     /// trials, so the prior is weighted to keep that from counting as evidence of a high rate.
-    pub fn among(builds: usize, first: u32) -> Beginning {
+    pub fn among(builds: usize, first: u32) -> Bisection {
         let weights = LIKELY_RATES.map(|rate| 1.0 / (1.0 - (1.0 - rate).powi(first as i32)));
         let all = weights.iter().sum::<f64>() * (builds + 1) as f64;
-        Beginning {
+        Bisection {
             probabilities: vec![weights.map(|weight| weight / all); builds + 1],
         }
     }
@@ -99,7 +99,7 @@ mod tests {
                 let (mut right, mut sure) = (0, 0);
                 for round in 0..ROUNDS {
                     let first = round % builds;
-                    let mut beginning = Beginning::among(builds, FIRST);
+                    let mut beginning = Bisection::among(builds, FIRST);
                     // A search starts only if the last build shows the finding at least once.
                     let of_last = std::iter::repeat_with(|| some(rate, FIRST));
                     let of_last = of_last.take(1_000).find(|tally| tally.shown > 0);

@@ -24,7 +24,7 @@ pub struct ExactFinding {
 
 /// Runs the plans with up to `most` seeds, split evenly between them, until a run shows the finding. Then repeats
 /// that run to verify it. Returns `None` if no run shows the finding.
-pub fn bring_back(
+pub fn reproduce_exactly(
     session: &mut Session,
     plans: &[&Plan],
     most: u32,
@@ -61,7 +61,9 @@ pub fn show_again(
 fn prove(session: &mut Session, plan: &Plan) -> anyhow::Result<ExactFinding> {
     let first = shown(session)?;
     let seed = first.run.seed;
-    say(format_args!("seed {seed} reproduces the finding; repeating the run to verify it"));
+    say(format_args!(
+        "seed {seed} reproduces the finding; repeating the run to verify it"
+    ));
     use_seeds(session, std::iter::once(seed))?;
     session.trials.left = 1;
     session.trials.run_times(plan, 1)?;

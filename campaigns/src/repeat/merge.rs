@@ -6,16 +6,16 @@ use keyquake_plan::Plan;
 use keyquake_runner::with_causes;
 use keyquake_trials::progress::warn;
 
-use super::answer::ReplayAnswer;
+use super::answer::ReplayResult;
 use super::frequencies;
 use super::shard::ReplayWork;
 use super::subject::Subject;
-use crate::share::place::SharedPlace;
-use crate::share::planned::{PlannedShards, different_programs, read_job};
+use crate::share::place::ShareStore;
+use crate::share::planned::{PlannedShards, mixed_builds, read_job};
 
 /// Returns the result that one host would report for all trials of a job. Stores the rate of a complete job in
 /// `results`, for `keyquake findings pin`.
-pub fn merge(place: &SharedPlace, job: &str, results: &Path) -> anyhow::Result<ReplayAnswer> {
+pub fn merge(place: &ShareStore, job: &str, results: &Path) -> anyhow::Result<ReplayResult> {
     let found = read_job::<ReplayWork>(place, job)?;
     let shards = PlannedShards::of(&found.sessions);
     // The latest session defines the plan and the subject.
@@ -28,9 +28,9 @@ pub fn merge(place: &SharedPlace, job: &str, results: &Path) -> anyhow::Result<R
     let plan = Plan::parse(&all.outline.plan)?;
     let mut subject = Subject::of_kept(all.subject.clone(), plan.clone())?;
     subject.side_by_side = all.subject_side_by_side;
-    let mut answer = ReplayAnswer::new(&subject, &plan, tally, all.side_by_side)?;
+    let mut answer = ReplayResult::new(&subject, &plan, tally, all.side_by_side)?;
     answer.missing = shards.missing;
-    for (release, text) in different_programs(all.builds.iter()) {
+    for (release, text) in mixed_builds(all.builds.iter()) {
         answer.missing.push(format!("release {release}: {text}"));
     }
     for object in &found.damaged {

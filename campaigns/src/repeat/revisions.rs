@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, ensure};
-use keyquake_results::shell_word;
+use keyquake_results::shell_quote;
 
 /// Returns the revisions after `good` up to and including `bad`, oldest first, from the repository in the current
 /// directory.
@@ -37,7 +37,7 @@ pub fn build(command: &str, revision: &str, folder: &Path) -> anyhow::Result<Opt
     fs::create_dir_all(folder).with_context(|| format!("failed to create {}", folder.display()))?;
     let command = command
         .replace("{rev}", revision)
-        .replace("{out}", &shell_word(program.as_os_str()));
+        .replace("{out}", &shell_quote(program.as_os_str()));
     // Redirect the build's output, so that it does not mix with the result on stdout.
     let built = Command::new("sh")
         .args(["-c", &format!("exec >&2; {command}")])

@@ -48,9 +48,12 @@ impl Session {
         };
         let mut setup = TrialSetup::open(&results, folder, network, Programs::default())?;
         let mounts_disks = subject.plan.mounts_disks() && !exact;
-        setup.begin(mounts_disks, "stopping early and reporting the results so far")?;
+        setup.begin(
+            mounts_disks,
+            "stopping early and reporting the results so far",
+        )?;
         // Host load can also cause a timing-related finding, so its trials run one at a time.
-        let alone = (subject.is_about_time && !exact).then_some(1);
+        let alone = (subject.is_timing_related && !exact).then_some(1);
         // An emulated VM needs a full CPU.
         let processors = thread::available_parallelism().map_or(1, |all| all.get() as u32);
         let alone = alone.or(exact.then_some(processors));

@@ -60,7 +60,7 @@ impl Shrinking<'_> {
         // A single trial can easily miss a rare finding, so allow several rounds without progress.
         let rounds = (ERROR.ln() / (1.0 - first.rate()).ln()).ceil() as u32;
         let mut in_vain = 0;
-        while in_vain < rounds && !self.trials.are_over() {
+        while in_vain < rounds && !self.trials.is_exhausted() {
             let single = cuts(&self.plan).into_iter().map(|cut| vec![cut]);
             match self.cut(single.collect(), test)? {
                 true => in_vain = 0,
@@ -135,7 +135,7 @@ impl Shrinking<'_> {
         more: &[Vec<Cut>],
         test: StillShown,
     ) -> anyhow::Result<()> {
-        if more.is_empty() || self.trials.are_over() {
+        if more.is_empty() || self.trials.is_exhausted() {
             return Ok(());
         }
         let all = [&made[..], &more.concat()].concat();
@@ -223,7 +223,7 @@ mod tests {
             Ok(plans.iter().map(tally).collect())
         }
 
-        fn are_over(&self) -> bool {
+        fn is_exhausted(&self) -> bool {
             self.done > 2_000
         }
     }

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use keyquake_findings::is_about_time;
+use keyquake_findings::is_timing_related;
 use keyquake_plan::{Must, Plan, Programs};
-use keyquake_results::{ExactRun, RunFolder, RunInfo, Runs};
+use keyquake_results::{ExactRun, RunDir, RunInfo, Runs};
 use keyquake_trials::read::read_trial;
 
 use super::programs::programs_of;
@@ -25,7 +25,7 @@ pub struct Subject {
     /// The time of the finding in the run, if it has one.
     pub seen_at: Option<Duration>,
     /// Whether host load can also cause the finding.
-    pub is_about_time: bool,
+    pub is_timing_related: bool,
     /// The nodes' builds, as release and digest.
     pub builds: Vec<String>,
     /// The number of concurrent trials in the original run, including that run.
@@ -78,7 +78,7 @@ impl Subject {
             name,
             side_by_side: 1,
             seen_at: None,
-            is_about_time: is_about_time(anomaly),
+            is_timing_related: is_timing_related(anomaly),
             id: must.show,
             what: must.what,
             builds: Vec::new(),
@@ -87,7 +87,7 @@ impl Subject {
         })
     }
 
-    fn of_run(run: &RunFolder, wanted: Option<&str>) -> anyhow::Result<Subject> {
+    fn of_run(run: &RunDir, wanted: Option<&str>) -> anyhow::Result<Subject> {
         let record = read_trial(run)?.context("the run has no verdict")?;
         let shown: Vec<String> = (record.sightings.iter())
             .map(|one| one.signature.id())
@@ -97,7 +97,10 @@ impl Subject {
             None => record.sightings.first(),
         };
         let sighting = sighting.ok_or_else(|| match (wanted, shown.is_empty()) {
-            (Some(wanted), false) => anyhow!("the run does not show {wanted}; its findings are {}", shown.join(", ")),
+            (Some(wanted), false) => anyhow!(
+                "the run does not show {wanted}; its findings are {}",
+                shown.join(", ")
+            ),
             _ => anyhow!("the run has no findings to reproduce"),
         })?;
         Ok(Subject {
@@ -110,7 +113,7 @@ impl Subject {
                 sighting.invariant, sighting.anomaly, sighting.explanation
             ),
             seen_at: sighting.time_ns.map(Duration::from_nanos),
-            is_about_time: sighting.is_about_time(),
+            is_timing_related: sighting.is_timing_related(),
             builds: record.builds,
             run: Some(run.read_run()?),
         })
@@ -160,7 +163,7 @@ pub fn is_finding(name: &str) -> bool {
 }
 
 /// Returns the newest exact run that shows the finding.
-pub fn exact_run(results: &Path, finding: &TrackedFinding) -> Option<RunFolder> {
+pub fn exact_run(results: &Path, finding: &TrackedFinding) -> Option<RunDir> {
     let runs = finding.trials.iter().rev();
     let mut runs = runs.filter_map(|id| Runs::at(results).find(id).ok());
     runs.find(|run| run.read_run().is_ok_and(|run| run.exact.is_some()))

@@ -38,7 +38,7 @@ pub trait PlanRunner {
     }
 
     /// Returns whether the time limit or the trial budget is exhausted.
-    fn are_over(&self) -> bool;
+    fn is_exhausted(&self) -> bool;
 }
 
 /// The trials of one command.
@@ -65,7 +65,7 @@ pub struct Trials {
 }
 
 impl PlanRunner for Trials {
-    fn are_over(&self) -> bool {
+    fn is_exhausted(&self) -> bool {
         self.options.stop.is_stopped() || self.left == 0 || clock::now() >= self.until
     }
 
@@ -100,7 +100,7 @@ impl TrialQueue for Round<'_> {
     type Result = Result<Option<(TrialRecord, PathBuf)>, String>;
 
     fn next(&mut self) -> anyhow::Result<NextTrial<usize>> {
-        if self.trials.are_over() {
+        if self.trials.is_exhausted() {
             return Ok(NextTrial::Nothing);
         }
         let open = self.tallies.iter().enumerate();

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context, bail};
 use keyquake_record::facts_path;
-use keyquake_results::{DATA, RunFolder};
+use keyquake_results::{DATA, RunDir};
 use tar::{Archive, Builder, EntryType};
 
 /// The zstd compression level.
@@ -40,7 +40,7 @@ impl RunPart {
 }
 
 /// Archives a part of a run to a file. Symlinks, pipes and sockets are skipped.
-pub fn pack(run: &RunFolder, part: RunPart, to: &Path) -> anyhow::Result<()> {
+pub fn pack(run: &RunDir, part: RunPart, to: &Path) -> anyhow::Result<()> {
     let pack = || -> anyhow::Result<()> {
         let packer = zstd::Encoder::new(File::create(to)?, LEVEL)?;
         let mut archive = Builder::new(packer);
@@ -90,7 +90,10 @@ pub fn unpack(archive: impl Read, folder: &Path) -> anyhow::Result<()> {
         );
         // `unpack_in` returns false for a path that escapes the directory.
         if !is_plain || !entry.unpack_in(folder)? {
-            bail!("unexpected entry {} in the archive of a run", entry.path()?.display());
+            bail!(
+                "unexpected entry {} in the archive of a run",
+                entry.path()?.display()
+            );
         }
     }
     Ok(())

@@ -7,15 +7,15 @@ use keyquake_trials::Shard;
 const SHARDS: &str = "KEYQUAKE_SHARDS";
 
 /// The environment of a process.
-pub struct EngineVariables<V>(V);
+pub struct SchedulerVariables<V>(V);
 
-impl EngineVariables<fn(&str) -> Option<String>> {
+impl SchedulerVariables<fn(&str) -> Option<String>> {
     pub fn of_this_process() -> Self {
-        EngineVariables(|name| std::env::var(name).ok())
+        SchedulerVariables(|name| std::env::var(name).ok())
     }
 }
 
-impl<V: Fn(&str) -> Option<String>> EngineVariables<V> {
+impl<V: Fn(&str) -> Option<String>> SchedulerVariables<V> {
     fn value(&self, name: &str) -> Option<String> {
         (self.0)(name).filter(|value| !value.is_empty())
     }
@@ -84,7 +84,8 @@ fn named(
     total: u32,
 ) -> anyhow::Result<Option<(Shard, &'static str)>> {
     let shard = Shard::new(number, total);
-    let shard = shard.with_context(|| format!("{source} does not specify a valid shard; pass --shard K/N"))?;
+    let shard = shard
+        .with_context(|| format!("{source} does not specify a valid shard; pass --shard K/N"))?;
     Ok(Some((shard, source)))
 }
 
@@ -92,8 +93,8 @@ fn named(
 mod tests {
     use super::*;
 
-    fn of(variables: &[(&str, &str)]) -> EngineVariables<impl Fn(&str) -> Option<String>> {
-        EngineVariables(|name: &str| {
+    fn of(variables: &[(&str, &str)]) -> SchedulerVariables<impl Fn(&str) -> Option<String>> {
+        SchedulerVariables(|name: &str| {
             let mut given = variables.iter().filter(|(given, _)| *given == name);
             given.next().map(|(_, value)| (*value).to_owned())
         })

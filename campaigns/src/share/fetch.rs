@@ -3,21 +3,21 @@
 use std::path::Path;
 
 use anyhow::Context;
-use keyquake_results::{RunFolder, Runs};
+use keyquake_results::{RunDir, Runs};
 use keyquake_trials::work_dir::{WorkDir, keep};
 
 use super::archive::{RunPart, unpack};
-use super::place::SharedPlace;
+use super::place::ShareStore;
 
 /// Downloads the parts of a run that are missing locally. Returns the run if anything was downloaded. `object`
 /// returns the object name for each part.
 pub fn fetch_run(
-    place: &SharedPlace,
+    place: &ShareStore,
     object: impl Fn(RunPart) -> String,
     id: &str,
     work_dir: &WorkDir,
     results: &Path,
-) -> anyhow::Result<Option<RunFolder>> {
+) -> anyhow::Result<Option<RunDir>> {
     let folder = results.join(id);
     let mut is_new = false;
     if !folder.join("run.json").is_file() {

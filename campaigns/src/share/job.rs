@@ -8,9 +8,9 @@ use keyquake_results::counted;
 use keyquake_trials::progress::note;
 use keyquake_trials::{JobShard, Shard, clock};
 
-use super::engine::EngineVariables;
+use super::engine::SchedulerVariables;
 use super::kind::JobKind;
-use super::place::SharedPlace;
+use super::place::ShareStore;
 
 /// The identity of this process within a job that uses a share.
 #[derive(Clone)]
@@ -21,9 +21,9 @@ pub struct SharedJob {
     pub campaign: String,
     pub part: JobShard,
     /// The option or environment variable that specified the shard.
-    pub told_by: Option<&'static str>,
+    pub shard_source: Option<&'static str>,
     /// Whether another process with the same job and shard is a rerun of this process.
-    pub is_one_of_its_kind: bool,
+    pub is_resumable: bool,
 }
 
 impl SharedJob {
@@ -34,14 +34,14 @@ impl SharedJob {
         name: Option<&str>,
         file: &Path,
     ) -> anyhow::Result<SharedJob> {
-        let environment = EngineVariables::of_this_process();
+        let environment = SchedulerVariables::of_this_process();
         let told = match shard {
             Some(shard) => Some((shard, "--shard")),
             None => environment.shard()?,
         };
         let campaign = plain(&file.file_stem().unwrap_or_default().to_string_lossy());
         let id = environment.job();
-        let is_one_of_its_kind = told.is_some() || id.is_some() || name.is_some();
+        let is_resumable = told.is_some() || id.is_some() || name.is_some();
         let job = match name {
             Some(job) => {
                 ensure!(
@@ -60,14 +60,14 @@ impl SharedJob {
             place: place.to_owned(),
             campaign,
             part: JobShard { job, shard },
-            told_by: told.map(|(_, source)| source),
-            is_one_of_its_kind,
+            shard_source: told.map(|(_, source)| source),
+            is_resumable,
         })
     }
 
     /// Rejects a job name that a job of another kind already uses, because `keyquake merge` could not distinguish
     /// them.
-    pub fn check_name(&self, place: &SharedPlace, own: JobKind) -> anyhow::Result<()> {
+    pub fn check_name(&self, place: &ShareStore, own: JobKind) -> anyhow::Result<()> {
         let job = &self.part.job;
         let mut others = JobKind::ALL.into_iter().filter(|kind| *kind != own);
         let taken = others.find(|kind| {
@@ -88,9 +88,10 @@ impl SharedJob {
     /// `began`.
     pub fn print_status(&self, trials: usize, began: Instant) {
         let JobShard { job, shard } = &self.part;
-        let told_by = (self.told_by).map_or(String::new(), |source| format!(" (from {source})"));
+        let shard_source =
+            (self.shard_source).map_or(String::new(), |source| format!(" (from {source})"));
         note(format_args!(
-            "shard {shard}{told_by} of job {job}: {} from the share {}, read in {:.1} s",
+            "shard {shard}{shard_source} of job {job}: {} from the share {}, read in {:.1} s",
             counted(trials as u64, "trial"),
             self.place,
             began.elapsed().as_secs_f64()
@@ -106,7 +107,7 @@ impl SharedJob {
         let ended = uploaded.and_then(|()| {
             // A process without a job identity cannot be resumed, so stopping it by hand is not an error.
             ensure!(
-                is_done || !self.is_one_of_its_kind,
+                is_done || !self.is_resumable,
                 "the shard was stopped before it finished"
             );
             Ok(())

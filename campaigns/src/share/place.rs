@@ -33,7 +33,7 @@ const SIDE_BY_SIDE: usize = 16;
 const RETRIES: usize = 3;
 
 /// A handle to a share. Object names are slash-separated paths relative to its root.
-pub struct SharedPlace {
+pub struct ShareStore {
     /// The location, as the user specified it.
     name: String,
     store: Arc<dyn ObjectStore>,
@@ -49,10 +49,10 @@ pub struct ListedObject {
     pub bytes: u64,
 }
 
-impl SharedPlace {
+impl ShareStore {
     /// Opens `s3://BUCKET/PREFIX` or a directory. A missing directory is created if its parent exists. Starts
     /// threads.
-    pub fn open(name: &str) -> anyhow::Result<SharedPlace> {
+    pub fn open(name: &str) -> anyhow::Result<ShareStore> {
         let (store, prefix) = match name.split_once("://") {
             None => (folder(Path::new(name))?, ""),
             Some(("s3", path)) => bucket(path)?,
@@ -62,7 +62,7 @@ impl SharedPlace {
             .worker_threads(1)
             .enable_all()
             .build();
-        Ok(SharedPlace {
+        Ok(ShareStore {
             name: name.to_owned(),
             store,
             prefix: Key::parse(prefix)
@@ -73,12 +73,12 @@ impl SharedPlace {
     }
 
     /// Opens a share that must already exist.
-    pub fn existing(name: &str) -> anyhow::Result<SharedPlace> {
+    pub fn existing(name: &str) -> anyhow::Result<ShareStore> {
         ensure!(
             name.contains("://") || Path::new(name).is_dir(),
             "{name} is neither an existing directory nor s3://BUCKET/PREFIX"
         );
-        SharedPlace::open(name)
+        ShareStore::open(name)
     }
 
     pub fn name(&self) -> &str {
@@ -199,12 +199,8 @@ async fn read(store: &dyn ObjectStore, key: Key) -> anyhow::Result<Option<Bytes>
 fn folder(path: &Path) -> anyhow::Result<Arc<dyn ObjectStore>> {
     // Do not create parent directories. A missing parent more likely means that a disk is not mounted.
     match fs::create_dir(path) {
-        Err(error) if !path.is_dir() => Err(error).with_context(|| {
-            format!(
-                "failed to create the share directory {}",
-                path.display()
-            )
-        })?,
+        Err(error) if !path.is_dir() => Err(error)
+            .with_context(|| format!("failed to create the share directory {}", path.display()))?,
         _ => {}
     }
     // Records are replaced after each trial. A crash must not keep the rename and lose the data.
@@ -259,7 +255,7 @@ mod tests {
     #[test]
     fn directory_share_stores_objects_as_files() {
         let folder = tempfile::tempdir().unwrap();
-        let place = SharedPlace::open(folder.path().join("new").to_str().unwrap()).unwrap();
+        let place = ShareStore::open(folder.path().join("new").to_str().unwrap()).unwrap();
         place.put("jobs/a b/1", b"one".to_vec()).unwrap();
         place.put("jobs/a b/1", b"two".to_vec()).unwrap();
         let file = folder.path().join("file");
@@ -291,10 +287,10 @@ mod tests {
             .with_secret_access_key("secret")
             .with_http_connector(BucketConnector { is_plain: true });
         let directory = tempfile::tempdir().unwrap();
-        let place = SharedPlace {
+        let place = ShareStore {
             store: Arc::new(store.build().unwrap()),
             timeout: Duration::from_millis(100),
-            ..SharedPlace::open(directory.path().to_str().unwrap()).unwrap()
+            ..ShareStore::open(directory.path().to_str().unwrap()).unwrap()
         };
         let names = Vec::from_iter((0..100).map(|number| number.to_string()));
         let errors = place.get_all(&names).into_iter().map(Result::unwrap_err);
@@ -310,7 +306,9 @@ mod tests {
             ("s3:///x", "names no bucket"),
             ("/none/such/folder", "failed to create the share directory"),
         ] {
-            let error = SharedPlace::open(name).err().expect("the location is invalid");
+            let error = ShareStore::open(name)
+                .err()
+                .expect("the location is invalid");
             assert!(format!("{error:#}").contains(why), "{error:#}");
         }
     }

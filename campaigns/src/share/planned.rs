@@ -11,7 +11,7 @@ use keyquake_trials::work_dir::WorkDir;
 use super::job::SharedJob;
 use super::jobs::Job;
 use super::kind::JobKind;
-use super::place::SharedPlace;
+use super::place::ShareStore;
 use super::results::SharedResults;
 use super::session::{ShardSession, ShardWork};
 use super::uploads::{Uploader, Uploads};
@@ -22,7 +22,7 @@ use super::uploads::{Uploader, Uploads};
 /// If the share is unreachable. Without it, the job cannot reach a verdict.
 pub fn resume<W: ShardWork>(
     job: SharedJob,
-    place: SharedPlace,
+    place: ShareStore,
     work: W,
     results: &Path,
     work_dir: &WorkDir,
@@ -34,7 +34,7 @@ pub fn resume<W: ShardWork>(
         warn(format_args!("skipping {object}"));
     }
     found.sessions.retain(|other| {
-        job.is_one_of_its_kind && other.part == job.part && other.is_compatible(&session)
+        job.is_resumable && other.part == job.part && other.is_compatible(&session)
     });
     let earlier: Vec<W> = found.sessions.into_iter().map(|other| other.work).collect();
     job.print_status(
@@ -47,7 +47,7 @@ pub fn resume<W: ShardWork>(
 }
 
 /// Returns the names of all gates or replays in a share, ordered by the start of their latest session.
-pub fn job_names(place: &SharedPlace, kind: JobKind) -> anyhow::Result<Vec<String>> {
+pub fn job_names(place: &ShareStore, kind: JobKind) -> anyhow::Result<Vec<String>> {
     let mut latest: BTreeMap<String, String> = BTreeMap::new();
     for object in place.list(kind.folder())? {
         // The name contains the start time (see `ShardSession::prefix`), so no object has to be downloaded.
@@ -68,7 +68,7 @@ pub fn job_names(place: &SharedPlace, kind: JobKind) -> anyhow::Result<Vec<Strin
 ///
 /// # Errors
 /// If the share is unreachable, or the job has no readable session.
-pub fn read_job<W: ShardWork>(place: &SharedPlace, job: &str) -> anyhow::Result<SharedResults<W>> {
+pub fn read_job<W: ShardWork>(place: &ShareStore, job: &str) -> anyhow::Result<SharedResults<W>> {
     let found = SharedResults::read(place, Some(job), |trials| trials)?;
     ensure!(
         !found.sessions.is_empty(),
@@ -145,7 +145,7 @@ impl<'a, W: ShardWork> PlannedShards<'a, W> {
 /// single build.
 ///
 /// A build consists of releases joined by `+`, a space, and the digest of their binary.
-pub fn different_programs<'a>(builds: impl Iterator<Item = &'a String>) -> Vec<(&'a str, String)> {
+pub fn mixed_builds<'a>(builds: impl Iterator<Item = &'a String>) -> Vec<(&'a str, String)> {
     let mut digests: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (releases, digest) in builds.filter_map(|build| build.split_once(' ')) {
         for release in releases.split('+') {

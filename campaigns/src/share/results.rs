@@ -9,7 +9,7 @@ use keyquake_trials::{Segment, TrialRecord};
 use rayon::prelude::*;
 
 use super::kind::JobKind;
-use super::place::SharedPlace;
+use super::place::ShareStore;
 use super::session::{ShardSession, ShardWork, is_segment};
 
 /// The number of objects per batch, so that not all complete records have to be in memory together.
@@ -70,7 +70,7 @@ impl<W: ShardWork> SharedResults<W> {
     /// Reads one job, or all jobs of this kind if `job` is `None`. `kept` receives the records of each object, and
     /// returns those that stay in memory.
     pub fn read(
-        place: &SharedPlace,
+        place: &ShareStore,
         job: Option<&str>,
         mut kept: impl FnMut(Vec<TrialRecord>) -> Vec<TrialRecord>,
     ) -> anyhow::Result<Self> {

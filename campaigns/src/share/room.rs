@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use keyquake_trials::TrialRecord;
 
-use super::place::SharedPlace;
+use super::place::ShareStore;
 use crate::findings::store::removal_order;
 
 /// Tracks the run data in a share, and the findings that determine which data is deleted first.
-pub struct SharedRoom {
+pub struct ShareQuota {
     /// The storage limit in bytes.
     keep: u64,
     /// The compressed size of each trial's data, by trial ID.
@@ -19,7 +19,7 @@ pub struct SharedRoom {
 }
 
 /// Returns the compressed size of each run's data in the share, by run ID.
-pub fn data_sizes(place: &SharedPlace) -> anyhow::Result<BTreeMap<String, u64>> {
+pub fn data_sizes(place: &ShareStore) -> anyhow::Result<BTreeMap<String, u64>> {
     let sizes = place.list("data")?.into_iter().filter_map(|object| {
         let name = object.name.strip_prefix("data/")?;
         Some((name.strip_suffix(".tar.zst")?.to_owned(), object.bytes))
@@ -27,18 +27,18 @@ pub fn data_sizes(place: &SharedPlace) -> anyhow::Result<BTreeMap<String, u64>> 
     Ok(sizes.collect())
 }
 
-impl SharedRoom {
+impl ShareQuota {
     /// Creates the quota. `data` has the compressed size of the data that is already in the share.
     pub fn new<'a>(
         keep: u64,
         data: BTreeMap<String, u64>,
         trials: impl Iterator<Item = &'a TrialRecord>,
-    ) -> SharedRoom {
+    ) -> ShareQuota {
         let matters =
             |trial: &&TrialRecord| !trial.sightings.is_empty() || data.contains_key(&trial.id);
         let trials = trials.filter(matters);
         let trials = trials.map(|trial| (trial.id.clone(), trial.for_findings()));
-        SharedRoom {
+        ShareQuota {
             keep,
             trials: trials.collect(),
             data,
@@ -104,7 +104,7 @@ mod tests {
             plan_s: 10.0,
             ..trial("1", &["lost"])
         };
-        let mut room = SharedRoom::new(30, BTreeMap::new(), std::iter::empty());
+        let mut room = ShareQuota::new(30, BTreeMap::new(), std::iter::empty());
         assert!(room.add(&short, 10).is_empty());
         assert!(room.add(&valid("2"), 10).is_empty());
         assert!(room.wants(&valid("3")));

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use keyquake_judge::Verdict;
-use keyquake_results::{RunFolder, Runs, counted};
+use keyquake_results::{RunDir, Runs, counted};
 use keyquake_runner::with_causes;
 use keyquake_trials::progress::say;
 use keyquake_trials::work_dir::WorkDir;
@@ -16,8 +16,8 @@ use keyquake_trials::{Segment, TrialRecord, clock};
 
 use super::archive::{RunPart, pack};
 use super::job::SharedJob;
-use super::place::SharedPlace;
-use super::room::SharedRoom;
+use super::place::ShareStore;
+use super::room::ShareQuota;
 use super::run_queue::RunQueue;
 use super::session::{HEARTBEAT, ShardSession, ShardWork};
 
@@ -45,7 +45,7 @@ enum Message<W> {
 
 /// The state of the upload thread.
 pub struct Uploader<W> {
-    place: SharedPlace,
+    place: ShareStore,
     session: ShardSession<W>,
     /// The directory of the local runs.
     results: PathBuf,
@@ -66,7 +66,7 @@ struct SharedLedger {
     segments: VecDeque<Segment>,
     /// The number of the first segment in `segments`.
     first: usize,
-    room: SharedRoom,
+    room: ShareQuota,
 }
 
 impl<W: ShardWork> Uploads<W> {
@@ -93,7 +93,7 @@ impl<W: ShardWork> Uploads<W> {
 
 impl<W: ShardWork> Uploader<W> {
     pub fn new(
-        place: SharedPlace,
+        place: ShareStore,
         session: ShardSession<W>,
         results: &Path,
         work_dir: &WorkDir,
@@ -111,7 +111,7 @@ impl<W: ShardWork> Uploader<W> {
     }
 
     /// Also uploads the record of each trial, and limits the data of runs to `room`.
-    pub fn with_ledger(mut self, room: SharedRoom) -> Self {
+    pub fn with_ledger(mut self, room: ShareQuota) -> Self {
         self.ledger = Some(SharedLedger {
             segments: [Segment::default()].into(),
             first: 1,
@@ -312,7 +312,7 @@ impl<W: ShardWork> Uploader<W> {
     }
 
     /// Returns the size of the uploaded archive, or `None` if the run could not be archived.
-    fn upload_part(&self, run: &RunFolder, part: RunPart) -> anyhow::Result<Option<u64>> {
+    fn upload_part(&self, run: &RunDir, part: RunPart) -> anyhow::Result<Option<u64>> {
         if let Err(error) = pack(run, part, &self.packed) {
             // A campaign may delete the data concurrently to free disk space.
             if part == RunPart::Results || run.has_data() {
@@ -357,7 +357,7 @@ mod tests {
         .unwrap();
         let session = ShardSession::new(job.part.clone(), Work {});
         let work_dir = WorkDir::open(results, ".gate", "gate").unwrap();
-        let place = SharedPlace::open(name).unwrap();
+        let place = ShareStore::open(name).unwrap();
         (
             Uploader::new(place, session, results, &work_dir),
             job,

@@ -267,7 +267,8 @@ impl Coverage {
 
     fn yield_of(&mut self, feature: &'static Feature) -> &mut FeatureStats {
         if self.yields.len() <= feature.number {
-            self.yields.resize(feature.number + 1, FeatureStats::default());
+            self.yields
+                .resize(feature.number + 1, FeatureStats::default());
         }
         if !self.yields[feature.number].is_known {
             self.add_feature(feature);

@@ -129,7 +129,7 @@ pub fn run_all<Q: TrialQueue>(
                 let is_stopped = || options.stop.is_stopped();
                 let judged = match width.is_one() {
                     true => 0,
-                    false => progress.long_judgements(),
+                    false => progress.long_checks(),
                 };
                 while has_room(width.now, running_now(), judged, !alone.is_empty()) && !is_stopped()
                 {
@@ -154,10 +154,12 @@ pub fn run_all<Q: TrialQueue>(
                 let (shown, ended) = loop {
                     match ended.recv_timeout(POLL_INTERVAL) {
                         Ok(ended) => break ended,
-                        Err(RecvTimeoutError::Disconnected) => bail!("a trial exited without a result"),
+                        Err(RecvTimeoutError::Disconnected) => {
+                            bail!("a trial exited without a result")
+                        }
                         Err(RecvTimeoutError::Timeout) => {}
                     }
-                    if !width.is_one() && progress.long_judgements() > judged {
+                    if !width.is_one() && progress.long_checks() > judged {
                         continue 'all;
                     }
                 };

@@ -63,8 +63,9 @@ impl<E: LedgerEntry> Ledger<E> {
         let database = match Database::create(path) {
             Err(error) if is_damage(&error) && path.is_file() => {
                 let aside = free_name(path);
-                fs::rename(path, &aside)
-                    .with_context(|| format!("failed to rename the corrupt ledger {}", path.display()))?;
+                fs::rename(path, &aside).with_context(|| {
+                    format!("failed to rename the corrupt ledger {}", path.display())
+                })?;
                 warn(format_args!(
                     "the ledger {} is corrupt ({error}); moved it to {} and creating a new one",
                     path.display(),
@@ -189,7 +190,9 @@ mod tests {
         let expected = BTreeMap::from([("a".to_owned(), 3), ("b".to_owned(), 2)]);
         assert_eq!(open().all().unwrap(), expected);
         let ledger = open();
-        let error = Ledger::<u32>::open(&path).err().expect("the ledger is locked");
+        let error = Ledger::<u32>::open(&path)
+            .err()
+            .expect("the ledger is locked");
         assert!(format!("{error:#}").contains("ledger.redb"), "{error:#}");
         drop(ledger);
         for content in ["no database", "nor this"] {

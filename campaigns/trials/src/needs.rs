@@ -95,9 +95,8 @@ pub fn missing(needs: &[Needs], programs: &Programs) -> anyhow::Result<Vec<Missi
     let switch = switch.map(|error| format!("no packet switch: {error}"));
     let groups = Groups::possible().err();
     let groups = groups.map(|error| format!("no control groups: {error}"));
-    let power = (!can_lose_power()).then(|| {
-        "no power-loss simulation: it requires /dev/fuse and permission to mount".into()
-    });
+    let power = (!can_lose_power())
+        .then(|| "no power-loss simulation: it requires /dev/fuse and permission to mount".into());
     let disks = enter_own_mounts().err().map(|error| error.to_string());
     let clocks = check_clocks().err().map(|error| error.to_string());
     let containers = match needs.iter().any(|one| one.containers) {

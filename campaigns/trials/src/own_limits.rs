@@ -10,7 +10,7 @@ const NO_LIMIT: u64 = 1 << 60;
 
 /// The directories of this process's cgroups, innermost first.
 #[derive(Debug, Default)]
-pub struct OwnGroups {
+pub struct OwnCgroups {
     /// The directories that have the CPU quota.
     quotas: Vec<PathBuf>,
     /// The directories that have the CPU usage.
@@ -20,7 +20,7 @@ pub struct OwnGroups {
 
 /// The CPU quota of a cgroup, and the CPU time that it has used.
 #[derive(Clone, Debug, PartialEq)]
-pub struct ProcessorQuota {
+pub struct CpuQuota {
     /// The cgroup's directory.
     group: PathBuf,
     /// The quota, as a number of CPUs.
@@ -37,17 +37,17 @@ struct Hierarchy {
     mount: PathBuf,
 }
 
-impl OwnGroups {
-    pub fn find() -> OwnGroups {
-        OwnGroups::below(Path::new("/"))
+impl OwnCgroups {
+    pub fn find() -> OwnCgroups {
+        OwnCgroups::below(Path::new("/"))
     }
 
     /// Reads the cgroups from a file system tree at `root`.
-    fn below(root: &Path) -> OwnGroups {
+    fn below(root: &Path) -> OwnCgroups {
         let read = |name: &str| fs::read_to_string(root.join("proc/self").join(name));
         let mounts = read("mountinfo").unwrap_or_default();
         let mounts: Vec<Hierarchy> = mounts.lines().filter_map(Hierarchy::parse).collect();
-        let mut own = OwnGroups::default();
+        let mut own = OwnCgroups::default();
         // Lines look like "4:memory:/a/b" in cgroup v1, and "0::/a/b" in v2.
         for line in read("cgroup").unwrap_or_default().lines() {
             let mut fields = line.splitn(3, ':').skip(1);
@@ -74,14 +74,14 @@ impl OwnGroups {
     }
 
     /// Returns the cgroups that have a CPU quota.
-    pub fn quotas(&self) -> Vec<ProcessorQuota> {
+    pub fn quotas(&self) -> Vec<CpuQuota> {
         let quotas = self.quotas.iter().enumerate().filter_map(|(at, folder)| {
             let processors = quota(folder)?;
             // In cgroup v1, the usage may be in a separate hierarchy with the same groups.
             let from_top = self.quotas.len() - at;
             let counting = self.usages.len().checked_sub(from_top);
             let used = used(folder).or_else(|| used(&self.usages[counting?]))?;
-            Some(ProcessorQuota {
+            Some(CpuQuota {
                 group: folder.clone(),
                 processors,
                 used,
@@ -103,9 +103,9 @@ impl OwnGroups {
     }
 }
 
-impl ProcessorQuota {
+impl CpuQuota {
     /// Returns the fraction of the quota that was used since an earlier sample of the same cgroup.
-    pub fn busy_since(&self, before: &[ProcessorQuota], elapsed: Duration) -> Option<f64> {
+    pub fn busy_since(&self, before: &[CpuQuota], elapsed: Duration) -> Option<f64> {
         let before = before.iter().find(|before| before.group == self.group)?;
         let used = self.used.saturating_sub(before.used).as_secs_f64();
         Some(used / (self.processors * elapsed.as_secs_f64()).max(1e-9))
@@ -201,18 +201,18 @@ mod tests {
     use super::*;
 
     /// Creates a fake root directory with these files, and reads its cgroups.
-    fn machine(files: &[(&str, &str)]) -> (tempfile::TempDir, OwnGroups) {
+    fn machine(files: &[(&str, &str)]) -> (tempfile::TempDir, OwnCgroups) {
         let root = tempfile::tempdir().unwrap();
         for (path, text) in files {
             let path = root.path().join(path);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        let own = OwnGroups::below(root.path());
+        let own = OwnCgroups::below(root.path());
         (root, own)
     }
 
-    fn processors(own: &OwnGroups) -> Vec<f64> {
+    fn processors(own: &OwnCgroups) -> Vec<f64> {
         own.quotas().iter().map(|quota| quota.processors).collect()
     }
 

@@ -132,7 +132,7 @@ impl TrialProgress {
     }
 
     /// Returns the number of trials with a long-running check.
-    pub fn long_judgements(&self) -> usize {
+    pub fn long_checks(&self) -> usize {
         let shown = self.shown();
         let judged = shown.running.iter();
         let judged = judged.filter_map(|trial| trial.judged_since.get());
@@ -229,7 +229,7 @@ mod tests {
         let line = |progress: &TrialProgress| progress.shown().line();
         let expected = "2 trials running: kill, pause (0:00), plan.toml (0:00, checking for 0:00)";
         assert_eq!(line(&progress), expected);
-        assert_eq!(progress.long_judgements(), 0);
+        assert_eq!(progress.long_checks(), 0);
         progress.end(&one);
         progress.set_results("1 done".to_owned());
         let expected = "1 done; 1 trial running: plan.toml (0:00, checking for 0:00)";

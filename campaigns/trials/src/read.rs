@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use anyhow::Context;
-use keyquake_findings::{FindingContext, Sighting, Signature, defects};
+use keyquake_findings::{FindingContext, FindingOccurrence, Signature, defects};
 use keyquake_invariants::Invariant;
 use keyquake_judge::{Judgement, Verdict};
 use keyquake_plan::Plan;
-use keyquake_results::{RunFolder, Runs};
+use keyquake_results::{RunDir, Runs};
 use keyquake_systems::SystemName;
 
 use super::plan_features::{features, tried};
@@ -20,7 +20,7 @@ pub fn read_ended(folder: &Path) -> anyhow::Result<TrialRecord> {
 }
 
 /// Reads the record from a run directory. Returns `None` for a run that was interrupted.
-pub fn read_trial(folder: &RunFolder) -> anyhow::Result<Option<TrialRecord>> {
+pub fn read_trial(folder: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
     let note = TrialNote::read(folder.path()).unwrap_or_default();
     let judgement = folder.read_verdict().ok();
     if judgement.is_none() && note.failed.is_none() {
@@ -63,12 +63,12 @@ pub fn read_trial(folder: &RunFolder) -> anyhow::Result<Option<TrialRecord>> {
 
 /// Prefixes signatures with the store's name, because different stores never have the same bug. Stores that support a
 /// rollout are built alike, so they share signatures and get no prefix.
-fn of_store(system: SystemName, sightings: Vec<Sighting>) -> Vec<Sighting> {
+fn of_store(system: SystemName, sightings: Vec<FindingOccurrence>) -> Vec<FindingOccurrence> {
     if keyquake_systems::system(system).has_rollout() {
         return sightings;
     }
     let prefixed = |signature: &Signature| Signature::new(format!("{system}, {signature}"));
-    let named = |one: Sighting| Sighting {
+    let named = |one: FindingOccurrence| FindingOccurrence {
         signature: prefixed(&one.signature),
         renamed: one.renamed.iter().map(prefixed).collect(),
         behind: of_store(system, one.behind),
@@ -90,9 +90,9 @@ mod tests {
 
     #[test]
     fn signatures_differ_between_stores() {
-        let lost = Sighting {
+        let lost = FindingOccurrence {
             signature: Signature::new("clients: lost"),
-            ..Sighting::default()
+            ..FindingOccurrence::default()
         };
         let id = |system: &str| {
             let named = of_store(system.parse().unwrap(), vec![lost.clone()]);

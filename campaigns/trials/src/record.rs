@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use jiff::Timestamp;
-use keyquake_findings::{Sighting, Signature, has, is_about_time};
+use keyquake_findings::{FindingOccurrence, Signature, has, is_timing_related};
 use keyquake_judge::Verdict;
 use serde::{Deserialize, Serialize};
 
@@ -96,7 +96,7 @@ pub struct TrialRecord {
     /// The features that took effect, or `None` if they are unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tried: Option<Features>,
-    pub sightings: Vec<Sighting>,
+    pub sightings: Vec<FindingOccurrence>,
     /// The plan's duration in seconds.
     pub plan_s: f64,
     pub entries: usize,
@@ -112,11 +112,11 @@ pub struct TrialRecord {
 
 /// Returns whether host load could explain why a run is not valid. That is the case if the run is inconclusive or has
 /// only timing-related anomalies.
-pub fn may_be_spoilt<'a>(
+pub fn may_be_load_induced<'a>(
     verdict: Option<Verdict>,
     mut anomalies: impl Iterator<Item = &'a str>,
 ) -> bool {
-    verdict != Some(Verdict::Valid) && anomalies.all(is_about_time)
+    verdict != Some(Verdict::Valid) && anomalies.all(is_timing_related)
 }
 
 impl TrialRecord {
@@ -136,7 +136,7 @@ impl TrialRecord {
 
     /// Returns the finding with this ID. This also matches IDs from earlier versions, and consequences of other
     /// findings.
-    pub fn find(&self, id: &str) -> Option<&Sighting> {
+    pub fn find(&self, id: &str) -> Option<&FindingOccurrence> {
         let behind = self.sightings.iter().flat_map(|one| &one.behind);
         let mut all = self.sightings.iter().chain(behind);
         all.find(|one| one.has_id(id))
@@ -148,7 +148,7 @@ impl TrialRecord {
     }
 
     /// Like [`TrialRecord::for_findings`], but with different occurrences.
-    pub fn with_sightings(&self, sightings: Vec<Sighting>) -> TrialRecord {
+    pub fn with_sightings(&self, sightings: Vec<FindingOccurrence>) -> TrialRecord {
         TrialRecord {
             id: self.id.clone(),
             started: self.started,
@@ -194,8 +194,9 @@ mod tests {
 
     #[test]
     fn load_explains_only_timing_anomalies() {
-        let is_spoilt =
-            |verdict, anomalies: &[&'static str]| may_be_spoilt(verdict, anomalies.iter().copied());
+        let is_spoilt = |verdict, anomalies: &[&'static str]| {
+            may_be_load_induced(verdict, anomalies.iter().copied())
+        };
         assert!(is_spoilt(Some(Verdict::Violated), &["unavailable"]));
         assert!(is_spoilt(Some(Verdict::Inconclusive), &[]));
         assert!(is_spoilt(None, &[]));

@@ -2,15 +2,15 @@
 
 use std::sync::{Arc, OnceLock};
 
-use keyquake_runner::Elsewhere;
+use keyquake_runner::OtherNamespace;
 
-static INSTALLED: OnceLock<Arc<dyn Elsewhere>> = OnceLock::new();
+static INSTALLED: OnceLock<Arc<dyn OtherNamespace>> = OnceLock::new();
 
 /// Sends all trials of this process to `runner`, except for exact runs.
 ///
 /// # Panics
 /// If a runner is already installed.
-pub fn install(runner: Arc<dyn Elsewhere>) {
+pub fn install(runner: Arc<dyn OtherNamespace>) {
     assert!(
         INSTALLED.set(runner).is_ok(),
         "a runner is already installed"
@@ -18,6 +18,6 @@ pub fn install(runner: Arc<dyn Elsewhere>) {
 }
 
 /// Returns the installed runner, or `None` if trials run on real clusters.
-pub fn installed() -> Option<Arc<dyn Elsewhere>> {
+pub fn installed() -> Option<Arc<dyn OtherNamespace>> {
     INSTALLED.get().cloned()
 }

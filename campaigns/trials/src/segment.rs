@@ -38,7 +38,8 @@ impl Segment {
 
     pub fn read(bytes: &[u8]) -> anyhow::Result<Segment> {
         let text = zstd::decode_all(bytes).context("the trial records are corrupt")?;
-        let segment: Segment = serde_json::from_slice(&text).context("the trial records are corrupt")?;
+        let segment: Segment =
+            serde_json::from_slice(&text).context("the trial records are corrupt")?;
         ensure!(
             segment.format <= FORMAT,
             "unsupported format {} (this version of keyquake supports up to {FORMAT})",

@@ -26,7 +26,7 @@ impl TrialSetup {
         network: NetworkMode,
         programs: Programs,
     ) -> anyhow::Result<TrialSetup> {
-        terminal::outlive_terminal()?;
+        terminal::ignore_write_signals()?;
         let work_dir = WorkDir::open(results, name, command)?;
         let options = RunOptions {
             network: allow_own_networks(network)?,

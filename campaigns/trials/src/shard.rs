@@ -29,7 +29,10 @@ impl Shard {
     /// # Errors
     /// If there is no such shard.
     pub fn new(number: u32, total: u32) -> anyhow::Result<Shard> {
-        ensure!(total > 0, "the number of shards must be at least 1, as in 1/1");
+        ensure!(
+            total > 0,
+            "the number of shards must be at least 1, as in 1/1"
+        );
         ensure!(
             number <= total,
             "{number} is more than the number of shards ({total}); shards are numbered from 1 to {total}, or from 0"

@@ -4,7 +4,7 @@ use std::fs;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-use super::own_limits::{OwnGroups, ProcessorQuota};
+use super::own_limits::{CpuQuota, OwnCgroups};
 
 /// The maximum adaptive width. With more clusters, the shared disks and the kernel become the bottleneck instead of
 /// the CPUs.
@@ -32,14 +32,14 @@ pub struct Width {
 /// The previous sample of the host's load.
 struct Load {
     since: Instant,
-    processors: ProcessorTimes,
-    groups: OwnGroups,
-    quotas: Vec<ProcessorQuota>,
+    processors: CpuTimes,
+    groups: OwnCgroups,
+    quotas: Vec<CpuQuota>,
 }
 
 /// The ticks since boot of the CPUs that this process may use.
 #[derive(Clone, Copy, Default)]
-struct ProcessorTimes {
+struct CpuTimes {
     busy: u64,
     all: u64,
 }
@@ -48,7 +48,7 @@ impl Width {
     /// Returns an adaptive width. It starts at one trial per available CPU, or fewer if memory is limited.
     pub fn measured() -> Width {
         let processors = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        let groups = OwnGroups::find();
+        let groups = OwnCgroups::find();
         let quotas = groups.quotas();
         let quota = quotas.iter().map(|quota| quota.processors.ceil() as usize);
         let memory = groups
@@ -59,7 +59,7 @@ impl Width {
             now: limits.fold(processors.min(MOST), usize::min).max(1),
             load: Some(Load {
                 since: Instant::now(),
-                processors: ProcessorTimes::read(),
+                processors: CpuTimes::read(),
                 quotas,
                 groups,
             }),
@@ -88,7 +88,7 @@ impl Width {
         if before.since.elapsed() < SAMPLE_INTERVAL {
             return;
         }
-        let (processors, quotas) = (ProcessorTimes::read(), before.groups.quotas());
+        let (processors, quotas) = (CpuTimes::read(), before.groups.quotas());
         let elapsed = before.since.elapsed();
         // This process may be at its cgroup quota on an idle host, or far below it on a busy host.
         let of_quotas = quotas
@@ -112,17 +112,17 @@ fn next(now: usize, busy: f64, free_memory: f64) -> usize {
     }
 }
 
-impl ProcessorTimes {
+impl CpuTimes {
     /// Reads `/proc/stat`. If it is missing, returns zeros, and only memory limits the number of trials.
-    fn read() -> ProcessorTimes {
+    fn read() -> CpuTimes {
         let text = fs::read_to_string("/proc/stat").unwrap_or_default();
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-        ProcessorTimes::parse(&text, &allowed_processors(&status))
+        CpuTimes::parse(&text, &allowed_cpus(&status))
     }
 
     /// Sums the lines of `/proc/stat` for the `allowed` CPUs.
-    fn parse(stat: &str, allowed: &[RangeInclusive<usize>]) -> ProcessorTimes {
-        let mut sum = ProcessorTimes::default();
+    fn parse(stat: &str, allowed: &[RangeInclusive<usize>]) -> CpuTimes {
+        let mut sum = CpuTimes::default();
         for line in stat.lines() {
             let mut words = line.split_whitespace();
             let number = words.next().and_then(|name| name.strip_prefix("cpu"));
@@ -140,7 +140,7 @@ impl ProcessorTimes {
         sum
     }
 
-    fn busy_since(self, before: ProcessorTimes) -> f64 {
+    fn busy_since(self, before: CpuTimes) -> f64 {
         let all = self.all.saturating_sub(before.all).max(1);
         self.busy.saturating_sub(before.busy) as f64 / all as f64
     }
@@ -148,7 +148,7 @@ impl ProcessorTimes {
 
 /// Parses the CPUs that a process may use, such as "0-3,7", from its `/proc/self/status`. Batch systems restrict each
 /// job to a subset of the CPUs.
-fn allowed_processors(status: &str) -> Vec<RangeInclusive<usize>> {
+fn allowed_cpus(status: &str) -> Vec<RangeInclusive<usize>> {
     let mut lines = status.lines();
     let list = lines.find_map(|line| line.strip_prefix("Cpus_allowed_list:"));
     let ranges = list.unwrap_or_default().trim().split(',');
@@ -191,8 +191,8 @@ mod tests {
                     cpu1 50 0 0 50 0 0 0 0 0 0\n\
                     cpu2 90 0 0 0 10 0 0 0 0 0\nintr 1\n";
         let busy = |list: &str| {
-            let allowed = allowed_processors(&format!("Name:\tx\nCpus_allowed_list:\t{list}\n"));
-            let times = ProcessorTimes::parse(stat, &allowed);
+            let allowed = allowed_cpus(&format!("Name:\tx\nCpus_allowed_list:\t{list}\n"));
+            let times = CpuTimes::parse(stat, &allowed);
             (times.busy, times.all)
         };
         assert_eq!(busy("0-2"), (150, 300));
@@ -202,8 +202,8 @@ mod tests {
 
     #[test]
     fn reads_the_load_of_this_host() {
-        let before = ProcessorTimes::default();
-        let busy = ProcessorTimes::read().busy_since(before);
+        let before = CpuTimes::default();
+        let busy = CpuTimes::read().busy_since(before);
         assert!(busy > 0.0 && busy <= 1.0, "{busy}");
         assert!(free_memory().is_some_and(|free| free > 0.0 && free < 1.0));
     }

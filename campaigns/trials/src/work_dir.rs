@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
-use keyquake_results::{RunFolder, Runs};
+use keyquake_results::{RunDir, Runs};
 use keyquake_runner::with_causes;
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
@@ -78,7 +78,7 @@ pub fn ledger_below(results: &Path, name: &str) -> PathBuf {
 }
 
 /// Moves a finished run to the results directory, and returns its new location.
-pub fn keep(run: &Path, results: &Path) -> anyhow::Result<RunFolder> {
+pub fn keep(run: &Path, results: &Path) -> anyhow::Result<RunDir> {
     let stored = Runs::at(results).take(run);
     stored.with_context(|| format!("failed to store a run in {}", results.display()))
 }

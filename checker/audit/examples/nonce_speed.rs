@@ -12,7 +12,7 @@
 use std::path::Path;
 use std::time::Instant;
 
-use keyquake_audit::nonces::{KeyPrint, NonceRegistry, NonceSet, Pair};
+use keyquake_audit::nonces::{KeyFingerprint, NonceRegistry, NonceSet, Pair};
 use keyquake_audit::{Location, Place};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -66,7 +66,7 @@ fn batch_of(
     let mut set = NonceSet::default();
     let mut key = [0; 32];
     key[..8].copy_from_slice(&(number / 8).to_be_bytes());
-    let key = KeyPrint::of(&key);
+    let key = KeyFingerprint::of(&key);
     let per_node = pairs / NODES;
     let first = match shape {
         "again" => number % 8 * per_node / 2,

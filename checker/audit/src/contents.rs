@@ -11,7 +11,7 @@ use crate::disk::{self, Data, DiskContents, DiskError};
 use crate::wording::count;
 
 /// The key prefix of the store's metadata rows.
-const NOTES: &[u8] = b"_meta_";
+const METADATA_PREFIX: &[u8] = b"_meta_";
 /// The key prefix of the writer registry.
 const REGISTRY: &[u8] = b"!encryption|writers|";
 
@@ -122,7 +122,7 @@ impl Contents {
             Piece::Writer(key) | Piece::Row(_, key) => Some((key, value)),
             _ => None,
         });
-        let is_note = |key: &[u8]| key.starts_with(NOTES);
+        let is_note = |key: &[u8]| key.starts_with(METADATA_PREFIX);
         let state: BTreeMap<_, _> = state.filter(|(key, _)| !is_note(key)).collect();
         let newest = self.newest.iter().filter(|(key, _)| !is_note(key));
         state == newest.collect()

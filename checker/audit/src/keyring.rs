@@ -10,18 +10,18 @@ use keyquake_formats::sidecar::Sidecar;
 use zeroize::Zeroizing;
 
 use crate::envelope::Envelope;
-use crate::nonces::KeyPrint;
+use crate::nonces::KeyFingerprint;
 
-pub(crate) struct OpenedKey {
+pub(crate) struct UnwrappedKey {
     pub(crate) purpose: Purpose,
     pub(crate) dek: Dek,
-    print: KeyPrint,
+    print: KeyFingerprint,
     cipher: Aes256Gcm,
 }
 
 #[derive(Default)]
 pub(crate) struct Keyring {
-    keys: BTreeMap<u32, OpenedKey>,
+    keys: BTreeMap<u32, UnwrappedKey>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,9 +49,9 @@ impl Keyring {
                 Ok(dek) => {
                     let cipher = Aes256Gcm::new(&(*dek.expose()).into());
                     let purpose = key.purpose;
-                    let key = OpenedKey {
+                    let key = UnwrappedKey {
                         purpose,
-                        print: KeyPrint::of(dek.expose()),
+                        print: KeyFingerprint::of(dek.expose()),
                         dek,
                         cipher,
                     };
@@ -64,12 +64,12 @@ impl Keyring {
     }
 
     /// Returns every key with its ID.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = (u32, &OpenedKey)> {
+    pub(crate) fn keys(&self) -> impl Iterator<Item = (u32, &UnwrappedKey)> {
         self.keys.iter().map(|(id, key)| (*id, key))
     }
 
     /// Returns the fingerprint of the key with this ID.
-    pub(crate) fn print(&self, id: u32) -> Option<KeyPrint> {
+    pub(crate) fn print(&self, id: u32) -> Option<KeyFingerprint> {
         self.keys.get(&id).map(|key| key.print)
     }
 
@@ -98,7 +98,7 @@ impl Keyring {
     }
 }
 
-impl OpenedKey {
+impl UnwrappedKey {
     /// Decrypts an envelope. Returns `None` unless it was encrypted with this key and associated data.
     pub(crate) fn open(&self, envelope: &Envelope, aad: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         let payload = Payload {

@@ -36,13 +36,13 @@ mod wording;
 pub use canaries::{Canaries, ClearAllowed};
 pub use contents::Contents;
 pub use disk::DiskError;
-pub use disk::sparse::{copy as copy_sparse, dig_holes};
+pub use disk::sparse::{copy as copy_sparse, punch_holes};
 pub use evidence::{
     CallKind, CatchUp, Collection, EVIDENCE_FORMAT, EvidenceIndex, KeyCall, LeaderChange,
-    MachineLoad, MemberService, NodeAnswer, NodeCopy, ProcessLoad, ReplicaProgress, RunEvidence,
+    MachineLoad, MemberService, NodeCopy, NodeResponse, ProcessLoad, ReplicaProgress, RunEvidence,
     SidecarCopy,
 };
-pub use judge::{audit, audit_remembering};
+pub use judge::{audit, audit_with_nonces};
 pub use keyquake_formats::canary::Canary;
 pub use keyquake_judge::{Finding, Location, Place, Verdict};
 pub use report::{

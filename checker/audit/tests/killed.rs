@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use keyquake_audit::nonces::{KeyPrint, NonceRegistry, NonceSet, Pair};
+use keyquake_audit::nonces::{KeyFingerprint, NonceRegistry, NonceSet, Pair};
 use keyquake_audit::{Location, Place};
 
 const ADD: &str = "add-for-ever";
@@ -26,7 +26,7 @@ fn main() {
 
 /// Returns a batch of pairs for one key. It uses every third counter value, so that batches share rows.
 fn batch(number: u64, tag: u8) -> NonceSet {
-    let key = KeyPrint::of(&[1; 32]);
+    let key = KeyFingerprint::of(&[1; 32]);
     let mut set = NonceSet::default();
     let location = Location::new("n1", Place::Tables, Path::new("n1/fsm.db"));
     for pair in 0..PAIRS {

@@ -56,7 +56,9 @@ fn bench(c: &mut Criterion) {
         b.iter(|| {
             let mut writer = Writer::new(std::io::sink()).expect("writing to a sink can't fail");
             for event in &events {
-                writer.append(black_box(event)).expect("writing to a sink can't fail");
+                writer
+                    .append(black_box(event))
+                    .expect("writing to a sink can't fail");
             }
             writer.finish().expect("writing to a sink can't fail")
         });

@@ -54,7 +54,8 @@ fn main() {
 fn check(model: ModelName, file: &Path) {
     let began = Instant::now();
     let reader = Reader::open(file, None).expect("a history");
-    let report = elle_rs::linear::check(reader, &Options::new(model)).expect("a history of this model");
+    let report =
+        elle_rs::linear::check(reader, &Options::new(model)).expect("a history of this model");
     let count = |is: fn(&Outcome) -> bool| {
         let parts = report.parts.iter();
         parts.filter(|part| is(&part.outcome)).count()

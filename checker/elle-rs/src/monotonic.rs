@@ -167,7 +167,7 @@ impl ReadOrder {
 
     /// Finds a short cycle of transactions.
     fn round(&self) -> Option<Vec<Id>> {
-        let start = self.on_a_round()?;
+        let start = self.node_on_cycle()?;
         let whole = self.shortest(start)?;
         // The maximum number of nodes from which to search for a shorter cycle.
         const TRIED: usize = 64;
@@ -181,7 +181,7 @@ impl ReadOrder {
     }
 
     /// Returns a node on a cycle. Removes nodes without predecessors until only cycles and their successors remain.
-    fn on_a_round(&self) -> Option<u32> {
+    fn node_on_cycle(&self) -> Option<u32> {
         let nodes = self.after.keys();
         let mut before = vec![0u32; nodes.len()];
         for &to in &self.after.items {

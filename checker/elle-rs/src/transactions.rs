@@ -176,7 +176,7 @@ fn check_as_given(reader: Reader, options: &Options) -> Result<Report, Transacti
     };
     let store = &read.store;
     let mut outcome = decide(store, options);
-    excuse_unsaid(store, &mut outcome);
+    discount_unknown_writes(store, &mut outcome);
     if outcome.decision == Decision::Valid
         && let Some(reason) = doubt(&read, &outcome)
     {
@@ -256,7 +256,7 @@ fn decide(store: &Store, options: &Options) -> Outcome {
 }
 
 /// Makes `thin-air` findings inconclusive if transactions with unknown steps may have written the value.
-fn excuse_unsaid(store: &Store, outcome: &mut Outcome) {
+fn discount_unknown_writes(store: &Store, outcome: &mut Outcome) {
     let Decision::Violated { findings } = &mut outcome.decision else {
         return;
     };

@@ -172,7 +172,10 @@ fn damaged_last_chunk_is_torn_and_earlier_chunk_is_corrupt() {
                 assert_eq!(torn.unwrap().offset, last as u64);
             }
             Err(ReadError::Corrupt { offset, path, .. }) => {
-                assert!(at < last, "the torn tail at {at} was reported as corruption");
+                assert!(
+                    at < last,
+                    "the torn tail at {at} was reported as corruption"
+                );
                 let chunk = *offsets.iter().rfind(|&&o| o <= at).unwrap();
                 assert_eq!(offset, chunk as u64);
                 assert_eq!(path, Path::new("x.kqh"));

@@ -151,7 +151,10 @@ mod tests {
                 }],
             ),
         ]);
-        assert_eq!(describe(&causes), ["unexpected-outcome 1 []: unavailable 1"]);
+        assert_eq!(
+            describe(&causes),
+            ["unexpected-outcome 1 []: unavailable 1"]
+        );
     }
 
     #[test]

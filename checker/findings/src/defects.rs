@@ -18,7 +18,7 @@ use keyquake_rollout::Outcome;
 use crate::context::FindingContext;
 use crate::former_name::former_name;
 use crate::severity::Severity;
-use crate::sighting::Sighting;
+use crate::sighting::FindingOccurrence;
 use crate::signature::Signature;
 use crate::violation::Circumstances;
 use clients::Symptom;
@@ -171,7 +171,7 @@ impl Group<'_> {
         pairs.any(|(one, cause)| follows::follows(one, cause))
     }
 
-    fn sighting(&self, context: Option<&FindingContext>) -> Sighting {
+    fn sighting(&self, context: Option<&FindingContext>) -> FindingOccurrence {
         let first = &self.first;
         let mut former: Vec<Signature> = self.all().map(Defect::former_name).collect();
         former.sort();
@@ -186,7 +186,7 @@ impl Group<'_> {
             }
         }
         let said = self.all().find_map(|one| one.finding.said.clone());
-        Sighting {
+        FindingOccurrence {
             renamed,
             signature: Signature::new(first.name.clone()),
             former: Some(former),
@@ -196,7 +196,7 @@ impl Group<'_> {
             expected: broken_nodes::expectation(first)
                 .or_else(|| context?.expectation(first.finding)),
             violations: violations::violations(self.all()),
-            ..Sighting::of(first.invariant, first.finding)
+            ..FindingOccurrence::of(first.invariant, first.finding)
         }
     }
 }
@@ -208,8 +208,8 @@ pub(crate) struct Cause<'a> {
 }
 
 /// Returns the defects of a run, starting with the first cause.
-pub fn defects(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<Sighting> {
-    let sighting = |cause: &Cause<'_>| Sighting {
+pub fn defects(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<FindingOccurrence> {
+    let sighting = |cause: &Cause<'_>| FindingOccurrence {
         behind: cause
             .consequences
             .iter()

@@ -3,7 +3,7 @@
 
 use keyquake_invariants::{Anomaly, Invariant};
 
-use crate::lasting_words::lasting_words;
+use crate::log_template::log_template;
 use crate::signature::Signature;
 
 /// Maps a substring of an anomaly's name to the symptom that clients observe.
@@ -48,9 +48,9 @@ pub fn former_name(
     }
     let mut text = format!("{invariant} {anomaly}");
     if let Some(about) = about {
-        text += &format!(": {}", lasting_words(about));
+        text += &format!(": {}", log_template(about));
     }
-    let said = said.map(lasting_words);
+    let said = said.map(log_template);
     let counts = |said: &String| !said.is_empty() && Anomaly::is_among(anomaly, &WITH_LAST_WORDS);
     if let Some(said) = said.filter(counts) {
         text += &format!("; {said}");

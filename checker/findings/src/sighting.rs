@@ -23,13 +23,13 @@ const ABOUT_TIME: [Anomaly; 6] = [
 ];
 
 /// Returns whether host load can cause this anomaly.
-pub fn is_about_time(anomaly: &str) -> bool {
+pub fn is_timing_related(anomaly: &str) -> bool {
     Anomaly::is_among(anomaly, &ABOUT_TIME)
 }
 
 /// An occurrence of a defect in a trial, described by the finding that is closest to its cause.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Sighting {
+pub struct FindingOccurrence {
     pub signature: Signature,
     /// The signatures that earlier versions gave to its findings. `None` in records that those versions wrote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -38,10 +38,10 @@ pub struct Sighting {
     /// its cause.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub renamed: Vec<Signature>,
-    /// Empty in records of earlier versions; read it with [`Sighting::title`].
+    /// Empty in records of earlier versions; read it with [`FindingOccurrence::title`].
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub title: String,
-    /// `None` in records of earlier versions; read it with [`Sighting::severity`].
+    /// `None` in records of earlier versions; read it with [`FindingOccurrence::severity`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub severity: Option<Severity>,
     /// The allowed outcomes, if the defect concerns an operator step.
@@ -62,19 +62,19 @@ pub struct Sighting {
     /// The consequences of this defect. If the defect is accepted and a consequence is not, the consequence counts as
     /// a separate finding.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub behind: Vec<Sighting>,
+    pub behind: Vec<FindingOccurrence>,
 }
 
-impl Sighting {
+impl FindingOccurrence {
     /// Creates an occurrence that has no signature yet.
-    pub(crate) fn of(invariant: &str, finding: &Finding) -> Sighting {
-        Sighting {
+    pub(crate) fn of(invariant: &str, finding: &Finding) -> FindingOccurrence {
+        FindingOccurrence {
             invariant: invariant.to_owned(),
             anomaly: finding.anomaly.clone(),
             explanation: shortened(&finding.explanation, EXPLANATION),
             time_ns: finding.time_ns,
             said: finding.said.clone(),
-            ..Sighting::default()
+            ..FindingOccurrence::default()
         }
     }
 
@@ -109,12 +109,12 @@ impl Sighting {
     }
 
     /// Returns this defect and those that follow from it.
-    pub fn with_consequences(&self) -> impl Iterator<Item = &Sighting> {
+    pub fn with_consequences(&self) -> impl Iterator<Item = &FindingOccurrence> {
         std::iter::once(self).chain(&self.behind)
     }
 
-    pub fn is_about_time(&self) -> bool {
-        is_about_time(&self.anomaly)
+    pub fn is_timing_related(&self) -> bool {
+        is_timing_related(&self.anomaly)
     }
 
     /// Returns whether the defect has this ID, or had it in an earlier version.
@@ -130,6 +130,6 @@ impl Sighting {
 }
 
 /// Returns whether any of these occurrences has the signature.
-pub fn has(sightings: &[Sighting], signature: &Signature) -> bool {
+pub fn has(sightings: &[FindingOccurrence], signature: &Signature) -> bool {
     sightings.iter().any(|one| one.signature == *signature)
 }

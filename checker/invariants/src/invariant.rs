@@ -113,7 +113,9 @@ impl Invariant {
                 "a transaction that spans several Raft groups takes effect in all of them or in none, and no other \
                  transaction observes a partial result"
             }
-            Self::GroupOrder => "the transactions of all Raft groups have a single order that respects real time",
+            Self::GroupOrder => {
+                "the transactions of all Raft groups have a single order that respects real time"
+            }
             Self::Dur => "every acknowledged write is still present after all faults are healed",
             Self::Avail => {
                 "after a fault is healed, operations succeed again within the recovery limit and are as fast as \
@@ -127,7 +129,9 @@ impl Invariant {
                 "a node without the encryption flag, a KEK or a sidecar path rejects key changes with the expected \
                  error and changes nothing"
             }
-            Self::RolInert => "a cluster of 6a nodes never commits a key change, regardless of its flags",
+            Self::RolInert => {
+                "a cluster of 6a nodes never commits a key change, regardless of its flags"
+            }
             Self::RolHalt => {
                 "a node that cannot apply a key change halts at that log index, and halts again on every restart \
                  with the same release"
@@ -203,7 +207,9 @@ impl Invariant {
                 "the writer registry has one writer per row and a row for every member that encrypts, and its \
                  epochs only increase"
             }
-            Self::EncRotate => "everything that a node writes after a key rotation is encrypted with the new key",
+            Self::EncRotate => {
+                "everything that a node writes after a key rotation is encrypted with the new key"
+            }
             Self::EncRetire => "no key is dropped while data is still encrypted with it",
             Self::EncOneWay => "an encryption phase is never disabled after it was enabled",
             Self::SelfHistory => "the history that keyquake recorded is complete and well-formed",

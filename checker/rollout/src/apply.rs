@@ -117,7 +117,7 @@ pub(crate) fn advance(world: &mut World, node: u16, setup: &Setup) -> Option<Hal
 pub(crate) fn settle(world: &mut World, nodes: &Nodes) -> Members {
     if nodes.rotator_up() && world.bootstrapped() {
         world.log.push(Entry::possible(Change::RotateStorage));
-        world.begin_epochs_anew();
+        world.reset_epochs();
     }
     let members: Vec<_> = world.members.keys().copied().collect();
     let mut may_end = Members::new();
@@ -168,7 +168,7 @@ pub(crate) fn commit(
         .iter()
         .any(|entry| entry.change == Change::RotateStorage)
     {
-        world.begin_epochs_anew();
+        world.reset_epochs();
     }
     world.fresh |= !entries.is_empty();
     let members: Vec<_> = world.members.keys().copied().collect();
@@ -254,7 +254,7 @@ pub(crate) fn unregistered(world: &mut World, before: &World, node: u16) {
 
 /// Records that a call committed an entry that halts every replica.
 pub(crate) fn commit_unappliable(world: &mut World) {
-    if !world.stands_still() {
+    if !world.is_stalled() {
         world.log.push(Entry::certain(Change::Unappliable));
     }
 }

@@ -34,20 +34,20 @@ impl Model {
     /// call is a node that could be the leader, and the caller replaces it with the actual leader.
     pub fn legal(&self) -> Vec<Step> {
         let mut steps = self.candidates();
-        steps.retain(|step| self.may_be_drawn(step));
+        steps.retain(|step| self.is_safe_step(step));
         steps
     }
 
     /// Returns the candidate next steps, in a deterministic order.
     ///
-    /// [`Model::may_be_drawn`] filters out the unsafe ones. Calling it only for the few steps that were sampled is
+    /// [`Model::is_safe_step`] filters out the unsafe ones. Calling it only for the few steps that were sampled is
     /// cheaper than calling [`Model::legal`].
     pub fn candidates(&self) -> Vec<Step> {
         let mut steps = Vec::new();
         let known = u16::try_from(self.nodes.nodes.len()).unwrap_or(u16::MAX);
         for node in 0..known {
             let member = self.members().contains(&node);
-            if member && !self.is_harmed(node) {
+            if member && !self.is_tainted(node) {
                 self.starts(node, &mut steps);
                 self.leave(node, &mut steps);
             } else if !member {
@@ -59,7 +59,7 @@ impl Model {
     }
 
     /// Returns whether the step is non-destructive and leaves a working majority for each of its allowed outcomes.
-    pub fn may_be_drawn(&self, step: &Step) -> bool {
+    pub fn is_safe_step(&self, step: &Step) -> bool {
         if self.destroys(step).is_some() {
             return false;
         }
@@ -82,7 +82,7 @@ impl Model {
         // The stopped node is unavailable for a while, regardless of the outcome.
         let others = self.worlds.iter().all(|world| {
             world.is_majority(|voter| {
-                self.is_up(voter) && !self.is_harmed(voter) && stopped != Some(voter)
+                self.is_up(voter) && !self.is_tainted(voter) && stopped != Some(voter)
             })
         });
         // A rejected call can't make a node exit.

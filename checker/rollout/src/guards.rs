@@ -67,7 +67,7 @@ pub(crate) fn start_refusals(world: &World, node: u16, setup: &Setup) -> StartRe
     if guarded {
         flags(&mut found, world, node, setup);
         files(&mut found, world, node, setup);
-        if lacks_phase(world, setup.release) {
+        if is_missing_phase(world, setup.release) {
             found.may(TOO_OLD, "the release does not support an enabled phase");
         }
     }
@@ -75,7 +75,7 @@ pub(crate) fn start_refusals(world: &World, node: u16, setup: &Setup) -> StartRe
 }
 
 /// Returns whether an enabled phase requires a newer release.
-pub(crate) fn lacks_phase(world: &World, release: Release) -> bool {
+pub(crate) fn is_missing_phase(world: &World, release: Release) -> bool {
     (world.storage_phase() && release < Release::R6D)
         || (world.raft_phase() && release < Release::R6E)
 }
@@ -99,7 +99,10 @@ fn kek_file(found: &mut StartRefusals, setup: &Setup, guarded: bool) {
 fn flags(found: &mut StartRefusals, world: &World, node: u16, setup: &Setup) {
     let files = world.files(node);
     if setup.enabled && setup.kek == KekFile::Absent {
-        found.must(KEK_REQUIRED, "--encryption-enabled is set without --kekFile");
+        found.must(
+            KEK_REQUIRED,
+            "--encryption-enabled is set without --kekFile",
+        );
     }
     if setup.sidecar == SidecarPath::On && files.sidecar.is_some() && !setup.enabled {
         found.must(
@@ -121,10 +124,17 @@ fn flags(found: &mut StartRefusals, world: &World, node: u16, setup: &Setup) {
             BEHIND_LOG,
             "keys are in use, but the node is not configured to load its sidecar",
         );
-        found.may(SIDECAR_WITHOUT_FLAG, "keys are in use, but --encryption-enabled is not set");
+        found.may(
+            SIDECAR_WITHOUT_FLAG,
+            "keys are in use, but --encryption-enabled is not set",
+        );
     }
     if setup.enabled && setup.sidecar == SidecarPath::Off {
-        found.add(None, false, "--encryption-enabled is set without a sidecar path");
+        found.add(
+            None,
+            false,
+            "--encryption-enabled is set without a sidecar path",
+        );
     }
 }
 
@@ -164,13 +174,19 @@ fn contents(found: &mut StartRefusals, setup: &Setup, sidecar: &Sidecar) {
         found.add(None, true, "the sidecar can't be read");
     }
     if setup.kek == KekFile::Foreign {
-        found.must(KEK_MISMATCH, "the sidecar's keys can't be decrypted with this KEK");
+        found.must(
+            KEK_MISMATCH,
+            "the sidecar's keys can't be decrypted with this KEK",
+        );
     }
     if sidecar.epoch == Epoch::Last {
         found.must(EXHAUSTED, "the active key's local epoch is 0xFFFF");
     }
     if sidecar.epoch == Epoch::Carried {
-        found.may(EXHAUSTED, "the local epoch was 0xFFFF under the previous key");
+        found.may(
+            EXHAUSTED,
+            "the local epoch was 0xFFFF under the previous key",
+        );
     }
     if sidecar.cutover_off {
         found.must(
@@ -183,12 +199,21 @@ fn contents(found: &mut StartRefusals, setup: &Setup, sidecar: &Sidecar) {
 /// Adds the refusals for a node that has applied encryption entries but has no sidecar.
 fn lost(found: &mut StartRefusals, world: &World, node: u16, applied: usize) {
     let gap = world.log.get(..applied).unwrap_or(&world.log);
-    found.must(BEHIND_LOG, "the log contains keys, but the sidecar is missing");
+    found.must(
+        BEHIND_LOG,
+        "the log contains keys, but the sidecar is missing",
+    );
     if gap.iter().any(|entry| entry.change == Change::RaftCutover) {
-        found.may(DIVERGENCE, "the sidecar is missing, so the cutover index is unknown");
+        found.may(
+            DIVERGENCE,
+            "the sidecar is missing, so the cutover index is unknown",
+        );
     }
     if world.registered(node).possible > 0 {
-        found.may(ROLLBACK, "the sidecar is missing, so the local epoch is unknown");
+        found.may(
+            ROLLBACK,
+            "the sidecar is missing, so the local epoch is unknown",
+        );
     }
 }
 

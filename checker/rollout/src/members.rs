@@ -137,7 +137,10 @@ impl MemberStep {
             };
         }
         if is_incapable {
-            return refuse("a cutover is active, and the node is not encryption-capable", &NOT_CAPABLE);
+            return refuse(
+                "a cutover is active, and the node is not encryption-capable",
+                &NOT_CAPABLE,
+            );
         }
         let because = match (world.any_phase(), world.bootstrapped()) {
             (true, _) => "the node is encryption-capable and is registered before it joins",
@@ -157,7 +160,7 @@ impl MemberStep {
         let up = nodes.is_up(self.node);
         let stage = stage(world);
         let fit = up && capable(&nodes.setup(self.node), stage);
-        let gated = world.any_phase() && !fit && !nodes.is_harmed(self.node);
+        let gated = world.any_phase() && !fit && !nodes.is_tainted(self.node);
         let mut prediction = Prediction::new(
             Invariant::RolMember,
             match gated {
@@ -174,7 +177,7 @@ impl MemberStep {
             }
         }
         // The learner may not have caught up.
-        if gated || !up || self.disturbed || nodes.is_harmed(self.node) {
+        if gated || !up || self.disturbed || nodes.is_tainted(self.node) {
             prediction.nothing(Outcome::Refused(None), world);
         }
         prediction

@@ -32,7 +32,7 @@ impl Model {
         let node = |setup: &Setup, state| Node {
             setup: *setup,
             state,
-            refusal_was_due: false,
+            guard_applied: false,
             tainted: false,
             resumed_at: None,
         };
@@ -151,18 +151,18 @@ impl Model {
             Step::Copy { node } => {
                 // The running node may not have applied the newest entry yet.
                 starts::save(&mut world, *node, true);
-                unjudged(
+                any_outcome_allowed(
                     &world,
                     Invariant::RolRestart,
                     "copying a node's files changes nothing",
                 )
             }
-            Step::Down { .. } => unjudged(
+            Step::Down { .. } => any_outcome_allowed(
                 &world,
                 Invariant::RolRestart,
                 "nothing is expected of a stopped process",
             ),
-            Step::Transfer { .. } => unjudged(
+            Step::Transfer { .. } => any_outcome_allowed(
                 &world,
                 Invariant::RolStartupRotate,
                 "leadership may move at any time, and a leader rotates at most once if it is configured to",
@@ -176,7 +176,7 @@ impl Model {
 }
 
 /// Returns the prediction for a step that may have any outcome.
-fn unjudged(world: &World, invariant: Invariant, because: &str) -> Prediction {
+fn any_outcome_allowed(world: &World, invariant: Invariant, because: &str) -> Prediction {
     let mut next = world.clone();
     next.fresh = false;
     let mut prediction = Prediction::new(invariant, because);

@@ -26,7 +26,7 @@ pub(crate) struct Node {
     pub setup: Setup,
     pub state: State,
     /// Whether a startup guard applied at the last start.
-    pub refusal_was_due: bool,
+    pub guard_applied: bool,
     /// Whether the node has had a forbidden outcome. Such a node is no longer checked.
     pub tainted: bool,
     /// The applied log index at which the process started, if it is known to be lower than what the node had applied
@@ -57,7 +57,7 @@ impl Nodes {
         self.get(node).is_some_and(|node| node.state == State::Up)
     }
 
-    pub fn is_harmed(&self, node: u16) -> bool {
+    pub fn is_tainted(&self, node: u16) -> bool {
         self.get(node).is_none_or(|node| node.tainted)
     }
 
@@ -94,7 +94,7 @@ impl Nodes {
     }
 
     /// Returns whether an earlier call of this kind was indeterminate.
-    pub fn is_unsure_of(&self, call: Call) -> bool {
+    pub fn has_indeterminate(&self, call: Call) -> bool {
         let sent = self.sent.get(call.as_str());
         sent.is_some_and(|outcomes| outcomes.contains(&Outcome::Indeterminate))
     }

@@ -26,13 +26,13 @@ impl Model {
             .iter()
             .map(|world| self.predict(world, step))
             .collect();
-        let refusal_was_due = predictions.iter().any(Prediction::refuses);
+        let guard_applied = predictions.iter().any(Prediction::refuses);
         let cases: Vec<_> = predictions.iter().flat_map(|all| &all.cases).collect();
         let fits =
             |case: &&Case| seen.outcome == Outcome::Unknown || case.outcome.allows(&seen.outcome);
         let mut by_outcome: Vec<_> = cases.iter().copied().filter(fits).collect();
         // A rejected step has changed nothing, even if the error name was unexpected.
-        if by_outcome.is_empty() && refusal_was_due && is_refusal(&seen.outcome) {
+        if by_outcome.is_empty() && guard_applied && is_refusal(&seen.outcome) {
             by_outcome.extend(cases.iter().filter(|case| is_refusal(&case.outcome)));
         }
         // A start that a named guard rejects has changed nothing, even if any outcome was allowed.
@@ -71,7 +71,7 @@ impl Model {
         if let Step::Start { node, .. } | Step::Save { node } = step
             && let Some(node) = self.nodes.get_mut(*node)
         {
-            node.refusal_was_due = refusal_was_due;
+            node.guard_applied = guard_applied;
         }
         let mut kept: Vec<World> = Vec::new();
         for world in worlds {

@@ -48,7 +48,7 @@ impl Start<'_> {
 
     /// Returns the reason why the outcome of this start can't be predicted, or `None` if it can.
     fn why_unpredictable(&self, nodes: &Nodes, world: &World) -> Option<&'static str> {
-        if nodes.is_harmed(self.node) {
+        if nodes.is_tainted(self.node) {
             return Some("the node had an unexpected outcome earlier, so its state is unknown");
         }
         if !world.members.contains_key(&self.node) {
@@ -59,7 +59,9 @@ impl Start<'_> {
             return Some("the contents of the disk are unknown");
         }
         if files.applied > 0 && files.sidecar.is_none() && self.setup.release == Release::R6B {
-            return Some("the active keys are not on the node's disk, and the release has no startup guards");
+            return Some(
+                "the active keys are not on the node's disk, and the release has no startup guards",
+            );
         }
         let tampered = self.tampers.iter().any(|what| *what != Tamper::Undone);
         if tampered && self.setup.release < Release::R6C && world.bootstrapped() {
@@ -68,7 +70,9 @@ impl Start<'_> {
         if self.tampers.contains(&Tamper::DataOlder) {
             let refused = guards::start_refusals(world, self.node, &self.setup);
             if refused.certain().is_none() {
-                return Some("the disk has lost acknowledged writes, and no startup guard can detect that");
+                return Some(
+                    "the disk has lost acknowledged writes, and no startup guard can detect that",
+                );
             }
         }
         None
@@ -94,11 +98,12 @@ impl Start<'_> {
         let mut next = world.clone();
         let halt = apply::advance(&mut next, self.node, &self.setup);
         let quorum = world.is_majority(|voter| {
-            voter == self.node || (nodes.is_up(voter) && !nodes.is_harmed(voter))
+            voter == self.node || (nodes.is_up(voter) && !nodes.is_tainted(voter))
         });
         let mut prediction = match halt {
             Some(halt) => {
-                let because = "the node can't apply a committed entry, so it halts there on every start";
+                let because =
+                    "the node can't apply a committed entry, so it halts there on every start";
                 let mut prediction = Prediction::new(Invariant::RolHalt, because);
                 let mut halted = next.clone();
                 apply::take_epoch(&mut halted, self.node);
@@ -106,7 +111,7 @@ impl Start<'_> {
                 // A snapshot lets release 5D skip entries that it doesn't recognize.
                 if self.setup.release == Release::R5D || !halt.certain {
                     prediction.may(Outcome::Serves, self.passed(&next));
-                } else if world.stands_still()
+                } else if world.is_stalled()
                     && nodes
                         .get(self.node)
                         .is_some_and(|node| node.state != State::Halted)
@@ -152,7 +157,7 @@ impl Start<'_> {
                 Invariant::RolRecover,
                 "the node can now apply the entry that it halted at, so it replays the log and catches up",
             ),
-            Some(State::Refused) if node.is_some_and(|node| node.refusal_was_due) => (
+            Some(State::Refused) if node.is_some_and(|node| node.guard_applied) => (
                 Invariant::RolRefuse,
                 "no startup guard applies anymore, and a refused start has no side effects",
             ),
@@ -161,7 +166,10 @@ impl Start<'_> {
                 "no startup guard applied to the refused start or applies now, so the node starts, catches up and \
                  serves, no matter when it exited",
             ),
-            _ if !self.was_serving => (Invariant::RolRecover, "the node can apply all committed entries"),
+            _ if !self.was_serving => (
+                Invariant::RolRecover,
+                "the node can apply all committed entries",
+            ),
             _ => (
                 Invariant::RolRestart,
                 "no startup guard applies, so the node starts, catches up and serves",
@@ -193,7 +201,7 @@ impl Start<'_> {
 
 /// Returns whether a process with this setup is unable to read the values or entries on its disk.
 pub(crate) fn unsafe_roll(world: &World, setup: &Setup) -> bool {
-    guards::lacks_phase(world, setup.release) || (world.any_phase() && !full(setup))
+    guards::is_missing_phase(world, setup.release) || (world.any_phase() && !full(setup))
 }
 
 /// Returns the invariant that is violated if the node starts instead of refusing to.

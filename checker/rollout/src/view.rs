@@ -17,7 +17,7 @@ impl Model {
     /// majority, failed writes are an expected outage.
     pub fn majority_applies(&self) -> bool {
         self.worlds.iter().all(|world| {
-            world.is_majority(|voter| self.nodes.is_up(voter) && !self.nodes.is_harmed(voter))
+            world.is_majority(|voter| self.nodes.is_up(voter) && !self.nodes.is_tainted(voter))
         })
     }
 
@@ -26,19 +26,19 @@ impl Model {
     /// Processes killed by a fault and nodes with a forbidden outcome count as running. An entry that halts every
     /// replica is not an expected outage.
     pub fn outage_by_design(&self) -> bool {
-        if self.stands_still() {
+        if self.is_stalled() {
             return false;
         }
         let able = |voter: u16| {
             let state = self.nodes.get(voter).map(|node| node.state);
-            matches!(state, Some(State::Up | State::Down)) || self.nodes.is_harmed(voter)
+            matches!(state, Some(State::Up | State::Down)) || self.nodes.is_tainted(voter)
         };
         !self.worlds.iter().all(|world| world.is_majority(able))
     }
 
     /// Returns whether the cluster is permanently stalled by a committed entry that no replica can apply.
-    pub fn stands_still(&self) -> bool {
-        self.worlds.iter().all(World::stands_still)
+    pub fn is_stalled(&self) -> bool {
+        self.worlds.iter().all(World::is_stalled)
     }
 
     /// Returns whether a node's process is allowed to halt at any time, because an entry that it can't apply is
@@ -48,7 +48,7 @@ impl Model {
             let mut world = world.clone();
             apply::settle(&mut world, &self.nodes).contains_key(&node)
         };
-        self.is_harmed(node) || self.worlds.iter().any(may_end)
+        self.is_tainted(node) || self.worlds.iter().any(may_end)
     }
 
     /// Returns the setup of a node's last start, or `None` if there is no such node.
@@ -62,8 +62,8 @@ impl Model {
     }
 
     /// Returns whether the node has had a forbidden outcome. Such a node is no longer checked.
-    pub fn is_harmed(&self, node: u16) -> bool {
-        self.nodes.is_harmed(node)
+    pub fn is_tainted(&self, node: u16) -> bool {
+        self.nodes.is_tainted(node)
     }
 
     /// Returns the indexes of the members in the first world, in ascending order.
@@ -136,7 +136,9 @@ impl Model {
             return Some("a voter that has lost its votes and its log violates Raft's assumptions");
         }
         if tampers.contains(&Tamper::DataCloned) {
-            return Some("two members with the same disk encrypt with the same keys, IDs and epochs");
+            return Some(
+                "two members with the same disk encrypt with the same keys, IDs and epochs",
+            );
         }
         let unrefused = |world: &World| {
             let mut world = world.clone();
@@ -153,7 +155,9 @@ impl Model {
             return Some("a release without startup guards would start on tampered files");
         }
         if any(&|world| unsafe_roll(world, setup) && unrefused(world)) {
-            return Some("this downgrade is known to be unsafe: the node can't read the encrypted data on its disk");
+            return Some(
+                "this downgrade is known to be unsafe: the node can't read the encrypted data on its disk",
+            );
         }
         None
     }

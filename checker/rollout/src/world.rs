@@ -143,7 +143,7 @@ impl World {
     }
 
     /// Returns whether a committed entry halts every replica.
-    pub fn stands_still(&self) -> bool {
+    pub fn is_stalled(&self) -> bool {
         self.has(Change::Unappliable)
     }
 
@@ -190,7 +190,7 @@ impl World {
     }
 
     /// Records a definite or possible storage key rotation, after which no node has started under the active key.
-    pub fn begin_epochs_anew(&mut self) {
+    pub fn reset_epochs(&mut self) {
         self.registered
             .iter_mut()
             .for_each(|row| row.under_active = 0);

@@ -10,11 +10,11 @@ use keyquake_nemesis::{POWER_LOSS, PlannedFault};
 use keyquake_operator::{Call, CallRequest, Member, MemberChange, Outcome, Roll, Send, Tamper};
 use keyquake_plan::Plan;
 use keyquake_record::{FaultInterval, Timeline};
-use keyquake_results::{RunFolder, RunInfo};
+use keyquake_results::{RunDir, RunInfo};
 
 /// The evidence of a run. `raft_id` gives a node's id in its Raft group by its name.
 pub fn of_run(
-    run: &RunFolder,
+    run: &RunDir,
     mut index: EvidenceIndex,
     plan: &Plan,
     timeline: &Timeline,

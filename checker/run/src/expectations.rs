@@ -11,14 +11,14 @@ use keyquake_nemesis::{FAULTS, FaultKind, planned_clock_change};
 use keyquake_operator::{CATALOGUE, Member, MemberChange as Change, TASK};
 use keyquake_plan::Plan;
 use keyquake_record::{RecordedRun, Timeline};
-use keyquake_results::RunFolder;
+use keyquake_results::RunDir;
 use keyquake_workloads::{HISTORIES, OPENING_BALANCE, object_history};
 
 /// What any history has to amount to.
 pub fn general_expectations() -> Expectations {
     let mut ending = EndingFaults::default();
-    for kind in FAULTS.iter().filter(|kind| kind.may_end_nodes()) {
-        let names = if kind.ends_nodes {
+    for kind in FAULTS.iter().filter(|kind| kind.may_terminate_nodes()) {
+        let names = if kind.terminates_nodes {
             &mut ending.always
         } else {
             &mut ending.sometimes
@@ -104,7 +104,7 @@ fn wrong_clocks(plan: &Plan, timeline: &Timeline) -> Vec<WrongClock> {
 }
 
 /// The histories of a run's workloads that have their own.
-pub fn object_histories(folder: &RunFolder, plan: &Plan) -> Vec<ObjectHistory> {
+pub fn object_histories(folder: &RunDir, plan: &Plan) -> Vec<ObjectHistory> {
     let workloads = (0..).zip(&plan.workloads);
     let of_objects = workloads.filter_map(|(position, options)| {
         let model = options.name.model?;

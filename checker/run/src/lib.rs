@@ -22,7 +22,7 @@ use elle_rs::verify::verify;
 use keyquake_audit::Audit;
 use keyquake_findings::{FindingContext, add_crash_frames, root_causes};
 use keyquake_judge::{Judged, Judgement, Verdict};
-use keyquake_results::{PhaseTiming, RunFolder, RunInfo, Summary};
+use keyquake_results::{PhaseTiming, RunDir, RunInfo, Summary};
 
 pub use self::expectations::{general_expectations, object_histories};
 pub use self::history::History;
@@ -31,7 +31,7 @@ use keyquake_plan::Plan;
 
 /// A run as it lies on the disk, with what it is judged by.
 pub struct StoredRun {
-    pub folder: RunFolder,
+    pub folder: RunDir,
     pub plan: Plan,
     /// What its clients and the nemesis did.
     pub history: History,
@@ -39,7 +39,7 @@ pub struct StoredRun {
 
 /// A run that was judged, with the verdict in its folder.
 pub struct JudgedRun {
-    pub folder: RunFolder,
+    pub folder: RunDir,
     /// What it was made of, as in `run.json`.
     pub info: RunInfo,
     /// The verdict, and that on each invariant.
@@ -58,14 +58,14 @@ pub struct JudgedRun {
 
 impl StoredRun {
     /// Reads plan and history from a run's folder.
-    pub fn read(folder: RunFolder) -> anyhow::Result<StoredRun> {
+    pub fn read(folder: RunDir) -> anyhow::Result<StoredRun> {
         folder.require_data()?;
         let plan = Plan::parse(&folder.read_plan()?)
             .with_context(|| format!("the plan {} can't be used", folder.plan().display()))?;
         StoredRun::new(folder, plan)
     }
 
-    pub fn new(folder: RunFolder, plan: Plan) -> anyhow::Result<StoredRun> {
+    pub fn new(folder: RunDir, plan: Plan) -> anyhow::Result<StoredRun> {
         let history = History::read(&folder.history())?;
         Ok(StoredRun {
             folder,
@@ -151,7 +151,7 @@ fn written<T>(
 
 /// Writes what shows the verdicts of the checkers into the run's folder. Gives those that were decided
 /// and have nothing to show, with the reason.
-fn write_certificates(folder: &RunFolder, judged: &Judged) -> anyhow::Result<Vec<String>> {
+fn write_certificates(folder: &RunDir, judged: &Judged) -> anyhow::Result<Vec<String>> {
     let mut uncertified = Vec::new();
     for certified in &judged.certified {
         let id = &certified.invariant;
@@ -174,7 +174,7 @@ fn write_certificates(folder: &RunFolder, judged: &Judged) -> anyhow::Result<Vec
 }
 
 /// A counterexample that took a long search may be beyond what the verifier searches.
-fn check_counterexample(folder: &RunFolder, certificate: &Certificate) -> Result<(), String> {
+fn check_counterexample(folder: &RunDir, certificate: &Certificate) -> Result<(), String> {
     if certificate.verdict == Verdict::Violated.as_str() {
         let reader = stream::Reader::open(&folder.history(), None);
         let reader = reader.map_err(|error| error.to_string())?;

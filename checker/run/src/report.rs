@@ -8,7 +8,7 @@ use elle_rs::history::Event;
 use elle_rs::history::file::Reader;
 use keyquake_invariants::Invariant;
 use keyquake_judge::{Judgement, ObjectHistory};
-use keyquake_results::{Report, RunFolder, RunInfo, Summary};
+use keyquake_results::{Report, RunDir, RunInfo, Summary};
 
 use super::{History, JudgedRun, StoredRun, object_histories, written};
 
@@ -21,7 +21,7 @@ impl JudgedRun {
     ///
     /// # Errors
     /// When there is neither a verdict nor all that it takes to judge the run.
-    pub fn stored(folder: RunFolder) -> anyhow::Result<JudgedRun> {
+    pub fn stored(folder: RunDir) -> anyhow::Result<JudgedRun> {
         let info = folder.read_run()?;
         let verdict = folder.read_verdict();
         if !folder.has_data() {
@@ -60,12 +60,7 @@ impl JudgedRun {
     }
 
     /// A run with its stored verdict, and with the report that is there.
-    fn shown(
-        folder: RunFolder,
-        info: RunInfo,
-        judgement: Judgement,
-        summary: Summary,
-    ) -> JudgedRun {
+    fn shown(folder: RunDir, info: RunInfo, judgement: Judgement, summary: Summary) -> JudgedRun {
         let page = Some(folder.report_html()).filter(|page| page.is_file());
         let summary = match &page {
             Some(page) => summary.with_report(page),
@@ -91,7 +86,7 @@ fn holds(path: &Path, text: &str) -> bool {
 
 /// Builds a run's report from what is on disk.
 pub fn build(
-    folder: &RunFolder,
+    folder: &RunDir,
     info: &RunInfo,
     history: History,
     objects: &[ObjectHistory],

@@ -7,7 +7,7 @@ use keyquake_nemesis::may_be_hit;
 use keyquake_operator::{Call, CallRequest, Outcome};
 use keyquake_plan::{Encryption, Plan};
 use keyquake_record::node_position;
-use keyquake_results::RunFolder;
+use keyquake_results::RunDir;
 use keyquake_systems::{KeyFiles, colliding_id};
 
 use super::{History, StoredRun, evidence};
@@ -82,7 +82,7 @@ impl StoredRun {
 }
 
 /// The indexes that the store answered for cutovers before the workloads.
-fn answered(run: &RunFolder) -> anyhow::Result<Answered> {
+fn answered(run: &RunDir) -> anyhow::Result<Answered> {
     let encryption = run.read_run()?.encryption;
     let index = |change: Call| {
         let steps = encryption.iter().flat_map(|encryption| &encryption.steps);

@@ -82,11 +82,11 @@ pub struct Values {
     /// The addresses of the patched functions, or 0 for a function that the binary does not have.
     pub functions: [u64; FUNCTIONS],
     /// The original first bytes of each patched function.
-    pub heads: [[u8; HEAD_ROOM]; FUNCTIONS],
+    pub heads: [[u8; HEAD_SIZE]; FUNCTIONS],
 }
 
 /// The space for the saved first bytes of a function. It fits a jump and preserves alignment.
-pub const HEAD_ROOM: usize = 16;
+pub const HEAD_SIZE: usize = 16;
 
 impl Values {
     pub fn as_bytes(&self) -> &[u8] {

@@ -31,14 +31,14 @@ pub use process::{change, check_possible, readings, restore};
 #[derive(Debug, thiserror::Error)]
 pub enum ClockError {
     #[error("changing the clocks of a process requires x86-64, but this CPU is {0}")]
-    Processor(&'static str),
-    #[error(
-        "ptrace is not permitted: {0}; in a container, pass --cap-add SYS_PTRACE"
-    )]
+    UnsupportedArch(&'static str),
+    #[error("ptrace is not permitted: {0}; in a container, pass --cap-add SYS_PTRACE")]
     NoTracing(Errno),
     #[error("failed to stop process {0} to change its clocks: {1}")]
     NotHeld(i32, Errno),
-    #[error("cannot trace process {0} (another debugger is attached, or tracing is not permitted): {1}")]
+    #[error(
+        "cannot trace process {0} (another debugger is attached, or tracing is not permitted): {1}"
+    )]
     NotTraced(i32, Errno),
     #[error("{}", no_functions(.0))]
     NoFunctions(i32),

@@ -6,17 +6,17 @@ use std::time::Duration;
 use crate::{ClockChange, ClockError, ClockReadings};
 
 pub fn check_possible() -> Result<(), ClockError> {
-    Err(ClockError::Processor(ARCH))
+    Err(ClockError::UnsupportedArch(ARCH))
 }
 
 pub fn change(_: u32, _: &ClockChange, _: Duration) -> Result<(), ClockError> {
-    Err(ClockError::Processor(ARCH))
+    Err(ClockError::UnsupportedArch(ARCH))
 }
 
 pub fn readings(_: u32) -> Result<Option<ClockReadings>, ClockError> {
-    Err(ClockError::Processor(ARCH))
+    Err(ClockError::UnsupportedArch(ARCH))
 }
 
 pub fn restore(_: u32) -> Result<Duration, ClockError> {
-    Err(ClockError::Processor(ARCH))
+    Err(ClockError::UnsupportedArch(ARCH))
 }

@@ -16,7 +16,7 @@ use nix::time::{ClockId, clock_gettime};
 use nix::unistd::{ForkResult, fork, getpid, getppid, pause};
 
 use crate::functions::{
-    self, CLOCKS, Difference, FUNCTIONS, HEAD_ROOM, JUMP, MARK, MONOTONIC, PAGE, Values, WALL,
+    self, CLOCKS, Difference, FUNCTIONS, HEAD_SIZE, JUMP, MARK, MONOTONIC, PAGE, Values, WALL,
 };
 use crate::stopped::StoppedProcess;
 use crate::vdso::{self, Vdso};
@@ -311,7 +311,7 @@ impl HeldProcess {
     }
 
     /// Overwrites the first bytes of every patched function.
-    fn write_heads(&self, heads: &[[u8; HEAD_ROOM]; FUNCTIONS]) -> Result<(), ClockError> {
+    fn write_heads(&self, heads: &[[u8; HEAD_SIZE]; FUNCTIONS]) -> Result<(), ClockError> {
         let heads = heads.iter().zip(self.functions);
         let mut heads = heads.filter(|(_, start)| *start != 0);
         heads.try_for_each(|(head, start)| self.io(self.memory.write_all_at(&head[..JUMP], start)))

@@ -17,7 +17,7 @@ use crate::ClockError;
 
 /// How long the threads of a process may take to stop.
 const STOPS_WITHIN: Duration = Duration::from_secs(1);
-const LOOK_AGAIN: Duration = Duration::from_micros(50);
+const POLL_INTERVAL: Duration = Duration::from_micros(50);
 /// The wait status of a thread that was stopped by its tracer rather than by a signal.
 const EVENT_STOP: i32 = libc::PTRACE_EVENT_STOP;
 /// The wait status of a thread that is entering or leaving a system call.
@@ -57,7 +57,7 @@ impl StoppedProcess {
         let ids: Vec<i32> = ids.collect();
         let stopped = self.threads.len();
         for id in ids {
-            if self.threads.iter().any(|thread| thread.id == id) || has_ended(self.id, id) {
+            if self.threads.iter().any(|thread| thread.id == id) || has_exited(self.id, id) {
                 continue;
             }
             let thread = Pid::from_raw(id);
@@ -205,7 +205,7 @@ fn wait_for_stop(process: i32, thread: i32, deadline: Instant) -> Result<Option<
                 // SAFETY: as above.
                 return Ok(Some(unsafe { seen.si_status() }));
             }
-            Ok(_) | Err(Errno::EINTR) if has_ended(process, thread) => return Ok(None),
+            Ok(_) | Err(Errno::EINTR) if has_exited(process, thread) => return Ok(None),
             Ok(_) | Err(Errno::EINTR) => {}
             Err(Errno::ECHILD) => return Ok(None),
             Err(errno) => return Err(errno),
@@ -213,11 +213,11 @@ fn wait_for_stop(process: i32, thread: i32, deadline: Instant) -> Result<Option<
         if Instant::now() > deadline {
             return Err(Errno::ETIMEDOUT);
         }
-        thread::sleep(LOOK_AGAIN);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
-fn has_ended(process: i32, thread: i32) -> bool {
+fn has_exited(process: i32, thread: i32) -> bool {
     let stat = fs::read_to_string(format!("/proc/{process}/task/{thread}/stat"));
     let state = stat.ok().and_then(|stat| {
         let (_, rest) = stat.rsplit_once(')')?;

@@ -144,7 +144,7 @@ impl Removed {
 
     pub fn put_back(mut self, path: &Path) -> io::Result<()> {
         fs::rename(&self.holder, path)?;
-        self.let_go();
+        self.release_node();
         Ok(())
     }
 
@@ -154,13 +154,13 @@ impl Removed {
             Some(_) => fs::remove_dir_all(&self.holder)?,
             None => fs::remove_file(&self.holder)?,
         }
-        if let Some(node) = self.let_go() {
-            nodes.let_go(&node);
+        if let Some(node) = self.release_node() {
+            nodes.release_node(&node);
         }
         Ok(())
     }
 
-    fn let_go(&mut self) -> Option<Arc<Node>> {
+    fn release_node(&mut self) -> Option<Arc<Node>> {
         let node = self.node.take()?;
         node.holders.fetch_sub(1, Ordering::Relaxed);
         Some(node)
@@ -233,7 +233,7 @@ impl Changes {
     }
 
     /// Makes the changes in a synced directory durable, along with the earlier changes that they depend on.
-    pub fn sync_folder(&mut self, folder: u64) -> io::Result<()> {
+    pub fn sync_directory(&mut self, folder: u64) -> io::Result<()> {
         self.settle(false, |entry| {
             let slots = entry.change.slots();
             slots.iter().any(|slot| slot.folder.id == folder)

@@ -16,7 +16,7 @@ use crate::server::Server;
 use crate::watch::Watcher;
 
 /// How long to wait for the kernel to stop sending requests during an unmount.
-const PATIENCE: Duration = Duration::from_secs(5);
+const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A backing directory of real files, plus a record of what is durable.
 pub struct Disk {
@@ -92,9 +92,9 @@ impl Mounted {
     /// Unmounts the disk. Processes that still use it get errors. The kernel may allow only root to unmount a disk
     /// that is in use.
     pub fn unmount(mut self) -> io::Result<()> {
-        self.take_away()?;
+        self.force_unmount()?;
         if let Some(session) = self.session.take() {
-            let deadline = Instant::now() + PATIENCE;
+            let deadline = Instant::now() + UNMOUNT_TIMEOUT;
             while !session.guard.is_finished() {
                 if Instant::now() > deadline {
                     return Err(io::Error::from_raw_os_error(libc::EBUSY));
@@ -123,7 +123,7 @@ impl Mounted {
 
     /// Unmounts the disk and aborts in-flight requests. Otherwise a thread of this process that waits for such a
     /// request would block forever.
-    fn take_away(&self) -> io::Result<()> {
+    fn force_unmount(&self) -> io::Result<()> {
         // SAFETY: the path is NUL-terminated.
         let unmount = |flags| match unsafe { libc::umount2(self.at.as_ptr(), flags) } {
             0 => Ok(()),
@@ -154,7 +154,7 @@ impl Drop for Mounted {
     fn drop(&mut self) {
         if self.session.is_some() {
             // Unmount even if a process still uses the disk, so that no mount is leaked.
-            let _ = self.take_away();
+            let _ = self.force_unmount();
         }
     }
 }

@@ -18,7 +18,7 @@ use crate::lock::lock;
 use crate::node::{Node, Nodes, ROOT};
 use crate::open::{Listed, Open};
 use crate::unsynced::Unsynced;
-use crate::watch::{Action, DiskAnswer, Place, Watcher};
+use crate::watch::{Action, DiskResponse, Place, Watcher};
 
 /// How long the kernel may take to release the space of removed files.
 const FREED_WITHIN: Duration = Duration::from_millis(100);
@@ -53,10 +53,10 @@ impl Files {
         &self,
         action: Action,
         (before, after): (Place<'_>, Place<'_>),
-        work: impl FnOnce(DiskAnswer) -> io::Result<T>,
+        work: impl FnOnce(DiskResponse) -> io::Result<T>,
     ) -> io::Result<T> {
         let done = match self.watcher.before(action, &before) {
-            DiskAnswer::Fail(error) if action != Action::Sync => {
+            DiskResponse::Fail(error) if action != Action::Sync => {
                 return Err(io::Error::from_raw_os_error(error));
             }
             answer => work(answer)?,
@@ -236,7 +236,7 @@ impl Files {
         )
     }
 
-    pub fn remove_folder(&self, folder: u64, name: &OsStr) -> io::Result<()> {
+    pub fn remove_directory(&self, folder: u64, name: &OsStr) -> io::Result<()> {
         let path = self.nodes.get(folder)?.entry(name);
         if fs::read_dir(path)?.next().is_some() {
             return Err(io::Error::from_raw_os_error(libc::ENOTEMPTY));
@@ -323,8 +323,8 @@ impl Files {
         self.watched(Action::Write(data.len() as u32), places, |answer| {
             let mut data = Cow::Borrowed(data);
             match answer {
-                DiskAnswer::Shorten(length) => data.to_mut().truncate(length as usize),
-                DiskAnswer::FlipBit(bit) => flip(data.to_mut(), bit),
+                DiskResponse::Shorten(length) => data.to_mut().truncate(length as usize),
+                DiskResponse::FlipBit(bit) => flip(data.to_mut(), bit),
                 _ => {}
             }
             let file = node.file()?;
@@ -361,7 +361,7 @@ impl Files {
                 }
             }
             bytes.truncate(length);
-            if let DiskAnswer::FlipBit(bit) = answer {
+            if let DiskResponse::FlipBit(bit) = answer {
                 flip(&mut bytes, bit);
             }
             Ok(bytes)
@@ -444,17 +444,17 @@ impl Files {
     fn sync_node(&self, node: &Arc<Node>, open: u64, data_only: bool) -> io::Result<()> {
         self.watched(Action::Sync, whole(node), |answer| {
             match answer {
-                DiskAnswer::Lie => return Ok(()),
-                DiskAnswer::Fail(error) => {
+                DiskResponse::Lie => return Ok(()),
+                DiskResponse::Fail(error) => {
                     lock(&node.unsynced).sync_failed();
                     let failures = node.failed_syncs.fetch_add(1, Ordering::Relaxed) + 1;
-                    self.open.hears(open, failures);
+                    self.open.take_sync_error(open, failures);
                     return Err(io::Error::from_raw_os_error(error));
                 }
                 _ => {}
             }
             let failures = node.failed_syncs.load(Ordering::Relaxed);
-            if self.open.hears(open, failures) {
+            if self.open.take_sync_error(open, failures) {
                 return Err(io::Error::from_raw_os_error(libc::EIO));
             }
             let mut unsynced = lock(&node.unsynced);
@@ -491,7 +491,7 @@ impl Files {
         }
         let root = &self.nodes.root;
         self.watched(Action::SyncFolder, whole(root), |answer| {
-            if answer != DiskAnswer::Lie {
+            if answer != DiskResponse::Lie {
                 lock(&self.changes).keep_all()?;
                 self.journal.write(self.journal.latest());
             }
@@ -499,13 +499,13 @@ impl Files {
         })
     }
 
-    pub fn sync_folder(&self, id: u64) -> io::Result<()> {
+    pub fn sync_directory(&self, id: u64) -> io::Result<()> {
         let folder = self.nodes.get(id)?;
         self.watched(Action::SyncFolder, whole(&folder), |answer| {
-            if answer == DiskAnswer::Lie {
+            if answer == DiskResponse::Lie {
                 return Ok(());
             }
-            lock(&self.changes).sync_folder(folder.id)?;
+            lock(&self.changes).sync_directory(folder.id)?;
             self.synced(&folder, false, false);
             Ok(())
         })

@@ -25,4 +25,4 @@ mod watch;
 pub use disk::{Disk, Mounted};
 pub use file_system::FileSystem;
 pub use loss::{Loss, Lost};
-pub use watch::{Action, DiskAnswer, Faultless, Place, Watcher};
+pub use watch::{Action, DiskResponse, Faultless, Place, Watcher};

@@ -216,13 +216,13 @@ impl Nodes {
         let node = lock(&self.known).get(&id).cloned();
         if let Some(node) = node {
             node.known.fetch_sub(times, Ordering::Relaxed);
-            self.let_go(&node);
+            self.release_node(&node);
         }
     }
 
     /// Closes a node unless the kernel references it or a power loss would need it. Closing frees the space of an
     /// unlinked file.
-    pub fn let_go(&self, node: &Node) {
+    pub fn release_node(&self, node: &Node) {
         let mut known = lock(&self.known);
         let is_needed = node.known.load(Ordering::Relaxed) > 0
             || node.holders.load(Ordering::Relaxed) > 0
@@ -235,7 +235,7 @@ impl Nodes {
     pub fn forget_all(&self) {
         for node in self.all() {
             node.known.store(0, Ordering::Relaxed);
-            self.let_go(&node);
+            self.release_node(&node);
         }
     }
 

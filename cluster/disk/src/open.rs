@@ -34,7 +34,7 @@ impl Open {
     }
 
     /// Returns whether there are failed syncs that the handle has not reported yet, and marks them as reported.
-    pub fn hears(&self, number: u64, failures: u64) -> bool {
+    pub fn take_sync_error(&self, number: u64, failures: u64) -> bool {
         let mut files = lock(&self.files);
         let heard = files.get_mut(&number);
         heard.is_some_and(|heard| std::mem::replace(heard, failures) < failures)
@@ -59,7 +59,7 @@ impl Open {
         entries
     }
 
-    pub fn close_folder(&self, number: u64) {
+    pub fn close_directory(&self, number: u64) {
         lock(&self.folders).remove(&number);
     }
 

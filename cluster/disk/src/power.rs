@@ -102,7 +102,10 @@ impl Files {
             changes.lose_after(journal)?;
             match compare::trees(&self.nodes, file_system, journal, found)? {
                 Ok(()) => return Ok(Ok(())),
-                Err(reason) => reasons += &format!("with the journal committed up to change {journal}: {reason}\n"),
+                Err(reason) => {
+                    reasons +=
+                        &format!("with the journal committed up to change {journal}: {reason}\n")
+                }
             }
         }
         Ok(Err(reasons))

@@ -158,7 +158,7 @@ impl Filesystem for Server {
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        answer!(reply, self.0.remove_folder(parent.0, name), () => reply.ok());
+        answer!(reply, self.0.remove_directory(parent.0, name), () => reply.ok());
     }
 
     fn symlink(
@@ -284,7 +284,7 @@ impl Filesystem for Server {
     }
 
     fn fsyncdir(&self, _: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        answer!(reply, self.0.sync_folder(ino.0), () => reply.ok());
+        answer!(reply, self.0.sync_directory(ino.0), () => reply.ok());
     }
 
     fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
@@ -323,7 +323,7 @@ impl Filesystem for Server {
         _: OpenFlags,
         reply: ReplyEmpty,
     ) {
-        self.0.open.close_folder(opened.0);
+        self.0.open.close_directory(opened.0);
         reply.ok();
     }
 

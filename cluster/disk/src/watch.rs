@@ -65,7 +65,7 @@ impl<'a> Place<'a> {
 
 /// How the disk handles an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DiskAnswer {
+pub enum DiskResponse {
     /// Performs the operation normally.
     Do,
     /// Fails with this errno. The data of a failed sync is lost permanently unless it is rewritten.
@@ -81,8 +81,8 @@ pub enum DiskAnswer {
 /// Observes all operations. Both methods may block, which blocks the calling process too.
 pub trait Watcher: Send + Sync {
     /// Called before the operation.
-    fn before(&self, _action: Action, _place: &Place<'_>) -> DiskAnswer {
-        DiskAnswer::Do
+    fn before(&self, _action: Action, _place: &Place<'_>) -> DiskResponse {
+        DiskResponse::Do
     }
 
     /// Called after the operation, before the calling process gets the result.

@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub use proxy::AnswerProxy;
+pub use proxy::ResponseProxy;
 
 /// Which responses of a node to withhold, and for how long.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct WithheldAnswers {
+pub struct WithheldResponses {
     /// The path of the method, in the form `/package.Service/Method`.
     pub method: String,
     /// The nodes from which the responses are withheld.
@@ -30,7 +30,7 @@ pub struct WithheldAnswers {
 
 /// Counts of the responses that have been withheld so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AnswerCounts {
+pub struct ResponseCounts {
     pub withheld: u64,
     /// The number of responses that are still waiting for delivery.
     pub waiting: u64,

@@ -10,19 +10,19 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::relay::{Rules, relay};
-use super::{AnswerCounts, WithheldAnswers};
+use super::{ResponseCounts, WithheldResponses};
 
 /// Connects to the proxied node. May block.
 type Dial = Arc<dyn Fn() -> io::Result<TcpStream> + Send + Sync>;
 
 /// A running proxy. Dropping it stops the proxy and closes its connections.
-pub struct AnswerProxy {
+pub struct ResponseProxy {
     address: SocketAddr,
     rules: Arc<Rules>,
     task: AbortHandle,
 }
 
-impl AnswerProxy {
+impl ResponseProxy {
     /// Starts a proxy that accepts connections on `listener` and reaches the node with `dial`.
     pub fn start(
         listener: TcpListener,
@@ -49,12 +49,12 @@ impl AnswerProxy {
     }
 
     /// Sets which responses to withhold from now on. `None` stops withholding and delivers the waiting responses.
-    pub fn withhold(&self, answers: Option<WithheldAnswers>) {
+    pub fn withhold(&self, answers: Option<WithheldResponses>) {
         self.rules.withheld.send_replace(answers);
     }
 
-    pub fn counts(&self) -> AnswerCounts {
-        AnswerCounts {
+    pub fn counts(&self) -> ResponseCounts {
+        ResponseCounts {
             withheld: self.rules.hit.load(Ordering::Relaxed),
             waiting: self.rules.waiting.load(Ordering::Relaxed),
             goes_on: self.rules.withheld.borrow().is_some(),
@@ -62,7 +62,7 @@ impl AnswerProxy {
     }
 }
 
-impl Drop for AnswerProxy {
+impl Drop for ResponseProxy {
     fn drop(&mut self) {
         self.task.abort();
     }

@@ -16,7 +16,7 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::sync::watch;
 
-use super::WithheldAnswers;
+use super::WithheldResponses;
 use super::frames::{DATA, END_STREAM, Frame, RST_STREAM};
 use super::requests::Requests;
 
@@ -25,7 +25,7 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// The current rule of a proxy, and counts of the responses that have matched.
 pub(super) struct Rules {
-    pub(super) withheld: watch::Sender<Option<WithheldAnswers>>,
+    pub(super) withheld: watch::Sender<Option<WithheldResponses>>,
     pub(super) hit: AtomicU64,
     /// The number of responses that are still waiting for delivery.
     pub(super) waiting: AtomicU64,
@@ -62,14 +62,14 @@ pub(super) async fn relay(
     let streams = Arc::new(Mutex::new(OpenStreams::default()));
     let ((from_client, to_client), (from_node, to_node)) = (near.into_split(), far.into_split());
     let to_node = Arc::new(AsyncMutex::new(to_node));
-    let answers = Answers {
+    let answers = ResponseRelay {
         client,
         to_client,
         to_node: to_node.clone(),
         streams: streams.clone(),
         withheld: Vec::new(),
         lost: HashSet::new(),
-        dice: ChaCha8Rng::seed_from_u64(0),
+        rng: ChaCha8Rng::seed_from_u64(0),
         rules,
     };
     // Close the connection as soon as either side does.
@@ -112,20 +112,20 @@ async fn requests(
 }
 
 /// The response direction of a connection, from the node to the client.
-struct Answers {
+struct ResponseRelay {
     client: IpAddr,
     to_client: OwnedWriteHalf,
     to_node: Arc<AsyncMutex<OwnedWriteHalf>>,
     streams: Arc<Mutex<OpenStreams>>,
     /// The withheld responses, in their original order.
-    withheld: Vec<WithheldAnswer>,
+    withheld: Vec<HeldResponse>,
     /// The streams whose response is dropped.
     lost: HashSet<u32>,
-    dice: ChaCha8Rng,
+    rng: ChaCha8Rng,
     rules: Arc<Rules>,
 }
 
-struct WithheldAnswer {
+struct HeldResponse {
     stream: u32,
     frames: BytesMut,
     /// The delivery time, or `None` to hold the response until it is released.
@@ -133,13 +133,13 @@ struct WithheldAnswer {
     rules: Arc<Rules>,
 }
 
-impl Drop for WithheldAnswer {
+impl Drop for HeldResponse {
     fn drop(&mut self) {
         self.rules.waiting.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-impl Answers {
+impl ResponseRelay {
     async fn run(mut self, mut node: OwnedReadHalf) -> io::Result<()> {
         let mut rules = self.rules.withheld.subscribe();
         let mut buffer = BytesMut::new();
@@ -203,7 +203,7 @@ impl Answers {
                 out.extend_from_slice(&frame.0);
             }
         }
-        self.give_back(lost).await?;
+        self.return_credit(lost).await?;
         self.to_client.write_all(&out).await
     }
 
@@ -211,11 +211,11 @@ impl Answers {
     fn decide(&mut self, stream: u32, method: &str) {
         let rule = self.rules.withheld.borrow().clone();
         let is_hit =
-            |rule: &WithheldAnswers| rule.method == method && rule.from.contains(&self.client);
+            |rule: &WithheldResponses| rule.method == method && rule.from.contains(&self.client);
         let Some(rule) = rule.filter(is_hit) else {
             return;
         };
-        let share = (self.dice.next_u64() >> 11) as f64 / (1_u64 << 53) as f64;
+        let share = (self.rng.next_u64() >> 11) as f64 / (1_u64 << 53) as f64;
         let is_lost = share < rule.loss;
         if !is_lost && rule.delay == Some(Duration::ZERO) {
             return;
@@ -226,7 +226,7 @@ impl Answers {
             return;
         }
         self.rules.waiting.fetch_add(1, Ordering::Relaxed);
-        self.withheld.push(WithheldAnswer {
+        self.withheld.push(HeldResponse {
             rules: self.rules.clone(),
             stream,
             frames: BytesMut::new(),
@@ -241,7 +241,7 @@ impl Answers {
             return Ok(());
         }
         let now = Instant::now();
-        let is_due = |answer: &mut WithheldAnswer| answer.until.is_some_and(|until| until <= now);
+        let is_due = |answer: &mut HeldResponse| answer.until.is_some_and(|until| until <= now);
         for answer in self.withheld.extract_if(.., is_due) {
             let is_cancelled = lock(&self.streams).cancelled.remove(&answer.stream);
             if !is_cancelled {
@@ -252,7 +252,7 @@ impl Answers {
     }
 
     /// Returns the flow control credit of dropped data to the node, since the client never will.
-    async fn give_back(&self, bytes: u32) -> io::Result<()> {
+    async fn return_credit(&self, bytes: u32) -> io::Result<()> {
         if bytes == 0 {
             return Ok(());
         }

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::parent::Version;
-use super::{Allowance, CgroupError};
+use super::{CgroupError, NodeResources};
 
 /// The period of the CPU quota, in microseconds.
 const PERIOD: u64 = 100_000;
@@ -94,7 +94,7 @@ impl Group {
         self.bytes()
     }
 
-    pub(crate) fn allowance(&self) -> Result<Allowance, CgroupError> {
+    pub(crate) fn allowance(&self) -> Result<NodeResources, CgroupError> {
         let (used, reached) = match self.version {
             Version::One => (
                 number(&self.memory.join("memory.usage_in_bytes"))?,
@@ -105,7 +105,7 @@ impl Group {
                 entry(&self.memory.join("memory.events"), "max")?,
             ),
         };
-        Ok(Allowance {
+        Ok(NodeResources {
             cores: self.cores()?,
             throttled: entry(&self.cpu.join("cpu.stat"), "nr_throttled")?,
             memory: self.bytes()?,
@@ -170,7 +170,10 @@ fn unexpected(path: &Path, text: &str) -> CgroupError {
     CgroupError::Io {
         what: "parse",
         path: path.to_owned(),
-        source: io::Error::new(io::ErrorKind::InvalidData, format!("unexpected content {text:?}")),
+        source: io::Error::new(
+            io::ErrorKind::InvalidData,
+            format!("unexpected content {text:?}"),
+        ),
     }
 }
 
@@ -214,7 +217,7 @@ mod tests {
             cpu: dir.path().into(),
             memory: dir.path().into(),
         };
-        let before = Allowance {
+        let before = NodeResources {
             cores: None,
             throttled: 7,
             memory: None,

@@ -27,7 +27,7 @@ const TRY_AGAIN: Duration = Duration::from_millis(10);
 
 /// A node's limits, its memory usage, and how often it has hit the limits during the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Allowance {
+pub struct NodeResources {
     /// The CPU limit in cores, if any.
     pub cores: Option<f64>,
     /// The number of 100 ms periods in which the node was throttled.
@@ -69,7 +69,7 @@ impl Groups {
     /// Creates a cgroup for each node, or none at all on error. Blocks on disk I/O.
     pub fn make(journal: &Journal, nodes: &[String]) -> Result<Groups, CgroupError> {
         let parent = ParentGroup::find()?;
-        let name = folder_name(journal.marker());
+        let name = run_dir_name(journal.marker());
         let mut folders = vec![parent.cpu.join(&name), parent.memory.join(&name)];
         folders.dedup();
         let mut groups = Groups {
@@ -159,7 +159,7 @@ impl Groups {
     }
 }
 
-fn folder_name(marker: &str) -> String {
+fn run_dir_name(marker: &str) -> String {
     format!("{PREFIX}{marker}")
 }
 
@@ -167,7 +167,7 @@ fn folder_name(marker: &str) -> String {
 pub(crate) fn belongs_to(folder: &Path, marker: &str) -> bool {
     folder
         .file_name()
-        .is_some_and(|name| name == folder_name(marker).as_str())
+        .is_some_and(|name| name == run_dir_name(marker).as_str())
 }
 
 /// Removes a run's cgroups if they exist. Retries for a while, since processes that have just exited may still be in

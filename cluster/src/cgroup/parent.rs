@@ -94,7 +94,7 @@ fn mount(line: &str) -> Option<Mount> {
 }
 
 /// Returns the directory of this process's cgroup in a mount, or the mount point if the cgroup is outside the mount.
-fn own_place(mount: &Mount, own: &str) -> PathBuf {
+fn own_cgroup_dir(mount: &Mount, own: &str) -> PathBuf {
     let below = Path::new(own).strip_prefix(&mount.root);
     let place = below.map_or_else(|_| mount.point.clone(), |below| mount.point.join(below));
     if place.is_dir() {
@@ -118,7 +118,7 @@ fn version_one(mounts: &[Mount], own: &str, controller: &str) -> Option<PathBuf>
         mount.version == Version::One && mount.options.iter().any(|word| word == controller)
     })?;
     let path = own_path(own, |words| words.split(',').any(|word| word == controller))?;
-    Some(own_place(mount, path))
+    Some(own_cgroup_dir(mount, path))
 }
 
 /// Returns the nearest cgroup, starting at this process's own and going up, that can enable both controllers for its
@@ -136,9 +136,9 @@ fn version_two(mounts: &[Mount], own: &str) -> Result<PathBuf, CgroupError> {
             "cgroup v2 is mounted without the controllers cpu and memory",
         ));
     }
-    let own = own_path(own, str::is_empty)
-        .ok_or_else(|| none("this process is not in a v2 cgroup"))?;
-    let place = own_place(mount, own);
+    let own =
+        own_path(own, str::is_empty).ok_or_else(|| none("this process is not in a v2 cgroup"))?;
+    let place = own_cgroup_dir(mount, own);
     let mut refusal = None;
     for place in place.ancestors() {
         match usable(place) {
@@ -244,7 +244,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir_all(dir.path().join("inner")).unwrap();
         let mount = mount_at(Version::One, "/docker/ab", dir.path());
-        let place = |own| own_place(&mount, own);
+        let place = |own| own_cgroup_dir(&mount, own);
         assert_eq!(place("/docker/ab/inner"), dir.path().join("inner"));
         assert_eq!(place("/docker/ab"), dir.path());
         // The path was reported from outside the container, or the cgroup no longer exists.

@@ -5,21 +5,21 @@ use std::time::{Duration, Instant};
 use process_clock::{ClockChange, ClockReadings};
 
 use super::{Cluster, ClusterError, Node};
-use crate::runtime::ClockOrder;
+use crate::runtime::ClockCommand;
 use crate::status::NodeStatus;
 
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A clock change that persists across restarts of the node.
 #[derive(Clone, Copy)]
-pub(super) struct LastingChange {
+pub(super) struct ActiveClockChange {
     change: ClockChange,
     begun: Instant,
 }
 
-impl LastingChange {
-    fn kept(&self) -> ClockOrder {
-        ClockOrder::Keep(self.change, self.begun.elapsed())
+impl ActiveClockChange {
+    fn kept(&self) -> ClockCommand {
+        ClockCommand::Keep(self.change, self.begun.elapsed())
     }
 }
 
@@ -27,12 +27,12 @@ impl Cluster {
     /// Changes the clocks of a node that is up. The change is reapplied after every restart until it is restored.
     pub async fn change_clocks(&self, node: u16, change: ClockChange) -> Result<(), ClusterError> {
         let mut node = self.node(node)?.lock().await;
-        let lasting = LastingChange {
+        let lasting = ActiveClockChange {
             change,
             begun: Instant::now(),
         };
-        let order = ClockOrder::Change(change, lasting.begun.elapsed());
-        self.runtime.order_clocks(&node.spec.id, order).await?;
+        let order = ClockCommand::Change(change, lasting.begun.elapsed());
+        self.runtime.control_clocks(&node.spec.id, order).await?;
         node.clocks = Some(lasting);
         Ok(())
     }
@@ -44,7 +44,7 @@ impl Cluster {
         let Some(lasting) = node.clocks else {
             return Ok(None);
         };
-        let state = self.runtime.order_clocks(&node.spec.id, lasting.kept());
+        let state = self.runtime.control_clocks(&node.spec.id, lasting.kept());
         Ok(Some(state.await?.readings))
     }
 
@@ -57,8 +57,8 @@ impl Cluster {
             let id = &locked.spec.id;
             let left = match self.runtime.status(id) {
                 // A paused node must not run at all, so wait until it is resumed.
-                NodeStatus::Paused { .. } => LOOK_AGAIN,
-                _ => match self.runtime.order_clocks(id, ClockOrder::Restore).await {
+                NodeStatus::Paused { .. } => POLL_INTERVAL,
+                _ => match self.runtime.control_clocks(id, ClockCommand::Restore).await {
                     Err(_) if !self.runtime.status(id).is_up() => return Ok(()),
                     state => state?.restored_in,
                 },
@@ -78,7 +78,7 @@ impl Cluster {
             // A failure here shows up in the readings.
             let _ = self
                 .runtime
-                .order_clocks(&node.spec.id, lasting.kept())
+                .control_clocks(&node.spec.id, lasting.kept())
                 .await;
         }
     }

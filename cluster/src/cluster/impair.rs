@@ -5,7 +5,7 @@
 use lossy_switch::{Impairment, LinkCounts};
 
 use super::{Cluster, ClusterError};
-use crate::answers::{AnswerCounts, WithheldAnswers};
+use crate::answers::{ResponseCounts, WithheldResponses};
 use crate::network::LinkProbes;
 
 impl Cluster {
@@ -33,17 +33,17 @@ impl Cluster {
 
     /// Withholds a node's responses to other nodes. `None` stops withholding and delivers the waiting responses.
     /// Requires a network with proxies.
-    pub async fn withhold_answers(
+    pub async fn withhold_responses(
         &self,
         node: u16,
-        answers: Option<WithheldAnswers>,
+        answers: Option<WithheldResponses>,
     ) -> Result<(), ClusterError> {
-        Ok(self.network.withhold_answers(node, answers).await?)
+        Ok(self.network.withhold_responses(node, answers).await?)
     }
 
     /// Returns counts of the node's responses that have been withheld so far.
-    pub async fn answer_counts(&self, node: u16) -> Result<AnswerCounts, ClusterError> {
-        Ok(self.network.answer_counts(node).await?)
+    pub async fn response_counts(&self, node: u16) -> Result<ResponseCounts, ClusterError> {
+        Ok(self.network.response_counts(node).await?)
     }
 
     /// Opens new probe sockets at all endpoints on `port`, or on any free port if it is 0.

@@ -4,12 +4,12 @@ use std::fmt;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use forgetful_disk::{Action, DiskAnswer, Place};
+use forgetful_disk::{Action, DiskResponse, Place};
 
 use super::pattern::ends_with;
 
 /// How often a delayed sync checks whether its process is being killed or the failure has ended.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureKind {
@@ -31,21 +31,23 @@ pub enum FailureKind {
 
 impl FailureKind {
     /// Returns how the disk handles an action, or `None` if this failure does not affect it.
-    fn answer(self, action: Action, place: &Place<'_>) -> Option<DiskAnswer> {
+    fn answer(self, action: Action, place: &Place<'_>) -> Option<DiskResponse> {
         let is_sync = matches!(action, Action::Sync | Action::SyncFolder);
         match (self, action) {
-            (Self::ReadFails, Action::Read(_)) => Some(DiskAnswer::Fail(libc::EIO)),
-            (Self::WriteFails, Action::Write(_)) => Some(DiskAnswer::Fail(libc::EIO)),
-            (Self::SyncFails, _) if is_sync => Some(DiskAnswer::Fail(libc::EIO)),
-            (Self::NoSpace, Action::Make) => Some(DiskAnswer::Fail(libc::ENOSPC)),
+            (Self::ReadFails, Action::Read(_)) => Some(DiskResponse::Fail(libc::EIO)),
+            (Self::WriteFails, Action::Write(_)) => Some(DiskResponse::Fail(libc::EIO)),
+            (Self::SyncFails, _) if is_sync => Some(DiskResponse::Fail(libc::EIO)),
+            (Self::NoSpace, Action::Make) => Some(DiskResponse::Fail(libc::ENOSPC)),
             (Self::NoSpace, Action::Write(_) | Action::Reserve) if place.needs_space() => {
-                Some(DiskAnswer::Fail(libc::ENOSPC))
+                Some(DiskResponse::Fail(libc::ENOSPC))
             }
             // A one-byte write cannot be halved.
-            (Self::ShortWrite, Action::Write(bytes @ 2..)) => Some(DiskAnswer::Shorten(bytes / 2)),
-            (Self::SyncLies, _) if is_sync => Some(DiskAnswer::Lie),
-            (Self::FlippedBit(bit), Action::Read(1..)) => Some(DiskAnswer::FlipBit(bit)),
-            (Self::SlowSync(_), _) if is_sync => Some(DiskAnswer::Do),
+            (Self::ShortWrite, Action::Write(bytes @ 2..)) => {
+                Some(DiskResponse::Shorten(bytes / 2))
+            }
+            (Self::SyncLies, _) if is_sync => Some(DiskResponse::Lie),
+            (Self::FlippedBit(bit), Action::Read(1..)) => Some(DiskResponse::FlipBit(bit)),
+            (Self::SlowSync(_), _) if is_sync => Some(DiskResponse::Do),
             _ => None,
         }
     }
@@ -120,17 +122,17 @@ impl Failures {
     }
 
     /// Returns how the disk handles an action. Blocks for the delay of a slow sync.
-    pub(super) fn answer(&self, action: Action, place: &Place<'_>) -> DiskAnswer {
+    pub(super) fn answer(&self, action: Action, place: &Place<'_>) -> DiskResponse {
         let mut state = self.lock();
         let Some(failure) = &state.failure else {
-            return DiskAnswer::Do;
+            return DiskResponse::Do;
         };
         let Some(answer) = failure.kind.answer(action, place) else {
-            return DiskAnswer::Do;
+            return DiskResponse::Do;
         };
         let is_over = failure.times.is_some_and(|times| state.shown >= times);
         if is_over || !ends_with(&place.path().to_string_lossy(), &failure.file) {
-            return DiskAnswer::Do;
+            return DiskResponse::Do;
         }
         let kind = failure.kind;
         state.shown = state.shown.saturating_add(1);
@@ -153,7 +155,7 @@ impl Failures {
             if left.is_zero() {
                 return;
             }
-            let waited = self.changed.wait_timeout(state, left.min(LOOK_EVERY));
+            let waited = self.changed.wait_timeout(state, left.min(CHECK_INTERVAL));
             state = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
     }

@@ -47,7 +47,9 @@ pub enum DiskError {
         path: PathBuf,
         source: io::Error,
     },
-    #[error("the disk of {0} does not support power loss or I/O errors, because no fault in the plan requires them")]
+    #[error(
+        "the disk of {0} does not support power loss or I/O errors, because no fault in the plan requires them"
+    )]
     NoPower(String),
     #[error("{} has {there} bytes of ballast left of {laid}", path.display())]
     BallastGone {
@@ -70,7 +72,7 @@ pub struct DiskKind {
 
 /// The directories of a node that are stored on its disk.
 #[derive(Clone, Debug)]
-pub struct NodeFolders {
+pub struct NodeDirs {
     /// The ID of the node.
     pub node: String,
     pub data: PathBuf,
@@ -82,7 +84,7 @@ pub struct NodeFolders {
 pub struct Disks {
     folder: PathBuf,
     marker: String,
-    nodes: Vec<(NodeFolders, Disk, Option<Arc<Power>>)>,
+    nodes: Vec<(NodeDirs, Disk, Option<Arc<Power>>)>,
     /// `None` once the disks are removed.
     undo: Mutex<Option<UndoId>>,
 }
@@ -93,14 +95,14 @@ impl Disks {
     pub fn make(
         journal: &Journal,
         folder: &Path,
-        nodes: Vec<NodeFolders>,
+        nodes: Vec<NodeDirs>,
         kind: DiskKind,
     ) -> Result<Disks, DiskError> {
         let folder = folder.join(DISKS);
         let undo = journal.record(Undo::Disks {
             folder: folder.clone(),
         })?;
-        let disk = |node: NodeFolders| {
+        let disk = |node: NodeDirs| {
             let disk = Disk {
                 root: folder.join(&node.node),
                 data: node.data.clone(),
@@ -273,13 +275,13 @@ impl Drop for Disks {
 }
 
 /// Returns the name and mount point of each directory on a node's disk.
-fn parts(node: &NodeFolders) -> [(&'static str, &Path); 2] {
+fn parts(node: &NodeDirs) -> [(&'static str, &Path); 2] {
     [("data", &node.data), ("keys", &node.keys)]
 }
 
 fn mount_one(
     marker: &str,
-    node: &NodeFolders,
+    node: &NodeDirs,
     disk: &Disk,
     kind: DiskKind,
 ) -> Result<Option<Power>, (PathBuf, io::Error)> {

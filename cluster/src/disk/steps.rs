@@ -7,7 +7,7 @@ use std::str::FromStr;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use forgetful_disk::{Action, DiskAnswer, Place, Watcher};
+use forgetful_disk::{Action, DiskResponse, Place, Watcher};
 use tokio::sync::oneshot;
 
 use super::failure::Failures;
@@ -16,7 +16,7 @@ use super::pattern::ends_with;
 /// The longest time for which a process is blocked.
 const HELD_MAX: Duration = Duration::from_secs(10);
 /// How often to check whether a blocked process has a fatal signal pending.
-const LOOK_EVERY: Duration = Duration::from_millis(1);
+const CHECK_INTERVAL: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileEvent {
@@ -28,7 +28,7 @@ pub enum FileEvent {
     /// A file's data was synced.
     Synced,
     /// A directory was synced.
-    FolderSynced,
+    DirSynced,
 }
 
 impl FileEvent {
@@ -38,7 +38,7 @@ impl FileEvent {
         (Self::Renamed, "renamed"),
         (Self::Removed, "removed"),
         (Self::Synced, "synced"),
-        (Self::FolderSynced, "folder-synced"),
+        (Self::DirSynced, "folder-synced"),
     ];
 
     fn of(action: Action) -> Option<Self> {
@@ -47,7 +47,7 @@ impl FileEvent {
             Action::Rename => Self::Renamed,
             Action::Remove => Self::Removed,
             Action::Sync => Self::Synced,
-            Action::SyncFolder => Self::FolderSynced,
+            Action::SyncFolder => Self::DirSynced,
             Action::Read(_) | Action::Write(_) | Action::Resize | Action::Reserve => return None,
         })
     }
@@ -167,13 +167,13 @@ impl DiskSteps {
             };
             let pid = (wanted.pid)();
             if is_ending(pid) {
-                return has_got(pid, &[libc::SIGKILL]);
+                return has_pending_signal(pid, &[libc::SIGKILL]);
             }
             if since.elapsed() > HELD_MAX {
                 state.wanted = None;
                 return false;
             }
-            let waited = self.changed.wait_timeout(state, LOOK_EVERY);
+            let waited = self.changed.wait_timeout(state, CHECK_INTERVAL);
             state = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
     }
@@ -189,7 +189,7 @@ impl AwaitedStep {
 }
 
 impl Watcher for DiskSteps {
-    fn before(&self, action: Action, place: &Place<'_>) -> DiskAnswer {
+    fn before(&self, action: Action, place: &Place<'_>) -> DiskResponse {
         if matches!(action, Action::Read(_)) {
             return self.failures.answer(action, place);
         }
@@ -201,12 +201,12 @@ impl Watcher for DiskSteps {
             && wanted.held_since.is_none()
         {
             wanted.hold(DiskStep {
-                event: FileEvent::FolderSynced,
+                event: FileEvent::DirSynced,
                 file: place.path(),
             });
         }
         match self.wait(state) {
-            true => DiskAnswer::Fail(libc::EIO),
+            true => DiskResponse::Fail(libc::EIO),
             false => self.failures.answer(action, place),
         }
     }
@@ -290,11 +290,11 @@ pub(super) fn done(steps: &DiskSteps) -> Vec<(Instant, DiskStep)> {
 
 /// Returns whether a process has SIGKILL or SIGSTOP pending, or has exited.
 pub(super) fn is_ending(pid: Option<u32>) -> bool {
-    has_got(pid, &[libc::SIGKILL, libc::SIGSTOP])
+    has_pending_signal(pid, &[libc::SIGKILL, libc::SIGSTOP])
 }
 
 /// Returns whether a process has one of these signals pending, or has exited.
-fn has_got(pid: Option<u32>, signals: &[i32]) -> bool {
+fn has_pending_signal(pid: Option<u32>, signals: &[i32]) -> bool {
     let wanted = signals
         .iter()
         .fold(0, |all, signal| all | 1 << (signal - 1));

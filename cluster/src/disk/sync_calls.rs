@@ -99,7 +99,7 @@ impl SyncCalls {
         };
         let power = self.power;
         let thread = std::thread::Builder::new().name("sync-calls".into());
-        thread.spawn(move || while answer_next(&calls, &power).is_ok() {})?;
+        thread.spawn(move || while handle_next_call(&calls, &power).is_ok() {})?;
         Ok(true)
     }
 }
@@ -154,7 +154,7 @@ fn receive(socket: &OwnedFd) -> io::Result<Option<OwnedFd>> {
 }
 
 /// Waits for the next call and handles it. An error means that the last process has exited.
-fn answer_next(calls: &OwnedFd, power: &Weak<Power>) -> io::Result<()> {
+fn handle_next_call(calls: &OwnedFd, power: &Weak<Power>) -> io::Result<()> {
     let mut ready = [PollFd::new(
         std::os::fd::AsFd::as_fd(calls),
         PollFlags::POLLIN,

@@ -28,7 +28,7 @@ pub(crate) enum OwnerState {
     Alive,
     Dead,
     /// The owner is in another PID namespace, such as a container, so its state is unknown.
-    Elsewhere,
+    OtherNamespace,
 }
 
 impl Owner {
@@ -49,7 +49,7 @@ impl Owner {
             return OwnerState::Dead;
         }
         if self.pid_namespace != here.pid_namespace {
-            return OwnerState::Elsewhere;
+            return OwnerState::OtherNamespace;
         }
         match proc::stat(&format!("/proc/{}/stat", self.pid)) {
             Ok(stat) if stat.started == self.started && !matches!(stat.state, 'Z' | 'X') => {
@@ -87,6 +87,6 @@ mod tests {
             pid_namespace: 1,
             ..here.clone()
         };
-        assert_eq!(contained.state(&here), OwnerState::Elsewhere);
+        assert_eq!(contained.state(&here), OwnerState::OtherNamespace);
     }
 }

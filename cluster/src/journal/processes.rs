@@ -58,7 +58,9 @@ pub(crate) fn kill_marked(
                     kills.killed.push(line);
                 }
                 Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                    kills.failed.push(format!("{line}: {error}; run `keyquake heal` as root"));
+                    kills
+                        .failed
+                        .push(format!("{line}: {error}; run `keyquake heal` as root"));
                 }
                 Err(error) => {
                     kills.failed.push(format!("{line}: {error}"));

@@ -38,7 +38,9 @@ pub enum EnterError {
     )]
     NoUse { detail: String },
     /// Only a single-threaded process can move into a namespace as a whole.
-    #[error("namespaces must be entered before any thread is started, but {threads} threads are running")]
+    #[error(
+        "namespaces must be entered before any thread is started, but {threads} threads are running"
+    )]
     Threads { threads: usize },
     #[error(
         "failed to enter a network namespace, although a test in a child process succeeded: {detail}; try again, \
@@ -150,7 +152,10 @@ impl Refusal {
                 self.detail
             )
         } else {
-            format!("network namespaces are unusable on this host: {}", self.detail)
+            format!(
+                "network namespaces are unusable on this host: {}",
+                self.detail
+            )
         }
     }
 }
@@ -184,7 +189,11 @@ fn enter(attempt: Attempt) -> Result<(), Refusal> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Refusal::other(format!("failed to start an async runtime for netlink: {error}")))?;
+        .map_err(|error| {
+            Refusal::other(format!(
+                "failed to start an async runtime for netlink: {error}"
+            ))
+        })?;
     let built = runtime.block_on(async {
         match attempt {
             Attempt::Trial => hub::try_build().await,

@@ -3,7 +3,7 @@
 use lossy_switch::PacketSwitch;
 
 use super::{LinkProbes, Network, NetworkError};
-use crate::answers::{AnswerCounts, AnswerProxy, WithheldAnswers};
+use crate::answers::{ResponseCounts, ResponseProxy, WithheldResponses};
 use crate::spec::node_name;
 
 impl Network {
@@ -52,13 +52,13 @@ impl Network {
 
     /// Withholds a node's responses to other nodes from now on. `None` stops withholding and delivers the waiting
     /// responses.
-    pub async fn withhold_answers(
+    pub async fn withhold_responses(
         &self,
         index: u16,
-        answers: Option<WithheldAnswers>,
+        answers: Option<WithheldResponses>,
     ) -> Result<(), NetworkError> {
         match self {
-            Network::Containers(links) => links.withhold_answers(index, answers).await,
+            Network::Containers(links) => links.withhold_responses(index, answers).await,
             _ => {
                 self.proxy(index)?.withhold(answers);
                 Ok(())
@@ -67,14 +67,14 @@ impl Network {
     }
 
     /// Returns counts of the node's responses that have been withheld so far.
-    pub async fn answer_counts(&self, index: u16) -> Result<AnswerCounts, NetworkError> {
+    pub async fn response_counts(&self, index: u16) -> Result<ResponseCounts, NetworkError> {
         match self {
-            Network::Containers(links) => links.answer_counts(index).await,
+            Network::Containers(links) => links.response_counts(index).await,
             _ => Ok(self.proxy(index)?.counts()),
         }
     }
 
-    fn proxy(&self, index: u16) -> Result<&AnswerProxy, NetworkError> {
+    fn proxy(&self, index: u16) -> Result<&ResponseProxy, NetworkError> {
         let proxy = match self {
             Network::Namespaces(namespaces) => namespaces.proxy(index),
             Network::Containers(_) | Network::Loopback { .. } => None,

@@ -20,7 +20,7 @@ use async_trait::async_trait;
 use lossy_switch::{Impairment, PacketSwitch};
 use serde::{Deserialize, Serialize};
 
-use crate::answers::{AnswerCounts, WithheldAnswers};
+use crate::answers::{ResponseCounts, WithheldResponses};
 use crate::matrix::Matrix;
 use crate::spec::node_name;
 pub use endpoint::Endpoint;
@@ -187,15 +187,15 @@ pub trait Links: Send + Sync {
     /// Opens a new probe socket in each node's network on `port`, or on any free port if it is 0.
     async fn probes(&self, port: u16) -> Result<Vec<Box<dyn Prober>>, NetworkError>;
 
-    /// See [`Network::withhold_answers`].
-    async fn withhold_answers(
+    /// See [`Network::withhold_responses`].
+    async fn withhold_responses(
         &self,
         index: u16,
-        answers: Option<WithheldAnswers>,
+        answers: Option<WithheldResponses>,
     ) -> Result<(), NetworkError>;
 
-    /// See [`Network::answer_counts`].
-    async fn answer_counts(&self, index: u16) -> Result<AnswerCounts, NetworkError>;
+    /// See [`Network::response_counts`].
+    async fn response_counts(&self, index: u16) -> Result<ResponseCounts, NetworkError>;
 }
 
 pub enum Network {

@@ -22,7 +22,7 @@ use super::netlink::{Mac, Netlink, interface_index, refused};
 use super::probe::{ProbeSocket, Prober, probe};
 use super::switched::SwitchPort;
 use super::{LinkRule, NetworkError, Wiring, hub, inside};
-use crate::answers::AnswerProxy;
+use crate::answers::ResponseProxy;
 use crate::matrix::Matrix;
 use crate::spec::node_name;
 
@@ -42,7 +42,7 @@ pub struct Namespaces {
     /// Carries all packets between the nodes and the hub. Present only if links can be impaired.
     switch: Option<PacketSwitch>,
     /// One proxy per node. Empty unless responses can be withheld.
-    proxies: Vec<AnswerProxy>,
+    proxies: Vec<ResponseProxy>,
 }
 
 struct NodeNamespace {
@@ -104,7 +104,7 @@ impl Namespaces {
         self.switch.as_ref()
     }
 
-    pub(super) fn proxy(&self, index: u16) -> Option<&AnswerProxy> {
+    pub(super) fn proxy(&self, index: u16) -> Option<&ResponseProxy> {
         self.proxies.get(usize::from(index))
     }
 
@@ -264,13 +264,13 @@ fn start_proxies(
     nodes: &[NodeNamespace],
     switch: &PacketSwitch,
     asked: u16,
-) -> io::Result<Vec<AnswerProxy>> {
+) -> io::Result<Vec<ResponseProxy>> {
     let start = |(index, node): (u16, &NodeNamespace)| {
         let at = |port| SocketAddr::from((node_address(index), port));
         let listener = inside::inside(node.descriptor.as_fd(), || TcpListener::bind(at(0)))??;
         let (namespace, address) = (node.descriptor.try_clone()?, at(asked));
         let dial = move || inside::inside(namespace.as_fd(), || TcpStream::connect(address))?;
-        let proxy = AnswerProxy::start(listener, dial)?;
+        let proxy = ResponseProxy::start(listener, dial)?;
         let real = proxy.port();
         switch.divert(index.into(), nodes.len(), Diversion { asked, real });
         Ok(proxy)

@@ -189,7 +189,7 @@ fn send(
     datagram.resize(burst.bytes.clamp(BYTES_MIN, BYTES_MAX), 0);
     match socket.send_to(&datagram, address) {
         // The interface is down or its queue is full. That means a closed link, not a failed measurement.
-        Err(error) if is_of_the_link(&error) => Ok(()),
+        Err(error) if is_link_error(&error) => Ok(()),
         sent => sent.map(drop),
     }
 }
@@ -200,7 +200,7 @@ fn now_ns() -> io::Result<u64> {
     Ok(Duration::from(now).as_nanos() as u64)
 }
 
-fn is_of_the_link(error: &io::Error) -> bool {
+fn is_link_error(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         ErrorKind::WouldBlock
@@ -220,7 +220,7 @@ fn receive(socket: &UdpSocket, round: u64, to: u16) -> io::Result<Vec<ProbeArriv
         let length = match socket.recv_from(&mut buffer) {
             Ok((length, _)) => length,
             Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(arrivals),
-            Err(error) if is_of_the_link(&error) || error.kind() == ErrorKind::Interrupted => {
+            Err(error) if is_link_error(&error) || error.kind() == ErrorKind::Interrupted => {
                 continue;
             }
             Err(error) => return Err(error),

@@ -35,8 +35,8 @@ pub(super) fn check_program(spec: &NodeSpec) -> Result<PathBuf, RuntimeError> {
         }),
         Err(error) => Err(refuse(error.to_string())),
         Ok(meta) if meta.is_dir() => Err(refuse("it is a directory".into())),
-        Ok(meta) if !may_end(meta.mode(), meta.uid(), geteuid()) => {
-            Err(RuntimeError::NotToBeEnded {
+        Ok(meta) if !can_kill(meta.mode(), meta.uid(), geteuid()) => {
+            Err(RuntimeError::NotKillable {
                 node: spec.id.clone(),
                 program: program.clone(),
                 owner: meta.uid(),
@@ -50,7 +50,7 @@ pub(super) fn check_program(spec: &NodeSpec) -> Result<PathBuf, RuntimeError> {
 }
 
 /// Returns whether `user` can kill a process that runs a binary with this mode and owner.
-fn may_end(mode: u32, owner: u32, user: Uid) -> bool {
+fn can_kill(mode: u32, owner: u32, user: Uid) -> bool {
     const SET_USER_ID: u32 = 0o4000;
     // A user namespace maps outside owners to this UID. The set-user-ID bit has no effect for them.
     const OUTSIDER: u32 = 65_534;
@@ -106,11 +106,11 @@ mod tests {
     #[test]
     fn cannot_kill_setuid_binary_of_other_user() {
         let user = Uid::from_raw(1000);
-        assert!(!may_end(0o104_755, 0, user));
-        assert!(may_end(0o104_755, 0, Uid::from_raw(0)));
-        assert!(may_end(0o104_755, 1000, user));
+        assert!(!can_kill(0o104_755, 0, user));
+        assert!(can_kill(0o104_755, 0, Uid::from_raw(0)));
+        assert!(can_kill(0o104_755, 1000, user));
         // Neither the set-group-ID bit nor a different owner alone is a problem.
-        assert!(may_end(0o102_755, 0, user));
-        assert!(may_end(0o100_755, 0, user));
+        assert!(can_kill(0o102_755, 0, user));
+        assert!(can_kill(0o100_755, 0, user));
     }
 }

@@ -11,7 +11,7 @@ use crate::proc;
 /// A command for the clocks of a node's processes.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum ClockOrder {
+pub enum ClockCommand {
     /// Apply the change as if it had started the given time ago.
     Change(ClockChange, Duration),
     /// Apply the change only to processes whose clocks are still unchanged.
@@ -31,14 +31,14 @@ pub struct ClockState {
 
 /// Applies a clock command to all visible processes except the caller. For an agent that shares a PID namespace with
 /// a node, these are the node's processes.
-pub fn order_clocks_of_others(order: ClockOrder) -> io::Result<ClockState> {
+pub fn control_clocks_of_others(order: ClockCommand) -> io::Result<ClockState> {
     let own = std::process::id();
-    carry_out(order, proc::pids()?.into_iter().filter(|pid| *pid != own))
+    apply_to_processes(order, proc::pids()?.into_iter().filter(|pid| *pid != own))
 }
 
 /// Applies a clock command to the given processes.
-pub(super) fn carry_out(
-    order: ClockOrder,
+pub(super) fn apply_to_processes(
+    order: ClockCommand,
     processes: impl Iterator<Item = u32>,
 ) -> io::Result<ClockState> {
     let mut all = ClockState::default();
@@ -46,22 +46,22 @@ pub(super) fn carry_out(
         match one(order, process) {
             Ok(one) => all.add(one),
             // A process can exit at any time.
-            Err(_) if proc::has_ended(process) => {}
+            Err(_) if proc::has_exited(process) => {}
             Err(error) => return Err(io::Error::other(error)),
         }
     }
     Ok(all)
 }
 
-fn one(order: ClockOrder, process: u32) -> Result<ClockState, ClockError> {
+fn one(order: ClockCommand, process: u32) -> Result<ClockState, ClockError> {
     let mut state = ClockState::default();
     match order {
-        ClockOrder::Change(change, age) => process_clock::change(process, &change, age)?,
-        ClockOrder::Keep(change, age) => match process_clock::readings(process)? {
+        ClockCommand::Change(change, age) => process_clock::change(process, &change, age)?,
+        ClockCommand::Keep(change, age) => match process_clock::readings(process)? {
             Some(readings) => state.readings = readings,
             None => process_clock::change(process, &change, age)?,
         },
-        ClockOrder::Restore => state.restored_in = process_clock::restore(process)?,
+        ClockCommand::Restore => state.restored_in = process_clock::restore(process)?,
     }
     Ok(state)
 }

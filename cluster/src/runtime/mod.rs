@@ -15,13 +15,13 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
 
-use crate::cgroup::Allowance;
+use crate::cgroup::NodeResources;
 use crate::journal::Undo;
 use crate::proc::ThreadCensus;
 use crate::spec::NodeSpec;
 use crate::status::{Ending, NodeStatus};
 pub use checks::check_directory;
-pub use clocks::{ClockOrder, ClockState, order_clocks_of_others};
+pub use clocks::{ClockCommand, ClockState, control_clocks_of_others};
 pub use log::{LINE_BYTES_MAX, NodeLog};
 pub use process::ProcessRuntime;
 pub use tail::LogTail;
@@ -31,7 +31,7 @@ pub use tail::LogTail;
 pub const EFFECT_SECONDS: u64 = 10;
 /// How long to wait for all threads of a node to stop before retrying.
 const STOPS_WITHIN: Duration = Duration::from_millis(200);
-const LOOK_AGAIN: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Starts, stops and disrupts nodes, which are identified by their ID.
 #[async_trait]
@@ -93,7 +93,7 @@ pub trait Runtime: Send + Sync {
             // A thread that is blocked in `vfork` cannot stop. If its child was stopped before `exec`, both have to
             // be resumed before the next attempt.
             self.signal(node, Signal::SIGCONT).await?;
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -117,8 +117,11 @@ pub trait Runtime: Send + Sync {
     async fn wait_exit(&self, node: &str) -> Result<Ending, RuntimeError>;
 
     /// Changes or restores the clocks of a node's processes.
-    async fn order_clocks(&self, node: &str, order: ClockOrder)
-    -> Result<ClockState, RuntimeError>;
+    async fn control_clocks(
+        &self,
+        node: &str,
+        order: ClockCommand,
+    ) -> Result<ClockState, RuntimeError>;
 
     /// Sets or removes a node's CPU limit, in cores (0.1 is a tenth of a core). Returns the limit as read back. The
     /// limit persists across restarts.
@@ -141,7 +144,7 @@ pub trait Runtime: Send + Sync {
     }
 
     /// Returns the node's limits and how often it has hit them.
-    async fn allowance(&self, node: &str) -> Result<Allowance, RuntimeError> {
+    async fn allowance(&self, node: &str) -> Result<NodeResources, RuntimeError> {
         Err(no_limits(node))
     }
 
@@ -184,7 +187,7 @@ async fn until_threads<R: Runtime + ?Sized>(
         if Instant::now() > deadline {
             return Err(runtime.no_effect(node, signal, &format!(": {census}")));
         }
-        tokio::time::sleep(LOOK_AGAIN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -234,7 +237,7 @@ pub enum RuntimeError {
         "{node} can't be started: {} is set-user-ID to uid {owner}, so the current user could not kill it; run \
          keyquake as root, or clear the bit (chmod u-s)", program.display()
     )]
-    NotToBeEnded {
+    NotKillable {
         node: String,
         program: PathBuf,
         owner: u32,

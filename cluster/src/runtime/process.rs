@@ -21,12 +21,12 @@ use tokio::sync::watch;
 
 use super::beside;
 use super::checks::{check_directory, check_program, not_started};
-use super::clocks::{self, ClockOrder, ClockState};
+use super::clocks::{self, ClockCommand, ClockState};
 use super::guard::Guard;
 use super::log::NodeLog;
 use super::spawner::Spawner;
 use super::{EFFECT_SECONDS, Running, Runtime, RuntimeError, done_by};
-use crate::cgroup::{Allowance, CgroupError, Group, Groups};
+use crate::cgroup::{CgroupError, Group, Groups, NodeResources};
 use crate::disk::Disks;
 use crate::journal::{NODE_VARIABLE, RUN_VARIABLE, Undo};
 use crate::network::Network;
@@ -199,10 +199,14 @@ impl Runtime for ProcessRuntime {
             entered.map_err(grouped(&spec.id, "set the control group of"))?;
         }
         let guard = self.guard().map_err(io("start a watchdog for"))?;
-        guard.watch(&mut command).map_err(io("start a watchdog for"))?;
+        guard
+            .watch(&mut command)
+            .map_err(io("start a watchdog for"))?;
         let disks = self.disks.as_ref();
         let sync_calls = disks.map(|disks| disks.sync_calls(&spec.id, &mut command));
-        let sync_calls = sync_calls.transpose().map_err(io("intercept the sync calls of"))?;
+        let sync_calls = sync_calls
+            .transpose()
+            .map_err(io("intercept the sync calls of"))?;
         // Keep the binary open, because `/proc/<pid>/exe` may be unreadable.
         let opened = File::open(&program).ok();
         let spawned = self.spawner.spawn(command).await;
@@ -294,13 +298,13 @@ impl Runtime for ProcessRuntime {
             .map_or(NodeStatus::NeverStarted, |process| process.status())
     }
 
-    async fn order_clocks(
+    async fn control_clocks(
         &self,
         node: &str,
-        order: ClockOrder,
+        order: ClockCommand,
     ) -> Result<ClockState, RuntimeError> {
         let process = self.up(node, "given new clocks")?;
-        let ordered = tokio::task::spawn_blocking(move || process.order_clocks(order)).await;
+        let ordered = tokio::task::spawn_blocking(move || process.control_clocks(order)).await;
         let ordered = ordered.unwrap_or_else(|error| Err(io::Error::other(error)));
         ordered.map_err(|source| RuntimeError::Io {
             node: node.to_owned(),
@@ -323,7 +327,7 @@ impl Runtime for ProcessRuntime {
         limited.map_err(grouped(node, "limit the memory of"))
     }
 
-    async fn allowance(&self, node: &str) -> Result<Allowance, RuntimeError> {
+    async fn allowance(&self, node: &str) -> Result<NodeResources, RuntimeError> {
         let read = self.limitable(node)?.allowance();
         read.map_err(grouped(node, "read the limits of"))
     }
@@ -351,13 +355,13 @@ impl NodeProcess {
     /// Sends a signal to the process group unless its leader has exited.
     fn signal(&self, signal: Signal) -> Result<(), Errno> {
         let reaped = self.reaped.lock().unwrap_or_else(PoisonError::into_inner);
-        if *reaped || self.has_ended() {
+        if *reaped || self.has_exited() {
             return Err(Errno::ESRCH);
         }
         killpg(self.group, signal)
     }
 
-    fn order_clocks(&self, order: ClockOrder) -> io::Result<ClockState> {
+    fn control_clocks(&self, order: ClockCommand) -> io::Result<ClockState> {
         // The process group ID cannot be reused until the leader is reaped.
         let reaped = self.reaped.lock().unwrap_or_else(PoisonError::into_inner);
         if *reaped {
@@ -366,11 +370,11 @@ impl NodeProcess {
         let group = self.group.as_raw();
         let processes = proc::pids()?.into_iter();
         let processes = processes.filter(|pid| proc::is_in_group(*pid, group));
-        clocks::carry_out(order, processes)
+        clocks::apply_to_processes(order, processes)
     }
 
     /// Returns whether the process has exited, even if it has not been reaped yet.
-    fn has_ended(&self) -> bool {
+    fn has_exited(&self) -> bool {
         let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT | WaitPidFlag::WNOHANG;
         !matches!(
             waitid(Id::Pid(self.group), flags),

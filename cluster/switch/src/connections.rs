@@ -33,7 +33,7 @@ impl Connections {
         self.0.retain(|connection, _| connection.is_tcp());
     }
 
-    pub(crate) fn has_begun_since(&self, time: Instant, segment: &Segment) -> bool {
+    pub(crate) fn opened_since(&self, time: Instant, segment: &Segment) -> bool {
         let began = self.0.get(&segment.connection);
         began.is_some_and(|began| *began >= time)
     }

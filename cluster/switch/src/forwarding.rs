@@ -31,7 +31,7 @@ pub(crate) struct Forwarding {
     waiting_bytes: usize,
     /// The number of packets queued so far, used as a tie-breaker.
     number: u64,
-    dice: ChaCha8Rng,
+    rng: ChaCha8Rng,
 }
 
 /// A queued packet. Packets are ordered by delivery time.
@@ -54,7 +54,7 @@ impl Forwarding {
             waiting: BinaryHeap::new(),
             waiting_bytes: 0,
             number: 0,
-            dice: ChaCha8Rng::seed_from_u64(0),
+            rng: ChaCha8Rng::seed_from_u64(0),
         }
     }
 
@@ -130,7 +130,7 @@ impl Forwarding {
             diversion.received(bytes);
         }
         if let Some(segment) = segment.filter(|_| corrupt) {
-            flip_bit(bytes, &segment, &mut self.dice);
+            flip_bit(bytes, &segment, &mut self.rng);
         }
         let passes = when <= Arrives::At(now);
         // Queue every copy that the caller does not deliver immediately.
@@ -157,7 +157,7 @@ impl Forwarding {
                 corrupt: false,
             };
         };
-        let mut fate = link.decide(now, bytes.len(), &mut self.dice);
+        let mut fate = link.decide(now, bytes.len(), &mut self.rng);
         if self.waiting_bytes >= WAITING_MAX {
             fate = Fate::Lost;
         }
@@ -203,10 +203,10 @@ impl Forwarding {
 }
 
 /// Flips a random payload bit. A packet without a payload is left unchanged.
-fn flip_bit(bytes: &mut [u8], segment: &Segment, dice: &mut ChaCha8Rng) {
+fn flip_bit(bytes: &mut [u8], segment: &Segment, rng: &mut ChaCha8Rng) {
     let payload = bytes.get_mut(segment.payload..).unwrap_or_default();
     if !payload.is_empty() {
-        let bit = dice.next_u64() as usize % (payload.len() * 8);
+        let bit = rng.next_u64() as usize % (payload.len() * 8);
         payload[bit / 8] ^= 1 << (bit % 8);
     }
 }

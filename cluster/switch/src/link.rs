@@ -86,7 +86,7 @@ impl ImpairedLink {
         connections: &Connections,
     ) -> bool {
         let Impairment { port, affected, .. } = self.impairment;
-        let begins = |segment| connections.has_begun_since(self.since, segment);
+        let begins = |segment| connections.opened_since(self.since, segment);
         let is_of_port = port
             .is_none_or(|port| segment.is_some_and(|segment| segment.connection.has_port(port)));
         let is_affected = match affected {
@@ -98,7 +98,7 @@ impl ImpairedLink {
     }
 
     /// Decides what happens to an affected packet of `bytes` bytes.
-    pub(crate) fn decide(&mut self, now: Instant, bytes: usize, dice: &mut ChaCha8Rng) -> Fate {
+    pub(crate) fn decide(&mut self, now: Instant, bytes: usize, rng: &mut ChaCha8Rng) -> Fate {
         let Impairment {
             delay,
             jitter,
@@ -111,10 +111,10 @@ impl ImpairedLink {
             hold,
             ..
         } = self.impairment;
-        if happens(loss, dice) {
+        if happens(loss, rng) {
             return Fate::Lost;
         }
-        if happens(reset, dice) {
+        if happens(reset, rng) {
             return Fate::Reset;
         }
         let mut sent = now;
@@ -132,9 +132,9 @@ impl ImpairedLink {
             phase_ends.map_or(Arrives::OnceReleased, Arrives::At)
         } else {
             let least = delay.saturating_sub(jitter);
-            let varies = (delay + jitter - least).mul_f64(share(dice));
+            let varies = (delay + jitter - least).mul_f64(share(rng));
             let in_order = self.last.max(sent + least + varies);
-            if happens(reorder, dice) {
+            if happens(reorder, rng) {
                 Arrives::At(in_order + OVERTAKEN_BY)
             } else {
                 self.last = in_order;
@@ -143,17 +143,17 @@ impl ImpairedLink {
         };
         Fate::Arrives {
             when,
-            twice: happens(duplicate, dice),
-            corrupt: happens(corrupt, dice),
+            twice: happens(duplicate, rng),
+            corrupt: happens(corrupt, rng),
         }
     }
 }
 
 /// Returns a random number in `0.0..1.0`.
-fn share(dice: &mut ChaCha8Rng) -> f64 {
-    (dice.next_u64() >> 11) as f64 / (1_u64 << 53) as f64
+fn share(rng: &mut ChaCha8Rng) -> f64 {
+    (rng.next_u64() >> 11) as f64 / (1_u64 << 53) as f64
 }
 
-fn happens(probability: f64, dice: &mut ChaCha8Rng) -> bool {
-    probability > 0.0 && share(dice) < probability
+fn happens(probability: f64, rng: &mut ChaCha8Rng) -> bool {
+    probability > 0.0 && share(rng) < probability
 }

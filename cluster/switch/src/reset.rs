@@ -69,7 +69,11 @@ mod tests {
         assert_eq!(answer[20..24], [0, 7, 0, 9]);
         assert_eq!(answer[24..32], [0, 0, 0, 0, 0, 0, 0, 42]);
         assert_eq!(answer[33], RST | ACK);
-        assert_eq!(reset(&answer), None, "a reset must not trigger another reset");
+        assert_eq!(
+            reset(&answer),
+            None,
+            "a reset must not trigger another reset"
+        );
         // Data that includes a valid checksum sums to 0.
         assert_eq!(checksum(answer[..20].iter()), 0);
         assert_eq!(checksum(answer[12..].iter().chain(&[0, TCP, 0, 20])), 0);

@@ -3,7 +3,7 @@
 use std::io::{ErrorKind, Read, Write};
 use std::time::{Duration, Instant};
 
-use keyquake_cluster::{AnswerCounts, Network, NetworkKind, Wiring, WithheldAnswers};
+use keyquake_cluster::{Network, NetworkKind, ResponseCounts, Wiring, WithheldResponses};
 use tokio::time::{sleep, timeout};
 
 use crate::calls::{PORT, call, client, connect, listen, serve};
@@ -11,7 +11,7 @@ use crate::stage::{block_on, enter_namespace};
 
 const SOON: Duration = Duration::from_secs(20);
 /// How long to wait before concluding that a response is being withheld.
-const PATIENCE: Duration = Duration::from_millis(200);
+const WITHHELD_AFTER: Duration = Duration::from_millis(200);
 
 /// Runs a scenario with two nodes that have proxies in front of their ports.
 fn play(scene: impl AsyncFnOnce(&Network, &NetworkKind)) {
@@ -31,8 +31,8 @@ pub fn one_method() {
         for method in [slow, fast, slow] {
             assert_eq!(call(&client, method).await, method);
         }
-        let withhold = async |answers| network.withhold_answers(1, answers).await.unwrap();
-        let withheld = |delay, loss| WithheldAnswers {
+        let withhold = async |answers| network.withhold_responses(1, answers).await.unwrap();
+        let withheld = |delay, loss| WithheldResponses {
             method: slow.to_owned(),
             from: vec![kind.node_ip(0)],
             delay,
@@ -40,7 +40,7 @@ pub fn one_method() {
         };
         withhold(Some(withheld(None, 0.0))).await;
         let mut held = Box::pin(call(&client, slow));
-        assert!(timeout(PATIENCE, &mut held).await.is_err());
+        assert!(timeout(WITHHELD_AFTER, &mut held).await.is_err());
         for _ in 0..10 {
             assert_eq!(call(&client, fast).await, fast);
         }
@@ -51,40 +51,40 @@ pub fn one_method() {
 
         withhold(Some(withheld(None, 1.0))).await;
         let mut lost = Box::pin(call(&client, slow));
-        assert!(timeout(PATIENCE, &mut lost).await.is_err());
+        assert!(timeout(WITHHELD_AFTER, &mut lost).await.is_err());
         wait_for_counts(network, 2, 0, true).await;
         drop(lost);
 
         // The connection survives the release of a response to a cancelled request.
         withhold(Some(withheld(None, 0.0))).await;
         let mut cancelled = Box::pin(call(&client, slow));
-        assert!(timeout(PATIENCE, &mut cancelled).await.is_err());
+        assert!(timeout(WITHHELD_AFTER, &mut cancelled).await.is_err());
         wait_for_counts(network, 3, 1, true).await;
         drop(cancelled);
         assert_eq!(call(&client, fast).await, fast);
         withhold(None).await;
         wait_for_counts(network, 3, 0, false).await;
 
-        withhold(Some(withheld(Some(PATIENCE), 0.0))).await;
+        withhold(Some(withheld(Some(WITHHELD_AFTER), 0.0))).await;
         let start = Instant::now();
         assert_eq!(timeout(SOON, call(&client, slow)).await.unwrap(), slow);
-        assert!(start.elapsed() >= PATIENCE);
+        assert!(start.elapsed() >= WITHHELD_AFTER);
         assert_eq!(call(&client, fast).await, fast);
     });
 }
 
 /// Polls the counts of n2's proxy. The proxy runs concurrently, so a client can see a response before it is counted.
 async fn wait_for_counts(network: &Network, withheld: u64, waiting: u64, goes_on: bool) {
-    let expected = AnswerCounts {
+    let expected = ResponseCounts {
         withheld,
         waiting,
         goes_on,
     };
     let deadline = Instant::now() + SOON;
-    while network.answer_counts(1).await.unwrap() != expected && Instant::now() < deadline {
+    while network.response_counts(1).await.unwrap() != expected && Instant::now() < deadline {
         sleep(Duration::from_millis(5)).await;
     }
-    assert_eq!(network.answer_counts(1).await.unwrap(), expected);
+    assert_eq!(network.response_counts(1).await.unwrap(), expected);
 }
 
 pub fn other_protocol() {
@@ -102,6 +102,10 @@ pub fn other_protocol() {
         near.read_exact(&mut heard).unwrap();
         assert_eq!(&heard, b"+OK\n");
         drop(far);
-        assert_eq!(near.read(&mut heard).unwrap(), 0, "expected EOF after the node closed");
+        assert_eq!(
+            near.read(&mut heard).unwrap(),
+            0,
+            "expected EOF after the node closed"
+        );
     });
 }

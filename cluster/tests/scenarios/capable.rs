@@ -83,9 +83,10 @@ pub fn killed_suite() {
     let place = tempfile::tempdir().unwrap();
     let (mut suite, pids, journal) = suite(place.path());
     kill(&mut suite.0);
-    block_on(until("the node and its child have died with the suite", || {
-        !pids.iter().any(|&pid| lives(pid))
-    }));
+    block_on(until(
+        "the node and its child have died with the suite",
+        || !pids.iter().any(|&pid| lives(pid)),
+    ));
     let report = heal(&journal, &[]).unwrap();
     assert!(report.is_clean() && report.dead.len() == 1, "{report}");
 }
@@ -101,7 +102,10 @@ pub fn orphan() {
         block_on(until("the node is gone", || !lives(pids[0])));
         None
     } else {
-        assert!(lives(pids[0]), "the node should survive when its guard is dead");
+        assert!(
+            lives(pids[0]),
+            "the node should survive when its guard is dead"
+        );
         Some(format!("process {} (", pids[0]))
     };
     let report = heal(&journal, &[]).unwrap();

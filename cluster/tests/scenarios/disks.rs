@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use keyquake_cluster::journal::Journal;
 use keyquake_cluster::{
-    DiskKind, Disks, FileSystem, Loss, NetworkMode, NodeFolders, enter_own_mounts,
-    enter_own_network, heal,
+    DiskKind, Disks, FileSystem, Loss, NetworkMode, NodeDirs, enter_own_mounts, enter_own_network,
+    heal,
 };
 
 use crate::stage::{Fixture, block_on, launch_shell, open_tempdir, part, until};
@@ -24,8 +24,8 @@ fn enter() {
     enter_own_mounts().unwrap();
 }
 
-fn on_disk(dir: &Path) -> Vec<NodeFolders> {
-    let node = |name: &str| NodeFolders {
+fn on_disk(dir: &Path) -> Vec<NodeDirs> {
+    let node = |name: &str| NodeDirs {
         node: name.into(),
         data: dir.join("nodes").join(name),
         keys: dir.join("nodes").join(format!("{name}.keys")),

@@ -55,8 +55,9 @@ pub fn denied() {
         .unwrap_err()
         .to_string();
     assert!(
-        error
-            .starts_with("no permission to create network namespaces: unshare(CLONE_NEWNET) failed "),
+        error.starts_with(
+            "no permission to create network namespaces: unshare(CLONE_NEWNET) failed "
+        ),
         "{error}"
     );
     assert!(error.contains("run as root, enable unprivileged user namespaces (sysctl -w user.max_user_namespaces=10000)"), "{error}");
@@ -216,7 +217,10 @@ pub fn misuse() {
             .await
             .unwrap_err()
             .to_string();
-        assert_eq!(no_node, "there is no node at position 2: the cluster size is 2");
+        assert_eq!(
+            no_node,
+            "there is no node at position 2: the cluster size is 2"
+        );
         let itself = network
             .set_link(1, 1, LinkRule::Cut)
             .await
@@ -224,7 +228,10 @@ pub fn misuse() {
             .to_string();
         assert_eq!(itself, "n2 has no link to itself");
         let many = Network::build(&kind, 254).await.err().unwrap().to_string();
-        assert_eq!(many, "a network supports at most 253 nodes, but 254 were requested");
+        assert_eq!(
+            many,
+            "a network supports at most 253 nodes, but 254 were requested"
+        );
         let again = Network::build(&kind, 2)
             .await
             .err()
@@ -258,7 +265,10 @@ pub fn misuse() {
             "{error}"
         );
         let error = fixture.cluster.start(3).await.unwrap_err().to_string();
-        assert_eq!(error, "there is no node at position 3: the cluster size is 1");
+        assert_eq!(
+            error,
+            "there is no node at position 3: the cluster size is 1"
+        );
         fixture.end().await;
     });
 }

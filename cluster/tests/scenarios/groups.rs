@@ -36,7 +36,7 @@ pub fn part_greedy() {
 }
 
 /// Returns whether this user can create cgroups. If not, asserts that the error explains why.
-fn to_be_had() -> bool {
+fn cgroups_available() -> bool {
     match Groups::possible() {
         Ok(()) => true,
         Err(error) => {
@@ -55,7 +55,7 @@ fn groups_of(pid: u32) -> String {
 
 pub fn processor() {
     let kind = enter_namespace();
-    if !to_be_had() {
+    if !cgroups_available() {
         return;
     }
     block_on(async {
@@ -94,7 +94,7 @@ async fn work(fixture: &Fixture) -> usize {
 
 pub fn memory() {
     let kind = enter_namespace();
-    if !to_be_had() {
+    if !cgroups_available() {
         return;
     }
     block_on(async {
@@ -159,7 +159,7 @@ pub fn part_grouped_suite() {
 }
 
 pub fn killed_suite() {
-    if !to_be_had() {
+    if !cgroups_available() {
         return;
     }
     let program = std::env::current_exe().unwrap();

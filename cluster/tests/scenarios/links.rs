@@ -66,8 +66,16 @@ pub fn cut_silences_tcp() {
         network.set_link(0, 1, LinkRule::Cut).await.unwrap();
         near.write_all(b"b").unwrap();
         far.write_all(b"c").unwrap();
-        assert_eq!(hear(&mut far), None, "data over the cut direction must be dropped");
-        assert_eq!(hear(&mut near), Some(b'c'), "data in the other direction must arrive");
+        assert_eq!(
+            hear(&mut far),
+            None,
+            "data over the cut direction must be dropped"
+        );
+        assert_eq!(
+            hear(&mut near),
+            Some(b'c'),
+            "data in the other direction must arrive"
+        );
         assert_eq!(
             connect().err().map(|error| error.kind()),
             Some(ErrorKind::TimedOut),

@@ -32,10 +32,7 @@ const ANYWHERE: &[Scenario] = &[
         "hub_reaches_every_node_despite_cuts",
         links::hub_stays_connected,
     ),
-    (
-        "namespace_survives_node_restart",
-        nodes::namespace_survives,
-    ),
+    ("namespace_survives_node_restart", nodes::namespace_survives),
     ("start_kill_stop_restart", nodes::lifecycle),
     ("exit_is_detected_and_logged", nodes::own_end),
     ("freeze_and_thaw", nodes::frozen),
@@ -49,20 +46,11 @@ const ANYWHERE: &[Scenario] = &[
     ("missing_permission_is_explained", errors::denied),
     ("rejects_multithreaded_process", errors::threads),
     ("reports_unusable_binary", errors::not_startable),
-    (
-        "reports_unusable_directory",
-        errors::no_directory,
-    ),
+    ("reports_unusable_directory", errors::no_directory),
     ("reports_invalid_arguments", errors::misuse),
     ("killed_suite_leaks_nothing", healing::killed_suite),
-    (
-        "heal_kills_only_orphans",
-        healing::orphan,
-    ),
-    (
-        "ignored_sigchld_is_not_inherited",
-        nodes::ignored_sigchld,
-    ),
+    ("heal_kills_only_orphans", healing::orphan),
+    ("ignored_sigchld_is_not_inherited", nodes::ignored_sigchld),
     ("broken_journals_are_reported", healing::broken_journals),
     ("cpu_limit_slows_node", groups::processor),
     ("oom_kill_is_reported", groups::memory),
@@ -72,10 +60,7 @@ const ANYWHERE: &[Scenario] = &[
     ("node_stores_data_on_its_disk", disks::node),
     ("data_is_copied_back_from_disk", disks::copied_back),
     ("failed_mount_leaks_nothing", disks::refused),
-    (
-        "heal_skips_foreign_directories",
-        groups::folders_of_others,
-    ),
+    ("heal_skips_foreign_directories", groups::folders_of_others),
 ];
 
 const WITH_TUN: &[Scenario] = &[
@@ -83,12 +68,12 @@ const WITH_TUN: &[Scenario] = &[
         "switch_delivers_held_packets_in_order",
         switched::held_in_order,
     ),
-    (
-        "switch_resets_connections",
-        switched::refused,
-    ),
+    ("switch_resets_connections", switched::refused),
     ("switch_cuts_links", switched::cut),
-    ("proxy_withholds_responses_to_one_method", answers::one_method),
+    (
+        "proxy_withholds_responses_to_one_method",
+        answers::one_method,
+    ),
     ("proxy_relays_other_protocols", answers::other_protocol),
 ];
 

@@ -319,7 +319,10 @@ pub fn ignored_sigchld() {
         let launch = launch_shell("grep SigIgn: /proc/self/status; exec sleep 1000");
         let fixture = Fixture::new(&kind, 1, launch).await;
         fixture.cluster.start(0).await.unwrap();
-        until("it has printed its ignored signals", || fixture.log(0).contains("SigIgn:")).await;
+        until("it has printed its ignored signals", || {
+            fixture.log(0).contains("SigIgn:")
+        })
+        .await;
         let log = fixture.log(0);
         let ignored = log.split("SigIgn:").nth(1).unwrap();
         let ignored = ignored.split_whitespace().next().unwrap();

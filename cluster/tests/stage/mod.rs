@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use keyquake_cluster::journal::Journal;
 use keyquake_cluster::{
     Cluster, DiskKind, Disks, Groups, Launch, Network, NetworkKind, NetworkMode, NodeAddresses,
-    NodeFolders, NodeSpec, NodeStatus, ProcessRuntime, Wiring, enter_own_network, node_name,
+    NodeDirs, NodeSpec, NodeStatus, ProcessRuntime, Wiring, enter_own_network, node_name,
 };
 use libtest_mimic::{Arguments, Failed, Trial};
 use nix::sys::signal::Signal;
@@ -250,7 +250,7 @@ impl Fixture {
         launch: Launch,
         kind: DiskKind,
     ) -> Self {
-        let on_disk = |dir: &Path, index| NodeFolders {
+        let on_disk = |dir: &Path, index| NodeDirs {
             node: node_name(index),
             data: data_of(dir, index),
             keys: data_of(dir, index).with_extension("keys"),

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use keyquake_cluster::{
-    AnswerCounts, Burst, ClockOrder, ClockState, LinkRule, Mac, ProbeArrival, Prober, ThreadCensus,
-    WithheldAnswers,
+    Burst, ClockCommand, ClockState, LinkRule, Mac, ProbeArrival, Prober, ResponseCounts,
+    ThreadCensus, WithheldResponses,
 };
 use nix::cmsg_space;
 use nix::sys::signal::Signal;
@@ -21,7 +21,7 @@ use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg};
 use super::{Answer, Request};
 
 /// The request timeout. An agent normally responds immediately, but the host may be overloaded.
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A node's agent that has responded to the initial request.
 #[derive(Clone)]
@@ -80,7 +80,7 @@ impl Agent {
     /// Requests a packet switch device through which the node routes all packets for `others`.
     pub(crate) async fn switch_device(&self, others: Vec<Ipv4Addr>) -> io::Result<OwnedFd> {
         let socket = self.socket.clone();
-        tokio::task::spawn_blocking(move || socket.ask_for_device(others))
+        tokio::task::spawn_blocking(move || socket.request_device(others))
             .await
             .map_err(|_| io::Error::other("keyquake is shutting down"))?
     }
@@ -93,11 +93,11 @@ impl Agent {
         }
     }
 
-    pub(crate) async fn withhold(&self, answers: Option<WithheldAnswers>) -> io::Result<()> {
+    pub(crate) async fn withhold(&self, answers: Option<WithheldResponses>) -> io::Result<()> {
         self.socket.execute(Request::Withhold(answers)).await
     }
 
-    pub(crate) async fn withheld(&self) -> io::Result<AnswerCounts> {
+    pub(crate) async fn withheld(&self) -> io::Result<ResponseCounts> {
         match self.socket.ask(Request::Withheld).await? {
             Answer::Withheld(counts) => Ok(counts),
             other => Err(unexpected(&other)),
@@ -115,7 +115,7 @@ impl Agent {
     }
 
     /// Changes the clocks of every process of the node.
-    pub(crate) async fn order_clocks(&self, order: ClockOrder) -> io::Result<ClockState> {
+    pub(crate) async fn order_clocks(&self, order: ClockCommand) -> io::Result<ClockState> {
         match self.socket.ask(Request::Clocks(order)).await? {
             Answer::Clocks(state) => Ok(state),
             other => Err(unexpected(&other)),
@@ -124,7 +124,7 @@ impl Agent {
 
     /// Counts the node's threads. Blocks until the agent responds, which takes well under a millisecond.
     pub(crate) fn census(&self) -> io::Result<ThreadCensus> {
-        match self.socket.ask_now(&Request::Census)? {
+        match self.socket.call_blocking(&Request::Census)? {
             Answer::Census(census) => Ok(census),
             other => Err(unexpected(&other)),
         }
@@ -165,15 +165,15 @@ impl AgentSocket {
 
     async fn ask(&self, request: Request) -> io::Result<Answer> {
         let socket = self.clone();
-        tokio::task::spawn_blocking(move || socket.ask_now(&request))
+        tokio::task::spawn_blocking(move || socket.call_blocking(&request))
             .await
             .map_err(|_| io::Error::other("keyquake is shutting down"))?
     }
 
-    fn ask_now(&self, request: &Request) -> io::Result<Answer> {
+    fn call_blocking(&self, request: &Request) -> io::Result<Answer> {
         let mut answer = String::new();
         BufReader::new(self.request(request)?).read_line(&mut answer)?;
-        read_answer(&answer)
+        parse_response(&answer)
     }
 
     /// Sends a request and returns the stream from which to read the response.
@@ -181,8 +181,8 @@ impl AgentSocket {
         let descriptor = self.folder.as_raw_fd();
         let path = format!("/proc/self/fd/{descriptor}/{}.sock", self.node);
         let mut stream = UnixStream::connect(path)?;
-        stream.set_read_timeout(Some(ANSWER_WITHIN))?;
-        stream.set_write_timeout(Some(ANSWER_WITHIN))?;
+        stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
+        stream.set_write_timeout(Some(RESPONSE_TIMEOUT))?;
         let mut text = serde_json::to_vec(request)?;
         text.push(b'\n');
         stream.write_all(&text)?;
@@ -190,7 +190,7 @@ impl AgentSocket {
     }
 
     /// Requests a device. Its descriptor arrives as ancillary data of the response.
-    fn ask_for_device(&self, others: Vec<Ipv4Addr>) -> io::Result<OwnedFd> {
+    fn request_device(&self, others: Vec<Ipv4Addr>) -> io::Result<OwnedFd> {
         let stream = self.request(&Request::Device { others })?;
         let mut text = [0; 1024];
         let mut space = cmsg_space!(RawFd);
@@ -204,12 +204,12 @@ impl AgentSocket {
         // SAFETY: the kernel has just created this descriptor for this process, and it has no other owner.
         let device = device.map(|device| unsafe { OwnedFd::from_raw_fd(device) });
         let length = message.bytes;
-        let answer = read_answer(&String::from_utf8_lossy(&text[..length]))?;
+        let answer = parse_response(&String::from_utf8_lossy(&text[..length]))?;
         device.ok_or_else(|| unexpected(&answer))
     }
 }
 
-fn read_answer(text: &str) -> io::Result<Answer> {
+fn parse_response(text: &str) -> io::Result<Answer> {
     match serde_json::from_str(text)? {
         Answer::Refused(reason) => Err(io::Error::other(reason)),
         answer => Ok(answer),

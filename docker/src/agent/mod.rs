@@ -13,8 +13,8 @@ mod server;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use keyquake_cluster::{
-    AnswerCounts, Burst, ClockOrder, ClockState, LinkRule, Mac, ProbeArrival, ThreadCensus,
-    WithheldAnswers,
+    Burst, ClockCommand, ClockState, LinkRule, Mac, ProbeArrival, ResponseCounts, ThreadCensus,
+    WithheldResponses,
 };
 use serde::{Deserialize, Serialize};
 
@@ -61,14 +61,14 @@ pub(crate) enum Request {
         port: u16,
     },
     /// Withhold these responses of the node, or stop withholding with `None`.
-    Withhold(Option<WithheldAnswers>),
+    Withhold(Option<WithheldResponses>),
     /// Get the counts of withheld responses.
     Withheld,
     Census,
     /// Send a signal to every process of the node.
     Signal(i32),
     /// Change the clocks of every process of the node.
-    Clocks(ClockOrder),
+    Clocks(ClockCommand),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -85,7 +85,7 @@ pub(crate) enum Answer {
     Received(Vec<ProbeArrival>),
     /// The port of the proxy.
     Proxy(u16),
-    Withheld(AnswerCounts),
+    Withheld(ResponseCounts),
     Census(ThreadCensus),
     Clocks(ClockState),
     Refused(String),

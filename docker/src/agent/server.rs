@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use keyquake_cluster::{
-    AnswerProxy, Endpoint, Mac, ProbeSocket, Prober, census_of_others, order_clocks_of_others,
+    Endpoint, Mac, ProbeSocket, Prober, ResponseProxy, census_of_others, control_clocks_of_others,
 };
 use nix::errno::Errno;
 use nix::sys::signal::{SigHandler, Signal, kill, signal};
@@ -85,7 +85,7 @@ fn serve(words: impl Iterator<Item = OsString>) -> io::Result<std::convert::Infa
             let network = Arc::clone(&network);
             tokio::spawn(async move {
                 // An error means that the caller has closed the connection.
-                let _ = converse(&network, stream).await;
+                let _ = serve_connection(&network, stream).await;
             });
         }
     })
@@ -97,10 +97,10 @@ struct NodeNetwork {
     ip: Ipv4Addr,
     /// An additional probe socket, next to the permanent one in `end`.
     other_probe: Mutex<Option<ProbeSocket>>,
-    proxy: Mutex<Option<AnswerProxy>>,
+    proxy: Mutex<Option<ResponseProxy>>,
 }
 
-async fn converse(network: &NodeNetwork, stream: UnixStream) -> io::Result<()> {
+async fn serve_connection(network: &NodeNetwork, stream: UnixStream) -> io::Result<()> {
     let (read, mut write) = stream.into_split();
     let mut lines = BufReader::new(read).lines();
     while let Some(line) = lines.next_line().await? {
@@ -174,7 +174,7 @@ impl NodeNetwork {
             Request::Proxy { port } => {
                 let address = SocketAddr::from((self.ip, port));
                 let listener = TcpListener::bind((self.ip, 0))?;
-                let proxy = AnswerProxy::start(listener, move || TcpStream::connect(address))?;
+                let proxy = ResponseProxy::start(listener, move || TcpStream::connect(address))?;
                 let port = proxy.port();
                 *self.proxy.lock().await = Some(proxy);
                 Ok(Answer::Proxy(port))
@@ -189,10 +189,12 @@ impl NodeNetwork {
                 let counts = proxy.as_ref().ok_or_else(no_proxy)?.counts();
                 Ok(Answer::Withheld(counts))
             }
-            Request::Device { .. } => Err(io::Error::other("a device request needs a response with a descriptor")),
+            Request::Device { .. } => Err(io::Error::other(
+                "a device request needs a response with a descriptor",
+            )),
             Request::Census => Ok(Answer::Census(census_of_others()?)),
             Request::Clocks(order) => {
-                let ordered = tokio::task::spawn_blocking(move || order_clocks_of_others(order));
+                let ordered = tokio::task::spawn_blocking(move || control_clocks_of_others(order));
                 Ok(Answer::Clocks(ordered.await??))
             }
             Request::Signal(number) => {

@@ -116,8 +116,12 @@ impl ClientEnvironment {
         let folder: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
         let config = self.config.as_deref().unwrap_or(Path::new("."));
         let path = config.join("contexts/meta").join(folder).join("meta.json");
-        let text = fs::read(&path)
-            .map_err(|error| refuse(format!("it is set by {by}, but reading {} failed: {error}", path.display())))?;
+        let text = fs::read(&path).map_err(|error| {
+            refuse(format!(
+                "it is set by {by}, but reading {} failed: {error}",
+                path.display()
+            ))
+        })?;
         let found: Context = serde_json::from_slice(&text)
             .map_err(|error| refuse(format!("{}: {error}", path.display())))?;
         match found.endpoints.docker {

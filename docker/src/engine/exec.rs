@@ -8,7 +8,7 @@ use crate::error::DockerError;
 
 impl Engine {
     /// Starts a process in a container with the container's user and environment, and returns its output.
-    pub(crate) async fn start_beside(
+    pub(crate) async fn start_companion(
         &self,
         id: &str,
         command: &[String],

@@ -11,7 +11,7 @@ pub(crate) struct EngineFacts {
     /// SELinux denies containers access to directories without the container label.
     pub(crate) selinux: bool,
     pub(crate) limits_memory: bool,
-    pub(crate) limits_processor: bool,
+    pub(crate) limits_cpu: bool,
 }
 
 impl EngineFacts {
@@ -27,7 +27,7 @@ impl EngineFacts {
             remaps_users: has("userns"),
             selinux: has("selinux"),
             limits_memory: info.memory_limit.unwrap_or(true),
-            limits_processor: info.cpu_cfs_quota.unwrap_or(true),
+            limits_cpu: info.cpu_cfs_quota.unwrap_or(true),
         }
     }
 }
@@ -48,7 +48,7 @@ mod tests {
                 ["name=apparmor", "name=seccomp,profile=default", "name=cgroupns"]}"#,
         );
         assert!(!plain.rootless && !plain.remaps_users && !plain.selinux);
-        assert!(plain.limits_memory && plain.limits_processor);
+        assert!(plain.limits_memory && plain.limits_cpu);
         let strict = facts(r#"{"SecurityOptions": ["name=selinux", "name=userns"]}"#);
         assert!(strict.selinux && strict.remaps_users && !strict.rootless);
         // The parent cgroup does not delegate the CPU controller.
@@ -56,6 +56,6 @@ mod tests {
             r#"{"MemoryLimit": true, "CpuCfsQuota": false, "SecurityOptions":
                 ["name=seccomp,profile=builtin", "name=rootless"]}"#,
         );
-        assert!(rootless.rootless && rootless.limits_memory && !rootless.limits_processor);
+        assert!(rootless.rootless && rootless.limits_memory && !rootless.limits_cpu);
     }
 }

@@ -3,7 +3,7 @@
 use bollard::models::{ContainerUpdateBody, HostConfig};
 use bollard::query_parameters::StatsOptions;
 use futures_util::StreamExt;
-use keyquake_cluster::Allowance;
+use keyquake_cluster::NodeResources;
 
 use super::{Engine, refused};
 use crate::error::DockerError;
@@ -88,7 +88,7 @@ impl Engine {
     }
 
     /// Returns a container's limits and how often it has hit them since its last start.
-    pub(crate) async fn allowance(&self, id: &str) -> Result<Allowance, DockerError> {
+    pub(crate) async fn allowance(&self, id: &str) -> Result<NodeResources, DockerError> {
         let options = StatsOptions {
             stream: false,
             one_shot: true,
@@ -101,7 +101,7 @@ impl Engine {
         let throttling = stats.cpu_stats.and_then(|cpu| cpu.throttling_data);
         let memory = stats.memory_stats.unwrap_or_default();
         let limit = memory.limit.filter(|&bytes| bytes < ALL_MEMORY as u64);
-        Ok(Allowance {
+        Ok(NodeResources {
             cores: self.cores(id).await?,
             throttled: throttling
                 .and_then(|data| data.throttled_periods)

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, PoisonError};
 
-use keyquake_cluster::{Allowance, NodeStatus, RuntimeError};
+use keyquake_cluster::{NodeResources, NodeStatus, RuntimeError};
 
 use super::{ContainerRuntime, NodeContainer, refused};
 use crate::engine::Limits;
@@ -47,7 +47,7 @@ impl ContainerRuntime {
     }
 
     /// Returns the node's limits and how often it has hit them.
-    pub(super) async fn read_allowance(&self, node: &str) -> Result<Allowance, RuntimeError> {
+    pub(super) async fn read_allowance(&self, node: &str) -> Result<NodeResources, RuntimeError> {
         let container = self.last(node, "inspected")?;
         self.count(node, &container).await
     }
@@ -56,7 +56,7 @@ impl ContainerRuntime {
         &self,
         node: &str,
         container: &NodeContainer,
-    ) -> Result<Allowance, RuntimeError> {
+    ) -> Result<NodeResources, RuntimeError> {
         let counted = self.engine.allowance(&container.id).await;
         counted.map_err(refused(node, "read the resource usage of"))
     }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use keyquake_cluster::journal::{NODE_VARIABLE, RUN_VARIABLE, Undo};
 use keyquake_cluster::{
-    Allowance, ClockOrder, ClockState, EFFECT_SECONDS, Ending, NodeLog, NodeSpec, NodeStatus,
+    ClockCommand, ClockState, EFFECT_SECONDS, Ending, NodeLog, NodeResources, NodeSpec, NodeStatus,
     Running, Runtime, RuntimeError, ThreadCensus, check_directory, done_by,
 };
 use nix::sys::signal::Signal;
@@ -210,7 +210,7 @@ impl Runtime for ContainerRuntime {
         tokio::spawn(node::listen(output, log.clone()));
         for words in &spec.launch.beside {
             let command = beside(words, spec, image);
-            let output = self.engine.start_beside(&id, &command).await;
+            let output = self.engine.start_companion(&id, &command).await;
             let output = output.map_err(refused("start a companion process for"))?;
             tokio::spawn(node::listen(output, log.clone()));
         }
@@ -282,7 +282,7 @@ impl Runtime for ContainerRuntime {
     async fn order_clocks(
         &self,
         node: &str,
-        order: ClockOrder,
+        order: ClockCommand,
     ) -> Result<ClockState, RuntimeError> {
         let (_, sandbox) = self.up(node, "given new clocks")?;
         let ordered = sandbox.agent.order_clocks(order).await;
@@ -301,7 +301,7 @@ impl Runtime for ContainerRuntime {
         self.set_memory(node, bytes).await
     }
 
-    async fn allowance(&self, node: &str) -> Result<Allowance, RuntimeError> {
+    async fn allowance(&self, node: &str) -> Result<NodeResources, RuntimeError> {
         self.read_allowance(node).await
     }
 

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use crate::engine::{ContainerState, Engine, Output};
 
 /// The retry interval for an engine that does not respond.
-const ASK_AGAIN: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// How long after a container exits the engine may still learn that it was OOM-killed.
 const OOM_WITHIN: Duration = Duration::from_secs(2);
 /// The interval at which the engine is polled for an OOM kill.
@@ -65,7 +65,7 @@ impl NodeContainer {
                 Ok(Some(state)) if !state.running => break Some(state),
                 // Another client has removed the container.
                 Ok(None) => break None,
-                _ => tokio::time::sleep(ASK_AGAIN).await,
+                _ => tokio::time::sleep(RETRY_INTERVAL).await,
             }
         };
         let ending = match state.as_ref().map_or(Ending::Unknown, ending) {

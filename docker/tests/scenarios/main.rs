@@ -21,10 +21,7 @@ const SCENARIOS: [Scenario; 19] = [
     ("companion_processes_die_with_node", nodes::beside),
     ("pause_stops_every_thread_of_every_process", nodes::pause),
     ("image_change_keeps_data_and_cuts", nodes::replace),
-    (
-        "partitions_are_applied_and_healed",
-        links::partitions,
-    ),
+    ("partitions_are_applied_and_healed", links::partitions),
     ("cut_survives_restart_and_spares_clients", links::silence),
     ("oom_kill_is_reported", limits::memory),
     ("cpu_limit_slows_node", limits::processor),
@@ -33,12 +30,12 @@ const SCENARIOS: [Scenario; 19] = [
     ("builds_image_from_static_binary", images::of_program),
     ("reports_unavailable_images", images::wrong),
     ("images_are_built_once", images::once),
-    ("heal_removes_containers_of_killed_suite", healing::killed_suite),
-    ("heal_removes_late_containers", healing::late),
     (
-        "cancelled_start_leaks_nothing",
-        healing::cut_short,
+        "heal_removes_containers_of_killed_suite",
+        healing::killed_suite,
     ),
+    ("heal_removes_late_containers", healing::late),
+    ("cancelled_start_leaks_nothing", healing::cut_short),
     ("journal_is_kept_without_engine", healing::no_engine),
 ];
 

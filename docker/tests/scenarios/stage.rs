@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use keyquake_cluster::journal::{Journal, Undo, Undoer};
 use keyquake_cluster::{
-    Cluster, DiskKind, Disks, Launch, NetworkKind, NodeAddresses, NodeFolders, NodeSpec, Wiring,
+    Cluster, DiskKind, Disks, Launch, NetworkKind, NodeAddresses, NodeDirs, NodeSpec, Wiring,
     node_name,
 };
 use keyquake_docker::{
@@ -192,7 +192,7 @@ impl Fixture {
         let specs: Vec<_> = (0..nodes)
             .map(|index| spec(sweeper.dir.path(), &run, index, part))
             .collect();
-        let on_disk = specs.iter().map(|spec| NodeFolders {
+        let on_disk = specs.iter().map(|spec| NodeDirs {
             node: spec.id.clone(),
             data: spec.data_dir.clone(),
             keys: spec.data_dir.with_extension("keys"),

@@ -116,7 +116,10 @@ impl Walk {
             };
             return nodes.iter().filter_map(start).collect();
         }
-        debug_assert_eq!(planned.kind, &MEMBER, "only `roll` and `member` start nodes");
+        debug_assert_eq!(
+            planned.kind, &MEMBER,
+            "only `roll` and `member` start nodes"
+        );
         let change = Member::of(planned).zip(nodes.first());
         let change = change.and_then(|(member, &node)| {
             Some(Step::Member {

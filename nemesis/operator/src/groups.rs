@@ -83,7 +83,7 @@ impl LeaderKeeper {
             // A node with another term has not heard of this leader.
             let follows = views[usize::from(to)].is_some_and(|view| view.term == term);
             let is_free = self.left_alone().get(&group) < Some(&Instant::now());
-            if follows && is_free && !store.ask_to_transfer(group, from, to).await {
+            if follows && is_free && !store.request_transfer(group, from, to).await {
                 self.left_alone().insert(group, Instant::now() + FAILED_FOR);
             }
         }
@@ -126,7 +126,7 @@ mod tests {
             unreachable!()
         }
 
-        async fn ask_to_transfer(&self, group: u16, from: u16, to: u16) -> bool {
+        async fn request_transfer(&self, group: u16, from: u16, to: u16) -> bool {
             self.asked.lock().unwrap().push((group, from, to));
             self.hands_over
         }

@@ -192,7 +192,7 @@ pub trait Operator: Send + Sync {
     fn read_keys(&self, file: &Path) -> Option<(KeyState, u16)>;
 
     /// Returns a node's raw responses to queries about its keys, by query name. The audit searches them for secrets.
-    async fn raw_answers(&self, node: u16) -> Vec<(&'static str, Vec<u8>)>;
+    async fn raw_responses(&self, node: u16) -> Vec<(&'static str, Vec<u8>)>;
 }
 
 /// A node's own view of one Raft group.
@@ -213,7 +213,7 @@ pub trait RaftGroups: Send + Sync {
     async fn transfer(&self, group: u16, to: u16) -> Answer;
 
     /// Sends one transfer request to the leader, and returns whether the transfer succeeded.
-    async fn ask_to_transfer(&self, group: u16, from: u16, to: u16) -> bool;
+    async fn request_transfer(&self, group: u16, from: u16, to: u16) -> bool;
 
     /// Splits the range that contains this key, so that a new range starts at the key. Returns the resulting state of
     /// the store's catalog.

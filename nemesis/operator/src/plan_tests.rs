@@ -175,7 +175,7 @@ fn during_trigger_refers_to_preceding_call() {
     assert_eq!(parse(&written).unwrap(), schedule, "{written}");
 }
 
-const MOMENTS: &str = r#"
+const TRIGGERS: &str = r#"
 faults = [
   { when = { operations = 500 }, within = "4s", for = "1s", fault = "kill", target = "leader" },
   { when = { log = "serving \"all\"", node = "n2" }, after = "1s", fault = "admin", call = "rotate-raft" },
@@ -188,7 +188,7 @@ faults = [
 
 #[test]
 fn triggers_round_trip() {
-    let schedule = parse(MOMENTS).unwrap();
+    let schedule = parse(TRIGGERS).unwrap();
     let moments: Vec<_> = schedule
         .iter()
         .filter_map(|planned| planned.when.as_ref())
@@ -282,7 +282,11 @@ fn rejects_invalid_triggers_with_line_number() {
             "{ operations = 3, log = \"x\" }",
             "`when` needs exactly one",
         ),
-        (during, "{ operations = 0 }", "`operations` must be at least 1"),
+        (
+            during,
+            "{ operations = 0 }",
+            "`operations` must be at least 1",
+        ),
         (
             during,
             "{ operations = 3, node = \"n1\" }",
@@ -318,7 +322,8 @@ fn rejects_invalid_triggers_with_line_number() {
 
 #[test]
 fn rejects_triggers_that_cannot_fire() {
-    let behind = "so it must follow the `admin` step that sends this call, with no `at` entry in between";
+    let behind =
+        "so it must follow the `admin` step that sends this call, with no `at` entry in between";
     let cases = [
         (
             with(ONE_LINE_EACH, "during = \"rotate-storage\"", "during = \"rotate-raft\""),
@@ -327,7 +332,7 @@ fn rejects_triggers_that_cannot_fire() {
                  `rotate-raft`, {behind}"),
         ),
         (
-            with(MOMENTS, "node = \"n2\"", "node = \"n4\""),
+            with(TRIGGERS, "node = \"n2\"", "node = \"n4\""),
             3,
             "fault 2 of the schedule (`admin` 1s after n4 logged \"serving \\\"all\\\"\") is invalid: there is no \
              n4".to_owned(),

@@ -129,7 +129,9 @@ impl CallRequest {
             .deadline
             .is_some_and(|deadline| deadline.0.is_zero())
         {
-            return Err(format!("the `deadline` of `{call}` must be greater than zero"));
+            return Err(format!(
+                "the `deadline` of `{call}` must be greater than zero"
+            ));
         }
         Ok(request.to_string())
     }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use keyquake_nemesis::{Dice, KILL, PlannedFault, Target, Trigger, When};
+use keyquake_nemesis::{KILL, PlannedFault, SeededRng, Target, Trigger, When};
 use keyquake_rollout::{Call, FlagChange, Release, Switch};
 use toml::Table;
 
@@ -64,7 +64,7 @@ impl Scenario {
     /// Returns the schedule for a seed, spread over `time`, which must be at least [`Scenario::time`].
     pub fn schedule(&self, seed: u64, time: Duration) -> Vec<PlannedFault> {
         let mut script = Script {
-            rng: Dice::new(*b"keyquake scenario........ script", seed),
+            rng: SeededRng::new(*b"keyquake scenario........ script", seed),
             now: 1000,
             entries: Vec::new(),
         };
@@ -143,7 +143,7 @@ fn with_flag(flag: Switch) -> Roll {
 
 /// A schedule under construction.
 struct Script {
-    rng: Dice,
+    rng: SeededRng,
     /// The time of the next step in milliseconds, before the schedule is scaled to the length of the run.
     now: u64,
     entries: Vec<PlannedFault>,

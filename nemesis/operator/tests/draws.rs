@@ -61,7 +61,7 @@ fn beginning(setups: Vec<Setup>, calls: &[Call]) -> InitialCluster {
 }
 
 /// Returns clusters at every stage, and one with mixed releases.
-fn beginnings() -> Vec<InitialCluster> {
+fn initial_clusters() -> Vec<InitialCluster> {
     use Call::{Bootstrap, EnableRaftEnvelope, EnableStorageEnvelope};
     let mixed = vec![
         Setup::bare(Release::R6A),
@@ -90,7 +90,7 @@ fn beginnings() -> Vec<InitialCluster> {
 type Drawn = (u64, InitialCluster, Vec<PlannedFault>);
 
 /// Schedules shared between tests, because generating them takes most of the test time.
-static SHORT_ONES: LazyLock<Vec<Drawn>> = LazyLock::new(|| schedules(60, SHORT).collect());
+static SHORT_SCHEDULES: LazyLock<Vec<Drawn>> = LazyLock::new(|| schedules(60, SHORT).collect());
 
 fn schedules(seeds: u64, long: Duration) -> impl Iterator<Item = Drawn> {
     let all = move |beginning: InitialCluster| {
@@ -99,7 +99,7 @@ fn schedules(seeds: u64, long: Duration) -> impl Iterator<Item = Drawn> {
             (seed, beginning.clone(), schedule)
         })
     };
-    beginnings().into_iter().flat_map(all)
+    initial_clusters().into_iter().flat_map(all)
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn schedule_of_a_seed_is_stable() {
 
 #[test]
 fn schedules_are_valid_and_round_trip() {
-    for (seed, begin, schedule) in SHORT_ONES.iter() {
+    for (seed, begin, schedule) in SHORT_SCHEDULES.iter() {
         let nodes = begin.setups.len() as u16;
         let told = || format!("seed {seed}: {}", to_toml(schedule));
         let end = validate(schedule, nodes, begin.spares);
@@ -129,7 +129,7 @@ fn schedules_are_valid_and_round_trip() {
 
 #[test]
 fn spanning_faults_name_their_node_and_triggered_faults_have_no_delay() {
-    for (_, _, schedule) in SHORT_ONES.iter() {
+    for (_, _, schedule) in SHORT_SCHEDULES.iter() {
         for planned in schedule {
             assert!(planned.when.is_none() || planned.at.is_zero());
         }
@@ -285,7 +285,7 @@ fn is_rolled_back_and_on(schedule: &[PlannedFault]) -> bool {
 #[test]
 fn calls_that_may_halt_the_store_come_last() {
     let mut second = 0;
-    for (_, begin, schedule) in SHORT_ONES.iter() {
+    for (_, begin, schedule) in SHORT_SCHEDULES.iter() {
         let bootstrapped = begin.calls.contains(&Call::Bootstrap);
         for (number, planned) in schedule.iter().enumerate() {
             let Some(request) = CallRequest::of(planned) else {
@@ -307,7 +307,7 @@ fn calls_that_may_halt_the_store_come_last() {
 #[test]
 fn omits_excluded_calls() {
     let without = [Call::RotateRaft, Call::RegisterWriter];
-    for mut begin in beginnings() {
+    for mut begin in initial_clusters() {
         begin.without = without.to_vec();
         for seed in 0..20 {
             let schedule = draw(seed, SHORT, &KINDS, &begin);

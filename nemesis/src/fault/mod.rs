@@ -15,7 +15,7 @@ use crate::target::Target;
 
 pub use supervisor::{HEAL_WITHIN, NoOperator, Supervisor};
 
-const ASK_EVERY: Duration = Duration::from_millis(50);
+const QUERY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Replaces the log line of a process that logged no reason for its exit. Finding IDs depend on it.
 pub const NO_LOG_LINE: &str = "it said nothing of why";
@@ -114,13 +114,13 @@ impl Context<'_> {
         let took_it_down = |later: &&ActiveFault| {
             own.is_some_and(|own| later.since > own.since)
                 && later.nodes.contains(&node)
-                && later.kind.ends_nodes
+                && later.kind.terminates_nodes
         };
         let Some(later) = active.iter().find(took_it_down) else {
             return false;
         };
         while self.active.now().contains(later) {
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(QUERY_INTERVAL).await;
         }
         true
     }
@@ -158,7 +158,7 @@ impl Context<'_> {
                 None if Instant::now() >= deadline => {
                     return Err("no leader was elected in time".to_owned());
                 }
-                None => tokio::time::sleep(ASK_EVERY).await,
+                None => tokio::time::sleep(QUERY_INTERVAL).await,
             }
         }
     }

@@ -28,10 +28,7 @@ pub trait Supervisor: Send + Sync {
         let text = |error: &dyn std::fmt::Display| error.to_string();
         let spec = context.cluster.spec(node).await.map_err(|e| text(&e))?;
         let pid = context.cluster.restart(node, spec).await;
-        let how = format!(
-            "{name} was restarted (pid {})",
-            pid.map_err(|e| text(&e))?
-        );
+        let how = format!("{name} was restarted (pid {})", pid.map_err(|e| text(&e))?);
         match context.serves(node, begun + HEAL_WITHIN).await {
             Ok(()) => Ok(format!(
                 "{how}, and served after {} ms",

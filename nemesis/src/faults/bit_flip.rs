@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use keyquake_cluster::{DiskFailure, FailureKind};
 use toml::{Table, Value};
 
-use super::down::gives_up;
+use super::down::is_disk_failure_exit;
 use super::failing_disk::{self, FailingDisks};
 use super::join;
 use super::kill::kill_all;
@@ -20,8 +20,8 @@ pub static BIT_FLIP: FaultKind = FaultKind {
     proves: "the node was killed by SIGKILL and read the flipped bit; after healing, the disk works and the node \
         serves",
     needs_power: true,
-    ends_nodes: true,
-    explains: gives_up,
+    terminates_nodes: true,
+    explains: is_disk_failure_exit,
     draw_details: |dice, _| {
         let draw = dice.below(1_000) as i64;
         Table::from_iter([("draw".to_owned(), Value::from(draw))])

@@ -38,7 +38,7 @@ pub fn planned_clock_change(planned: &PlannedFault) -> Option<ClockChange> {
 }
 
 pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
-    Box::new(WrongClocks {
+    Box::new(ClockSkew {
         nodes: resolved.nodes,
         // The plan has been validated, so its fields parse.
         change: clock_change::read(resolved.details).unwrap_or_default(),
@@ -51,9 +51,9 @@ const READ_WITHIN: Duration = Duration::from_secs(5);
 /// How long to wait for a wall clock read once the node has read the monotonic clock. Some stores rarely read the
 /// wall clock.
 const WALL_WITHIN: Duration = Duration::from_millis(500);
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-struct WrongClocks {
+struct ClockSkew {
     nodes: Vec<u16>,
     change: ClockChange,
     /// Whether the nodes have read the skewed clocks.
@@ -83,7 +83,7 @@ async fn change(context: &Context<'_>, node: u16, change: ClockChange) -> Result
 
 /// Intercepts a node's clock functions without any skew, and waits until the node has read the correct time through
 /// them.
-async fn read_right(context: &Context<'_>, node: u16) -> Result<String, String> {
+async fn read_unskewed(context: &Context<'_>, node: u16) -> Result<String, String> {
     let right = ClockChange::default();
     change(context, node, right).await?;
     read(context, node, right).await
@@ -99,7 +99,11 @@ async fn read(context: &Context<'_>, node: u16, change: ClockChange) -> Result<S
             status if is_held_by_another(context, node) => {
                 return Ok(format!("{name}: {status}"));
             }
-            status => return Err(format!("{name} should read skewed clocks, but is not running ({status})")),
+            status => {
+                return Err(format!(
+                    "{name} should read skewed clocks, but is not running ({status})"
+                ));
+            }
         }
         let readings = match context.cluster.clock_readings(node).await {
             Ok(Some(readings)) => readings,
@@ -129,7 +133,7 @@ async fn read(context: &Context<'_>, node: u16, change: ClockChange) -> Result<S
                 READ_WITHIN.as_secs()
             ));
         }
-        tokio::time::sleep(LOOK_AGAIN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -144,7 +148,7 @@ fn is_shown(readings: ClockReadings, change: ClockChange, waited: Duration) -> b
 }
 
 #[async_trait]
-impl Fault for WrongClocks {
+impl Fault for ClockSkew {
     fn nodes(&self) -> Vec<u16> {
         self.nodes.clone()
     }
@@ -152,7 +156,7 @@ impl Fault for WrongClocks {
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         let wrong = self.change;
         let begin = |&node: &u16| async move {
-            let right = read_right(context, node).await?;
+            let right = read_unskewed(context, node).await?;
             let changed = change(context, node, wrong).await?;
             Ok(format!("{right}; {changed}"))
         };
@@ -174,7 +178,7 @@ impl Fault for WrongClocks {
         let restore = |&node: &u16| async move {
             let name = context.cluster.id(node);
             let right = match context.cluster.thawed_status(node).await {
-                NodeStatus::Running { .. } if are_read => read_right(context, node).await,
+                NodeStatus::Running { .. } if are_read => read_unskewed(context, node).await,
                 status => Ok(format!("{name}: {status}")),
             };
             let restored = context.cluster.restore_clocks(node).await;

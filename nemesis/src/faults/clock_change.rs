@@ -7,7 +7,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use toml::{Table, Value};
 
-use crate::dice::Dice;
+use crate::dice::SeededRng;
 use crate::kind::Field;
 use crate::schedule::Seconds;
 use crate::target::Target;
@@ -50,7 +50,11 @@ impl<'de> Deserialize<'de> for SignedSeconds {
             Some(time) => (-1, time),
             None => (1, text.strip_prefix('+').unwrap_or(&text)),
         };
-        let wrong = || D::Error::custom(format!("`{text}` is not a duration; write \"2.5s\" or \"-30s\""));
+        let wrong = || {
+            D::Error::custom(format!(
+                "`{text}` is not a duration; write \"2.5s\" or \"-30s\""
+            ))
+        };
         let time = humantime::parse_duration(time).map_err(|_| wrong())?;
         let nanoseconds = i64::try_from(time.as_nanos()).map_err(|_| wrong())?;
         match nanoseconds {
@@ -118,7 +122,7 @@ pub(super) fn describe(details: &Table) -> Result<String, String> {
 
 /// Generates one kind of clock change. The values range from fractions of a second to minutes, like the leases,
 /// timeouts and TTLs of stores.
-pub(super) fn draw(dice: &mut Dice, _: &Target) -> Table {
+pub(super) fn draw(dice: &mut SeededRng, _: &Target) -> Table {
     const TIMES: [&str; 6] = ["200ms", "500ms", "1s", "3s", "30s", "10m"];
     const DRIFTS: [&str; 4] = ["1%", "10%", "30%", "50%"];
     let (name, values) = match dice.below(6) {
@@ -173,7 +177,9 @@ mod tests {
     #[test]
     fn generated_changes_are_valid() {
         let drawn: std::collections::BTreeSet<_> = (0..2_000)
-            .map(|seed| describe(&draw(&mut Dice::new([0; 32], seed), &Target::Leader)).unwrap())
+            .map(|seed| {
+                describe(&draw(&mut SeededRng::new([0; 32], seed), &Target::Leader)).unwrap()
+            })
             .collect();
         // Both signs of six offsets, four jumps, four swings, and four drifts of each clock.
         assert_eq!(drawn.len(), 2 * (6 + 4 + 4 + 4 + 4), "{drawn:?}");

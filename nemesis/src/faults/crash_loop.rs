@@ -16,7 +16,7 @@ pub static CRASH_LOOP: FaultKind = FaultKind {
     does: "repeatedly kills a node with SIGKILL and restarts it, letting it run for 50 to 700 ms each time; the node \
         is left running on healing",
     proves: "the node kept being killed by SIGKILL throughout the fault, and how often; after healing, it serves again",
-    ends_nodes: true,
+    terminates_nodes: true,
     explains: is_killed,
     ..FaultKind::HELD
 };
@@ -30,7 +30,7 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
 
 /// The cycle of uptimes between two kills. Some are too short for the node to read its own log, and some are long
 /// enough to catch up and become leader.
-const LIVES_MS: [u64; 4] = [50, 400, 150, 700];
+const UPTIMES_MS: [u64; 4] = [50, 400, 150, 700];
 const KILLED: Words = Words {
     done: "killed",
     noun: "kill",
@@ -43,7 +43,7 @@ struct CrashLoop {
 
 /// Kills and restarts a node until the loop is stopped. Fails if the node exits in any other way.
 async fn crash(cluster: Arc<Cluster>, node: u16, mut pace: Pace) -> Result<(), String> {
-    for life in LIVES_MS.into_iter().cycle() {
+    for life in UPTIMES_MS.into_iter().cycle() {
         match cluster.kill(node).await {
             Ok(Ending::Signal(9)) => pace.count(),
             Ok(ending) => return Err(format!("it was sent SIGKILL, but {ending}")),

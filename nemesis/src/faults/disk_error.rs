@@ -3,7 +3,7 @@
 use keyquake_cluster::{DiskFailure, FailureKind};
 use toml::{Table, Value};
 
-use super::down::gives_up;
+use super::down::is_disk_failure_exit;
 use super::failing_disk::{self, FailingDisks};
 use crate::fault::{Fault, ResolvedTarget};
 use crate::kind::{FaultKind, Field};
@@ -27,7 +27,7 @@ pub static DISK_ERROR: FaultKind = FaultKind {
     needs: failing_disk::NEEDS,
     proves: "the node encountered the error at least once; after healing, the disk works and the node serves",
     needs_power: true,
-    explains: gives_up,
+    explains: is_disk_failure_exit,
     // The other errors may never be triggered, or would break a guarantee that the store may rely on.
     draw_details: |dice, _| {
         let errors = ["sync-fails", "write-fails", "no-space", "short-write"];

@@ -74,6 +74,6 @@ mod tests {
         }
         assert!(!(DISK_SLOW.explains)(Ending::Code(1)));
         assert!(!(DISK_SLOW.explains)(Ending::OutOfMemory));
-        assert!(!DISK_SLOW.may_end_nodes());
+        assert!(!DISK_SLOW.may_terminate_nodes());
     }
 }

@@ -18,7 +18,7 @@ pub(super) fn is_killed(ending: Ending) -> bool {
 
 /// Checks whether this exit status is acceptable after a disk failure. The store may exit with any code or abort with
 /// a signal, or keyquake may kill it because it no longer serves.
-pub(super) fn gives_up(ending: Ending) -> bool {
+pub(super) fn is_disk_failure_exit(ending: Ending) -> bool {
     match ending {
         Ending::Code(_) => true,
         Ending::Signal(SIGABRT | SIGBUS) => true,
@@ -28,7 +28,7 @@ pub(super) fn gives_up(ending: Ending) -> bool {
 
 /// Checks whether this exit status is consistent with SIGTERM followed, if necessary, by SIGKILL. Some stores exit
 /// cleanly on SIGTERM.
-pub fn is_asked_to_end(ending: Ending) -> bool {
+pub fn is_shutdown_exit(ending: Ending) -> bool {
     matches!(ending, Ending::Signal(SIGTERM) | Ending::Code(0)) || is_killed(ending)
 }
 

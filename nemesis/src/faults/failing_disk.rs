@@ -13,7 +13,7 @@ use crate::fault::{Context, Fault};
 
 /// How long to wait for a node to encounter the failure. Nodes use their disks constantly.
 const SHOWN_WITHIN: Duration = Duration::from_secs(5);
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a node may take to recover without a restart once its disk works again.
 const SERVES_WITHIN: Duration = Duration::from_secs(10);
 
@@ -122,7 +122,7 @@ impl FailingDisks {
                     "{name} had no {kind} in `{file}` (status: {status}); set `file` to a file that the node uses"
                 ));
             }
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }

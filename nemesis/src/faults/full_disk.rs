@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use keyquake_cluster::{Disk, DiskFill};
 
-use super::down::gives_up;
+use super::down::is_disk_failure_exit;
 use super::failing_disk::revive_all;
 use super::join;
 use crate::fault::{Context, Fault, ResolvedTarget};
@@ -20,7 +20,7 @@ pub static FULL_DISK: FaultKind = FaultKind {
          later check; after healing, a page can be written and the node serves",
     needs_disks: true,
     only_by_name: true,
-    explains: gives_up,
+    explains: is_disk_failure_exit,
     ..FaultKind::HELD
 };
 

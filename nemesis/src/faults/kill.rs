@@ -14,7 +14,7 @@ pub static KILL: FaultKind = FaultKind {
     does: "kills a node with SIGKILL; on healing, restarts it on the same data",
     proves: "the node was up, its exit status shows SIGKILL, and it stayed down; after healing, it serves again",
     isolates: Some(Isolation::Sudden),
-    ends_nodes: true,
+    terminates_nodes: true,
     explains: is_killed,
     ..FaultKind::HELD
 };
@@ -59,9 +59,7 @@ pub(super) async fn kill_all(context: &Context<'_>, nodes: &[u16]) -> Result<Str
         match context.cluster.kill(node).await {
             Ok(Ending::Signal(9)) => {
                 context.supervisor.killed(context, node);
-                Ok(format!(
-                    "{name} was {before} and was killed with SIGKILL"
-                ))
+                Ok(format!("{name} was {before} and was killed with SIGKILL"))
             }
             Ok(ending) => Err(format!(
                 "{name} was {before} and was sent SIGKILL, but {ending}"

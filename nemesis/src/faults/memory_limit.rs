@@ -40,7 +40,7 @@ const LEAST: u64 = 8 << 20;
 const TRIES: usize = 5;
 /// How long a node may take to reach its limit.
 const REACHED_WITHIN: Duration = Duration::from_secs(5);
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 struct MemoryLimit {
     nodes: Vec<u16>,
@@ -62,7 +62,9 @@ impl MemoryLimit {
         for _ in 0..TRIES {
             let status = context.cluster.status(node);
             if !status.is_up() {
-                return Err(format!("cannot limit the memory of {name}: it is not up ({status})"));
+                return Err(format!(
+                    "cannot limit the memory of {name}: it is not up ({status})"
+                ));
             }
             let now = context.cluster.allowance(node).await;
             let now = now.map_err(|error| error.to_string())?;
@@ -115,7 +117,9 @@ impl Limited {
                     ));
                 }
                 status if !status.is_up() => {
-                    return Err(format!("{name} should be running with a memory limit, but {status}"));
+                    return Err(format!(
+                        "{name} should be running with a memory limit, but {status}"
+                    ));
                 }
                 _ => {}
             }
@@ -141,7 +145,7 @@ impl Limited {
                     REACHED_WITHIN.as_secs()
                 ));
             }
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }

@@ -39,12 +39,12 @@ pub use clock::{CLOCK, planned_clock_change};
 pub use crash_loop::CRASH_LOOP;
 pub use disk_error::DISK_ERROR;
 pub use disk_slow::DISK_SLOW;
-pub use down::is_asked_to_end;
+pub use down::is_shutdown_exit;
 pub use full_disk::FULL_DISK;
 pub use kill::KILL;
 pub use memory_limit::MEMORY_LIMIT;
 pub use network::{
-    NETWORK_DEGRADED, NETWORK_HOLD, answers_port, check_port, hits_clients, port_of,
+    NETWORK_DEGRADED, NETWORK_HOLD, check_port, hits_clients, port_of, proxied_port,
 };
 pub use partition_halves::PARTITION_HALVES;
 pub use partition_majority_ring::PARTITION_MAJORITY_RING;

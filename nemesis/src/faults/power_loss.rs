@@ -25,7 +25,7 @@ pub static POWER_LOSS: FaultKind = FaultKind {
         after healing, it serves again",
     needs_power: true,
     isolates: Some(Isolation::Sudden),
-    ends_nodes: true,
+    terminates_nodes: true,
     explains: is_killed,
     draw_target: |dice, order| match dice.below(2) {
         0 => Target::All,

@@ -13,7 +13,7 @@ use crate::plural::counted;
 /// A loop counts as stalled after this long without progress. This exceeds its longest wait plus a slow start.
 const STALLED_AFTER: Duration = Duration::from_secs(10);
 /// The polling interval while waiting for the first action.
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The words that describe a loop's action in the evidence.
 #[derive(Clone, Copy)]
@@ -93,7 +93,7 @@ impl Loop {
             if count > 0 || begun.elapsed() > STALLED_AFTER {
                 return Ok(format!("{name} was {done} {}", counted(count, "time")));
             }
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 

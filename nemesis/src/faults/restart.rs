@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use keyquake_cluster::{Ending, NodeStatus};
 
-use super::down::{bring_up_all, is_asked_to_end, is_down};
+use super::down::{bring_up_all, is_down, is_shutdown_exit};
 use super::{GRACE, join};
 use crate::fault::{Context, Fault, ResolvedTarget};
 use crate::kind::{FaultKind, Isolation};
@@ -16,9 +16,9 @@ pub static RESTART: FaultKind = FaultKind {
         them on the same data",
     proves: "each node was up, exited after the signal, and stayed down; after healing, each serves again",
     isolates: Some(Isolation::Orderly),
-    ends_nodes: true,
+    terminates_nodes: true,
     // Stores differ in their exit code after SIGTERM: NATS 2.10 exits with 1, and a JVM with 143.
-    explains: |ending| is_asked_to_end(ending) || matches!(ending, Ending::Code(_)),
+    explains: |ending| is_shutdown_exit(ending) || matches!(ending, Ending::Code(_)),
     draw_target: |dice, order| match dice.below(4) {
         0 => Target::All,
         _ => dice.one_node(order),

@@ -32,7 +32,7 @@ pub(super) fn make(resolved: ResolvedTarget<'_>) -> Box<dyn Fault> {
 const SHARE: f64 = 0.02;
 /// How long a node may take to be throttled.
 const THROTTLED_WITHIN: Duration = Duration::from_secs(5);
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 struct SlowCpu {
     nodes: Vec<u16>,
@@ -45,7 +45,9 @@ impl SlowCpu {
         let name = context.cluster.id(node);
         let status = context.cluster.status(node);
         if !status.is_up() {
-            return Err(format!("cannot limit the CPU of {name}: it is not up ({status})"));
+            return Err(format!(
+                "cannot limit the CPU of {name}: it is not up ({status})"
+            ));
         }
         let before = context.cluster.allowance(node).await;
         let before = before.map_err(|error| error.to_string())?;
@@ -74,7 +76,9 @@ async fn throttled(context: &Context<'_>, node: u16, before: u64) -> Result<Stri
     loop {
         let status = context.cluster.status(node);
         if !status.is_up() {
-            return Err(format!("{name} should be running with a CPU limit, but {status}"));
+            return Err(format!(
+                "{name} should be running with a CPU limit, but {status}"
+            ));
         }
         let now = context.cluster.allowance(node).await;
         let now = now.map_err(|error| error.to_string())?;
@@ -87,7 +91,10 @@ async fn throttled(context: &Context<'_>, node: u16, before: u64) -> Result<Stri
         // A container's counter is reset when it restarts.
         let periods = now.throttled.saturating_sub(before);
         if periods > 0 {
-            return Ok(format!("{name} was throttled in {}", counted(periods, "period")));
+            return Ok(format!(
+                "{name} was throttled in {}",
+                counted(periods, "period")
+            ));
         }
         if Instant::now() > deadline {
             return Err(format!(
@@ -95,7 +102,7 @@ async fn throttled(context: &Context<'_>, node: u16, before: u64) -> Result<Stri
                 THROTTLED_WITHIN.as_secs()
             ));
         }
-        tokio::time::sleep(LOOK_AGAIN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -13,10 +13,10 @@ use crate::record::FaultOutcome;
 use crate::trigger::Fired;
 use crate::until::{IsolatedNode, Until};
 
-const LOOK_EVERY: Duration = Duration::from_millis(300);
+const CHECK_INTERVAL: Duration = Duration::from_millis(300);
 /// How long an isolated node may take to catch up before the evidence notes that it has not.
-const BACK_WITHIN: Duration = Duration::from_secs(5);
-const ASK_EVERY: Duration = Duration::from_millis(50);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+const QUERY_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Runner<'_> {
     pub(super) async fn live(
@@ -110,7 +110,7 @@ impl Runner<'_> {
     ) -> Result<String, String> {
         let end = Instant::now() + planned.hold;
         loop {
-            let next = end.min(Instant::now() + LOOK_EVERY);
+            let next = end.min(Instant::now() + CHECK_INTERVAL);
             let stopped = stopped_before(next, stop).await;
             let seen = fault.check(&self.context_of(log.fault)).await;
             let seen = seen.map_err(|reason| format!("the fault lost its effect: {reason}"))?;
@@ -127,9 +127,10 @@ impl Runner<'_> {
                     Some(isolated) if planned.until == Some(Until::SnapshotOrTime) => {
                         Ok(format!("{seen}; {}", isolated.not_yet()))
                     }
-                    Some(isolated) => {
-                        Err(format!("the fault was too short to force a snapshot: {}", isolated.not_yet()))
-                    }
+                    Some(isolated) => Err(format!(
+                        "the fault was too short to force a snapshot: {}",
+                        isolated.not_yet()
+                    )),
                 };
             }
         }
@@ -138,17 +139,17 @@ impl Runner<'_> {
 
 /// Waits briefly for an isolated node to catch up, and returns a note for the evidence.
 async fn wait_for_return(isolated: &IsolatedNode<'_>) -> String {
-    let deadline = Instant::now() + BACK_WITHIN;
+    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
     loop {
         match isolated.is_back().await {
             Some(said) => return format!("; {said}"),
             None if Instant::now() >= deadline => {
                 return format!(
                     "; it had not caught up from a snapshot {} s later",
-                    BACK_WITHIN.as_secs()
+                    CATCH_UP_TIMEOUT.as_secs()
                 );
             }
-            None => tokio::time::sleep(ASK_EVERY).await,
+            None => tokio::time::sleep(QUERY_INTERVAL).await,
         }
     }
 }

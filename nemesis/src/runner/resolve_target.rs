@@ -11,7 +11,7 @@ use crate::target::Target;
 const LEADER_WITHIN: Duration = Duration::from_secs(3);
 /// The same timeout for a step. It is longer because a step need not happen at a precise time.
 const STEP_LEADER_WITHIN: Duration = Duration::from_secs(15);
-const ASK_EVERY: Duration = Duration::from_millis(50);
+const QUERY_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Runner<'_> {
     /// Resolves the target to nodes and creates the fault.
@@ -84,7 +84,7 @@ impl Runner<'_> {
 
     async fn find_leader(&self, group: u16, size: u16, within: Duration) -> Result<u16, String> {
         let deadline = Instant::now() + within;
-        let mut ask = tokio::time::interval(ASK_EVERY);
+        let mut ask = tokio::time::interval(QUERY_INTERVAL);
         loop {
             ask.tick().await;
             let asked =

@@ -161,7 +161,7 @@ impl Entry {
         (kind.describe)(&self.details)?;
         let target = match self.target {
             Some(target) => target,
-            None if kind.targets.leader_if_unsaid => Target::Leader,
+            None if kind.targets.defaults_to_leader => Target::Leader,
             None => {
                 return Err(format!(
                     "missing field `target`: the nodes that `{kind}` applies to"
@@ -188,9 +188,7 @@ impl Entry {
     fn begins(&self, kind: &FaultKind) -> Result<(Duration, Option<When>), String> {
         let within = self.within;
         match (self.at, &self.when, self.after) {
-            (Some(_), Some(_), _) => Err(format!(
-                "`{kind}` takes either `at` or `when`, not both"
-            )),
+            (Some(_), Some(_), _) => Err(format!("`{kind}` takes either `at` or `when`, not both")),
             (_, None, Some(_)) => Err(format!(
                 "`after` of `{kind}` is a delay after a trigger, so it requires `when`"
             )),
@@ -222,7 +220,9 @@ impl Entry {
 fn hold(kind: &FaultKind, hold: Option<Duration>) -> Result<Duration, String> {
     match (hold, kind.step) {
         (None, true) => Ok(Duration::ZERO),
-        (Some(_), true) => Err(format!("`{kind}` is a step and is never healed, so it does not take `for`")),
+        (Some(_), true) => Err(format!(
+            "`{kind}` is a step and is never healed, so it does not take `for`"
+        )),
         (None, false) => Err(format!("missing field `for`: how long `{kind}` lasts")),
         (Some(hold), false) if hold.is_zero() => {
             Err(format!("`for` of `{kind}` must be greater than zero"))
@@ -273,7 +273,7 @@ impl Serialize for PlannedFault {
             entry.serialize_field("until", until)?;
         }
         entry.serialize_field("fault", self.kind.name)?;
-        if !self.kind.targets.leader_if_unsaid || self.target != Target::Leader {
+        if !self.kind.targets.defaults_to_leader || self.target != Target::Leader {
             entry.serialize_field("target", &self.target)?;
         }
         for field in self.kind.fields {

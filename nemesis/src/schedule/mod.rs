@@ -47,7 +47,7 @@ pub fn validate(
 ) -> Result<Duration, ScheduleError> {
     let all = nodes + spares;
     let groups = Groups::of(schedule);
-    let mut active = ActiveEntries::at_the_beginning(schedule, &groups);
+    let mut active = ActiveEntries::at_schedule_start(schedule, &groups);
     let mut end = Duration::ZERO;
     let mut last_at = Duration::ZERO;
     for (number, planned) in schedule.iter().enumerate() {

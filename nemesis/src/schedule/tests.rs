@@ -297,11 +297,7 @@ fn parses_and_validates_file_triggers() {
             "",
             "must be at least 1",
         ),
-        (
-            "log = \"x\", event = \"synced\"",
-            "",
-            "require `file`",
-        ),
+        ("log = \"x\", event = \"synced\"", "", "require `file`"),
         (
             "file = \"*\", node = \"n1\"",
             "after = \"1s\"\n",

@@ -46,7 +46,9 @@ impl WrittenTrigger {
             count => Ok(Trigger::Operations(count)),
         });
         let log = self.log.map(|text| match text.is_empty() {
-            true => Err("`log` must not be empty, because an empty text matches every line".to_owned()),
+            true => {
+                Err("`log` must not be empty, because an empty text matches every line".to_owned())
+            }
             false => Ok(Trigger::Log { text, node }),
         });
         let answer = self.answer.map(|word| {
@@ -116,7 +118,10 @@ fn call(catalogue: &Catalogue, word: &str) -> Result<&'static CallKind, String> 
     let found = catalogue.calls.iter().find(|call| call.name == word);
     found.ok_or_else(|| {
         let names: Vec<_> = catalogue.calls.iter().map(|call| call.name).collect();
-        format!("unknown call `{word}`; expected one of {}", names.join(", "))
+        format!(
+            "unknown call `{word}`; expected one of {}",
+            names.join(", ")
+        )
     })
 }
 

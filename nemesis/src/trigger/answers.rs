@@ -8,31 +8,31 @@ use keyquake_cluster::Cluster;
 use super::Watcher;
 
 /// The timeout of one poll. A slower node counts as not responding in that round.
-pub(super) const ANSWERS_WITHIN: Duration = Duration::from_millis(100);
+pub(super) const QUERY_TIMEOUT: Duration = Duration::from_millis(100);
 /// The timeout of the initial query. It is longer because arming a trigger is not time-critical.
-const FIRST_ANSWER_WITHIN: Duration = Duration::from_secs(1);
+const BASELINE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A polled node, with its response when the trigger was armed.
-pub(super) struct AskedNode {
+pub(super) struct PolledNode {
     pub(super) node: u16,
     pub(super) name: String,
     pub(super) before: Option<String>,
 }
 
 /// Returns the responses at the time the trigger is armed. Later responses are compared with them.
-pub(super) async fn first_answers(
+pub(super) async fn baseline_responses(
     watcher: &dyn Watcher,
     cluster: &Cluster,
     question: &'static str,
     nodes: &[u16],
-) -> Vec<AskedNode> {
-    let asked = nodes.iter().map(|&node| AskedNode {
+) -> Vec<PolledNode> {
+    let asked = nodes.iter().map(|&node| PolledNode {
         node,
         name: cluster.id(node).to_owned(),
         before: None,
     });
     let mut asked: Vec<_> = asked.collect();
-    let answers = answers(watcher, question, &asked, FIRST_ANSWER_WITHIN).await;
+    let answers = answers(watcher, question, &asked, BASELINE_TIMEOUT).await;
     for (asked, answer) in asked.iter_mut().zip(answers) {
         asked.before = answer;
     }
@@ -43,11 +43,11 @@ pub(super) async fn first_answers(
 pub(super) async fn answers(
     watcher: &dyn Watcher,
     question: &'static str,
-    of: &[AskedNode],
+    of: &[PolledNode],
     within: Duration,
 ) -> Vec<Option<String>> {
     let ask =
-        |asked: &AskedNode| tokio::time::timeout(within, watcher.answer(asked.node, question));
+        |asked: &PolledNode| tokio::time::timeout(within, watcher.answer(asked.node, question));
     let answers = join_all(of.iter().map(ask)).await;
     let given = answers.into_iter().map(|answer| answer.ok()?.ok());
     given.collect()

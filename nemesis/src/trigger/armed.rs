@@ -4,14 +4,14 @@ use std::time::{Duration, Instant};
 
 use keyquake_cluster::{Cluster, HeldStep, LogTail, StepPattern, node_name};
 
-use super::answers::{ANSWERS_WITHIN, AskedNode, answers, first_answers};
+use super::answers::{PolledNode, QUERY_TIMEOUT, answers, baseline_responses};
 use super::between::Between;
 use super::{Fired, Trigger, Watcher, When};
 use crate::in_flight::InFlight;
 
-const LOOK_EVERY: Duration = Duration::from_millis(2);
+const CHECK_INTERVAL: Duration = Duration::from_millis(2);
 /// The delay between a response and the next query.
-const ASK_EVERY: Duration = Duration::from_millis(5);
+const QUERY_INTERVAL: Duration = Duration::from_millis(5);
 
 pub(crate) struct ArmedTrigger<'a> {
     watcher: &'a dyn Watcher,
@@ -33,7 +33,7 @@ enum Kind<'a> {
     },
     Answer {
         question: &'static str,
-        of: Vec<AskedNode>,
+        of: Vec<PolledNode>,
     },
     /// The file operation, its node, and either the handle that blocks the process there or the reason why it cannot
     /// be blocked.
@@ -59,7 +59,7 @@ impl<'a> ArmedTrigger<'a> {
                 flight: flight.clone(),
                 call,
                 question,
-                members: first_answers(watcher, cluster, question, &nodes).await,
+                members: baseline_responses(watcher, cluster, question, &nodes).await,
             }),
             Trigger::Operations(wanted) => Kind::Operations {
                 wanted: *wanted,
@@ -78,7 +78,7 @@ impl<'a> ArmedTrigger<'a> {
             }
             Trigger::Answer { question, .. } => Kind::Answer {
                 question,
-                of: first_answers(watcher, cluster, question, &nodes).await,
+                of: baseline_responses(watcher, cluster, question, &nodes).await,
             },
             Trigger::File { step, node } => {
                 let held = cluster.hold_at(*node, step.clone());
@@ -152,7 +152,7 @@ async fn operations(
         }
         let said = format!("only {done} completed in time");
         late(format!("operation {wanted}"), deadline, &said)?;
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
@@ -165,7 +165,8 @@ async fn log(
     loop {
         for (name, tail) in &mut tails {
             let said = tail.lines();
-            let said = said.map_err(|error| format!("failed to read the log of {name}: {error}"))?;
+            let said =
+                said.map_err(|error| format!("failed to read the log of {name}: {error}"))?;
             lines += said.len();
             if let Some(line) = said.iter().find(|line| line.contains(text)) {
                 return Ok(Fired {
@@ -181,7 +182,7 @@ async fn log(
             names.join(", ")
         );
         late(format!("{text:?} in a log"), deadline, &said)?;
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
@@ -197,7 +198,10 @@ async fn file(
         Some(step) => Ok(Fired {
             since: Instant::now(),
             what: match wanted.before_folder_sync {
-                true => format!("{name} was blocked before {} was synced", step.file.display()),
+                true => format!(
+                    "{name} was blocked before {} was synced",
+                    step.file.display()
+                ),
                 false => format!("{name} was blocked at {step}"),
             },
             held: Some((held, step.to_string())),
@@ -209,11 +213,11 @@ async fn file(
 async fn answer(
     watcher: &dyn Watcher,
     question: &'static str,
-    mut of: Vec<AskedNode>,
+    mut of: Vec<PolledNode>,
     deadline: Instant,
 ) -> Result<Fired, String> {
     loop {
-        let answers = answers(watcher, question, &of, ANSWERS_WITHIN).await;
+        let answers = answers(watcher, question, &of, QUERY_TIMEOUT).await;
         for (asked, now) in of.iter_mut().zip(answers) {
             match (&asked.before, now) {
                 (Some(before), Some(now)) if *before != now => {
@@ -235,6 +239,6 @@ async fn answer(
         });
         let said = still.collect::<Vec<_>>().join(", ");
         late(format!("a change of {question}"), deadline, &said)?;
-        tokio::time::sleep(ASK_EVERY).await;
+        tokio::time::sleep(QUERY_INTERVAL).await;
     }
 }

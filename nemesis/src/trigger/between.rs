@@ -8,14 +8,14 @@ use std::time::{Duration, Instant};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
-use super::answers::{ANSWERS_WITHIN, AskedNode};
+use super::answers::{PolledNode, QUERY_TIMEOUT};
 use super::{Fired, Watcher};
 use crate::in_flight::InFlight;
 
 /// Members apply a call within a few milliseconds of each other, so they are polled back to back for this long after
 /// the call is sent. After that, there is a pause between queries.
-const HURRY: Duration = Duration::from_secs(1);
-const THEN_EVERY: Duration = Duration::from_millis(2);
+const FAST_POLL_WINDOW: Duration = Duration::from_secs(1);
+const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 pub(super) struct Between<'a> {
     pub(super) watcher: &'a dyn Watcher,
@@ -24,7 +24,7 @@ pub(super) struct Between<'a> {
     pub(super) call: &'static str,
     pub(super) question: &'static str,
     /// Each member's response before the call was sent.
-    pub(super) members: Vec<AskedNode>,
+    pub(super) members: Vec<PolledNode>,
 }
 
 /// The pause before a query.
@@ -57,15 +57,15 @@ enum MemberState {
 }
 
 /// The responses of all members since the call was sent.
-struct MemberAnswers<'a> {
-    members: &'a [AskedNode],
+struct MemberResponses<'a> {
+    members: &'a [PolledNode],
     states: Vec<MemberState>,
     /// When the first response with the new value arrived.
     first: Option<Instant>,
 }
 
-impl<'a> MemberAnswers<'a> {
-    fn of(members: &'a [AskedNode]) -> Self {
+impl<'a> MemberResponses<'a> {
+    fn of(members: &'a [PolledNode]) -> Self {
         Self {
             members,
             states: vec![MemberState::Nothing; members.len()],
@@ -121,7 +121,7 @@ impl Between<'_> {
         let sent = self.flight.was_sent().await;
         let sent = sent.map_err(|reason| format!("{call}: {reason}"))?;
         let deadline = sent + within;
-        let mut answers = MemberAnswers::of(&self.members);
+        let mut answers = MemberResponses::of(&self.members);
         let ask = |member, pause| self.ask(member, pause);
         let all = (0..self.members.len()).map(|member| ask(member, Pause::None));
         let mut asked: FuturesUnordered<_> = all.collect();
@@ -149,9 +149,9 @@ impl Between<'_> {
                 MemberState::Nothing => answers.first.is_none(),
             };
             if tells && answer.received < deadline {
-                let pause = match answer.received < sent + HURRY {
+                let pause = match answer.received < sent + FAST_POLL_WINDOW {
                     true => Pause::Turn,
-                    false => Pause::Time(THEN_EVERY),
+                    false => Pause::Time(SLOW_POLL_INTERVAL),
                 };
                 asked.push(ask(answer.member, pause));
             }
@@ -169,7 +169,7 @@ impl Between<'_> {
         let answer = self
             .watcher
             .answer(self.members[member].node, self.question);
-        let said = tokio::time::timeout(ANSWERS_WITHIN, answer).await;
+        let said = tokio::time::timeout(QUERY_TIMEOUT, answer).await;
         Answer {
             member,
             sent,
@@ -178,7 +178,7 @@ impl Between<'_> {
         }
     }
 
-    fn missed(&self, answers: &MemberAnswers<'_>, after: Duration) -> String {
+    fn missed(&self, answers: &MemberResponses<'_>, after: Duration) -> String {
         let call = self.call;
         let late = answers.names(|state| state != MemberState::Shown);
         match late.is_empty() {
@@ -192,11 +192,13 @@ impl Between<'_> {
                 "{call}: every member applied it less than {} ms after the first",
                 after.as_secs_f64() * 1e3
             ),
-            false => format!("{call}: a member applied it, but {late} did not confirm the old state afterwards"),
+            false => format!(
+                "{call}: a member applied it, but {late} did not confirm the old state afterwards"
+            ),
         }
     }
 
-    fn describe(&self, answers: &MemberAnswers<'_>) -> String {
+    fn describe(&self, answers: &MemberResponses<'_>) -> String {
         let first = answers.first;
         let not_yet = |state| matches!(state, MemberState::Before(sent) if first.is_some_and(|first| sent >= first));
         let silent = answers.names(|state| state == MemberState::Nothing);
@@ -219,8 +221,8 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    fn members(before: &[Option<&str>]) -> Vec<AskedNode> {
-        let member = |(node, before): (usize, &Option<&str>)| AskedNode {
+    fn members(before: &[Option<&str>]) -> Vec<PolledNode> {
+        let member = |(node, before): (usize, &Option<&str>)| PolledNode {
             node: node as u16,
             name: format!("n{}", node + 1),
             before: before.map(str::to_owned),
@@ -240,19 +242,31 @@ mod tests {
     #[test]
     fn only_queries_sent_after_the_first_change_count() {
         let (members, begun) = (members(&[Some("7"), Some("7")]), Instant::now());
-        let mut answers = MemberAnswers::of(&members);
+        let mut answers = MemberResponses::of(&members);
         assert!(!answers.take(&answer(begun, 1, (0, 4), Some("7"))));
         assert!(answers.take(&answer(begun, 0, (1, 3), Some("9"))));
-        assert_eq!(answers.between(Duration::ZERO), None, "the query was sent too early");
+        assert_eq!(
+            answers.between(Duration::ZERO),
+            None,
+            "the query was sent too early"
+        );
         answers.take(&answer(begun, 1, (2, 5), Some("7")));
-        assert_eq!(answers.between(Duration::ZERO), None, "this query was also too early");
+        assert_eq!(
+            answers.between(Duration::ZERO),
+            None,
+            "this query was also too early"
+        );
         answers.take(&answer(begun, 1, (3, 6), Some("7")));
         assert_eq!(answers.between(Duration::ZERO), Some(begun + 3 * MS));
         assert_eq!(answers.between(MS), None);
         answers.take(&answer(begun, 1, (4, 7), Some("7")));
         assert_eq!(answers.between(MS), Some(begun + 3 * MS));
         answers.take(&answer(begun, 1, (5, 8), Some("9")));
-        assert_eq!(answers.between(Duration::ZERO), None, "all members have the new value");
+        assert_eq!(
+            answers.between(Duration::ZERO),
+            None,
+            "all members have the new value"
+        );
         // A late response to an earlier query does not revert the member's state.
         answers.take(&answer(begun, 1, (4, 9), Some("7")));
         assert_eq!(answers.between(Duration::ZERO), None);
@@ -262,7 +276,7 @@ mod tests {
     fn members_without_baseline_or_response_are_ignored() {
         let begun = Instant::now();
         let members = members(&[Some("7"), None, Some("7")]);
-        let mut answers = MemberAnswers::of(&members);
+        let mut answers = MemberResponses::of(&members);
         assert!(!answers.take(&answer(begun, 1, (0, 1), Some("9"))));
         assert!(answers.take(&answer(begun, 0, (0, 2), Some("9"))));
         answers.take(&answer(begun, 1, (3, 4), Some("7")));

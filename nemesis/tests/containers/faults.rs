@@ -139,7 +139,12 @@ pub fn clock() {
             details: Table::from_iter([("offset".to_owned(), "-100s".into())]),
             ..fault(&CLOCK, Target::Leader, hold_ms)
         };
-        let seen = holds(&fixture, wrong(500), until("n2 reports the skewed time", is_behind)).await;
+        let seen = holds(
+            &fixture,
+            wrong(500),
+            until("n2 reports the skewed time", is_behind),
+        )
+        .await;
         assert!(seen.contains("100.000 s behind"), "{seen}");
         until("n2 reports the correct time", || !is_behind()).await;
         let restore = async { fixture.cluster.restore_clocks(1).await.unwrap() };
@@ -171,7 +176,10 @@ pub fn partitions() {
                 cluster.set_link(from, to, LinkRule::Open).await.unwrap();
             };
             let reason = lost(&fixture, fault(name, target, LONG), reopen).await;
-            assert!(reason.contains("links in the wrong state"), "{name}: {reason}");
+            assert!(
+                reason.contains("links in the wrong state"),
+                "{name}: {reason}"
+            );
         }
         fixture.end().await;
     });
@@ -256,7 +264,10 @@ pub fn memory_limit() {
         let fixture = serving(&kind(), 2).await;
         let short = fault(&MEMORY_LIMIT, Target::Leader, LONG);
         let reason = never(&fixture, short).await;
-        assert!(reason.ends_with("did not reach the limit within 5 s"), "{reason}");
+        assert!(
+            reason.ends_with("did not reach the limit within 5 s"),
+            "{reason}"
+        );
         fixture.end().await;
     });
 }

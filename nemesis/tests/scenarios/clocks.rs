@@ -155,7 +155,8 @@ pub fn restored_by_another() {
         let restore = async { fixture.cluster.restore_clocks(1).await.unwrap() };
         let planned = wrong("swing", "5s", Target::Leader, LONG);
         let reason = lost(fixture, planned.clone(), restore).await;
-        let expected = "the fault lost its effect: n2 should read skewed clocks, but uses the host's clocks";
+        let expected =
+            "the fault lost its effect: n2 should read skewed clocks, but uses the host's clocks";
         assert_eq!(reason, expected);
         let end = async {
             fixture.cluster.kill(1).await.unwrap();
@@ -172,7 +173,7 @@ pub fn restored_by_another() {
     });
 }
 
-pub fn of_a_program_that_asks_the_kernel() {
+pub fn bypassed_by_raw_syscalls() {
     play("part_asker", async |fixture| {
         let planned = wrong("offset", "1s", Target::Leader, LONG);
         let reason = never(fixture, planned).await;

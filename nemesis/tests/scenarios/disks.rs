@@ -81,7 +81,8 @@ pub fn full_disk() {
         let effective = records.evidence(FaultStep::Effective);
         assert!(
             effective.starts_with("the disk of n2 was filled with ")
-                && effective.contains("failed with ENOSPC; the disk of n2 is full (status: running"),
+                && effective
+                    .contains("failed with ENOSPC; the disk of n2 is full (status: running"),
             "{effective}"
         );
         let healed = records.evidence(FaultStep::Healed);

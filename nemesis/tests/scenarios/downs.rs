@@ -78,7 +78,8 @@ pub fn restart_undone() {
         };
         let reason = lost(fixture, fault(&RESTART, Target::Leader, LONG), revive).await;
         assert!(
-            reason.starts_with("the fault lost its effect: n2 should be down (status: running (pid "),
+            reason
+                .starts_with("the fault lost its effect: n2 should be down (status: running (pid "),
             "{reason}"
         );
     });

@@ -72,7 +72,9 @@ pub fn slow_cpu() {
         let records = holds(fixture, fault(&SLOW_CPU, Target::All, 700), async {}).await;
         let effective = records.evidence(FaultStep::Effective);
         assert!(
-            effective.starts_with("n1 is limited to 0.02 cores; n2 is limited to 0.02 cores; n1 was throttled"),
+            effective.starts_with(
+                "n1 is limited to 0.02 cores; n2 is limited to 0.02 cores; n1 was throttled"
+            ),
             "{effective}"
         );
         let healed = records.evidence(FaultStep::Healed);
@@ -103,7 +105,8 @@ pub fn slow_cpu_lifted() {
             fixture.cluster.limit_cpu(1, None).await.unwrap();
         };
         let reason = lost(fixture, fault(&SLOW_CPU, Target::Leader, LONG), lift).await;
-        let lost = "the fault lost its effect: n2 should be limited to 0.02 cores, but has no limit";
+        let lost =
+            "the fault lost its effect: n2 should be limited to 0.02 cores, but has no limit";
         assert_eq!(reason, lost);
     });
 }
@@ -137,7 +140,8 @@ pub fn memory_limit_survived() {
         let records = holds(fixture, short, async {}).await;
         let healed = records.evidence(FaultStep::Healed);
         assert!(
-            healed.starts_with("until healed: n2 reached its limit ") && healed.contains("and survived"),
+            healed.starts_with("until healed: n2 reached its limit ")
+                && healed.contains("and survived"),
             "{healed}"
         );
         assert_eq!(pid(fixture, 1), before);
@@ -147,7 +151,10 @@ pub fn memory_limit_survived() {
 pub fn memory_limit_idle() {
     play("part_idle", async |fixture| {
         let reason = never(fixture, fault(&MEMORY_LIMIT, Target::Leader, LONG)).await;
-        assert!(reason.ends_with("did not reach the limit within 5 s"), "{reason}");
+        assert!(
+            reason.ends_with("did not reach the limit within 5 s"),
+            "{reason}"
+        );
     });
 }
 

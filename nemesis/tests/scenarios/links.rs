@@ -127,7 +127,10 @@ pub fn stays_cut() {
         );
         assert!(!report.faults[0].effective && !report.faults[0].healed);
         let reason = records.evidence(FaultStep::HealFailed);
-        assert!(reason.ends_with("; links still in the wrong state: n3→n2"), "{reason}");
+        assert!(
+            reason.ends_with("; links still in the wrong state: n3→n2"),
+            "{reason}"
+        );
         fixture.cluster.heal_links().await.unwrap();
         assert!(fixture.cluster.probe_matrix().await.unwrap().is_all_open());
     });

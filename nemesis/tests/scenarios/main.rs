@@ -27,54 +27,33 @@ use self::stage::{Needs, Scenario};
 const ANYWHERE: &[Scenario] = &[
     ("kill_takes_effect", processes::kill_takes_effect),
     ("detects_kill_of_dead_node", processes::kill_of_the_dead),
-    (
-        "detects_kill_undone_externally",
-        processes::kill_undone,
-    ),
+    ("detects_kill_undone_externally", processes::kill_undone),
     (
         "detects_killed_node_that_never_serves_again",
         processes::kill_not_healed,
     ),
     ("pause_takes_effect", processes::pause_takes_effect),
     ("detects_pause_of_dead_node", processes::pause_of_the_dead),
-    (
-        "detects_pause_undone_externally",
-        processes::pause_undone,
-    ),
+    ("detects_pause_undone_externally", processes::pause_undone),
     (
         "detects_briefly_interrupted_pause",
         processes::pause_interrupted,
     ),
     ("pause_loop_takes_effect", pause_loop::takes_effect),
-    (
-        "detects_exit_during_pause_loop",
-        pause_loop::of_a_node_that_ends,
-    ),
+    ("detects_exit_during_pause_loop", pause_loop::node_exits),
     ("restart_takes_effect", downs::restart_takes_effect),
     ("a_whole_cluster_is_taken_down", downs::whole_cluster),
-    (
-        "detects_restart_of_dead_node",
-        downs::restart_of_the_dead,
-    ),
+    ("detects_restart_of_dead_node", downs::restart_of_the_dead),
     ("detects_restart_undone_externally", downs::restart_undone),
     ("crash_loop_takes_effect", downs::crash_loop_takes_effect),
     (
         "detects_crash_loop_of_dead_node",
         downs::crash_loop_of_the_dead,
     ),
-    (
-        "detects_interrupted_crash_loop",
-        downs::crash_loop_broken,
-    ),
-    (
-        "detects_limits_without_cgroups",
-        limits::without_groups,
-    ),
+    ("detects_interrupted_crash_loop", downs::crash_loop_broken),
+    ("detects_limits_without_cgroups", limits::without_groups),
     ("full_disk_takes_effect", disks::full_disk),
-    (
-        "full_disk_restarts_node_that_exited",
-        disks::full_disk_ends,
-    ),
+    ("full_disk_restarts_node_that_exited", disks::full_disk_ends),
     (
         "detects_full_disk_emptied_externally",
         disks::full_disk_emptied,
@@ -83,10 +62,7 @@ const ANYWHERE: &[Scenario] = &[
     ("detects_full_disk_without_files", disks::no_file),
     ("partitions_take_effect", links::all_take_effect),
     ("detects_reopened_partition_one", links::one_reopened),
-    (
-        "detects_reopened_partition_halves",
-        links::halves_reopened,
-    ),
+    ("detects_reopened_partition_halves", links::halves_reopened),
     (
         "detects_reopened_partition_majority_ring",
         links::ring_reopened,
@@ -97,18 +73,12 @@ const ANYWHERE: &[Scenario] = &[
     ),
     ("detects_partition_that_does_not_heal", links::stays_cut),
     ("a_partition_on_loopback_is_ineffective", links::on_loopback),
-    (
-        "detects_network_fault_without_switch",
-        network::no_switch,
-    ),
+    ("detects_network_fault_without_switch", network::no_switch),
     (
         "stop_during_leader_lookup_hits_no_node",
         stopping::stop_while_aiming,
     ),
-    (
-        "stop_heals_active_fault_immediately",
-        stopping::stop_heals,
-    ),
+    ("stop_heals_active_fault_immediately", stopping::stop_heals),
     ("with_no_leader_nothing_is_hit", stopping::no_leader),
     ("a_follower_is_never_the_leader", stopping::follower),
 ];
@@ -141,20 +111,14 @@ const AS_ROOT: &[Scenario] = &[
 const WITH_FUSE: &[Scenario] = &[
     ("disk_error_takes_effect", failing_disks::errors),
     ("disk_error_may_be_survived", failing_disks::survived),
-    (
-        "no_space_error_rejects_fallocate",
-        failing_disks::reserved,
-    ),
+    ("no_space_error_rejects_fallocate", failing_disks::reserved),
     (
         "restarts_node_that_stops_serving_after_disk_error",
         failing_disks::silence,
     ),
     ("disk_slow_takes_effect", failing_disks::slow),
     ("bit_flip_takes_effect", failing_disks::flipped_bit),
-    (
-        "detects_disk_error_that_never_occurs",
-        failing_disks::unmet,
-    ),
+    ("detects_disk_error_that_never_occurs", failing_disks::unmet),
     (
         "detects_disk_error_cleared_externally",
         failing_disks::mended,
@@ -175,7 +139,7 @@ const ON_X86_64: &[Scenario] = &[
     ),
     (
         "detects_clock_that_is_never_read",
-        clocks::of_a_program_that_asks_the_kernel,
+        clocks::bypassed_by_raw_syscalls,
     ),
 ];
 
@@ -186,15 +150,9 @@ const WITH_TUN: &[Scenario] = &[
         network::shapes,
     ),
     ("network_hold_takes_effect", network::hold),
-    (
-        "detects_delay_lifted_externally",
-        network::delay_lifted,
-    ),
+    ("detects_delay_lifted_externally", network::delay_lifted),
     ("detects_loss_lifted_externally", network::loss_lifted),
-    (
-        "detects_hold_released_externally",
-        network::hold_lifted,
-    ),
+    ("detects_hold_released_externally", network::hold_lifted),
     ("detects_port_without_traffic", network::port),
     ("network_faults_withhold_single_responses", network::answers),
 ];

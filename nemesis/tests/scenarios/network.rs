@@ -146,7 +146,10 @@ pub fn port() {
             planned(&NETWORK_DEGRADED, Target::Leader, 100, &fields)
         };
         let reason = never(fixture, of("raft")).await;
-        assert_eq!(reason, "the store has no port `raft`; available ports: grpc");
+        assert_eq!(
+            reason,
+            "the store has no port `raft`; available ports: grpc"
+        );
         let reason = never(fixture, of("grpc")).await;
         let unused = "for 5 s, no packet was sent on port `grpc` over these links";
         assert!(reason.ends_with(unused), "{reason}");
@@ -210,11 +213,14 @@ pub fn answers() {
             assert!(healed.ends_with(delivered), "{healed}");
         }
         let release = async {
-            let released = fixture.cluster.withhold_answers(1, None).await;
+            let released = fixture.cluster.withhold_responses(1, None).await;
             released.unwrap();
         };
         let reason = lost(fixture, of(&NETWORK_HOLD, "Register", LONG, ""), release).await;
-        assert!(reason.ends_with("but the proxy no longer withholds any"), "{reason}");
+        assert!(
+            reason.ends_with("but the proxy no longer withholds any"),
+            "{reason}"
+        );
         let reason = never(fixture, of(&NETWORK_HOLD, "Vote", LONG, "")).await;
         let none = "for 10 s, no node responded to /store.Raft/Vote on these links";
         assert!(reason.ends_with(none), "{reason}");

@@ -27,7 +27,7 @@ pub fn takes_effect() {
     });
 }
 
-pub fn of_a_node_that_ends() {
+pub fn node_exits() {
     play(2, async |fixture| {
         let before = pid(fixture, 1);
         let end = async { kill(Pid::from_raw(before as i32), Signal::SIGKILL).unwrap() };

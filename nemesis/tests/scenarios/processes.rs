@@ -19,10 +19,7 @@ pub fn kill_takes_effect() {
         let before = pid(fixture, 1);
         let records = holds(fixture, fault(&KILL, Target::Leader, 500), async {}).await;
         assert_eq!(records.nodes(), [1]);
-        assert_eq!(
-            records.evidence(FaultStep::Armed),
-            "target: the leader, n2"
-        );
+        assert_eq!(records.evidence(FaultStep::Armed), "target: the leader, n2");
         let effective =
             format!("n2 was running (pid {before}) and was killed with SIGKILL; n2 is down");
         assert_eq!(records.evidence(FaultStep::Effective), effective);
@@ -56,7 +53,8 @@ pub fn kill_undone() {
         };
         let reason = lost(fixture, fault(&KILL, Target::Leader, LONG), revive).await;
         assert!(
-            reason.starts_with("the fault lost its effect: n2 should be down (status: running (pid "),
+            reason
+                .starts_with("the fault lost its effect: n2 should be down (status: running (pid "),
             "{reason}"
         );
     });

@@ -80,7 +80,10 @@ impl Node {
         self.inbox.try_send(input).is_ok()
     }
 
-    async fn ask<T>(&self, input: impl FnOnce(Responder<T>) -> Input) -> Result<T, RequestRejection> {
+    async fn ask<T>(
+        &self,
+        input: impl FnOnce(Responder<T>) -> Input,
+    ) -> Result<T, RequestRejection> {
         let (answer, waiter) = oneshot::channel();
         match self.inbox.try_send(input(answer)) {
             Ok(()) => waiter.await.unwrap_or(Err(RequestRejection::Closed)),

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use super::RequestRejection;
-use super::handle::{Responder, Applied, KeysApplied};
+use super::handle::{Applied, KeysApplied, Responder};
 use crate::wire::Reply;
 
 /// A caller that gets a response once its entry is applied.

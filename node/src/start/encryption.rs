@@ -126,7 +126,9 @@ async fn ask(own: u64, members: &Peers, newcomer: bool) -> RegistryResponse {
             asked.spawn(query_member(own, peer.address.clone()));
         }
         let mut known = RegistryResponse::NoLeader;
-        while let Ok(Some(answer)) = tokio::time::timeout(REGISTRY_QUERY_TIMEOUT, asked.join_next()).await {
+        while let Ok(Some(answer)) =
+            tokio::time::timeout(REGISTRY_QUERY_TIMEOUT, asked.join_next()).await
+        {
             match answer.unwrap_or(RegistryResponse::NoLeader) {
                 RegistryResponse::NoLeader => {}
                 answered => {
@@ -170,7 +172,11 @@ async fn query_member(own: u64, address: String) -> RegistryResponse {
 }
 
 /// Refuses to start in the cases that only seeded bugs reject.
-fn seeded_startup_checks(log: &RaftLog, inputs: &GuardInputs<'_>, dir: &Path) -> Result<(), StartError> {
+fn seeded_startup_checks(
+    log: &RaftLog,
+    inputs: &GuardInputs<'_>,
+    dir: &Path,
+) -> Result<(), StartError> {
     let refuse = |text: &str| {
         Err(StartError::Usage(format!(
             "encryption startup guard: {text}"

@@ -238,7 +238,11 @@ async fn serve(
 }
 
 /// Waits until a group's engine stops, which terminates the node.
-async fn wait_for_engine_exit(group: u64, ended: EngineExit, dir: PathBuf) -> Result<(), StartError> {
+async fn wait_for_engine_exit(
+    group: u64,
+    ended: EngineExit,
+    dir: PathBuf,
+) -> Result<(), StartError> {
     let reason = match ended.await {
         Ok(Ok(())) => "closed".to_owned(),
         Ok(Err(error)) => {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
-use keyquake_results::{RunFolder, Runs};
+use keyquake_results::{RunDir, Runs};
 
 use super::files::ResultsDir;
 
@@ -24,7 +24,7 @@ pub struct ActiveRun {
 /// Returns the runs in progress, newest first.
 pub fn read<'a>(
     results: &ResultsDir,
-    without_verdict: impl Iterator<Item = &'a RunFolder>,
+    without_verdict: impl Iterator<Item = &'a RunDir>,
 ) -> Vec<ActiveRun> {
     let mut all: Vec<ActiveRun> = without_verdict
         .filter_map(|run| active_run(results, run, None))
@@ -43,11 +43,7 @@ pub fn read<'a>(
     all
 }
 
-fn active_run(
-    results: &ResultsDir,
-    run: &RunFolder,
-    command: Option<&str>,
-) -> Option<ActiveRun> {
+fn active_run(results: &ResultsDir, run: &RunDir, command: Option<&str>) -> Option<ActiveRun> {
     let is_recent = |path: &Path| {
         let changed = fs::metadata(path).and_then(|data| data.modified());
         let age = changed.map(|changed| SystemTime::now().duration_since(changed));

@@ -33,7 +33,11 @@ pub fn write(site: &Arc<Site>, folder: &Path) -> anyhow::Result<PathBuf> {
         let written = written.and_then(|()| copy_files(site, run, folder));
         let facts = written.and_then(|()| Ok(facts(&site.open_run(run)?)));
         let facts = facts.unwrap_or_else(|error| {
-            eprintln!("warning: failed to export the page of run {}: {}", run.id(), with_causes(&error));
+            eprintln!(
+                "warning: failed to export the page of run {}: {}",
+                run.id(),
+                with_causes(&error)
+            );
             Vec::new()
         });
         (run.id(), facts)

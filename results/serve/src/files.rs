@@ -7,7 +7,7 @@ use std::os::fd::AsFd;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, anyhow, ensure};
-use keyquake_results::RunFolder;
+use keyquake_results::RunDir;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat, openat2};
 use nix::sys::stat::Mode;
@@ -49,7 +49,11 @@ impl ResultsDir {
             Ok(ResultsDir { path, open })
         };
         let folder = open().with_context(|| format!("failed to open {}", path.display()))?;
-        ensure!(folder.path.is_dir(), "{} is not a directory", path.display());
+        ensure!(
+            folder.path.is_dir(),
+            "{} is not a directory",
+            path.display()
+        );
         Ok(folder)
     }
 
@@ -66,7 +70,10 @@ impl ResultsDir {
         let first = path.iter().next().and_then(|first| first.to_str());
         let is_shown = first.is_some_and(|first| SHOWN.contains(&first));
         if !is_shown || !is_plain || !is_name {
-            return Err(anyhow!("{} is not among the files that are served", path.display()));
+            return Err(anyhow!(
+                "{} is not among the files that are served",
+                path.display()
+            ));
         }
         let how = OpenHow::new()
             .flags(READ_ONLY)
@@ -90,7 +97,7 @@ impl ResultsDir {
 
     /// Fails if the run directory, or a file that pages read, is a symbolic link to a location outside the results
     /// directory.
-    pub fn check(&self, run: &RunFolder) -> anyhow::Result<()> {
+    pub fn check(&self, run: &RunDir) -> anyhow::Result<()> {
         self.check_link(run.path())?;
         for folder in READ {
             let folder = run.path().join(folder);
@@ -169,6 +176,9 @@ mod tests {
         let run = |id: &str| Runs::at(folder.path()).find(id).unwrap();
         assert!(folder.check(&run("a")).is_ok());
         let error = folder.check(&run("b")).unwrap_err().to_string();
-        assert!(error.contains("n1.log is a link to a location outside"), "{error}");
+        assert!(
+            error.contains("n1.log is a link to a location outside"),
+            "{error}"
+        );
     }
 }

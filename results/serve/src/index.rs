@@ -8,7 +8,7 @@ use std::time::SystemTime;
 
 use keyquake_campaigns::findings::store::FOLDER;
 use keyquake_judge::{Judgement, Verdict};
-use keyquake_results::{RunFolder, RunInfo, Runs};
+use keyquake_results::{RunDir, RunInfo, Runs};
 use keyquake_runner::with_causes;
 use keyquake_trials::TrialRecord;
 use keyquake_trials::ledger::Ledger;
@@ -21,7 +21,7 @@ use super::files::ResultsDir;
 
 /// The data of a run that lists, filters and findings need.
 pub struct IndexedRun {
-    pub folder: RunFolder,
+    pub folder: RunDir,
     pub verdict: Option<Verdict>,
     /// `None` if `run.json` can't be read.
     pub info: Option<RunInfo>,
@@ -99,7 +99,10 @@ impl RunIndex {
             results,
             runs: BTreeMap::new(),
             recorded: recorded.unwrap_or_else(|error| {
-                eprintln!("warning: {}; reading each run individually instead", with_causes(&error));
+                eprintln!(
+                    "warning: {}; reading each run individually instead",
+                    with_causes(&error)
+                );
                 BTreeMap::new()
             }),
         }
@@ -122,7 +125,7 @@ impl RunIndex {
     pub fn refresh(&mut self) -> anyhow::Result<bool> {
         let folders = Runs::at(self.results.path()).folders()?;
         let versions = folders.into_par_iter().map(|run| (version(&run), run));
-        let mut changed: Vec<(Version, RunFolder)> = versions.collect();
+        let mut changed: Vec<(Version, RunDir)> = versions.collect();
         let all: BTreeSet<String> = changed.iter().map(|(_, run)| run.id().to_owned()).collect();
         let before = self.runs.len();
         self.runs.retain(|id, _| all.contains(id));
@@ -178,7 +181,7 @@ impl RunIndex {
             });
     }
 
-    fn read(&self, folder: RunFolder) -> IndexedRun {
+    fn read(&self, folder: RunDir) -> IndexedRun {
         let mut problem = None;
         let mut note = |error: anyhow::Error| {
             problem.get_or_insert(with_causes(&error));
@@ -230,7 +233,7 @@ impl RunIndex {
 /// The value of the verdict facet for a run that has not been checked.
 const NO_VERDICT: &str = "no verdict";
 
-fn version(run: &RunFolder) -> Version {
+fn version(run: &RunDir) -> Version {
     [
         changed(run.path()),
         changed(&run.run_json()),

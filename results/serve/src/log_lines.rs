@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 
 use keyquake_findings::shortened;
-use keyquake_results::RunFolder;
+use keyquake_results::RunDir;
 
 /// The maximum number of lines per node.
 const LINES: usize = 12;
@@ -21,7 +21,7 @@ pub struct NodeLines {
 }
 
 /// Returns the lines closest to the given time, grouped by node.
-pub fn around(run: &RunFolder, moment_ns: u64) -> Vec<NodeLines> {
+pub fn around(run: &RunDir, moment_ns: u64) -> Vec<NodeLines> {
     let files = std::fs::read_dir(run.logs())
         .into_iter()
         .flatten()

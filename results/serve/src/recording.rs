@@ -6,7 +6,7 @@ use elle_rs::history::file::Reader;
 use keyquake_check::object_histories;
 use keyquake_judge::{Finding, Judgement};
 use keyquake_plan::Plan;
-use keyquake_results::{Collected, Completion, RunFolder};
+use keyquake_results::{Collected, Completion, RunDir};
 
 /// The maximum number of distinct error messages kept. A store may put a unique number in each message.
 const ERRORS: usize = 100;
@@ -29,7 +29,7 @@ pub struct Recording {
 
 impl Recording {
     /// Loads a run. Unreadable parts are skipped, and their errors are recorded in the result.
-    pub fn read(run: &RunFolder, judgement: Option<&Judgement>) -> Recording {
+    pub fn read(run: &RunDir, judgement: Option<&Judgement>) -> Recording {
         let mut all = Recording::default();
         if run.has_data() {
             all.read_histories(run, judgement);
@@ -51,7 +51,7 @@ impl Recording {
         Some(ending.map_or(operation.began_ns, |ending| ending.time_ns))
     }
 
-    fn read_histories(&mut self, run: &RunFolder, judgement: Option<&Judgement>) {
+    fn read_histories(&mut self, run: &RunDir, judgement: Option<&Judgement>) {
         let mut report_error = |error: &dyn ToString| self.problems.push(error.to_string());
         let reader = Reader::open(&run.history()).inspect_err(|error| report_error(error));
         let events = (reader.into_iter().flatten())

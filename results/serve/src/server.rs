@@ -89,14 +89,19 @@ async fn handle(
         return error_response(StatusCode::FORBIDDEN, why);
     }
     if ![Method::GET, Method::HEAD].contains(&method) {
-        let page = error_response(StatusCode::METHOD_NOT_ALLOWED, "Only GET and HEAD requests are supported.");
+        let page = error_response(
+            StatusCode::METHOD_NOT_ALLOWED,
+            "Only GET and HEAD requests are supported.",
+        );
         return ([(ALLOW, "GET, HEAD")], page).into_response();
     }
     let failed = |why: &str| error_response(StatusCode::INTERNAL_SERVER_ERROR, why);
     match tokio::task::spawn_blocking(move || respond(&site, &uri)).await {
         Ok(Ok(response)) => response,
         Ok(Err(error)) => failed(&with_causes(&error)),
-        Err(_) => failed("Failed to render this page. See the server's terminal output for details."),
+        Err(_) => {
+            failed("Failed to render this page. See the server's terminal output for details.")
+        }
     }
 }
 

@@ -84,7 +84,8 @@ impl Site {
             let site = self.clone();
             thread::spawn(move || site.read());
         }
-        let waited = (self.changed).wait_timeout_while(state, REFRESH_TIMEOUT, |state| state.is_reading);
+        let waited =
+            (self.changed).wait_timeout_while(state, REFRESH_TIMEOUT, |state| state.is_reading);
         let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         let read_at = state.read_at?;
         Some((state.overview.clone(), read_at.elapsed() > OLD))

@@ -6,7 +6,7 @@ use std::io;
 use std::path::PathBuf;
 
 use super::files::write_atomically;
-use super::{RunFolder, StoreError};
+use super::{RunDir, StoreError};
 
 const CERTIFICATE: &str = "json";
 const REASON: &str = "txt";
@@ -19,7 +19,7 @@ pub struct StoredCertificate {
     pub file: Result<PathBuf, String>,
 }
 
-impl RunFolder {
+impl RunDir {
     fn certificates(&self) -> PathBuf {
         self.path().join("certificates")
     }

@@ -12,7 +12,7 @@ pub fn repeat_command(plan: &Path, more: &str) -> String {
     // An absolute path makes the command work from any directory.
     let plan = std::path::absolute(plan).unwrap_or_else(|_| plan.to_path_buf());
     let space = if more.is_empty() { "" } else { " " };
-    format!("{BEGINNING}{}{space}{more}", shell_word(plan.as_os_str()))
+    format!("{BEGINNING}{}{space}{more}", shell_quote(plan.as_os_str()))
 }
 
 /// Replaces the plan's path in a stored command with its current path. A command of any other form is returned
@@ -27,7 +27,7 @@ pub(super) fn moved(command: &str, id: &str, plan: &Path) -> String {
 }
 
 /// Quotes an argument for a shell.
-pub fn shell_word(word: &OsStr) -> String {
+pub fn shell_quote(word: &OsStr) -> String {
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"_-./,:=@%+".contains(byte);
     match word.to_str() {
         Some(text) if !text.is_empty() && text.bytes().all(|byte| is_plain(&byte)) => {
@@ -64,7 +64,7 @@ mod tests {
             b"no \xff text, a1",
         ];
         for word in words {
-            let quoted = shell_word(OsStr::from_bytes(word));
+            let quoted = shell_quote(OsStr::from_bytes(word));
             assert!(!quoted.contains(char::is_control), "{quoted:?}");
             let script = format!("printf %s {quoted}");
             let shell = std::process::Command::new("bash")

@@ -23,7 +23,7 @@ pub enum StoreError {
     NoRuns { root: PathBuf },
     /// The path exists but does not contain a run.
     #[error("{} is not a run directory: it has neither run.json nor history.kqh", path.display())]
-    NotARunFolder { path: PathBuf },
+    NotARunDir { path: PathBuf },
     /// The file was written by a newer version of keyquake.
     #[error(
         "{} has format {found}, but this version of keyquake supports formats up to {known}; use the version that \

@@ -66,7 +66,7 @@ pub fn digest_file(path: &Path) -> Result<String, StoreError> {
 /// Adds an already known digest to the cache of [`digest_file`].
 ///
 /// Fails if the file cannot be read.
-pub fn know_digest(path: &Path, digest: &str) -> Result<(), StoreError> {
+pub fn cache_digest(path: &Path, digest: &str) -> Result<(), StoreError> {
     let version = File::open(path).and_then(|file| version(&file));
     let version = version.map_err(StoreError::io("read", path))?;
     let mut known = DIGESTS.lock().unwrap_or_else(PoisonError::into_inner);

@@ -4,13 +4,13 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::{RunFolder, StoreError};
+use super::{RunDir, StoreError};
 
 /// The maximum number of runs that an error lists.
 const NAMED: usize = 5;
 
 /// Returns every run directory under `root`, newest first.
-pub fn folders(root: &Path) -> Result<Vec<RunFolder>, StoreError> {
+pub fn folders(root: &Path) -> Result<Vec<RunDir>, StoreError> {
     let entries = match fs::read_dir(root) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -21,17 +21,17 @@ pub fn folders(root: &Path) -> Result<Vec<RunFolder>, StoreError> {
         let path = entry
             .map_err(StoreError::io("read the results directory", root))?
             .path();
-        found.extend(RunFolder::open(&path));
+        found.extend(RunDir::open(&path));
     }
-    found.sort_unstable_by(|a: &RunFolder, b| b.id().cmp(a.id()));
+    found.sort_unstable_by(|a: &RunDir, b| b.id().cmp(a.id()));
     Ok(found)
 }
 
-pub fn find(root: &Path, name: &str) -> Result<RunFolder, StoreError> {
+pub fn find(root: &Path, name: &str) -> Result<RunDir, StoreError> {
     // Try the exact ID first, which avoids listing a directory that may contain thousands of runs.
     if !name.is_empty()
         && is_plain(name)
-        && let Some(folder) = RunFolder::open(&root.join(name))
+        && let Some(folder) = RunDir::open(&root.join(name))
     {
         return Ok(folder);
     }
@@ -41,7 +41,7 @@ pub fn find(root: &Path, name: &str) -> Result<RunFolder, StoreError> {
             root: root.to_path_buf(),
         });
     }
-    let mut matches: Vec<RunFolder> = all
+    let mut matches: Vec<RunDir> = all
         .iter()
         .filter(|run| !name.is_empty() && run.id().starts_with(name))
         .cloned()
@@ -58,7 +58,7 @@ pub fn find(root: &Path, name: &str) -> Result<RunFolder, StoreError> {
 
 /// Interprets `name` as the path of a run directory or of a file in one. Returns an error if the path is something
 /// else, and `None` if it does not exist.
-fn by_path(name: &str) -> Option<Result<RunFolder, StoreError>> {
+fn by_path(name: &str) -> Option<Result<RunDir, StoreError>> {
     let path = Path::new(name);
     if name.is_empty() || !path.exists() {
         return None;
@@ -72,17 +72,17 @@ fn by_path(name: &str) -> Option<Result<RunFolder, StoreError>> {
     };
     Some(
         folder
-            .and_then(RunFolder::open)
-            .ok_or_else(|| StoreError::NotARunFolder {
+            .and_then(RunDir::open)
+            .ok_or_else(|| StoreError::NotARunDir {
                 path: path.to_path_buf(),
             }),
     )
 }
 
-fn not_found(root: &Path, name: &str, all: &[RunFolder]) -> StoreError {
+fn not_found(root: &Path, name: &str, all: &[RunDir]) -> StoreError {
     // The name refers to a directory under the root that is not a run.
     if !name.is_empty() && is_plain(name) && root.join(name).is_dir() {
-        return StoreError::NotARunFolder {
+        return StoreError::NotARunDir {
             path: root.join(name),
         };
     }

@@ -22,7 +22,7 @@ pub const VERDICT_FORMAT: u32 = 1;
 pub const DATA: [&str; 5] = ["nodes", "evidence", "logs", "histories", "certificates"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RunFolder {
+pub struct RunDir {
     path: PathBuf,
     id: String,
 }
@@ -83,16 +83,16 @@ struct FormatHead {
 }
 
 /// All files are written atomically.
-impl RunFolder {
+impl RunDir {
     pub(super) fn new(path: PathBuf, id: String) -> Self {
-        RunFolder { path, id }
+        RunDir { path, id }
     }
 
     /// Opens the directory at `path`, or returns `None` if it is not a run directory.
     pub(super) fn open(path: &Path) -> Option<Self> {
         let id = path.file_name()?.to_str()?.to_owned();
         let is_run = path.join("run.json").is_file() || path.join("history.kqh").is_file();
-        is_run.then(|| RunFolder {
+        is_run.then(|| RunDir {
             path: path.to_path_buf(),
             id,
         })

@@ -18,11 +18,11 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 
 pub use certificates::StoredCertificate;
-pub use command::{repeat_command, shell_word};
+pub use command::{repeat_command, shell_quote};
 pub use disk_steps::{DISK_STEPS_FORMAT, DiskSteps, RecordedStep};
 pub use error::StoreError;
-pub use files::{digest, digest_file, know_digest};
-pub use folder::{DATA, ListedRun, RunFolder, VERDICT_FORMAT};
+pub use files::{cache_digest, digest, digest_file};
+pub use folder::{DATA, ListedRun, RunDir, VERDICT_FORMAT};
 pub use usage::RunInUse;
 
 /// The runs stored under one root directory, by default `results/runs`.
@@ -50,7 +50,7 @@ impl Runs {
         seed: u64,
         now: Timestamp,
         mark: Option<&str>,
-    ) -> Result<RunFolder, StoreError> {
+    ) -> Result<RunDir, StoreError> {
         fs::create_dir_all(&self.root)
             .map_err(StoreError::io("create the results directory", &self.root))?;
         let base = id::of(seed, now, mark);
@@ -63,7 +63,7 @@ impl Runs {
             };
             let path = self.root.join(&id);
             match fs::create_dir(&path) {
-                Ok(()) => return RunFolder::new(path, id).with_subdirs(),
+                Ok(()) => return RunDir::new(path, id).with_subdirs(),
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => continue,
                 Err(error) => return Err(StoreError::io("create the run directory", &path)(error)),
             }
@@ -75,25 +75,25 @@ impl Runs {
     }
 
     /// Moves the run at this path into the store, and updates the repeat command in its files. See
-    /// [`RunFolder::move_into`].
-    pub fn take(&self, run: &Path) -> Result<RunFolder, StoreError> {
+    /// [`RunDir::move_into`].
+    pub fn take(&self, run: &Path) -> Result<RunDir, StoreError> {
         let id = run.file_name().unwrap_or_default().to_string_lossy();
-        RunFolder::new(run.to_owned(), id.into_owned()).move_into(&self.root)
+        RunDir::new(run.to_owned(), id.into_owned()).move_into(&self.root)
     }
 
     /// Finds a run by its ID, a unique prefix of its ID, the path of its directory, or `latest`.
-    pub fn find(&self, name: &str) -> Result<RunFolder, StoreError> {
+    pub fn find(&self, name: &str) -> Result<RunDir, StoreError> {
         find::find(&self.root, name)
     }
 
     /// Returns the directories of all runs, newest first.
-    pub fn folders(&self) -> Result<Vec<RunFolder>, StoreError> {
+    pub fn folders(&self) -> Result<Vec<RunDir>, StoreError> {
         find::folders(&self.root)
     }
 
     /// Lists all runs, newest first. This reads each run's `run.json` and verdict, but never a history. A root that
     /// does not exist yet is treated as empty.
     pub fn list(&self) -> Result<Vec<ListedRun>, StoreError> {
-        Ok(self.folders()?.iter().map(RunFolder::listed).collect())
+        Ok(self.folders()?.iter().map(RunDir::listed).collect())
     }
 }

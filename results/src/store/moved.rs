@@ -7,20 +7,20 @@ use std::path::Path;
 use maud::html;
 
 use super::files::write_atomically;
-use super::{RunFolder, StoreError, command};
+use super::{RunDir, StoreError, command};
 use crate::report::junit_of_run;
 
-impl RunFolder {
+impl RunDir {
     /// Moves the run into this directory, which must be on the same file system and may contain other runs.
-    pub fn move_into(&self, folder: &Path) -> Result<RunFolder, StoreError> {
-        let moved = RunFolder::new(folder.join(self.id()), self.id().to_owned());
+    pub fn move_into(&self, folder: &Path) -> Result<RunDir, StoreError> {
+        let moved = RunDir::new(folder.join(self.id()), self.id().to_owned());
         // Move the run even if the disk is too full to rewrite its files. `read_run` corrects the command anyway.
         let _ = self.write_command_for(&moved);
         fs::rename(self.path(), moved.path()).map_err(StoreError::io("move", self.path()))?;
         Ok(moved)
     }
 
-    fn write_command_for(&self, moved: &RunFolder) -> Result<(), StoreError> {
+    fn write_command_for(&self, moved: &RunDir) -> Result<(), StoreError> {
         let mut run = self.stored_run()?;
         let old = run.command.clone();
         run.command = command::moved(&old, &run.id, &moved.plan());

@@ -7,14 +7,14 @@ use std::path::PathBuf;
 
 use elle_rs::history::file::MAGIC;
 
-use super::{RunFolder, StoreError};
+use super::{RunDir, StoreError};
 
 /// A lock that marks a run as in progress until it is dropped or its process exits.
 pub struct RunInUse {
     _folder: Option<File>,
 }
 
-impl RunFolder {
+impl RunDir {
     /// Returns the disk usage of the run in bytes, skipping unreadable files.
     pub fn disk_bytes(&self) -> u64 {
         let mut bytes = 0;

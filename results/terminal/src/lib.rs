@@ -152,7 +152,7 @@ fn may_have_controls(mut text: &[u8]) -> bool {
 
 /// Ignores SIGHUP and SIGXFSZ, so that a closed terminal or a file size limit causes a write error that can be
 /// reported. Child processes do not inherit this.
-pub fn outlive_terminal() -> nix::Result<()> {
+pub fn ignore_write_signals() -> nix::Result<()> {
     extern "C" fn ignore(_: nix::libc::c_int) {}
     // Use an empty handler, because SIG_IGN would be inherited across `exec`.
     let action = SigAction::new(
@@ -212,7 +212,8 @@ mod tests {
     fn escaping_preserves_json() {
         let text = "a \u{9d}0;title\u{7}";
         let json = serde_json::to_string(text).expect("JSON");
-        let read: String = serde_json::from_str(&visible(&json)).expect("the escaped text is valid JSON");
+        let read: String =
+            serde_json::from_str(&visible(&json)).expect("the escaped text is valid JSON");
         assert_eq!(read, text);
     }
 }

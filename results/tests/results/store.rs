@@ -6,7 +6,7 @@ use std::path::Path;
 
 use jiff::{SignedDuration, Timestamp};
 use keyquake_judge::{Location, Verdict};
-use keyquake_results::{Report, RunFolder, Runs, StoreError, digest_file, repeat_command};
+use keyquake_results::{Report, RunDir, Runs, StoreError, digest_file, repeat_command};
 
 fn moment() -> Timestamp {
     Timestamp::from_millisecond(1_795_535_315_481).expect("a timestamp in 2026")
@@ -19,7 +19,7 @@ fn store() -> (tempfile::TempDir, Runs) {
 }
 
 /// Creates a run with its `run.json`, started `seconds` after the base time.
-fn begun(runs: &Runs, seed: u64, seconds: i64) -> RunFolder {
+fn begun(runs: &Runs, seed: u64, seconds: i64) -> RunDir {
     let folder = runs
         .create(seed, moment() + SignedDuration::from_secs(seconds), None)
         .expect("a new run");
@@ -125,7 +125,9 @@ fn rejects_newer_file_formats() {
             "{said}"
         );
     }
-    let listed = runs.list().expect("listing succeeds despite the newer format");
+    let listed = runs
+        .list()
+        .expect("listing succeeds despite the newer format");
     assert!(
         listed[0]
             .trouble

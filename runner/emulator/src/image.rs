@@ -13,8 +13,8 @@ use sha2::{Digest, Sha256};
 use super::kernel::{Kernel, read_module};
 use super::qemu;
 
-const FOLDERS: [&str; 7] = ["dev", "modules", "proc", "run", "sys", "tmp", "cluster"];
-const FOLDER: u32 = 0o040_755;
+const DIRECTORIES: [&str; 7] = ["dev", "modules", "proc", "run", "sys", "tmp", "cluster"];
+const DIRECTORY_MODE: u32 = 0o040_755;
 const FILE: u32 = 0o100_755;
 
 /// The contents of the VM's file system.
@@ -84,13 +84,13 @@ impl Image {
         let write = || -> anyhow::Result<()> {
             let file = io::BufWriter::new(File::create(path)?);
             let mut archive = Archive { file, entries: 0 };
-            let mut folders: BTreeSet<PathBuf> = FOLDERS.iter().map(PathBuf::from).collect();
+            let mut folders: BTreeSet<PathBuf> = DIRECTORIES.iter().map(PathBuf::from).collect();
             for path in self.files.keys() {
                 let parents = path.ancestors().skip(1).map(relative);
                 folders.extend(parents.filter(|path| path.parent().is_some()));
             }
             for folder in &folders {
-                archive.add(folder, FOLDER, &mut io::empty(), 0)?;
+                archive.add(folder, DIRECTORY_MODE, &mut io::empty(), 0)?;
             }
             for (inside, path) in &self.files {
                 let file = File::open(path);
@@ -148,7 +148,11 @@ pub fn libraries_of(program: &Path) -> anyhow::Result<Vec<PathBuf>> {
         let is_static = error.contains("not a dynamic executable");
         return match is_static {
             true => Ok(Vec::new()),
-            false => bail!("cannot add {} to the VM image: {}", program.display(), error.trim()),
+            false => bail!(
+                "cannot add {} to the VM image: {}",
+                program.display(),
+                error.trim()
+            ),
         };
     }
     let text = String::from_utf8_lossy(&ldd.stdout);

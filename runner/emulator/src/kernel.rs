@@ -75,12 +75,13 @@ pub fn read_module(path: &Path) -> anyhow::Result<Vec<u8>> {
 
 /// Downloads the kernel packages and unpacks them into `folder` atomically.
 fn unpack(folder: &Path, tell: &dyn Fn(&str)) -> anyhow::Result<()> {
-    let parent = folder.parent().context("the kernel cache path has no parent directory")?;
+    let parent = folder
+        .parent()
+        .context("the kernel cache path has no parent directory")?;
     fs::create_dir_all(parent).with_context(|| format!("failed to create {}", parent.display()))?;
     let temporary = tempfile::tempdir_in(parent)?;
-    let missing = || {
-        "failed to run apt, which is needed to download a Debian or Ubuntu kernel for the VM"
-    };
+    let missing =
+        || "failed to run apt, which is needed to download a Debian or Ubuntu kernel for the VM";
     let image = PACKAGES
         .iter()
         .find_map(|package| dependency(package, "linux-image-").transpose());

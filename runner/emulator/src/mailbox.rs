@@ -127,7 +127,7 @@ impl Mailbox {
     }
 
     /// Sets the new seed with which a VM resumes after halting for a snapshot.
-    pub fn go_on_with(&mut self, seed: u64) {
+    pub fn set_next_seed(&mut self, seed: u64) {
         self.set(NEXT_SEED, seed);
     }
 
@@ -223,7 +223,8 @@ impl Write for ResultWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let room = self.memory.get_mut(self.written..);
         let room = room.filter(|room| room.len() >= bytes.len());
-        let room = room.ok_or_else(|| io::Error::other("the results of the run exceed the limit of 768 MB"))?;
+        let room = room
+            .ok_or_else(|| io::Error::other("the results of the run exceed the limit of 768 MB"))?;
         room[..bytes.len()].copy_from_slice(bytes);
         self.written += bytes.len();
         Ok(bytes.len())

@@ -25,9 +25,9 @@ pub const MEMORY: u64 = 3 << 30;
 /// The pvpanic port. Writing to it reports a panic, which makes QEMU pause the VM.
 pub const PAUSE_PORT: u16 = 0x505;
 /// The interval at which a VM is polled.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A VM is considered stuck if its clock does not advance for this long.
-const STANDSTILL: Duration = Duration::from_secs(60);
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of console lines to include in an error.
 const LAST_LINES: usize = 8;
 
@@ -101,13 +101,13 @@ pub struct Qemu {
     line: String,
     /// Whether the guest has paused the VM.
     is_paused: bool,
-    texts: Texts,
+    texts: OutputFiles,
     /// The ID of the thread that emulates the CPU, once the VM is running.
     cpu_thread: Option<u64>,
 }
 
 /// The guest's console log and QEMU's stderr.
-struct Texts([File; 2]);
+struct OutputFiles([File; 2]);
 
 impl Qemu {
     /// Starts a VM with the extra QEMU arguments `more`. If `terminal` is set, the second serial port is connected to
@@ -163,7 +163,7 @@ impl Qemu {
         };
         let (console, errors) = (create(files.console())?, create(files.errors())?);
         command.stderr(errors.try_clone()?);
-        let texts = Texts([console, errors]);
+        let texts = OutputFiles([console, errors]);
         let processor = processor()?;
         let prepare = move || {
             nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?;
@@ -176,7 +176,7 @@ impl Qemu {
         let control = loop {
             match UnixStream::connect(files.socket()) {
                 Ok(stream) => break stream,
-                Err(_) if child.try_wait()?.is_none() => sleep(LOOK),
+                Err(_) if child.try_wait()?.is_none() => sleep(POLL_INTERVAL),
                 Err(_) => bail!("QEMU exited during startup: {}", texts.last_lines()),
             }
         };
@@ -188,7 +188,9 @@ impl Qemu {
             texts,
             cpu_thread: None,
         };
-        qemu.control.get_ref().set_read_timeout(Some(LOOK))?;
+        qemu.control
+            .get_ref()
+            .set_read_timeout(Some(POLL_INTERVAL))?;
         qemu.order("qmp_capabilities", &json!({}))?;
         // QEMU responds only after it has opened all its files. Unlinking them now leaves nothing to clean up,
         // however QEMU is killed.
@@ -259,7 +261,7 @@ impl Qemu {
             ensure!(keep_on(), "the VM was stopped");
             // Reading fails while QEMU is exiting.
             if self.message().is_err() {
-                sleep(LOOK);
+                sleep(POLL_INTERVAL);
             }
         }
     }
@@ -284,8 +286,8 @@ impl Qemu {
             let (now, (before, since, delay_before)) = (clock(), last);
             if now != before {
                 last = (now, Instant::now(), delay());
-            } else if since.elapsed() > STANDSTILL {
-                is_stuck = since.elapsed() > STANDSTILL + delay().saturating_sub(delay_before);
+            } else if since.elapsed() > STALL_TIMEOUT {
+                is_stuck = since.elapsed() > STALL_TIMEOUT + delay().saturating_sub(delay_before);
             }
             !is_stuck && watch(now)
         });
@@ -316,11 +318,11 @@ impl Qemu {
         while self.order("query-status", &json!({}))?["status"] == "inmigrate" {
             sleep(Duration::from_millis(1));
         }
-        self.go_on()
+        self.resume()
     }
 
     /// Starts or resumes the VM.
-    pub fn go_on(&mut self) -> anyhow::Result<()> {
+    pub fn resume(&mut self) -> anyhow::Result<()> {
         self.yield_to_timers()?;
         self.order("cont", &json!({}))?;
         Ok(())
@@ -349,7 +351,9 @@ impl Qemu {
             let state = self.order("query-migrate", &json!({}))?;
             match state["status"].as_str() {
                 Some("completed") => return Ok(()),
-                Some("failed" | "cancelled") => bail!("the QEMU migration failed: {}", self.texts.last_lines()),
+                Some("failed" | "cancelled") => {
+                    bail!("the QEMU migration failed: {}", self.texts.last_lines())
+                }
                 _ => sleep(Duration::from_millis(2)),
             }
         }
@@ -369,7 +373,7 @@ impl Drop for Qemu {
     }
 }
 
-impl Texts {
+impl OutputFiles {
     fn last_lines(&self) -> String {
         let mut text = Vec::new();
         for file in &self.0 {

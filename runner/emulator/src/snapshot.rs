@@ -85,7 +85,12 @@ impl Snapshot {
         if folder.is_dir() {
             // Update the modification time, because the most recently used snapshots are kept.
             let used = File::open(&folder)?.set_modified(std::time::SystemTime::now());
-            used.with_context(|| format!("failed to update the modification time of {}", folder.display()))?;
+            used.with_context(|| {
+                format!(
+                    "failed to update the modification time of {}",
+                    folder.display()
+                )
+            })?;
             return Ok(snapshot);
         }
         tell(&format!(
@@ -121,7 +126,7 @@ impl Snapshot {
             folder: new.path(),
         };
         let mut machine = Qemu::start(&files, &boot, false)?;
-        machine.go_on()?;
+        machine.resume()?;
         ensure!(
             machine.wait(keep_on)?,
             "the VM failed to boot; {}",
@@ -149,10 +154,10 @@ impl Snapshot {
     ) -> anyhow::Result<Ended> {
         let folder = tempdir()?;
         let mailbox = Mailbox::create(&folder.path().join("mailbox"), Some(order))?;
-        self.go_on(mailbox, screen, folder.path(), watch)
+        self.resume(mailbox, screen, folder.path(), watch)
     }
 
-    fn go_on(
+    fn resume(
         &self,
         mailbox: Mailbox,
         screen: Screen,
@@ -228,8 +233,8 @@ impl Snapshot {
     ) -> anyhow::Result<Ended> {
         let folder = tempdir()?;
         let mut mailbox = Mailbox::create(&folder.path().join("mailbox"), Some(order))?;
-        mailbox.go_on_with(seed);
-        self.go_on(mailbox, Screen::None, folder.path(), watch)
+        mailbox.set_next_seed(seed);
+        self.resume(mailbox, Screen::None, folder.path(), watch)
     }
 }
 

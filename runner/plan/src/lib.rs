@@ -22,9 +22,9 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use keyquake_cluster::{NetworkMode, NodeSpec, Wiring};
-use keyquake_nemesis::{PlannedFault, Trigger, answers_port, hits_clients, port_of};
+use keyquake_nemesis::{PlannedFault, Trigger, hits_clients, port_of, proxied_port};
 use keyquake_operator::{CATALOGUE, CallRequest, FlagChange, Leaders, Release, Roll};
-use keyquake_systems::{SLOTS, SystemName, duration_text, in_folder, text_file};
+use keyquake_systems::{SLOTS, SystemName, duration_text, in_directory, text_file};
 use keyquake_workloads::{Workload, WorkloadOptions};
 use serde::de::DeserializeSeed;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -193,7 +193,7 @@ impl Plan {
             .with_context(|| format!("failed to read the plan {}", path.display()))?;
         // The plan may refer to a store file by a relative path.
         let folder = path.parent().unwrap_or(Path::new(""));
-        let plan = in_folder(folder, || Plan::parse(&text));
+        let plan = in_directory(folder, || Plan::parse(&text));
         plan.with_context(|| format!("invalid plan {}", path.display()))
     }
 
@@ -250,7 +250,7 @@ impl Plan {
 
     /// Returns the network wiring that the plan's faults need. `nodes` is used to resolve port names.
     pub fn wiring(&self, nodes: &[NodeSpec]) -> Wiring {
-        let name = self.faults.iter().find_map(answers_port);
+        let name = self.faults.iter().find_map(proxied_port);
         let port = name.zip(nodes.first());
         match port.and_then(|(name, node)| port_of(node, name).ok()) {
             Some(port) => Wiring::Proxied { port },
@@ -351,7 +351,7 @@ impl Plan {
             "links to clients cannot be impaired with containers, because clients use the host's network; remove \
              `with`, or use runtime process"
         );
-        let ports: BTreeSet<_> = self.faults.iter().filter_map(answers_port).collect();
+        let ports: BTreeSet<_> = self.faults.iter().filter_map(proxied_port).collect();
         ensure!(
             ports.len() < 2,
             "all faults with `answers-to` must use the same port, not {}",

@@ -7,7 +7,7 @@ use anyhow::{Context, ensure};
 /// The name of the newest release.
 const HEAD: &str = "head";
 /// The labels of pre-releases, oldest first.
-const BEFORE: [&[&str]; 5] = [
+const PRE_RELEASE_LABELS: [&[&str]; 5] = [
     &["dev", "snapshot", "nightly"],
     &["alpha", "a"],
     &["beta", "b"],
@@ -27,7 +27,7 @@ pub struct Version {
     numbers: Vec<u64>,
     /// The letter of a stage: `a` in `7a`.
     letter: Option<char>,
-    /// For a pre-release such as `rc1`, the index of its label in [`BEFORE`] and its numbers.
+    /// For a pre-release such as `rc1`, the index of its label in [`PRE_RELEASE_LABELS`] and its numbers.
     before: Option<(usize, Vec<u64>)>,
     /// The number of commits since that release, as counted by `git describe`.
     commits: u64,
@@ -129,12 +129,14 @@ fn without_commits(name: &str) -> (&str, u64) {
     described.unwrap_or((name, 0))
 }
 
-/// Parses a pre-release such as `-rc.1` into the index of its label in [`BEFORE`] and its numbers.
+/// Parses a pre-release such as `-rc.1` into the index of its label in [`PRE_RELEASE_LABELS`] and its numbers.
 fn candidate(text: &str) -> Option<(usize, Vec<u64>)> {
     let text = text.trim_start_matches(['-', '.', '_', '~']);
     let end = text.find(|letter: char| !letter.is_ascii_lowercase());
     let (word, mut rest) = text.split_at(end.unwrap_or(text.len()));
-    let place = BEFORE.iter().position(|words| words.contains(&word))?;
+    let place = PRE_RELEASE_LABELS
+        .iter()
+        .position(|words| words.contains(&word))?;
     let mut numbers = Vec::new();
     while !rest.is_empty() {
         rest = rest.strip_prefix(['-', '.', '_']).unwrap_or(rest);

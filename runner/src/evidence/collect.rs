@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use keyquake_audit::{Collection, NodeAnswer, NodeCopy};
+use keyquake_audit::{Collection, NodeCopy, NodeResponse};
 use keyquake_cluster::{FrozenNode, NodeStatus};
 use tokio::sync::mpsc::UnboundedReceiver;
 
@@ -248,7 +248,7 @@ impl Collector {
     }
 
     /// Queries the nodes that run, all at once.
-    async fn ask(&self, job: &CollectionJob, folder: &Path) -> Vec<NodeAnswer> {
+    async fn ask(&self, job: &CollectionJob, folder: &Path) -> Vec<NodeResponse> {
         let status = |node: &u16| self.shared.cluster.status(*node);
         let running = job.nodes.iter();
         let running = running.filter(|node| matches!(status(node), NodeStatus::Running { .. }));
@@ -264,7 +264,7 @@ impl Collector {
                 let written = std::fs::create_dir_all(folder.join("answers"))
                     .and_then(|()| std::fs::write(&file, bytes));
                 let written = written.map_err(|error| format!("{}: {error}", file.display()));
-                answers.extend(self.shared.or_lost(written).map(|()| NodeAnswer {
+                answers.extend(self.shared.or_lost(written).map(|()| NodeResponse {
                     node: name.to_owned(),
                     question: question.to_owned(),
                     time_ns,

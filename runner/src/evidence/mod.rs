@@ -20,7 +20,7 @@ use anyhow::Context;
 use keyquake_audit::{EVIDENCE_FORMAT, EvidenceIndex};
 use keyquake_cluster::{Cluster, NodeSpec};
 use keyquake_operator::Operator;
-use keyquake_results::RunFolder;
+use keyquake_results::RunDir;
 use keyquake_workloads::Recorder;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -40,7 +40,7 @@ struct Shared {
     key_files: Vec<PathBuf>,
     specs: Vec<NodeSpec>,
     recorder: Recorder,
-    folder: RunFolder,
+    folder: RunDir,
     /// The run's folder with its full path, as the nodes have it.
     run: PathBuf,
     index: Arc<Mutex<EvidenceIndex>>,
@@ -162,7 +162,7 @@ fn make_folder(run: &Path) -> anyhow::Result<()> {
 }
 
 /// Writes the evidence of a run without keys: only its end has some.
-pub fn without_keys(folder: &RunFolder, known: EvidenceIndex) -> anyhow::Result<()> {
+pub fn without_keys(folder: &RunDir, known: EvidenceIndex) -> anyhow::Result<()> {
     make_folder(folder.path())?;
     folder.write_evidence(&EvidenceIndex {
         format: EVIDENCE_FORMAT,

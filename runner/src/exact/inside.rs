@@ -7,7 +7,7 @@ use keyquake_cluster::{allow_own_networks, enter_own_mounts};
 use keyquake_docker::ImageSource;
 use keyquake_emulator::guest::{self, GuestJob};
 use keyquake_plan::Plan;
-use keyquake_results::{RunFolder, know_digest};
+use keyquake_results::{RunDir, cache_digest};
 
 use super::order::ExactJob;
 use super::packets;
@@ -45,13 +45,13 @@ fn make_run() -> anyhow::Result<()> {
     })
 }
 
-fn record(machine: &mut GuestJob) -> anyhow::Result<RunFolder> {
+fn record(machine: &mut GuestJob) -> anyhow::Result<RunDir> {
     let job: ExactJob = serde_json::from_slice(machine.order())?;
     let plan = Plan::parse(&job.plan)?;
     let mut options = RunOptions::new(RESULTS);
     for (number, program) in job.programs.iter().enumerate() {
         // Reading whole programs takes seconds here.
-        know_digest(&program.inside, &program.digest)?;
+        cache_digest(&program.inside, &program.digest)?;
         if number > 0 {
             let source = ImageSource::Program(program.inside.clone());
             options.programs.add(program.release.as_deref(), source);
@@ -65,6 +65,6 @@ fn record(machine: &mut GuestJob) -> anyhow::Result<RunFolder> {
     let ended = crate::record(&plan, &options)?;
     ended.folder.write_run(&ended.info)?;
     // Stores fill their logs with zeros, which need not be copied.
-    let _ = keyquake_audit::dig_holes(&ended.folder.nodes());
+    let _ = keyquake_audit::punch_holes(&ended.folder.nodes());
     Ok(ended.folder)
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::Context;
 use jiff::Timestamp;
 use keyquake_plan::Plan;
-use keyquake_results::{ExactRun, RunFolder, RunInfo, Runs, repeat_command};
+use keyquake_results::{ExactRun, RunDir, RunInfo, Runs, repeat_command};
 
 use super::order::Program;
 use crate::{RunOptions, program_words};
@@ -17,7 +17,7 @@ pub fn take(
     exact: ExactRun,
     programs: &[Program],
     options: &RunOptions,
-) -> anyhow::Result<(RunFolder, RunInfo)> {
+) -> anyhow::Result<(RunDir, RunInfo)> {
     let runs = Runs::at(&options.results);
     let folder = runs.create(plan.seed, Timestamp::now(), options.mark.as_deref())?;
     let unpacked = tar::Archive::new(archive).unpack(folder.path());

@@ -36,7 +36,7 @@ impl From<KeyError> for CallFailure {
 impl From<ComposeError> for CallFailure {
     fn from(error: ComposeError) -> Self {
         match error {
-            ComposeError::NoAnswer(answer) => answer.into(),
+            ComposeError::NoResponse(answer) => answer.into(),
             ComposeError::Refused { name, text } => CallFailure::Local { name, text },
             ComposeError::Keys(error) => error.into(),
             ComposeError::EpochUnknown { key, .. } => CallFailure::Failure(input(anyhow!(

@@ -31,7 +31,10 @@ pub fn subject(folder: &Path, args: &AuditArgs) -> anyhow::Result<Subject> {
         let Some((node, file)) = word.split_once('=') else {
             bail!("invalid --sidecar {word:?}; expected NODE=FILE");
         };
-        ensure!(Path::new(file).is_file(), "the sidecar {file} does not exist");
+        ensure!(
+            Path::new(file).is_file(),
+            "the sidecar {file} does not exist"
+        );
         sidecars.insert(node.to_owned(), PathBuf::from(file));
     }
     let mut found = BTreeMap::new();

@@ -32,7 +32,7 @@ pub fn audit(args: AuditArgs) -> Result<Done, Failure> {
     let registry = args.nonces.as_deref().map(NonceRegistry::open);
     let registry = registry.transpose().map_err(input)?;
     let mut nonces = NonceSet::default();
-    let audited = keyquake_audit::audit_remembering(&subject, &mut nonces);
+    let audited = keyquake_audit::audit_with_nonces(&subject, &mut nonces);
     let mut audit = audited.map_err(input)?;
     if let Some(mut registry) = registry {
         audit.add_to(&mut registry, &name, &nonces)?;

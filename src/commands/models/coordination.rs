@@ -89,10 +89,7 @@ fn judged(report: &coordination::Report) -> InvariantVerdict {
             Verdict::Inconclusive,
             "the history has no operation that took effect".to_owned(),
         ),
-        (0, None, None) => (
-            Verdict::Valid,
-            format!("linearizable: {looked_at}"),
-        ),
+        (0, None, None) => (Verdict::Valid, format!("linearizable: {looked_at}")),
     };
     InvariantVerdict {
         id: Invariant::Lin.into(),

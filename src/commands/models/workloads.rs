@@ -44,7 +44,10 @@ pub fn check(
         WorkloadError::Read(error) => input(error),
         error => input(anyhow!("{}: {error}; the model is {model}", path.display())),
     })?;
-    let certified = report.certificate.as_ref().ok_or("the check was inconclusive");
+    let certified = report
+        .certificate
+        .as_ref()
+        .ok_or("the check was inconclusive");
     let written = check_output::write_files(path, format, args, certified)?;
     let more = json!({
         "model": model,

@@ -108,7 +108,10 @@ async fn try_three(three: &TestCluster) -> anyhow::Result<()> {
     let begun = Instant::now();
     let leader = three.serves().await?;
     let name = three.cluster.id(leader);
-    passed(begun, &format!("n1 to n3 start together, and {name} is the leader"));
+    passed(
+        begun,
+        &format!("n1 to n3 start together, and {name} is the leader"),
+    );
     let Some(maintenance) = three.system.maintenance(&three.specs) else {
         return Ok(());
     };

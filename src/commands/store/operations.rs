@@ -129,7 +129,11 @@ fn operations(can: Capabilities) -> Vec<Expected> {
             read(None),
         ));
         all.push(("a write is accepted", write(1), write(1)));
-        all.push(("a read returns the written value", read(None), read(Some(1))));
+        all.push((
+            "a read returns the written value",
+            read(None),
+            read(Some(1)),
+        ));
     }
     if can.compare_and_set {
         let (wrong, right) = (cas(7, 2, false), cas(1, 3, false));

@@ -40,7 +40,9 @@ pub enum KeyError {
     #[error("a wrapped key must be exactly 60 bytes, but its length is {0}")]
     WrappedLength(usize),
     /// The key was wrapped with a different KEK or has been modified.
-    #[error("cannot unwrap the key with this KEK: the key is corrupt or belongs to another cluster")]
+    #[error(
+        "cannot unwrap the key with this KEK: the key is corrupt or belongs to another cluster"
+    )]
     DoesNotOpen,
 }
 

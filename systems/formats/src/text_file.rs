@@ -17,7 +17,12 @@ pub fn read(path: &Path) -> io::Result<String> {
         [0xfe, 0xff, ..] => pairs(u16::from_be_bytes),
         [0xef, 0xbb, 0xbf, text @ ..] | text => String::from_utf8(text.to_vec()).ok(),
     };
-    text.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "the file is not valid UTF-8 or UTF-16 text"))
+    text.ok_or_else(|| {
+        io::Error::new(
+            ErrorKind::InvalidData,
+            "the file is not valid UTF-8 or UTF-16 text",
+        )
+    })
 }
 
 /// Appends text in the file's own encoding. A missing file is created in UTF-8.

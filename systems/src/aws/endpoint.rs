@@ -253,8 +253,9 @@ impl Endpoint {
         let answer = self.send(request).await?;
         match answer.body.is_empty() {
             true => Ok(Json::Null),
-            false => serde_json::from_slice(&answer.body)
-                .map_err(|error| RequestError::Unexpected(format!("invalid JSON in the response: {error}"))),
+            false => serde_json::from_slice(&answer.body).map_err(|error| {
+                RequestError::Unexpected(format!("invalid JSON in the response: {error}"))
+            }),
         }
     }
 }

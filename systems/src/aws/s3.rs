@@ -12,7 +12,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::endpoint::{Endpoint, AwsResponse, HttpRequest, RequestError};
+use super::endpoint::{AwsResponse, Endpoint, HttpRequest, RequestError};
 use super::resources::Resources;
 use super::unsupported;
 use crate::encoding::{self, ValueReader};
@@ -299,5 +299,7 @@ fn prefix(listing: Key) -> String {
 
 fn xml<T: DeserializeOwned>(body: &[u8]) -> Result<T, RequestError> {
     let read = quick_xml::de::from_reader(body);
-    read.map_err(|error| RequestError::Unexpected(format!("unexpected XML in the response: {error}")))
+    read.map_err(|error| {
+        RequestError::Unexpected(format!("unexpected XML in the response: {error}"))
+    })
 }

@@ -124,6 +124,8 @@ impl SqsClient {
         }
         let made = made?;
         let url = made["QueueUrl"].as_str().map(str::to_owned);
-        url.ok_or_else(|| RequestError::Unexpected(format!("unexpected response to CreateQueue: {made}")))
+        url.ok_or_else(|| {
+            RequestError::Unexpected(format!("unexpected response to CreateQueue: {made}"))
+        })
     }
 }

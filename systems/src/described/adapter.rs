@@ -317,7 +317,9 @@ impl AdapterClient {
                 effect,
             )),
             Some(other) => {
-                let text = format!("a response must have exactly one of `ok`, `fail` and `info`: {other:?}");
+                let text = format!(
+                    "a response must have exactly one of `ok`, `fail` and `info`: {other:?}"
+                );
                 Err(errors::indeterminate(
                     ClientErrorKind::Adapter.with(text),
                     effect,

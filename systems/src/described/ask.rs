@@ -9,7 +9,7 @@ use keyquake_workloads::ClientErrorKind::{Rejected, Unsupported};
 use redis_protocol::resp2::types::BytesFrame;
 use serde_json::Value as Json;
 
-use super::file::{Pairs, NodeQuery};
+use super::file::{NodeQuery, Pairs};
 use super::text::{Names, fill};
 use crate::resp::{Command, Connection};
 use crate::{addresses, errors, http};
@@ -55,7 +55,9 @@ async fn over_http(
     let status = answer.status();
     let text = answer.text().await.map_err(http::error)?;
     if !status.is_success() {
-        return Err(Rejected("unknown").with(format!("the node responded with {status}: {}", text.trim())));
+        return Err(
+            Rejected("unknown").with(format!("the node responded with {status}: {}", text.trim()))
+        );
     }
     Ok(serde_json::from_str(&text).unwrap_or(Json::String(text)))
 }

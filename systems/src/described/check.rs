@@ -152,7 +152,8 @@ fn check_names(file: &StoreFile) -> Result<(), (String, String)> {
         Err(name) => {
             return Err((
                 name,
-                "{id}, {ip} and the ports, because this template is expanded for each node".to_owned(),
+                "{id}, {ip} and the ports, because this template is expanded for each node"
+                    .to_owned(),
             ));
         }
     };

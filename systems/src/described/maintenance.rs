@@ -87,7 +87,8 @@ impl FileMaintenance {
         let found = lookup.names.iter().map(|(name, place)| {
             let place = fill(place, names).map_err(unknown)?;
             let found = part(&answer, &place);
-            let found = found.ok_or_else(|| format!("the response has nothing at {place}: {answer}"))?;
+            let found =
+                found.ok_or_else(|| format!("the response has nothing at {place}: {answer}"))?;
             Ok((name.clone(), found))
         });
         Ok(found.collect())

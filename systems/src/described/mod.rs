@@ -201,7 +201,8 @@ impl DescribedSystem {
             .any(|pairs| ask::all_same(pairs, &answer, &names))
         {
             true => Ok(()),
-            false => Err(Rejected("not-ready").with(format!("the response to [ready] does not match: {answer}"))),
+            false => Err(Rejected("not-ready")
+                .with(format!("the response to [ready] does not match: {answer}"))),
         }
     }
 }
@@ -332,7 +333,8 @@ impl System for DescribedSystem {
         let names: Vec<Names> = nodes.iter().map(|node| self.names(node)).collect();
         let port = self.client_port();
         let asked = nodes.iter().zip(&names);
-        let asked = asked.map(|(node, names)| ask::ask(&leader.ask, port, node, names, QUERY_TIMEOUT));
+        let asked =
+            asked.map(|(node, names)| ask::ask(&leader.ask, port, node, names, QUERY_TIMEOUT));
         let answers = join_all(asked).await;
         // For each node, the highest term in which it is reported as the leader, and the number of such reports.
         let mut votes = vec![(0, 0); nodes.len()];

@@ -123,7 +123,8 @@ pub(super) async fn check(
     change: &Roll,
 ) -> Result<String, String> {
     let client = AdminClient::new(addresses::of(node, GRPC).to_string(), QUERY_TIMEOUT);
-    let no_answer = |error: AdminError| format!("failed to query the node's build and flags: {error}");
+    let no_answer =
+        |error: AdminError| format!("failed to query the node's build and flags: {error}");
     let setup = setup::given(node, &key_files(node))?;
     let capability = client.capability().await.map_err(no_answer)?;
     let report = NodeReport {

@@ -185,7 +185,9 @@ impl NodeFiles {
             Tamper::SidecarCutover => self.edit(|sidecar| {
                 let field = "raft_envelope_cutover_index";
                 let index = sidecar.get(field).and_then(Value::as_u64).unwrap_or(0);
-                let lower = index.checked_sub(1).ok_or("the sidecar has no raft cutover")?;
+                let lower = index
+                    .checked_sub(1)
+                    .ok_or("the sidecar has no raft cutover")?;
                 sidecar[field] = lower.into();
                 Ok(format!(
                     "lowered the raft cutover index from {index} to {lower}"
@@ -196,7 +198,8 @@ impl NodeFiles {
                 format!("replaced the data and sidecar of {id} with the saved copy")
             }
             Tamper::DataCloned => {
-                let from = from.ok_or("no other node was saved; add a `save` step for the node to clone")?;
+                let from =
+                    from.ok_or("no other node was saved; add a `save` step for the node to clone")?;
                 self.put_back(&self.copy(from, KEPT))?;
                 format!("replaced the data and sidecar of {id} with the saved copy of {from}")
             }

@@ -67,9 +67,9 @@ impl Client for GrpcClient {
                 (written, Effect::Possible)
             }
             _ => {
-                return Completion::Fail(
-                    Unsupported.with(format!("gRPC does not support {action:?}; nothing was sent")),
-                );
+                return Completion::Fail(Unsupported.with(format!(
+                    "gRPC does not support {action:?}; nothing was sent"
+                )));
             }
         };
         match result {

@@ -60,8 +60,14 @@ pub(super) async fn serving(nodes: &[NodeSpec], deadline: Instant) -> Result<u16
                 let address = addresses::of(node, DYNAMO);
                 match health::is_verified_leader(address, QUERY_TIMEOUT).await {
                     Ok(true) => return Ok(*leader),
-                    Ok(false) => format!("{} reports being the leader, but no majority confirms it", node.id),
-                    Err(text) => format!("{} reports being the leader, but its health check failed: {text}", node.id),
+                    Ok(false) => format!(
+                        "{} reports being the leader, but no majority confirms it",
+                        node.id
+                    ),
+                    Err(text) => format!(
+                        "{} reports being the leader, but its health check failed: {text}",
+                        node.id
+                    ),
                 }
             }
             several => format!("{} nodes report being the leader", several.len()),

@@ -132,7 +132,10 @@ pub(super) async fn contains(
     Ok(answer.count > 0)
 }
 
-pub(super) async fn size(connection: &mut Connection, of: Collection) -> Result<u64, FailedRequest> {
+pub(super) async fn size(
+    connection: &mut Connection,
+    of: Collection,
+) -> Result<u64, FailedRequest> {
     let request = RangeRequest {
         count_only: true,
         ..get_all(keys(of))

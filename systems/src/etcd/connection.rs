@@ -143,7 +143,10 @@ pub(super) fn found(answer: Response, effect: Effect) -> Result<Option<KeyValue>
     }
 }
 
-fn answer<T>(result: Result<tonic::Response<T>, Status>, effect: Effect) -> Result<T, FailedRequest> {
+fn answer<T>(
+    result: Result<tonic::Response<T>, Status>,
+    effect: Effect,
+) -> Result<T, FailedRequest> {
     match result {
         Ok(response) => Ok(response.into_inner()),
         Err(status) => Err(etcd_errors::of_status(&status, effect)),

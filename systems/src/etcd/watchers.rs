@@ -57,7 +57,10 @@ struct KnownChanges {
 impl Watcher {
     pub fn new(address: SocketAddr) -> Arc<Watcher> {
         let known_changes = OnceLock::new();
-        Arc::new(Watcher { address, known_changes })
+        Arc::new(Watcher {
+            address,
+            known_changes,
+        })
     }
 
     fn known_changes(&self) -> watch::Receiver<KnownChanges> {
@@ -101,7 +104,10 @@ pub(super) async fn perform(
     let found = connection.get_each(names.clone()).await?;
     let revisions = found.iter().flatten().map(|pair| pair.mod_revision);
     let last = revisions.max().unwrap_or_default();
-    let Ok(known_changes) = known_changes.wait_for(|known_changes| known_changes.revision >= last).await else {
+    let Ok(known_changes) = known_changes
+        .wait_for(|known_changes| known_changes.revision >= last)
+        .await
+    else {
         return Ok(Completion::Fail(
             Aborted("watch").with("the watcher has stopped"),
         ));
@@ -112,10 +118,15 @@ pub(super) async fn perform(
         let (Step::Append { key, .. } | Step::Read { key, .. }) = step;
         if known_changes.compacted.contains(name.as_bytes()) {
             return Ok(Completion::Fail(
-                Aborted("compacted").with("changes were compacted before the watcher received them"),
+                Aborted("compacted")
+                    .with("changes were compacted before the watcher received them"),
             ));
         }
-        let values = known_changes.values.get(name.as_bytes()).into_iter().flatten();
+        let values = known_changes
+            .values
+            .get(name.as_bytes())
+            .into_iter()
+            .flatten();
         let list = values.map(|bytes| reader.value(*key, bytes)).collect();
         done.push(Step::Read {
             key: *key,
@@ -139,7 +150,10 @@ async fn watch_on(address: SocketAddr, known_changes: watch::Sender<KnownChanges
 
 /// Watches over one connection, starting at the first change that the watcher has not seen. The error explains why
 /// the watch stopped.
-async fn watch_once(address: SocketAddr, known_changes: &watch::Sender<KnownChanges>) -> Result<(), String> {
+async fn watch_once(
+    address: SocketAddr,
+    known_changes: &watch::Sender<KnownChanges>,
+) -> Result<(), String> {
     let KeyRange { first, end } = watched();
     let create = WatchCreateRequest {
         key: first,

@@ -55,7 +55,11 @@ impl Connection {
         };
         match connection.next().await? {
             Frame::Info { max_payload } => connection.max_payload = max_payload,
-            other => return Err(ConnectFailed.with(format!("expected INFO from the server, but got {other:?}"))),
+            other => {
+                return Err(
+                    ConnectFailed.with(format!("expected INFO from the server, but got {other:?}"))
+                );
+            }
         }
         let greeting = format!("{CONNECT}\r\nSUB {}.* 1\r\nPING\r\n", connection.inbox);
         connection.send(greeting.into_bytes()).await?;

@@ -179,8 +179,7 @@ impl Streams {
         match ask(connection, &format!("STREAM.CREATE.{name}"), &config).await {
             Err(failure) if failure.code != STREAM_EXISTS => {
                 let cause = failure.error.text;
-                let text =
-                    format!("failed to create the stream {name}: {cause}; nothing was sent");
+                let text = format!("failed to create the stream {name}: {cause}; nothing was sent");
                 Err(Failure::definite(Aborted("no-stream").with(text)))
             }
             _ => Ok(()),
@@ -208,8 +207,9 @@ pub(super) async fn publish(
     let longest = connection.max_payload();
     if payload.len() > longest {
         let bytes = payload.len();
-        let text =
-            format!("the value has {bytes} bytes, but the server accepts at most {longest} (`max_payload`)");
+        let text = format!(
+            "the value has {bytes} bytes, but the server accepts at most {longest} (`max_payload`)"
+        );
         return Err(Failure::definite(
             Aborted("too-large").with(format!("{text}; nothing was sent")),
         ));
@@ -295,7 +295,11 @@ async fn get(
 }
 
 /// Calls a JetStream API that does not return a message. An error from the server is a failure.
-async fn ask(connection: &mut Connection, call: &str, query: &Json) -> Result<ApiResponse, Failure> {
+async fn ask(
+    connection: &mut Connection,
+    call: &str,
+    query: &Json,
+) -> Result<ApiResponse, Failure> {
     let subject = format!("$JS.API.{call}");
     let answer = request(connection, &subject, None, query.to_string().as_bytes()).await?;
     match answer.error {
@@ -313,7 +317,8 @@ async fn request(
     let reply = connection.request(subject, field, payload).await;
     match reply.map_err(Failure::open)? {
         Reply::NoResponders => Err(Failure::definite(
-            Rejected("no-responders").with("no server is subscribed to this subject; nothing was stored"),
+            Rejected("no-responders")
+                .with("no server is subscribed to this subject; nothing was stored"),
         )),
         Reply::Payload(bytes) => {
             serde_json::from_slice(&bytes).map_err(|error| unexpected(&error.to_string()))

@@ -125,7 +125,9 @@ impl<'a> Replies<'a> {
                 present,
             } => {
                 *present = Some(match (of.kind, reply) {
-                    (CollectionKind::Strings, BytesFrame::Integer(count)) if returns_count(*way) => {
+                    (CollectionKind::Strings, BytesFrame::Integer(count))
+                        if returns_count(*way) =>
+                    {
                         *count == 1
                     }
                     _ => self.contains(*of, *element, reply)?,

@@ -10,7 +10,7 @@ use keyquake_systems::etcd::{CAPABILITIES, connector};
 use keyquake_test_support::{LoopbackSubnet, require_program};
 use keyquake_workloads::{
     Client, Collection, CollectionKind, Completion, EMPTY_VALUE, ObjectAction, Protocol, PutIf,
-    RegisterStep, Validated, with_letters,
+    RegisterStep, Validated, pad_value,
 };
 
 /// A timeout that is long enough for a busy host.
@@ -100,7 +100,7 @@ async fn registers_and_lists() {
         swapped,
     };
     let megabyte = 3_000_000_001;
-    assert_eq!(with_letters(String::new(), megabyte).len(), 1 << 20);
+    assert_eq!(pad_value(String::new(), megabyte).len(), 1 << 20);
     for (asked, answer) in [
         (read(None), read(None)),
         (cas(1, 2, false), cas(1, 2, false)),

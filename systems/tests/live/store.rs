@@ -90,7 +90,10 @@ async fn start(name: SystemName, binary: &Path, dir: &Path) -> (Arc<dyn System>,
     let began = Instant::now();
     let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
     let leader = system.serving(&nodes.specs, deadline).await.unwrap();
-    println!("{name}: leader {leader} is serving after {:?}", began.elapsed());
+    println!(
+        "{name}: leader {leader} is serving after {:?}",
+        began.elapsed()
+    );
     (system, nodes)
 }
 
@@ -272,7 +275,10 @@ fn assert_failures_had_no_effect(ops: &[Op]) {
     for op in ops.iter().filter(|op| op.kind == Kind::Ok) {
         for read in values_read(op) {
             assert!(asked.contains(&read), "{read:?} was never written: {op:?}");
-            assert!(!failed.contains(&read), "{read:?} comes from a failed write: {op:?}");
+            assert!(
+                !failed.contains(&read),
+                "{read:?} comes from a failed write: {op:?}"
+            );
         }
     }
 }

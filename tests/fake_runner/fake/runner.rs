@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::anyhow;
 use jiff::Timestamp;
 use keyquake::entry::Clock;
-use keyquake::{Elsewhere, JudgedRun, Plan, RunError, RunErrorKind, RunOptions};
+use keyquake::{JudgedRun, OtherNamespace, Plan, RunError, RunErrorKind, RunOptions};
 use keyquake_results::{Runs, repeat_command};
 use keyquake_test_support::{recorded, run_folders};
 
@@ -105,7 +105,7 @@ impl FakeRunner {
     }
 }
 
-impl Elsewhere for FakeRunner {
+impl OtherNamespace for FakeRunner {
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<JudgedRun, RunError> {
         let is_pause = |next: &mut Outcome| matches!(next, Outcome::Pause);
         let pause = self.script.lock().expect("no panic").pop_front_if(is_pause);
@@ -132,7 +132,7 @@ impl Elsewhere for FakeRunner {
             Outcome::Pause => panic!("a pause must precede the start of a trial"),
             Outcome::Valid => valid_recording(plan),
             Outcome::Inconclusive => "inconclusive",
-            Outcome::Fail => return Err(error(RunErrorKind::Machine, "scripted failure")),
+            Outcome::Fail => return Err(error(RunErrorKind::HostCapabilities, "scripted failure")),
         };
         let run = self.store(recording, plan, started, options);
         Ok(run.expect("the recording can be stored"))

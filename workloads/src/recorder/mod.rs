@@ -131,7 +131,7 @@ struct EventQueue {
 }
 
 impl EventQueue {
-    fn refuse_if_over(&self) -> Result<(), RecordError> {
+    fn ensure_open(&self) -> Result<(), RecordError> {
         match &self.failed {
             Some(reason) => Err(RecordError::Write(reason.clone())),
             None if self.closed => Err(RecordError::Closed),
@@ -437,7 +437,7 @@ impl Shared {
                 .wait(queue)
                 .unwrap_or_else(PoisonError::into_inner);
         }
-        queue.refuse_if_over()?;
+        queue.ensure_open()?;
         let time_ns = u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX);
         let (index, entry) = make(&mut queue, time_ns);
         queue.waiting.push(entry);

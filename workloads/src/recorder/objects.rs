@@ -73,7 +73,7 @@ pub(super) struct ObjectFiles {
 }
 
 impl ObjectFiles {
-    pub fn in_folder(folder: Option<PathBuf>) -> Self {
+    pub fn in_directory(folder: Option<PathBuf>) -> Self {
         let files = BTreeMap::new();
         ObjectFiles { folder, files }
     }

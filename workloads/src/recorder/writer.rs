@@ -29,7 +29,7 @@ pub(super) fn run(shared: &Shared, file: File, path: Option<PathBuf>) -> io::Res
 
 fn write_all(shared: &Shared, file: File, path: Option<PathBuf>) -> io::Result<u64> {
     let mut objects =
-        ObjectFiles::in_folder(path.as_ref().map(|path| path.with_file_name(HISTORIES)));
+        ObjectFiles::in_directory(path.as_ref().map(|path| path.with_file_name(HISTORIES)));
     let mut facts_file = path
         .map(|path| File::create(facts_path(&path)))
         .transpose()?;

@@ -4,7 +4,7 @@
 //! Wald's sequential test checks whether the previous release has its half of them. This needs no estimate of the
 //! bug's rate, which a few trials can't provide.
 
-use keyquake_findings::{Sighting, Violation};
+use keyquake_findings::{FindingOccurrence, Violation};
 use serde::Serialize;
 
 use super::samples::{BuildSample, PlanSamples};
@@ -41,7 +41,7 @@ pub struct Decision<'a> {
     pub plan: &'a PlanSamples,
     /// The first trial of the candidate that showed it.
     pub sample: &'a BuildSample,
-    pub sighting: &'a Sighting,
+    pub sighting: &'a FindingOccurrence,
     pub violation: &'a Violation,
     pub result: ComparisonResult,
     /// Whether more trials are needed. `result` applies if there is no time for them.
@@ -78,7 +78,7 @@ fn decide<'a>(
     plans: &[PlanSamples],
     plan: &'a PlanSamples,
     sample: &'a BuildSample,
-    sighting: &'a Sighting,
+    sighting: &'a FindingOccurrence,
     violation: &'a Violation,
 ) -> Decision<'a> {
     use ComparisonResult::{PreExisting, Regression, Undecided};
@@ -100,7 +100,7 @@ fn decide<'a>(
     let shows = |one: &BuildSample| one.extent(violation) > 0;
     let mut all_previous = plans.iter().flat_map(|one| &one.previous);
     let is_on_previous = all_previous.any(shows);
-    let may_be_load = sighting.is_about_time()
+    let may_be_load = sighting.is_timing_related()
         && plan
             .candidate
             .iter()
@@ -175,9 +175,9 @@ mod tests {
             circumstances: circumstances.iter().copied().collect(),
             extent,
         };
-        let sighting = Sighting {
+        let sighting = FindingOccurrence {
             violations: vec![violation],
-            ..Sighting::default()
+            ..FindingOccurrence::default()
         };
         BuildSample {
             sightings: Vec::from_iter((extent > 0).then_some(sighting)),

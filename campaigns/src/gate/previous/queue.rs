@@ -15,7 +15,7 @@ use keyquake_trials::{TrialNote, clock};
 use super::cache::SampleCache;
 use super::decision::{ComparisonResult, Decision, decisions};
 use super::samples::{BuildSample, PlanSamples};
-use crate::campaign::nightly::AROUND;
+use crate::campaign::nightly::TRIAL_OVERHEAD;
 use crate::gate::result::{GateResult, RANDOM, digest};
 
 /// A plan is abandoned after this many consecutive inconclusive trials of one build.
@@ -201,7 +201,7 @@ impl TrialQueue for ComparisonQueue<'_> {
                 .samples
                 .iter()
                 .position(|known| known.plan == one.plan.plan)?;
-            let fits = clock::now() + self.plans[position].plan.time + AROUND <= self.until;
+            let fits = clock::now() + self.plans[position].plan.time + TRIAL_OVERHEAD <= self.until;
             let [candidate, previous] = self.started(position);
             fits.then_some((Priority::of(one, candidate.min(previous)), position))
         });

@@ -1,6 +1,6 @@
 //! The results of one plan on the candidate and on the previous release.
 
-use keyquake_findings::{Sighting, Violation};
+use keyquake_findings::{FindingOccurrence, Violation};
 use keyquake_trials::TrialRecord;
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ pub struct BuildSample {
     pub run: String,
     /// Whether other trials ran concurrently, which may explain timing-related findings.
     pub was_concurrent: bool,
-    pub sightings: Vec<Sighting>,
+    pub sightings: Vec<FindingOccurrence>,
 }
 
 impl BuildSample {
@@ -24,8 +24,11 @@ impl BuildSample {
     }
 
     /// Returns all violations, including consequences: accepting or explaining a cause must not hide a new effect.
-    pub fn violations(&self) -> impl Iterator<Item = (&Sighting, &Violation)> {
-        let all = self.sightings.iter().flat_map(Sighting::with_consequences);
+    pub fn violations(&self) -> impl Iterator<Item = (&FindingOccurrence, &Violation)> {
+        let all = self
+            .sightings
+            .iter()
+            .flat_map(FindingOccurrence::with_consequences);
         all.flat_map(|sighting| {
             sighting
                 .violations

@@ -156,7 +156,7 @@ pub(crate) fn effects(payload: &[u8]) -> Option<Vec<(Vec<u8>, Effect)>> {
         Body::Batch(batch) => batch.steps,
     };
     // No step takes effect if any step is rejected or if the command runs into a lock.
-    let is_sure = !command.respects_locks && steps.iter().all(|step| !may_be_refused(step));
+    let is_sure = !command.respects_locks && steps.iter().all(|step| !may_be_rejected(step));
     let all = steps.into_iter().flat_map(effects_of_step);
     let all = all.map(|(key, effect)| match is_sure {
         true => (key, effect),
@@ -165,7 +165,7 @@ pub(crate) fn effects(payload: &[u8]) -> Option<Vec<(Vec<u8>, Effect)>> {
     Some(all.collect())
 }
 
-fn may_be_refused(step: &Step) -> bool {
+fn may_be_rejected(step: &Step) -> bool {
     match &step.op {
         Some(Op::RawPut(_) | Op::RawDelete(_) | Op::RawGet(_) | Op::Del(_) | Op::Exists(_)) => {
             false

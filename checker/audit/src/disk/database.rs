@@ -49,7 +49,7 @@ pub(crate) fn deleted_rows(database: &Path, rows: &[KeyValue]) -> Result<Vec<Key
 }
 
 fn rows_of_copy(database: &Path, copy: &Path) -> Result<Vec<KeyValue>, DiskError> {
-    copy_folder(database, copy)?;
+    copy_dir(database, copy)?;
     let engine = |source| DiskError::Engine {
         path: database.to_owned(),
         source,
@@ -71,7 +71,7 @@ fn rows_of_copy(database: &Path, copy: &Path) -> Result<Vec<KeyValue>, DiskError
     Ok(rows)
 }
 
-fn copy_folder(from: &Path, to: &Path) -> Result<(), DiskError> {
+fn copy_dir(from: &Path, to: &Path) -> Result<(), DiskError> {
     for path in super::entries(from)? {
         let Some(name) = path.file_name() else {
             continue;
@@ -79,7 +79,7 @@ fn copy_folder(from: &Path, to: &Path) -> Result<(), DiskError> {
         let target = to.join(name);
         if path.is_dir() {
             fs::create_dir(&target).map_err(DiskError::io(&target))?;
-            copy_folder(&path, &target)?;
+            copy_dir(&path, &target)?;
         } else if path.is_file() {
             sparse::copy(&path, &target).map_err(DiskError::io(&path))?;
         }

@@ -24,7 +24,7 @@ const SPOOL: &str = "elastickv-etcd-snapshot-";
 ///
 /// The reference store uses the same top-level names. It is recognized by the subdirectories in its log and the
 /// keyspaces in its state.
-pub(super) fn is_its(data_dir: &Path) -> bool {
+pub(super) fn is_elastickv(data_dir: &Path) -> bool {
     let logs = entries(&data_dir.join("wal")).unwrap_or_default();
     if logs.iter().any(|path| path.is_dir()) || data_dir.join(STATE).join(KEYSPACES).is_dir() {
         return false;
@@ -83,7 +83,7 @@ impl DiskContents {
                 }
                 ("fsm-snap", _) if path.is_dir() => self.snapshots(path),
                 ("snap", _) if path.is_dir() => self.pointers(path),
-                _ if name.starts_with(SPOOL) && path.is_file() => self.half_snapshot(path),
+                _ if name.starts_with(SPOOL) && path.is_file() => self.partial_snapshot(path),
                 _ => {}
             }
         }
@@ -118,7 +118,7 @@ impl DiskContents {
                     wal::Item::Snapshot { index } => {
                         // After a snapshot from another node, the log continues at the snapshot's index.
                         last = last.map(|last: u64| last.max(index));
-                        self.log_begins_behind = self.log_begins_behind.max(index);
+                        self.log_starts_after = self.log_starts_after.max(index);
                     }
                     wal::Item::Entry { bytes, fits } => match entry::decode(&bytes) {
                         Ok(entry) => {
@@ -242,7 +242,7 @@ mod tests {
         for file in ["", ENGINE, "wal/0000000000000000-0000000000000000.wal"] {
             // Any one marker file is enough for detection.
             _ = std::fs::remove_file(dir.path().join(file));
-            assert!(is_its(dir.path()), "without {file}");
+            assert!(is_elastickv(dir.path()), "without {file}");
         }
         unpack(&packed, dir.path());
         let found = super::super::read(dir.path());

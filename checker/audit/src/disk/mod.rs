@@ -153,7 +153,7 @@ pub(crate) struct Snapshot {
     pub(crate) version: u8,
     /// The raft cutover index in the snapshot's header, or 0 if there is none.
     pub(crate) cutover: u64,
-    pub(crate) checksum_fits: bool,
+    pub(crate) checksum_matches: bool,
     pub(crate) table: Table,
     /// The offset and description of any other corruption in the snapshot.
     pub(crate) damage: Vec<(u64, String)>,
@@ -168,7 +168,7 @@ pub(crate) struct DiskContents {
     pub(crate) logs: Vec<Log>,
     pub(crate) snapshots: Vec<Snapshot>,
     /// Snapshots that were still being written or received when the node stopped.
-    pub(crate) half_snapshots: Vec<Table>,
+    pub(crate) partial_snapshots: Vec<Table>,
     /// Deleted and overwritten rows that remain in journals.
     pub(crate) deleted_rows: Vec<DeletedRows>,
     /// The newest row of each writer in the live state's writer registry.
@@ -179,11 +179,11 @@ pub(crate) struct DiskContents {
     pub(crate) unlogged: &'static [&'static [u8]],
     pub(crate) damage: Vec<Damage>,
     /// Intact tables that do not match the engine's manifest, each with a description of the mismatch.
-    pub(crate) other_tables: Vec<(PathBuf, String)>,
+    pub(crate) mismatched_tables: Vec<(PathBuf, String)>,
     /// The contents of the engine's manifests, where they are readable.
     pub(crate) engine_states: Vec<EngineState>,
     /// The index of the snapshot after which the Raft log starts, or 0 if there is none.
-    pub(crate) log_begins_behind: u64,
+    pub(crate) log_starts_after: u64,
     /// Descriptions of files that end in a torn record, as is normal after a kill or a power loss.
     pub(crate) cuts: Vec<String>,
     pub(crate) gaps: Vec<DiskError>,
@@ -210,7 +210,7 @@ impl DiskContents {
             .table_logs
             .iter()
             .map(|table| (Place::TableLogs, table));
-        let half = self.half_snapshots.iter();
+        let half = self.partial_snapshots.iter();
         tables
             .chain(logs)
             .chain(half.map(|table| (Place::Snapshots, table)))
@@ -220,7 +220,7 @@ impl DiskContents {
 /// Starts reading a data directory of either store. For elastickv this reads the Raft log, which is needed to map
 /// rows to log indexes.
 pub(crate) fn begin(data_dir: &Path) -> DiskContents {
-    match elastickv::is_its(data_dir) {
+    match elastickv::is_elastickv(data_dir) {
         true => elastickv::read_logs(data_dir),
         false => DiskContents::default(),
     }
@@ -228,7 +228,7 @@ pub(crate) fn begin(data_dir: &Path) -> DiskContents {
 
 /// Reads the part of a data directory that [`begin`] skipped.
 pub(crate) fn read_on(data_dir: &Path, begun: DiskContents) -> DiskContents {
-    let mut found = match elastickv::is_its(data_dir) {
+    let mut found = match elastickv::is_elastickv(data_dir) {
         true => elastickv::read_rest(data_dir, begun),
         false => reference::read(data_dir),
     };

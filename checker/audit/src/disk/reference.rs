@@ -105,7 +105,7 @@ impl DiskContents {
             if key == SNAPSHOT
                 && let Ok(snapshot) = SnapshotMetadata::decode(&value[..])
             {
-                self.log_begins_behind = self.log_begins_behind.max(snapshot.index);
+                self.log_starts_after = self.log_starts_after.max(snapshot.index);
             }
             let Some(entry) = entry(&key, &value) else {
                 continue;

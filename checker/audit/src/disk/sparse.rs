@@ -88,7 +88,7 @@ fn copy_file(from: &File, to: &File) -> io::Result<u64> {
 ///
 /// # Errors
 /// Fails if a file cannot be read or written. Does nothing on a file system that does not support holes.
-pub fn dig_holes(folder: &Path) -> io::Result<()> {
+pub fn punch_holes(folder: &Path) -> io::Result<()> {
     for path in super::files(folder).map_err(io::Error::other)? {
         // Skip files that are not writable.
         if let Ok(file) = File::options().read(true).write(true).open(&path) {
@@ -192,7 +192,7 @@ mod tests {
         let file = File::create_new(&reserved).unwrap();
         let is_reserved = fallocate(&file, FallocateFlags::empty(), 0, 8 << 20).is_ok();
         assert!(!is_reserved || bytes_below(folder.path()).unwrap() >= 16 << 20);
-        dig_holes(folder.path()).unwrap();
+        punch_holes(folder.path()).unwrap();
         assert_eq!(
             file.metadata().unwrap().len(),
             if is_reserved { 8 << 20 } else { 0 }

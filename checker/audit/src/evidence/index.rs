@@ -127,7 +127,7 @@ pub struct Collection {
     pub operations: u64,
     /// The nodes whose files were copied.
     pub nodes: Vec<NodeCopy>,
-    pub answers: Vec<NodeAnswer>,
+    pub answers: Vec<NodeResponse>,
 }
 
 /// The files of one node in a collection.
@@ -157,7 +157,7 @@ impl NodeCopy {
 
 /// A node's response to an admin request, stored in a file as the raw protobuf message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeAnswer {
+pub struct NodeResponse {
     pub node: String,
     /// The name of the RPC, such as `GetSidecarState` or `GetCapability`.
     pub question: String,

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 pub use index::{
-    CatchUp, Collection, EVIDENCE_FORMAT, EvidenceIndex, LeaderChange, MemberService, NodeAnswer,
-    NodeCopy, ProcessLoad, ReplicaProgress, SidecarCopy,
+    CatchUp, Collection, EVIDENCE_FORMAT, EvidenceIndex, LeaderChange, MemberService, NodeCopy,
+    NodeResponse, ProcessLoad, ReplicaProgress, SidecarCopy,
 };
 pub use machine::MachineLoad;
 

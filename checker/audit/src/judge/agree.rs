@@ -8,7 +8,7 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Location;
 
 use super::boundary::cutovers_differ;
-use super::{Basis, DiskInvariant, Gathered, InvariantChecker};
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::finding::Findings;
 use crate::look::{DiskSnapshot, FinalSidecar, Known, Need, sidecar_location};
 use crate::subject::NodePaths;
@@ -38,7 +38,7 @@ impl InvariantChecker for Agreement {
         }
     }
 
-    fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
         let (known, findings) = (all.known, &mut all.findings);
         let (own, recovered) = (known.own_sidecars(), known.recovered_sidecars());
         let at_the_end = own

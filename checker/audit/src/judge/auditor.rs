@@ -9,7 +9,7 @@ use keyquake_judge::Place;
 
 use super::facts::Facts;
 use super::versions::Versions;
-use super::{Gathered, INVARIANTS, InvariantChecker, conclude};
+use super::{AuditState, INVARIANTS, InvariantChecker, conclude};
 use crate::disk::{self, Data, DiskContents};
 use crate::evidence::RunEvidence;
 use crate::finding::Findings;
@@ -25,7 +25,7 @@ const KEPT_BYTES_MAX: usize = 256 << 20;
 type Groups = Vec<(u64, PathBuf, DiskContents)>;
 
 /// The state of a copy after the first pass, which reads its log.
-enum Begun {
+enum FirstPass {
     /// All files are identical to those of the node's previous copy.
     Unchanged,
     Kept(Groups),
@@ -93,7 +93,7 @@ impl<'a> Auditor<'a> {
             findings,
             ..
         } = self;
-        let gathered = Gathered {
+        let gathered = AuditState {
             known,
             clocks: reader.clocks,
             tally: reader.tally,
@@ -116,24 +116,24 @@ impl<'a> Auditor<'a> {
         for (_, paths) in &copies {
             let signature = signature(&paths.data_dir);
             if before.get(&paths.name) == Some(&signature) {
-                begun.push(Begun::Unchanged);
+                begun.push(FirstPass::Unchanged);
                 continue;
             }
             before.insert(&paths.name, signature);
             let found = self.read_times(&paths.data_dir, &known.ever);
             kept_bytes += bytes_of_logs(&found);
             begun.push(match kept_bytes <= KEPT_BYTES_MAX {
-                true => Begun::Kept(found),
-                false => Begun::Dropped,
+                true => FirstPass::Kept(found),
+                false => FirstPass::Dropped,
             });
         }
         for ((copy, paths), begun) in copies.iter().zip(begun) {
             let node = known.node_during_run(paths, copy.time_ns, copy.is_down());
             self.reader.tally.evidence.copies += 1;
             match begun {
-                Begun::Unchanged => {}
-                Begun::Kept(found) => self.look(&node, found),
-                Begun::Dropped => self.look(&node, begin(&paths.data_dir)),
+                FirstPass::Unchanged => {}
+                FirstPass::Kept(found) => self.look(&node, found),
+                FirstPass::Dropped => self.look(&node, begin(&paths.data_dir)),
             }
             let deleted = evidence.deleted_files(copy);
             let keys = paths.sidecar.as_deref().and_then(Path::parent);

@@ -5,7 +5,7 @@ use std::path::Path;
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Finding, Location, Place};
 
-use super::{Basis, DiskInvariant, Gathered};
+use super::{AuditState, Basis, DiskInvariant};
 use crate::evidence::{CatchUp, MemberService, ReplicaProgress};
 use crate::finding::{Findings, finding};
 
@@ -16,7 +16,7 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     judge: |_, _| Box::new(verdict),
 };
 
-fn verdict(all: &mut Gathered<'_>) -> Basis {
+fn verdict(all: &mut AuditState<'_>) -> Basis {
     let evidence = all.known.evidence()?;
     let starved = evidence.starved_at_the_end();
     let replicas = evidence.index.settled.as_ref()?;

@@ -3,14 +3,14 @@
 use keyquake_invariants::{Anomaly, Invariant};
 use rustc_hash::FxHashMap;
 
-use super::{Basis, DiskInvariant, Gathered, InvariantChecker};
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::disk::key_entry;
 use crate::finding::Findings;
 use crate::look::DiskSnapshot;
 
 /// The number of entries after the phase 2 cutover that are searched for duplicates. It is roughly the number of
 /// writes that the cutover may have blocked. LIN and SSER detect later duplicates.
-const BEHIND_CUTOVER: u64 = 256;
+const ENTRIES_AFTER_CUTOVER: u64 = 256;
 
 const ID: Invariant = Invariant::RolBarrier;
 pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
@@ -32,7 +32,7 @@ impl InvariantChecker for Barrier {
             return;
         }
         let cutover = look.known.raft_cutover;
-        let behind = cutover + 1..=cutover + BEHIND_CUTOVER;
+        let behind = cutover + 1..=cutover + ENTRIES_AFTER_CUTOVER;
         let entries = look.entries().filter(|(_, entry)| {
             cutover != 0 && !entry.overwritten && behind.contains(&entry.index)
         });
@@ -62,7 +62,7 @@ impl InvariantChecker for Barrier {
         }
     }
 
-    fn verdict(&mut self, _: &mut Gathered<'_>) -> Basis {
+    fn verdict(&mut self, _: &mut AuditState<'_>) -> Basis {
         None
     }
 }

@@ -6,7 +6,7 @@ use keyquake_formats::sidecar::Sidecar;
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Location, Place};
 
-use super::{Basis, DiskInvariant, Gathered, InvariantChecker, some};
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker, some};
 use crate::disk::Snapshot;
 use crate::finding::Findings;
 use crate::look::{Content, DiskSnapshot, Known, Need, sidecar_location};
@@ -72,7 +72,7 @@ impl InvariantChecker for Boundary {
         }
     }
 
-    fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
         let cutover = all.known.raft_cutover;
         for ((is_final, node, _, term), entry) in std::mem::take(&mut self.clear) {
             // Terms never decrease within a log. An entry with a lower term than the cutover therefore came from a

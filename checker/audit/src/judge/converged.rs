@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::replicas::Replicas;
 use super::rollback::Rollbacks;
-use super::{Basis, CONVERGED, DiskInvariant, Gathered, InvariantChecker, catch_up};
+use super::{AuditState, Basis, CONVERGED, DiskInvariant, InvariantChecker, catch_up};
 use crate::disk::DEFAULT_GROUP;
 use crate::finding::Findings;
 use crate::look::{DiskSnapshot, Need};
@@ -33,7 +33,7 @@ impl InvariantChecker for Groups {
         group.see(look, findings);
     }
 
-    fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
         let has_several = self.0.len() > 1;
         let (mut held, mut unknown) = (Vec::new(), Vec::new());
         for (&group, convergence) in &mut self.0 {
@@ -71,7 +71,7 @@ impl Convergence {
         }
     }
 
-    fn verdict(&mut self, group: u64, all: &mut Gathered<'_>) -> Basis {
+    fn verdict(&mut self, group: u64, all: &mut AuditState<'_>) -> Basis {
         let evidence = all.known.evidence();
         let excused = |node: &str| evidence.and_then(|evidence| evidence.excused(node));
         let mut compared = self.replicas.compare(

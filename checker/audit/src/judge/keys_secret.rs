@@ -5,7 +5,7 @@ use std::path::Path;
 
 use keyquake_invariants::{Anomaly, Invariant};
 
-use super::{Basis, DiskInvariant, Gathered, InvariantChecker, some};
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker, some};
 use crate::evidence::SidecarCopy;
 use crate::finding::Findings;
 use crate::look::{Need, Needle, Occurrence};
@@ -35,7 +35,7 @@ impl InvariantChecker for KeysSecret {
         }
     }
 
-    fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
         if let Some(evidence) = all.known.evidence() {
             accessible_sidecars(&evidence.index.sidecars, &mut all.findings);
         }

@@ -94,12 +94,12 @@ trait InvariantChecker {
     fn occurs(&mut self, _found: &Occurrence<'_>, _findings: &mut Findings) {}
 
     /// Adds the findings that depend on all disk snapshots, and returns the reason for the verdict.
-    fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis;
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis;
 }
 
 /// Lets a function act as a checker that runs only after all disk snapshots have been read.
-impl<F: FnMut(&mut Gathered<'_>) -> Basis> InvariantChecker for F {
-    fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
+impl<F: FnMut(&mut AuditState<'_>) -> Basis> InvariantChecker for F {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
         self(all)
     }
 }
@@ -109,7 +109,7 @@ impl<F: FnMut(&mut Gathered<'_>) -> Basis> InvariantChecker for F {
 type Basis = Option<Result<String, String>>;
 
 /// The data accumulated from all disk snapshots.
-struct Gathered<'a> {
+struct AuditState<'a> {
     known: &'a Known<'a>,
     /// The timestamp index of each Raft group.
     clocks: BTreeMap<u64, Clock>,
@@ -126,7 +126,7 @@ struct Gathered<'a> {
 /// Returns [`AuditError`] if the audit cannot run at all. An individual unreadable file is not an error, and is
 /// recorded as a gap.
 pub fn audit(subject: &Subject) -> Result<Audit, AuditError> {
-    audit_remembering(subject, &mut NonceSet::default())
+    audit_with_nonces(subject, &mut NonceSet::default())
 }
 
 /// Like [`audit`], but for one of several audits of the same cluster.
@@ -136,7 +136,7 @@ pub fn audit(subject: &Subject) -> Result<Audit, AuditError> {
 ///
 /// # Errors
 /// Fails like [`audit`]. Nonces found before the error remain in `nonces`.
-pub fn audit_remembering(subject: &Subject, nonces: &mut NonceSet) -> Result<Audit, AuditError> {
+pub fn audit_with_nonces(subject: &Subject, nonces: &mut NonceSet) -> Result<Audit, AuditError> {
     if subject.nodes.is_empty() {
         return Err(AuditError::NoNodes);
     }
@@ -149,7 +149,7 @@ pub fn audit_remembering(subject: &Subject, nonces: &mut NonceSet) -> Result<Aud
 }
 
 fn conclude(
-    mut all: Gathered<'_>,
+    mut all: AuditState<'_>,
     judges: &mut [Box<dyn InvariantChecker>],
     versions: &Versions,
 ) -> Audit {
@@ -185,7 +185,7 @@ fn conclude(
     }
 }
 
-impl Gathered<'_> {
+impl AuditState<'_> {
     /// Builds an invariant's verdict. It is violated if there are findings, and otherwise inconclusive if `basis` is
     /// an error or a required input is missing.
     fn judged(&self, invariant: &DiskInvariant, basis: Basis) -> Option<InvariantVerdict> {
@@ -197,7 +197,7 @@ impl Gathered<'_> {
                 (Verdict::Violated, format!("{causes} in {places}"))
             }
             Some(Err(reason)) => (Verdict::Inconclusive, reason),
-            Some(Ok(reason)) => match self.tally.not_looked_at(invariant.needs) {
+            Some(Ok(reason)) => match self.tally.coverage_gap(invariant.needs) {
                 Some(gap) => (Verdict::Inconclusive, gap),
                 None => (Verdict::Valid, reason),
             },
@@ -226,13 +226,13 @@ impl Gathered<'_> {
     }
 
     /// Returns whether any data is encrypted or should be.
-    fn is_sealing(&self) -> bool {
+    fn is_encrypting(&self) -> bool {
         self.known.storage_cutover > 0 || self.envelopes().0 > 0
     }
 
     /// Checks that the files of a store with its own encryption format are large enough to hold the expected values.
     /// Nothing more can be verified, because the ciphertext looks like random bytes.
-    fn room_for_values(&self) -> Result<String, String> {
+    fn check_size_for_values(&self) -> Result<String, String> {
         let living = self.tally.canary_counts(self.known).living;
         let (needed, bytes) = (living * CANARY_BYTES as u64, self.tally.data_bytes);
         let text = format!(

@@ -2,7 +2,7 @@
 
 use keyquake_invariants::{Anomaly, Invariant};
 
-use super::{Basis, DiskInvariant, Gathered, InvariantChecker, some};
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker, some};
 use crate::finding::Findings;
 use crate::look::{Content, DiskSnapshot, Need};
 use crate::nonces::SetReuse;
@@ -40,9 +40,9 @@ impl InvariantChecker for Nonce {
         }
     }
 
-    fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
         let (_, opened) = all.envelopes();
-        all.is_sealing().then(|| {
+        all.is_encrypting().then(|| {
             some(opened, "No envelope was decrypted", || {
                 format!(
                     "No nonce reused: checked {} and {}",

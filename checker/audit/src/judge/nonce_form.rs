@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use keyquake_formats::node_id::{full_node_id, node_id};
 use keyquake_invariants::{Anomaly, Invariant};
 
-use super::{Basis, DiskInvariant, Gathered, InvariantChecker, some};
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker, some};
 use crate::finding::Findings;
 use crate::look::{Content, DiskSnapshot, Known, Need};
 use crate::wording::count;
@@ -80,9 +80,9 @@ impl InvariantChecker for NonceForm {
         }
     }
 
-    fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
         let (_, opened) = all.envelopes();
-        all.is_sealing().then(|| {
+        all.is_encrypting().then(|| {
             some(opened, "No envelope was decrypted", || {
                 format!(
                     "All nonces are well-formed: checked {}",

@@ -3,7 +3,7 @@
 
 use keyquake_invariants::Invariant;
 
-use super::{Basis, DiskInvariant, Gathered};
+use super::{AuditState, Basis, DiskInvariant};
 use crate::wording::{count, grouped};
 
 /// The percentage of the expected values that the audit must find.
@@ -16,7 +16,7 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     judge: |_, _| Box::new(verdict),
 };
 
-fn verdict(all: &mut Gathered<'_>) -> Basis {
+fn verdict(all: &mut AuditState<'_>) -> Basis {
     if all.known.subject.canaries.is_none() {
         return Some(Err(
             "The written values are unknown, so the scan cannot be validated".to_owned(),
@@ -24,7 +24,7 @@ fn verdict(all: &mut Gathered<'_>) -> Basis {
     }
     if all.known.subject.encrypts_itself {
         return Some(
-            all.room_for_values()
+            all.check_size_for_values()
                 .map(|text| format!("Plausible size: {text}")),
         );
     }

@@ -2,7 +2,7 @@
 
 use keyquake_invariants::{Anomaly, Invariant};
 
-use super::{Basis, DiskInvariant, Gathered};
+use super::{AuditState, Basis, DiskInvariant};
 use crate::look::Need;
 use crate::wording::count;
 
@@ -13,7 +13,7 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     judge: |_, _| Box::new(verdict),
 };
 
-fn verdict(all: &mut Gathered<'_>) -> Basis {
+fn verdict(all: &mut AuditState<'_>) -> Basis {
     all.known.evidence()?;
     let states = &all.known.states;
     states.report(
@@ -21,10 +21,10 @@ fn verdict(all: &mut Gathered<'_>) -> Basis {
         &[Anomaly::Phase1Off, Anomaly::CutoverOff],
         &mut all.findings,
     );
-    let is_sealing = states.all().any(|(_, sidecar)| {
+    let is_encrypting = states.all().any(|(_, sidecar)| {
         sidecar.storage_envelope_active || sidecar.raft_envelope_cutover_index > 0
     });
-    (is_sealing || all.may_have_missed_sidecars()).then(|| {
+    (is_encrypting || all.may_have_missed_sidecars()).then(|| {
         let states = states.count();
         Ok(format!(
             "No encryption phase was disabled: checked {}",

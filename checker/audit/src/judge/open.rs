@@ -3,7 +3,7 @@
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Place;
 
-use super::{Basis, DiskInvariant, Gathered, InvariantChecker, some};
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker, some};
 use crate::disk::{Damage, DiskContents};
 use crate::finding::Findings;
 use crate::look::{Content, DiskSnapshot, Item, Need};
@@ -24,7 +24,7 @@ impl InvariantChecker for Open {
         for item in &look.items {
             let Some(flaw) = &item.flaw else { continue };
             let (location, text) = (look.location(item), flaw.text.clone());
-            if !matches!(item.content, Content::Shut { .. }) {
+            if !matches!(item.content, Content::Undecryptable { .. }) {
                 findings.add(ID, flaw.anomaly, location, text);
                 continue;
             }
@@ -45,15 +45,15 @@ impl InvariantChecker for Open {
         }
     }
 
-    fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
-        for location in &all.known.wrapped_otherwise {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
+        for location in &all.known.unwrap_failures {
             let key_id = location.key_id.unwrap_or_default();
             let text = format!("key {key_id} cannot be unwrapped with the KEK");
             all.findings
                 .add(ID, Anomaly::KeyDoesNotUnwrap, location.clone(), text);
         }
         let (envelopes, opened) = all.envelopes();
-        all.is_sealing().then(|| {
+        all.is_encrypting().then(|| {
             if !all.known.has_kek && envelopes > 0 {
                 return Err(format!(
                     "Found {} but no KEK for decryption",
@@ -120,7 +120,7 @@ fn damaged(look: &DiskSnapshot<'_>, found: &DiskContents, findings: &mut Finding
     for snapshot in found
         .snapshots
         .iter()
-        .filter(|snapshot| !snapshot.checksum_fits)
+        .filter(|snapshot| !snapshot.checksum_matches)
     {
         let what = "checksum mismatch in the snapshot";
         add(&snapshot.table.path, None, what);

@@ -2,7 +2,7 @@
 
 use keyquake_invariants::{Anomaly, Invariant};
 
-use super::{Basis, DiskInvariant, Gathered};
+use super::{AuditState, Basis, DiskInvariant};
 use crate::evidence::CallKind;
 use crate::look::Need;
 use crate::wording::count;
@@ -14,7 +14,7 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     judge: |_, _| Box::new(verdict),
 };
 
-fn verdict(all: &mut Gathered<'_>) -> Basis {
+fn verdict(all: &mut AuditState<'_>) -> Basis {
     let (evidence, states) = (all.known.evidence()?, &all.known.states);
     states.report(ID, &[Anomaly::KeysReplaced], &mut all.findings);
     let calls = evidence.calls.iter();

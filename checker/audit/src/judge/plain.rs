@@ -3,7 +3,7 @@
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Place;
 
-use super::{Basis, DiskInvariant, Gathered, InvariantChecker};
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::canaries::ClearAllowed;
 use crate::finding::Findings;
 use crate::look::{Content, DiskSnapshot, Need, Needle, Occurrence, Source, shown};
@@ -46,7 +46,7 @@ impl InvariantChecker for Plain {
         }
     }
 
-    fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
         let counted = [Place::Tables, Place::Snapshots, Place::TableLogs];
         let counted = counted.map(|place| all.tally.total(place));
         let is_late = |clear_allowed| clear_allowed > ClearAllowed::Anywhere;
@@ -66,7 +66,7 @@ impl InvariantChecker for Plain {
             if all.known.subject.encrypts_itself {
                 let planted = count(all.known.planted().len(), "canary");
                 let none = |text| format!("No plaintext leak: scanned for {planted}; {text}");
-                return all.room_for_values().map(none);
+                return all.check_size_for_values().map(none);
             }
             if all.known.storage_cutover == 0 {
                 return Err("No sidecar records the phase 1 cutover".to_owned());

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::Place;
 
-use super::{Basis, DiskInvariant, Gathered, InvariantChecker};
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::finding::Findings;
 use crate::look::{DiskSnapshot, Need};
 use crate::wording::count;
@@ -71,7 +71,7 @@ impl InvariantChecker for Registry {
         }
     }
 
-    fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
         all.known.evidence()?;
         let members = all.known.members();
         for ((node_id, key_id, _), location) in &all.facts.sealed {

@@ -2,7 +2,7 @@
 
 use keyquake_invariants::{Anomaly, Invariant};
 
-use super::{Basis, DiskInvariant, Gathered, InvariantChecker};
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::finding::Findings;
 use crate::look::{Content, DiskSnapshot, Need};
 use crate::wording::count;
@@ -22,7 +22,7 @@ impl InvariantChecker for Retired {
             let is_sealed = item.sealed().is_some()
                 || matches!(
                     item.content,
-                    Content::Shut {
+                    Content::Undecryptable {
                         is_key_unknown: true
                     }
                 );
@@ -44,7 +44,7 @@ impl InvariantChecker for Retired {
         }
     }
 
-    fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
         all.known.evidence()?;
         let keys = all.known.states.keys_max();
         (keys > 2 || all.may_have_missed_sidecars()).then(|| {

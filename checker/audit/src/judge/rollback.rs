@@ -22,7 +22,7 @@ use crate::finding::Findings;
 use crate::look::{DiskSnapshot, State, shown_user};
 
 /// How long a new process may take to take over its files, for example by restoring a snapshot.
-const BEGINS_WITHIN_NS: u64 = 2_000_000_000;
+const STARTUP_GRACE_NS: u64 = 2_000_000_000;
 
 /// A node's state at one time.
 struct Observation {
@@ -59,29 +59,29 @@ pub(super) struct Rollbacks {
 
 /// Returns whether the node is known not to have restarted since `since_ns`. A start shortly before that time counts
 /// as a restart, because the files may still have been those of the previous process.
-fn none_began_since(at: &DiskSnapshot<'_>, since_ns: u64) -> bool {
+fn no_restart_since(at: &DiskSnapshot<'_>, since_ns: u64) -> bool {
     let evidence = at.known.evidence().into_iter();
     let loads = evidence.flat_map(|one| &one.index.loads);
     let began = loads.filter(|load| load.node == at.node.name);
     // Without process records, a restart cannot be ruled out.
     let last = began.map(|load| load.begun_ns).max();
-    last.is_some_and(|last| last <= since_ns.saturating_sub(BEGINS_WITHIN_NS))
+    last.is_some_and(|last| last <= since_ns.saturating_sub(STARTUP_GRACE_NS))
 }
 
 impl Rollbacks {
     pub(super) fn see(&mut self, look: &DiskSnapshot<'_>, findings: &mut Findings) {
         let found = look.found;
-        for (path, what) in &found.other_tables {
+        for (path, what) in &found.mismatched_tables {
             let location = look.file(Place::Tables, path);
             findings.add_by_cause(ID, Anomaly::TableNotAsListed, "", location, what);
         }
         let state = State::of(found).ok();
         let before = self.before.get(look.node.name);
         let had = before.and_then(|before| before.furthest.as_ref());
-        log_keeps(look, state.as_ref(), had.map(|had| had.applied), findings);
+        check_log_not_rolled_back(look, state.as_ref(), had.map(|had| had.applied), findings);
         let Some(state) = state else { return };
         if found.stamps == Stamps::Indexes {
-            self.rows += as_logged(look, &state, findings);
+            self.rows += check_state_matches_log(look, &state, findings);
         }
         let now = Observation {
             time_ns: look.node.time_ns,
@@ -94,11 +94,11 @@ impl Rollbacks {
             engine_states: found.engine_states.clone(),
         };
         if let Some(last) = before.and_then(|before| before.last.as_ref()) {
-            state_keeps(look, &state.path, last, &now, findings);
-            engine_keeps(look, last, &now, findings);
+            check_state_not_rolled_back(look, &state.path, last, &now, findings);
+            check_manifest_not_rolled_back(look, last, &now, findings);
         }
         if let Some(furthest) = had.filter(|had| had.applied <= now.applied) {
-            self.rows += rows_keep(look, &state.path, furthest, &now, findings);
+            self.rows += check_rows_not_rolled_back(look, &state.path, furthest, &now, findings);
         }
         let now = Rc::new(now);
         let before = self.before.entry(look.node.name.to_owned()).or_default();
@@ -112,7 +112,7 @@ impl Rollbacks {
 
 /// Checks that the log covers the applied index, either with an entry or with the snapshot that it starts after.
 /// Every entry is committed and synced before it is applied.
-fn log_keeps(
+fn check_log_not_rolled_back(
     at: &DiskSnapshot<'_>,
     state: Option<&State<'_>>,
     had: Option<u64>,
@@ -131,7 +131,7 @@ fn log_keeps(
     let end = indexes
         .max()
         .unwrap_or_default()
-        .max(found.log_begins_behind);
+        .max(found.log_starts_after);
     // elastickv installs a received snapshot into its state before it updates its log. A copy of a running node may
     // fall between the two steps.
     let is_running = !at.node.is_down && !at.node.is_final();
@@ -155,7 +155,11 @@ fn log_keeps(
 
 /// Checks that the state reflects the last write to each key in the log, as far as the effects of the most recent
 /// entries are certain. Returns the number of rows checked.
-fn as_logged(at: &DiskSnapshot<'_>, state: &State<'_>, findings: &mut Findings) -> u64 {
+fn check_state_matches_log(
+    at: &DiskSnapshot<'_>,
+    state: &State<'_>,
+    findings: &mut Findings,
+) -> u64 {
     let entries = at.entries();
     let valid = entries.filter(|(_, entry)| !entry.overwritten || entry.data == Data::Bare);
     let log: BTreeMap<u64, LoggedEntry> = valid
@@ -213,7 +217,7 @@ fn as_logged(at: &DiskSnapshot<'_>, state: &State<'_>, findings: &mut Findings) 
 }
 
 /// Checks that the applied index never decreases while a process runs.
-fn state_keeps(
+fn check_state_not_rolled_back(
     at: &DiskSnapshot<'_>,
     path: &Path,
     before: &Observation,
@@ -221,7 +225,7 @@ fn state_keeps(
     findings: &mut Findings,
 ) {
     let (was, is) = (before.applied, now.applied);
-    if is < was && none_began_since(at, before.time_ns) {
+    if is < was && no_restart_since(at, before.time_ns) {
         let text = format!(
             "the state was rolled back from applied index {was} to {is} without a restart, so restoring a snapshot \
              does not explain it"
@@ -233,7 +237,7 @@ fn state_keeps(
 
 /// Checks that no row is older than in an earlier observation, and returns the number of rows checked. `now` must
 /// have applied at least as much as `before`.
-fn rows_keep(
+fn check_rows_not_rolled_back(
     at: &DiskSnapshot<'_>,
     path: &Path,
     before: &Observation,
@@ -285,7 +289,7 @@ fn rows_keep(
 ///
 /// A state received from another node starts a new manifest. The counters are therefore compared only if a table is
 /// unchanged and the node has not restarted.
-fn engine_keeps(
+fn check_manifest_not_rolled_back(
     at: &DiskSnapshot<'_>,
     before: &Observation,
     now: &Observation,
@@ -311,7 +315,7 @@ fn engine_keeps(
                 findings.add(ID, Anomaly::TableReplaced, location, text);
             }
         }
-        if goes_on && engine_state.reached < was.reached && none_began_since(at, before.time_ns) {
+        if goes_on && engine_state.reached < was.reached && no_restart_since(at, before.time_ns) {
             let in_words = |(manifest, file, write): (u64, u64, u64)| {
                 format!("(manifest {manifest}, next file {file}, last sequence number {write})")
             };

@@ -10,7 +10,7 @@ use keyquake_formats::node_id::node_id;
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Location, Place};
 
-use super::{Basis, DiskInvariant, Gathered};
+use super::{AuditState, Basis, DiskInvariant};
 use crate::disk::key_entry::KeyEntry;
 use crate::evidence::{CallKind, KeyCall, RunEvidence};
 use crate::look::Need;
@@ -54,7 +54,7 @@ struct Unexplained<'a> {
 }
 
 /// Adds a finding for every committed key change. Used when no node was ever able to propose one.
-fn impossible(all: &mut Gathered<'_>, id: Invariant, anomaly: Anomaly) {
+fn impossible(all: &mut AuditState<'_>, id: Invariant, anomaly: Anomaly) {
     for one in committed(all) {
         let entry = one.entry;
         let text = format!(
@@ -64,7 +64,7 @@ fn impossible(all: &mut Gathered<'_>, id: Invariant, anomaly: Anomaly) {
     }
 }
 
-fn gate(all: &mut Gathered<'_>) -> Basis {
+fn gate(all: &mut AuditState<'_>) -> Basis {
     let evidence = all.known.evidence()?;
     if !evidence.could_change_keys() {
         // If every node runs an inert release, ROL-6A-INERT reports the entries instead.
@@ -109,7 +109,7 @@ fn gate(all: &mut Gathered<'_>) -> Basis {
     None
 }
 
-fn inert(all: &mut Gathered<'_>) -> Basis {
+fn inert(all: &mut AuditState<'_>) -> Basis {
     let loads = &all.known.evidence()?.index.loads;
     if !loads.is_empty() && loads.iter().all(|load| load.is_of_inert_release()) {
         impossible(all, INERT.id, Anomaly::EntryInAnInertCluster);
@@ -118,14 +118,14 @@ fn inert(all: &mut Gathered<'_>) -> Basis {
 }
 
 /// Checks that repeating a cutover request does not move the cutover.
-fn idempotent(all: &mut Gathered<'_>) -> Basis {
+fn idempotent(all: &mut AuditState<'_>) -> Basis {
     let states = &all.known.states;
     states.report(IDEMPOTENT.id, &[Anomaly::CutoverMoved], &mut all.findings);
     None
 }
 
 /// Checks that only the leader performs a startup rotation, and at most once per term.
-fn startup_rotate(all: &mut Gathered<'_>) -> Basis {
+fn startup_rotate(all: &mut AuditState<'_>) -> Basis {
     let evidence = all
         .known
         .evidence()
@@ -173,7 +173,7 @@ fn startup_rotate(all: &mut Gathered<'_>) -> Basis {
 }
 
 /// Returns the encryption entries that appeared in the logs of a majority of nodes.
-pub(super) fn committed(all: &Gathered<'_>) -> Vec<Committed> {
+pub(super) fn committed(all: &AuditState<'_>) -> Vec<Committed> {
     let nodes = &all.known.subject.nodes;
     let majority = nodes.len() / 2 + 1;
     let entries = all.facts.key_entries.iter();

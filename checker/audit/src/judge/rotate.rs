@@ -12,7 +12,7 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Location, Place};
 
 use super::rollout::committed;
-use super::{Basis, DiskInvariant, Gathered, InvariantChecker};
+use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::disk::key_entry::KeyEntry;
 use crate::finding::Findings;
 use crate::look::{DiskSnapshot, Need, Source};
@@ -29,7 +29,7 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
 ///
 /// On a busy host a writer learns of its registration late, and a leader may already have encrypted pending
 /// proposals.
-fn used_after(purpose: Purpose) -> u64 {
+fn grace_entries(purpose: Purpose) -> u64 {
     match purpose {
         Purpose::Storage => 300,
         Purpose::Raft => 1_000,
@@ -48,7 +48,7 @@ impl Rotations {
     /// Records an upper bound on the index of each registration. A node has applied the registrations in its
     /// registry, so none of them is past the end of its log.
     fn see_registry(&mut self, look: &DiskSnapshot<'_>) {
-        let compacted = look.found.log_begins_behind;
+        let compacted = look.found.log_starts_after;
         if compacted == 0 && look.entries().next().is_none() {
             return;
         }
@@ -94,7 +94,7 @@ impl InvariantChecker for Rotations {
         }
     }
 
-    fn verdict(&mut self, all: &mut Gathered<'_>) -> Basis {
+    fn verdict(&mut self, all: &mut AuditState<'_>) -> Basis {
         all.known.evidence()?;
         let mut keys = Keys::default();
         // An entry seen on only a minority may also have been committed, in which case its key is not the first one.
@@ -227,7 +227,7 @@ impl Keys {
         index: u64,
     ) -> Option<(u32, u64)> {
         self.registered.iter().find_map(|(&(newer, node), &since)| {
-            let is_due = node == writer && index > since + used_after(purpose);
+            let is_due = node == writer && index > since + grace_entries(purpose);
             (is_due && self.is_newer(newer, key_id)).then_some((newer, since))
         })
     }
@@ -268,7 +268,7 @@ mod tests {
         }
         let newer =
             |writer, key_id, index| keys.registered_before(Purpose::Storage, writer, key_id, index);
-        let late = used_after(Purpose::Storage);
+        let late = grace_entries(Purpose::Storage);
         assert_eq!(newer(1, 90, 11 + late), Some((50, 10)));
         assert_eq!(newer(2, 90, 21 + late), Some((50, 20)));
         assert_eq!(

@@ -3,7 +3,7 @@
 
 use keyquake_invariants::{Anomaly, Invariant};
 
-use super::{Basis, DiskInvariant, Gathered};
+use super::{AuditState, Basis, DiskInvariant};
 use crate::evidence::{KeyCall, RunEvidence};
 use crate::finding::Findings;
 use crate::look::{Known, Need, SYNCED_AFTER_NS, SidecarState};
@@ -16,9 +16,13 @@ pub(super) const INVARIANT: DiskInvariant = DiskInvariant {
     judge: |_, _| Box::new(verdict),
 };
 
-fn verdict(all: &mut Gathered<'_>) -> Basis {
+fn verdict(all: &mut AuditState<'_>) -> Basis {
     let (known, findings) = (all.known, &mut all.findings);
-    for (location, text) in known.not_whole.iter().chain(&known.states.not_whole) {
+    for (location, text) in known
+        .malformed_sidecars
+        .iter()
+        .chain(&known.states.malformed_sidecars)
+    {
         findings.add(ID, Anomaly::SidecarNotWhole, location.clone(), &**text);
     }
     let power_losses = over_power_losses(known, findings);

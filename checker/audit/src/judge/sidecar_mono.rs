@@ -2,7 +2,7 @@
 
 use keyquake_invariants::{Anomaly, Invariant};
 
-use super::{Basis, DiskInvariant, Gathered};
+use super::{AuditState, Basis, DiskInvariant};
 use crate::look::Need;
 use crate::wording::count;
 
@@ -21,7 +21,7 @@ const BACKWARDS: &[Anomaly] = &[
     Anomaly::EpochGoesBack,
 ];
 
-fn verdict(all: &mut Gathered<'_>) -> Basis {
+fn verdict(all: &mut AuditState<'_>) -> Basis {
     all.known.evidence()?;
     let states = &all.known.states;
     for location in &states.disappeared {

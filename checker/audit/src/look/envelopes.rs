@@ -52,7 +52,9 @@ impl Reader<'_> {
         };
         let plain = match opened {
             Ok(plain) => plain,
-            Err(shut) => return self.stays_shut(node, item, &envelope, shut, binding),
+            Err(shut) => {
+                return self.record_decryption_failure(node, item, &envelope, shut, binding);
+            }
         };
         self.tally.counts(node, place).opened += 1;
         self.needles.each_in(&plain, |hit, _| {
@@ -91,7 +93,7 @@ impl Reader<'_> {
             .or_default() += 1;
     }
 
-    fn stays_shut<B: Binding>(
+    fn record_decryption_failure<B: Binding>(
         &mut self,
         node: &Node<'_>,
         item: &mut Item<'_>,
@@ -105,7 +107,7 @@ impl Reader<'_> {
         }
         let diagnosis = self.diagnose(node, envelope, shut, binding);
         self.failed(node, item.place, diagnosis.anomaly.as_str());
-        item.content = Content::Shut { is_key_unknown };
+        item.content = Content::Undecryptable { is_key_unknown };
         item.flaw = Some(diagnosis);
     }
 

@@ -33,7 +33,7 @@ impl<'a> Reader<'a> {
     /// logs.
     pub(crate) fn final_files(&mut self, node: &Node<'_>) -> Vec<(Place, PathBuf)> {
         let data = self.files_in(node, &node.paths.data_dir, None);
-        let beside = self.beside_the_sidecar(node).into_iter();
+        let beside = self.sidecar_dir_files(node).into_iter();
         let beside = beside.map(|path| (Place::Sidecar, path));
         let logs = node.paths.logs.iter();
         let logs = logs.map(|path| (Place::ProcessLog, path.clone()));
@@ -60,7 +60,7 @@ impl<'a> Reader<'a> {
 
     /// Returns the files in the sidecar's directory, such as the sidecar, temporary files and probes. Skips the KEK,
     /// data directories and process logs.
-    fn beside_the_sidecar(&mut self, node: &Node<'_>) -> Vec<PathBuf> {
+    fn sidecar_dir_files(&mut self, node: &Node<'_>) -> Vec<PathBuf> {
         let sidecar = node.paths.sidecar.as_deref();
         let folder = sidecar
             .and_then(Path::parent)

@@ -33,9 +33,9 @@ pub(crate) struct Known<'a> {
     sidecars: Vec<Option<Sidecar>>,
     pub(crate) states: SidecarStates,
     /// The malformed final sidecars, each with its parse error.
-    pub(crate) not_whole: Vec<(Location, String)>,
+    pub(crate) malformed_sidecars: Vec<(Location, String)>,
     /// The keys in final sidecars that the KEK fails to unwrap.
-    pub(crate) wrapped_otherwise: Vec<Location>,
+    pub(crate) unwrap_failures: Vec<Location>,
     /// The log index of the phase 1 cutover, or 0 if it has not happened.
     pub(crate) storage_cutover: u64,
     /// The log index of the phase 2 cutover, or 0 if it has not happened.
@@ -61,8 +61,8 @@ impl<'a> Known<'a> {
                 .as_ref()
                 .map(SidecarStates::read)
                 .unwrap_or_default(),
-            not_whole: Vec::new(),
-            wrapped_otherwise: Vec::new(),
+            malformed_sidecars: Vec::new(),
+            unwrap_failures: Vec::new(),
             storage_cutover: 0,
             raft_cutover: 0,
             rings: Vec::new(),
@@ -77,7 +77,7 @@ impl<'a> Known<'a> {
                 let failed = ring.add(sidecar, kek).into_iter();
                 let location = sidecar_location(node);
                 known
-                    .wrapped_otherwise
+                    .unwrap_failures
                     .extend(failed.map(|id| location.clone().key_id(id)));
             }
             known.sidecars.push(sidecar);
@@ -111,7 +111,7 @@ impl<'a> Known<'a> {
             Err(_) if self.is_tampered(node) => {}
             Err(error) => {
                 let location = sidecar_location(node);
-                self.not_whole.push((location, error.to_string()));
+                self.malformed_sidecars.push((location, error.to_string()));
             }
         }
         None

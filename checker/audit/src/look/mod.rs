@@ -130,7 +130,7 @@ pub(crate) enum Content {
     },
     Opened(Opened),
     /// An envelope that the node's keys fail to decrypt.
-    Shut {
+    Undecryptable {
         is_key_unknown: bool,
     },
 }

@@ -45,7 +45,7 @@ pub(crate) struct SidecarStates {
     /// The last known locations of sidecars that disappeared.
     pub(crate) disappeared: Vec<Location>,
     /// The malformed sidecars, each with its parse error.
-    pub(crate) not_whole: Vec<(Location, String)>,
+    pub(crate) malformed_sidecars: Vec<(Location, String)>,
     /// The nodes that had no sidecar when they were last polled.
     absent: BTreeSet<String>,
 }
@@ -98,7 +98,7 @@ impl SidecarStates {
             Err(SidecarError::Read { .. }) => {}
             Err(error) => {
                 let location = Location::new(node, Place::Sidecar, file);
-                self.not_whole.push((location, error.to_string()));
+                self.malformed_sidecars.push((location, error.to_string()));
             }
         }
     }

@@ -14,7 +14,7 @@ use crate::report::{
 use crate::wording::count;
 
 #[derive(Clone, Copy, Default)]
-pub(crate) struct CanarySighting {
+pub(crate) struct CanaryPresence {
     pub(crate) in_bytes: bool,
     pub(crate) in_rows: bool,
     pub(crate) sealed: bool,
@@ -42,7 +42,7 @@ pub(crate) struct Tally {
     /// The size of the final data directories in bytes, excluding holes.
     pub(crate) data_bytes: u64,
     /// Where each planted value was found, in planting order.
-    pub(crate) sightings: Vec<CanarySighting>,
+    pub(crate) sightings: Vec<CanaryPresence>,
     /// The time since which every node retains all versions of its rows, or `None` if some node does not.
     versions_since_ms: Option<u64>,
 }
@@ -56,7 +56,7 @@ impl Tally {
             evidence: EvidenceCounts::default(),
             scanned: Scanned::default(),
             data_bytes: 0,
-            sightings: vec![CanarySighting::default(); known.planted().len()],
+            sightings: vec![CanaryPresence::default(); known.planted().len()],
             versions_since_ms: Some(0),
         }
     }
@@ -92,7 +92,7 @@ impl Tally {
     }
 
     /// Returns why an invariant with these `needs` cannot be valid, if some input could not be inspected.
-    pub(crate) fn not_looked_at(&self, needs: &[Need]) -> Option<String> {
+    pub(crate) fn coverage_gap(&self, needs: &[Need]) -> Option<String> {
         let lost = &self.copies.gaps;
         if let Some(first) = lost.first().filter(|_| needs.contains(&Need::Copies)) {
             let all = count(lost.len(), "gap");

@@ -17,6 +17,6 @@ mod set;
 mod tables;
 
 pub use occurrence::{Added, NonceOccurrence, Reuse};
-pub use pair::{KeyPrint, Pair, TAG_BYTES};
+pub use pair::{KeyFingerprint, Pair, TAG_BYTES};
 pub use registry::{NonceRegistry, RegistryError};
 pub use set::{NonceSet, SetReuse};

@@ -7,12 +7,12 @@ use rustc_hash::FxHashMap;
 
 use super::block::{self, Entry, ROW_BYTES};
 use super::occurrence::{NonceOccurrence, Reuse};
-use super::pair::{KeyPrint, PRINT_BYTES, Pair};
+use super::pair::{KeyFingerprint, PRINT_BYTES, Pair};
 use super::tables::{KEYS, RegistryFailure, SOURCES};
 
 /// The registry's keys and locations, indexed by number.
 pub(super) struct Names {
-    keys: FxHashMap<u32, (KeyPrint, u32)>,
+    keys: FxHashMap<u32, (KeyFingerprint, u32)>,
     sources: BTreeMap<u32, NonceOccurrence>,
 }
 
@@ -26,7 +26,7 @@ impl Names {
                 RegistryFailure::Damaged("a key fingerprint has the wrong length".to_owned())
             })?;
             let (number, id) = numbers.value();
-            keys.insert(number, (KeyPrint(print), id));
+            keys.insert(number, (KeyFingerprint(print), id));
         }
         let mut sources = BTreeMap::new();
         for source in reading.open_table(SOURCES)?.iter()? {

@@ -13,22 +13,22 @@ const DOMAIN: &[u8] = b"keyquake: key of a nonce registry (v1)\0";
 
 /// A hash of a key's bytes, which identifies the key under any ID without revealing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct KeyPrint(pub(super) [u8; PRINT_BYTES]);
+pub struct KeyFingerprint(pub(super) [u8; PRINT_BYTES]);
 
-impl KeyPrint {
-    pub fn of(key: &[u8; 32]) -> KeyPrint {
+impl KeyFingerprint {
+    pub fn of(key: &[u8; 32]) -> KeyFingerprint {
         let digest = Sha256::new().chain_update(DOMAIN).chain_update(key);
         let digest: [u8; 32] = digest.finalize().into();
         let mut print = [0; PRINT_BYTES];
         print.copy_from_slice(&digest[..PRINT_BYTES]);
-        KeyPrint(print)
+        KeyFingerprint(print)
     }
 }
 
 /// A (key, nonce) pair, with the key's ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Pair {
-    pub key: KeyPrint,
+    pub key: KeyFingerprint,
     /// The key's ID where the pair was first found.
     pub key_id: u32,
     pub nonce: [u8; 12],
@@ -54,7 +54,7 @@ mod tests {
 
     #[test]
     fn fingerprint_depends_on_every_byte() {
-        let print = |bytes: [u8; 32]| KeyPrint::of(&bytes);
+        let print = |bytes: [u8; 32]| KeyFingerprint::of(&bytes);
         let mut bytes = [7; 32];
         assert_eq!(print(bytes), print([7; 32]));
         for at in 0..32 {

@@ -15,7 +15,7 @@ use thiserror::Error;
 use super::block::{self, Entry, ROW_BYTES, Taken};
 use super::names::Names;
 use super::occurrence::{Added, Reuse};
-use super::pair::KeyPrint;
+use super::pair::KeyFingerprint;
 use super::set::NonceSet;
 use super::tables::{ABOUT, KEYS, REUSED, ROWS, RegistryFailure, SOURCE_NUMBERS, SOURCES};
 use crate::envelope::Nonce;
@@ -183,9 +183,9 @@ impl NonceRegistry {
     /// Returns every reuse of the given keys in any run, which covers the lifetime of their clusters.
     pub fn reuses_under(
         &self,
-        keys: impl IntoIterator<Item = KeyPrint>,
+        keys: impl IntoIterator<Item = KeyFingerprint>,
     ) -> Result<Vec<Reuse>, RegistryError> {
-        let read = |wanted: Vec<KeyPrint>| -> Result<Vec<Reuse>, RegistryFailure> {
+        let read = |wanted: Vec<KeyFingerprint>| -> Result<Vec<Reuse>, RegistryFailure> {
             let reading = self.database.begin_read()?;
             let numbers = reading.open_table(KEYS)?;
             let (marks, rows) = (reading.open_table(REUSED)?, reading.open_table(ROWS)?);

@@ -6,7 +6,7 @@ use keyquake_judge::{Location, Place};
 use rustc_hash::FxHashMap;
 
 use super::block::KEPT_MAX;
-use super::pair::{KeyPrint, Pair, TAG_BYTES};
+use super::pair::{KeyFingerprint, Pair, TAG_BYTES};
 use crate::envelope::Nonce;
 
 /// A tag that was produced with a pair, and where it was first found.
@@ -34,12 +34,12 @@ pub struct SetReuse {
 
 /// Every (key, nonce) pair that the audits of one cluster found.
 ///
-/// Pass the same set to each audit ([`audit_remembering`](crate::audit_remembering)), so that it retains pairs that a
+/// Pass the same set to each audit ([`audit_with_nonces`](crate::audit_with_nonces)), so that it retains pairs that a
 /// compaction removed between two audits. At most 8 distinct tags are kept per pair.
 #[derive(Default)]
 pub struct NonceSet {
-    keys: Vec<(KeyPrint, u32)>,
-    key_numbers: FxHashMap<KeyPrint, u32>,
+    keys: Vec<(KeyFingerprint, u32)>,
+    key_numbers: FxHashMap<KeyFingerprint, u32>,
     sources: Vec<Source>,
     source_numbers: FxHashMap<Source, u32>,
     first: FxHashMap<(u32, Nonce), SeenTag>,
@@ -58,7 +58,7 @@ impl NonceSet {
     }
 
     /// Returns the keys that were used for encryption.
-    pub fn keys(&self) -> impl Iterator<Item = KeyPrint> {
+    pub fn keys(&self) -> impl Iterator<Item = KeyFingerprint> {
         self.keys.iter().map(|(print, _)| *print)
     }
 
@@ -109,7 +109,7 @@ impl NonceSet {
     }
 
     /// Returns the keys and their IDs, indexed by the key numbers in [`NonceSet::seen`].
-    pub(super) fn numbered_keys(&self) -> &[(KeyPrint, u32)] {
+    pub(super) fn numbered_keys(&self) -> &[(KeyFingerprint, u32)] {
         &self.keys
     }
 
@@ -127,7 +127,7 @@ impl NonceSet {
         })
     }
 
-    fn key_number(&mut self, print: KeyPrint, id: u32) -> u32 {
+    fn key_number(&mut self, print: KeyFingerprint, id: u32) -> u32 {
         *self.key_numbers.entry(print).or_insert_with(|| {
             self.keys.push((print, id));
             self.keys.len() as u32 - 1

@@ -7,9 +7,9 @@ pub(super) const ABOUT: TableDefinition<&str, u64> = TableDefinition::new("about
 /// Maps a key's fingerprint to its number in this registry and its key ID.
 pub(super) const KEYS: TableDefinition<&[u8], (u32, u32)> = TableDefinition::new("keys");
 /// Maps a source number to its run, node, place and path.
-pub(super) const SOURCES: TableDefinition<u32, SourceWords> = TableDefinition::new("sources");
+pub(super) const SOURCES: TableDefinition<u32, SourceFields> = TableDefinition::new("sources");
 /// The inverse of [`SOURCES`].
-pub(super) const SOURCE_NUMBERS: TableDefinition<SourceWords, u32> =
+pub(super) const SOURCE_NUMBERS: TableDefinition<SourceFields, u32> =
     TableDefinition::new("source-numbers");
 /// Rows of adjacent pairs, in the format described in `block`.
 pub(super) const ROWS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("rows");
@@ -17,7 +17,7 @@ pub(super) const ROWS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("row
 pub(super) const REUSED: TableDefinition<&[u8], ()> = TableDefinition::new("reused");
 
 /// A run, node, place and path.
-type SourceWords = (&'static str, &'static str, &'static str, &'static str);
+type SourceFields = (&'static str, &'static str, &'static str, &'static str);
 
 /// A registry error to which the file's path has not yet been attached.
 pub(super) enum RegistryFailure {

@@ -20,7 +20,7 @@ use crate::canaries::Canaries;
 use crate::secrets::Secret;
 
 use patterns::{Ends, Patterns};
-use planted::{Noted, PlantedCanaries};
+use planted::{CandidateWindow, PlantedCanaries};
 pub use shape::Spelling;
 use shape::WINDOW_BYTES;
 
@@ -92,7 +92,7 @@ impl Needles {
     fn settle(
         &self,
         bytes: &[u8],
-        noted: &mut Vec<Noted>,
+        noted: &mut Vec<CandidateWindow>,
         met: &mut impl FnMut(Hit, Range<usize>),
     ) {
         let met = |(number, spelling), range| met(Hit::Canary(number, spelling), range);

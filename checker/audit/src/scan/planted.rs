@@ -28,10 +28,10 @@ const MIDDLE_BYTES: usize = MIDDLE.end - MIDDLE.start;
 type Letters = [u8; CANARY_BYTES];
 
 /// A canary's index among the planted values, and the encoding in which it was found.
-pub(super) type Met = (usize, Spelling);
+pub(super) type CanaryMatch = (usize, Spelling);
 
 /// A window that may contain part of a canary.
-pub(super) struct Noted {
+pub(super) struct CandidateWindow {
     at: usize,
     guess: Guess,
     /// The first eight decoded characters.
@@ -87,7 +87,7 @@ impl PlantedCanaries {
         at: usize,
         window: &[u8; WINDOW_BYTES],
         shapes: u16,
-        noted: &mut Vec<Noted>,
+        noted: &mut Vec<CandidateWindow>,
     ) {
         for guess in guesses(shapes) {
             let mut piece = *window;
@@ -98,7 +98,7 @@ impl PlantedCanaries {
                 }
             }
             let piece = word(&piece);
-            noted.push(Noted { at, guess, piece });
+            noted.push(CandidateWindow { at, guess, piece });
         }
     }
 
@@ -109,11 +109,11 @@ impl PlantedCanaries {
     pub(super) fn settle(
         &self,
         bytes: &[u8],
-        noted: &mut Vec<Noted>,
-        mut met: impl FnMut(Met, std::ops::Range<usize>),
+        noted: &mut Vec<CandidateWindow>,
+        mut met: impl FnMut(CanaryMatch, std::ops::Range<usize>),
     ) {
         noted.retain(|noted| self.pieces.may_hold(noted.piece));
-        for Noted { at, guess, .. } in noted.drain(..) {
+        for CandidateWindow { at, guess, .. } in noted.drain(..) {
             self.around(&Frame::of(bytes, at, guess), at, &mut met);
         }
     }
@@ -123,7 +123,7 @@ impl PlantedCanaries {
         &self,
         frame: &Frame<'_>,
         at: usize,
-        met: &mut impl FnMut(Met, std::ops::Range<usize>),
+        met: &mut impl FnMut(CanaryMatch, std::ops::Range<usize>),
     ) {
         const BEFORE: usize = STRIDE_BYTES;
         let mut letters = [0; BEFORE + CANARY_BYTES];

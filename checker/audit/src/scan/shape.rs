@@ -100,7 +100,7 @@ impl Shapes {
                 for (bit, guess) in GUESSES.iter().enumerate() {
                     let unit = guess.spelling.unit();
                     let within = (place + unit - guess.phase) % unit;
-                    let fits = anything && stands_in_unit(guess.spelling, within, byte);
+                    let fits = anything && can_occur_in_unit(guess.spelling, within, byte);
                     bytes[usize::from(byte)] |= u16::from(fits) << bit;
                 }
             }
@@ -136,7 +136,7 @@ pub(super) fn is_letter(byte: u8) -> bool {
 }
 
 /// Returns whether `byte` can occur at offset `within` of a unit that encodes canary characters.
-fn stands_in_unit(spelling: Spelling, within: usize, byte: u8) -> bool {
+fn can_occur_in_unit(spelling: Spelling, within: usize, byte: u8) -> bool {
     let mut letters = (0..=u8::MAX).filter(|letter| is_letter(*letter));
     match (spelling, within) {
         (Spelling::Raw, _) => is_letter(byte),

@@ -4,7 +4,7 @@ use std::fs;
 
 use keyquake_audit::{AuditError, Canaries, ClearAllowed, Place, Verdict, audit};
 
-use crate::evidence::{anomalies, audited, copy, copy_folder, evidence, registered};
+use crate::evidence::{anomalies, audited, copy, copy_dir, evidence, registered};
 use crate::fixture::{
     Disks, EPOCH, NODE_IDS, NODES, RAFT_CUTOVER, STORAGE_CUTOVER, VALUES, bytes_below, log_key,
     nonce, row_key,
@@ -77,7 +77,7 @@ fn finds_canaries_in_unencrypted_cluster() {
                     .unwrap();
             });
         });
-        disks.table_anew(node);
+        disks.rebuild_table(node);
     }
     let mut subject = disks.subject();
     subject.kek = None;
@@ -189,7 +189,7 @@ fn partly_removed_old_log_is_not_a_gap() {
     let disks = Disks::whole();
     let wal = disks.data_dir("n1").join("wal");
     let old = wal.join(format!("{:016x}", 3));
-    copy_folder(&wal.join(format!("{:016x}", 4)), &old);
+    copy_dir(&wal.join(format!("{:016x}", 4)), &old);
     fs::remove_file(old.join("version")).unwrap();
     let audit = disks.audit();
     assert!(audit.gaps.is_empty(), "{audit}");

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use keyquake_audit::{
-    Audit, CallKind, Collection, KeyCall, NodeAnswer, NodeCopy, ProcessLoad, RunEvidence,
+    Audit, CallKind, Collection, KeyCall, NodeCopy, NodeResponse, ProcessLoad, RunEvidence,
     SidecarCopy, Verdict, audit,
 };
 use serde_json::{Value, json};
@@ -320,7 +320,7 @@ fn no_op_request_need_not_reach_sidecar() {
 /// Copies a node's current files into a collection.
 pub fn copy(disks: &Disks, node: &str, name: &str, down: bool) -> Collection {
     let folder = disks.dir.path().join("copies").join(name);
-    copy_folder(&disks.data_dir(node), &folder.join("data").join(node));
+    copy_dir(&disks.data_dir(node), &folder.join("data").join(node));
     fs::create_dir_all(folder.join("keys")).unwrap();
     fs::copy(disks.sidecar_path(node), folder.join("keys/sidecar.json")).unwrap();
     collected(node, &folder, down)
@@ -341,13 +341,13 @@ pub fn collected(node: &str, folder: &Path, down: bool) -> Collection {
     }
 }
 
-pub fn copy_folder(from: &Path, to: &Path) {
+pub fn copy_dir(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
         let path: PathBuf = entry.unwrap().path();
         let target = to.join(path.file_name().unwrap());
         match path.is_dir() {
-            true => copy_folder(&path, &target),
+            true => copy_dir(&path, &target),
             false => drop(keyquake_audit::copy_sparse(&path, &target).unwrap()),
         }
     }
@@ -549,10 +549,10 @@ fn finds_keys_in_responses_and_deleted_files() {
         fs::write(&file, [&b"a field "[..], &bare[..]].concat()).unwrap();
         if !deleted {
             collection.nodes.clear();
-            collection.answers.push(NodeAnswer {
+            collection.answers.push(NodeResponse {
                 node: "n1".to_owned(),
                 file: file.display().to_string(),
-                ..NodeAnswer::default()
+                ..NodeResponse::default()
             });
         }
         let mut evidence = evidence();

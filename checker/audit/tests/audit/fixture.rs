@@ -278,7 +278,7 @@ impl Disks {
     }
 
     /// Rebuilds a node's table, which removes obsolete rows from its journal.
-    pub fn table_anew(&self, node: &str) {
+    pub fn rebuild_table(&self, node: &str) {
         let mut all = Vec::new();
         self.edit_table(node, |rows| {
             let items = rows.iter().map(|item| item.into_inner().unwrap());

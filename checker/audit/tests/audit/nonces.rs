@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use keyquake_audit::nonces::{KeyPrint, NonceRegistry, NonceSet, Pair, RegistryError};
-use keyquake_audit::{Audit, Location, Place, Verdict, audit_remembering};
+use keyquake_audit::nonces::{KeyFingerprint, NonceRegistry, NonceSet, Pair, RegistryError};
+use keyquake_audit::{Audit, Location, Place, Verdict, audit_with_nonces};
 
 use crate::fixture::{Disks, EPOCH, NODE_IDS, STORAGE_KEY, nonce, row_key};
 
@@ -13,7 +13,7 @@ fn location(node: &str) -> Location {
     Location::new(node, Place::Tables, Path::new(&path)).index(7)
 }
 
-fn pair(key: &KeyPrint, count: u64) -> Pair {
+fn pair(key: &KeyFingerprint, count: u64) -> Pair {
     Pair {
         key: *key,
         key_id: 7,
@@ -22,7 +22,7 @@ fn pair(key: &KeyPrint, count: u64) -> Pair {
 }
 
 /// Returns a set with one tag for each of the `counts`.
-fn set(key: &KeyPrint, counts: impl IntoIterator<Item = u64>, tag: u8) -> NonceSet {
+fn set(key: &KeyFingerprint, counts: impl IntoIterator<Item = u64>, tag: u8) -> NonceSet {
     let mut set = NonceSet::default();
     for count in counts {
         assert_eq!(set.see(pair(key, count), [tag; 16], &location("n1")), None);
@@ -30,8 +30,8 @@ fn set(key: &KeyPrint, counts: impl IntoIterator<Item = u64>, tag: u8) -> NonceS
     set
 }
 
-fn key(byte: u8) -> KeyPrint {
-    KeyPrint::of(&[byte; 32])
+fn key(byte: u8) -> KeyFingerprint {
+    KeyFingerprint::of(&[byte; 32])
 }
 
 /// Opens the registry again after it was closed.
@@ -174,7 +174,7 @@ fn checks_nonces_across_audits_of_one_cluster() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("nonces");
     let disks = Disks::whole();
-    let look = |set: &mut NonceSet| audit_remembering(&disks.subject(), set).unwrap();
+    let look = |set: &mut NonceSet| audit_with_nonces(&disks.subject(), set).unwrap();
     let mut early = NonceSet::default();
     let audit = judged(look(&mut early), &path, "early", &early);
     assert_eq!(audit.verdict, Verdict::Valid, "{audit}");
@@ -195,7 +195,7 @@ fn checks_nonces_across_audits_of_one_cluster() {
         Verdict::Violated,
         "the journal has both: {journal}"
     );
-    disks.table_anew("n2");
+    disks.rebuild_table("n2");
     let alone = look(&mut NonceSet::default());
     assert_eq!(
         alone.invariant("ENC-NONCE").unwrap().verdict,

@@ -9,9 +9,7 @@ use std::path::Path;
 use keyquake_audit::{Audit, EvidenceIndex, ProcessLoad, RunEvidence, Verdict, audit};
 
 use crate::elastickv::{Real, TABLE};
-use crate::evidence::{
-    self, anomalies, audited, collected, copy, copy_folder, evidence, registered,
-};
+use crate::evidence::{self, anomalies, audited, collected, copy, copy_dir, evidence, registered};
 use crate::fixture::{Disks, EPOCH, NODE_IDS, NODES, VALUES, log_key, nonce, row_key};
 
 /// The timestamp of the copies that [`copy`] makes.
@@ -37,7 +35,7 @@ fn put(from: &Path, to: &Path) {
     if to.is_dir() {
         fs::remove_dir_all(to).unwrap();
     }
-    copy_folder(from, to);
+    copy_dir(from, to);
 }
 
 /// Returns two versions of a row, written at `index` and at 88.
@@ -264,7 +262,7 @@ fn running_node_may_install_snapshot_before_updating_log() {
 fn of_real(real: &Real, change: impl FnOnce(&Real), begun_ns: u64) -> Audit {
     let mut subject = real.subject();
     let folder = real.dir.path().join("copy");
-    copy_folder(&real.path(""), &folder.join("data/n1"));
+    copy_dir(&real.path(""), &folder.join("data/n1"));
     let sidecar = folder.join("keys/sidecar.json");
     fs::create_dir_all(folder.join("keys")).unwrap();
     fs::copy(real.dir.path().join("sidecar.json"), sidecar).unwrap();

@@ -500,7 +500,7 @@ fn deleted_entry_does_not_count_as_row() {
                 rows.insert(row_key(index), disks.clear_row(index)).unwrap();
             }
         });
-        disks.table_anew(node);
+        disks.rebuild_table(node);
         let gone = disks.sealed_payload(b"\x00gone", nonce(NODE_IDS[1], EPOCH, 6000));
         disks.edit_log(node, |rows| {
             let value = rows.get(log_key(INDEX)).unwrap().unwrap();

@@ -103,7 +103,7 @@ pub fn pair(events: &[Event]) -> Result<Vec<Pair>, Malformed> {
         }
         let pair = open.remove(&op.process);
         let mut pair = pair.and_then(|nth| pairs.get_mut(nth as usize));
-        check_answer(op, pair.as_deref().and_then(invocation))?;
+        check_completion(op, pair.as_deref().and_then(invocation))?;
         if let Some(pair) = &mut pair {
             pair.complete = Some(position);
             pair.outcome = match op.kind {
@@ -127,7 +127,7 @@ impl Pairing {
     pub fn event(&mut self, event: &Event) -> Result<(), Malformed> {
         let Event::Op(op) = event else { return Ok(()) };
         if op.kind != Kind::Invoke {
-            return check_answer(op, self.open.remove(&op.process).as_ref());
+            return check_completion(op, self.open.remove(&op.process).as_ref());
         }
         match self.open.insert(op.process, op.clone()) {
             Some(before) => Err(two_open(op, &before)),
@@ -146,7 +146,7 @@ fn two_open(op: &Op, before: &Op) -> Malformed {
 
 /// Rejects a completion that has no open invocation or does not match it.
 #[inline]
-fn check_answer(op: &Op, asked: Option<&Op>) -> Result<(), Malformed> {
+fn check_completion(op: &Op, asked: Option<&Op>) -> Result<(), Malformed> {
     let (index, process) = (op.index, op.process);
     let Some(asked) = asked else {
         return Err(Malformed::NotInvoked { index, process });

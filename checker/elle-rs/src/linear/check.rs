@@ -339,7 +339,7 @@ impl Decider<'_> {
             exact::decide(model, part, values, None, &self.describe(part))
         };
         let report = |outcome| Ok(self.report(part, Method::Exact, None, outcome));
-        let apart = part.taken_apart(true);
+        let apart = part.with_drains_split(true);
         if let Some(exact::Decision::Order(order)) = decide(&apart)
             && apart
                 .chain
@@ -347,7 +347,7 @@ impl Decider<'_> {
         {
             return report(valid(&apart, &order));
         }
-        let apart = part.taken_apart(false);
+        let apart = part.with_drains_split(false);
         match decide(&apart) {
             Some(exact::Decision::Broken(broken)) => {
                 report(violated(&apart, &self.describe(&apart), broken))
@@ -361,7 +361,7 @@ impl Decider<'_> {
     }
 
     fn searched_drained(&self, part: &Part, note: Option<String>) -> PartReport {
-        let apart = part.taken_apart(false);
+        let apart = part.with_drains_split(false);
         let (describe, chain) = (&self.describe(&apart), &apart.chain);
         let values = &self.operations.values;
         let outcome = match self.options.model {

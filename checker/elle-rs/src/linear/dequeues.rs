@@ -25,7 +25,7 @@ struct Piece {
 impl Part {
     /// Returns the part with each drain split into dequeues. If `earliest` is set, each dequeue starts only once the
     /// preceding ones can have started. Every order that preserves the order within the drains remains possible.
-    pub fn taken_apart(&self, earliest: bool) -> Part {
+    pub fn with_drains_split(&self, earliest: bool) -> Part {
         let mut pieces: Vec<Piece> = Vec::with_capacity(self.entries.len());
         let mut put: FxHashMap<ValueId, Time> = FxHashMap::default();
         let mut moments: Vec<Time> = Vec::new();

@@ -41,7 +41,7 @@ impl Reading {
         model: ModelName,
     ) -> Result<(Value<'a>, Call<'a>), Refused> {
         match self {
-            Reading::Plain if asks_for_a_key(call, model) => Err(Refused::Reading(
+            Reading::Plain if implies_key(call, model) => Err(Refused::Reading(
                 "the value of this operation contains a key, but those of other operations do not"
                     .to_owned(),
             )),
@@ -104,7 +104,7 @@ pub(super) fn regrouped(call: &Call<'_>) -> Option<[Vec<Token>; 2]> {
 }
 
 /// Returns whether a request makes sense only if it contains a key.
-fn asks_for_a_key(call: &Call<'_>, model: ModelName) -> bool {
+fn implies_key(call: &Call<'_>, model: ModelName) -> bool {
     let named = !call.input.is_nil() && call.input.pair().is_none();
     match call.function {
         Some(known::GET) if model == ModelName::KvMap && named => call.input != call.output,
@@ -126,7 +126,7 @@ fn asks_for_a_key(call: &Call<'_>, model: ModelName) -> bool {
                 key == same && asked != answer && told(answer)
             })
         }
-        Some(function) if only_asks(function) => {
+        Some(function) if takes_no_argument(function) => {
             let pair = call.input.pair();
             pair.is_some_and(|[_, asked]| asked.is_nil())
         }
@@ -135,7 +135,7 @@ fn asks_for_a_key(call: &Call<'_>, model: ModelName) -> bool {
 }
 
 /// Returns whether an operation takes no value argument.
-fn only_asks(function: Symbol) -> bool {
+fn takes_no_argument(function: Symbol) -> bool {
     matches!(
         function,
         known::READ
@@ -169,7 +169,7 @@ fn unwrapped<'a>(call: &Call<'a>, model: ModelName) -> Result<(Value<'a>, Call<'
         Some([told, answer]) if is_answer(call, answer, model) => {
             if told == key {
                 answer
-            } else if call.outcome == Outcome::Ok && call.function.is_some_and(only_asks) {
+            } else if call.outcome == Outcome::Ok && call.function.is_some_and(takes_no_argument) {
                 let understood = "a response for the requested key";
                 return Err(Refused::Op(unknown(call, understood)));
             } else {

@@ -28,9 +28,9 @@ pub(super) fn conflict(
         kept: until_return(model, question, all, culprit),
         culprit,
     };
-    conflict.leave_out_looks();
+    conflict.remove_reads();
     if values_apart {
-        conflict.leave_out_values();
+        conflict.remove_values();
     }
     culprit_first(conflict.kept, conflict.culprit)
 }
@@ -59,7 +59,7 @@ impl Conflict<'_> {
         found.is_some()
     }
 
-    fn leave_out_looks(&mut self) {
+    fn remove_reads(&mut self) {
         let mut chunk = self.kept.len();
         let mut searches = 0;
         while chunk > 0 && searches < SEARCHES_MAX {
@@ -82,7 +82,7 @@ impl Conflict<'_> {
         }
     }
 
-    fn leave_out_values(&mut self) {
+    fn remove_values(&mut self) {
         let is_told = |&id: &u32| values(self.op(id)).is_some();
         if !self.kept.iter().all(is_told) {
             return;
@@ -100,7 +100,7 @@ impl Conflict<'_> {
             let mut start = 0;
             while start < values.len() && searches < SEARCHES_MAX {
                 let end = (start + chunk).min(values.len());
-                let out = self.with_what_follows(&values[start..end]);
+                let out = self.with_successors(&values[start..end]);
                 if self.touches(self.culprit, &out) {
                     start = end;
                     continue;
@@ -133,7 +133,7 @@ impl Conflict<'_> {
     }
 
     /// Returns the given values and all values that transitively replaced them.
-    fn with_what_follows(&self, values: &[ValueId]) -> FxHashSet<ValueId> {
+    fn with_successors(&self, values: &[ValueId]) -> FxHashSet<ValueId> {
         let mut follows: FxHashMap<ValueId, Vec<ValueId>> = FxHashMap::default();
         for &id in &self.kept {
             let op = self.op(id);

@@ -168,12 +168,12 @@ impl Sorter {
     /// Returns the parts that can be checked independently.
     pub fn finish(mut self, model: ModelName, ops: &Ops, values: &mut Values) -> Vec<Part> {
         if drains::has(model) {
-            self.take_batches_apart(values);
+            self.split_batches(values);
         }
         let mut parts = self.parts;
         for part in &mut parts {
             if self.chosen {
-                part.forget_unsaid();
+                part.drop_unknown_writes();
             }
             if let Some(versions) = &mut self.versions {
                 part.doubt = versions.contradiction(part.key);
@@ -193,7 +193,7 @@ impl Sorter {
     }
 
     /// Splits batch dequeues into their messages. A dequeued list is a batch if no list was ever enqueued.
-    fn take_batches_apart(&mut self, values: &mut Values) {
+    fn split_batches(&mut self, values: &mut Values) {
         let is = |entry: &Entry, verb: OpKind, values: &Values| {
             entry.op.verb == verb && values.is_sequence(entry.op.a)
         };
@@ -231,7 +231,7 @@ impl Sorter {
 
 impl Part {
     /// Removes indeterminate writes whose values the store chose, because those values are unknown.
-    fn forget_unsaid(&mut self) {
+    fn drop_unknown_writes(&mut self) {
         let is_unsaid = |entry: &Entry| {
             let puts = matches!(entry.op.verb, OpKind::Write | OpKind::Enqueue | OpKind::Add);
             entry.is_pending() && puts && entry.op.a == NIL

@@ -9,7 +9,7 @@ use super::model::Time;
 use super::values::ValueId;
 use crate::history::stream::{Call, Outcome, known};
 
-struct VersionAnswer {
+struct ObservedVersion {
     start: Time,
     finish: Time,
     version: i64,
@@ -19,7 +19,7 @@ struct VersionAnswer {
 
 #[derive(Default)]
 pub(super) struct Versions {
-    told: FxHashMap<ValueId, Vec<VersionAnswer>>,
+    told: FxHashMap<ValueId, Vec<ObservedVersion>>,
 }
 
 fn no_version() -> Refused {
@@ -62,7 +62,7 @@ impl Versions {
     }
 
     pub fn add(&mut self, key: ValueId, [start, finish]: [Time; 2], call: &Call<'_>, version: i64) {
-        self.told.entry(key).or_default().push(VersionAnswer {
+        self.told.entry(key).or_default().push(ObservedVersion {
             start,
             finish,
             version,

@@ -18,7 +18,7 @@ impl Explain for Explanation<'_> {
 
     fn evidence(&self, hop: &Hop) -> Option<Evidence> {
         let justify = match hop.kind {
-            Kinds::WW => Self::appended_behind,
+            Kinds::WW => Self::appended_after,
             Kinds::WR => Self::read_from,
             Kinds::RW => Self::missed,
             _ => return None,
@@ -31,7 +31,7 @@ impl Explain for Explanation<'_> {
 }
 
 impl Explanation<'_> {
-    fn appended_behind(&self, key: u32, hop: &Hop) -> Option<Evidence> {
+    fn appended_after(&self, key: u32, hop: &Hop) -> Option<Evidence> {
         let (store, lists) = (self.store, self.lists);
         for append in lists.appends_of(key, hop.from) {
             if append.position == NONE {

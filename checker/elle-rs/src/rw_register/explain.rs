@@ -18,7 +18,7 @@ impl Explain for Explanation<'_> {
 
     fn evidence(&self, hop: &Hop) -> Option<Evidence> {
         let justify = match hop.kind.plain() {
-            Kinds::WW => Self::written_behind,
+            Kinds::WW => Self::written_after,
             Kinds::WR => Self::read_from,
             Kinds::RW => Self::missed,
             _ => return None,
@@ -55,7 +55,7 @@ impl Explanation<'_> {
         })
     }
 
-    fn written_behind(&self, key: u32, hop: &Hop) -> Option<Evidence> {
+    fn written_after(&self, key: u32, hop: &Hop) -> Option<Evidence> {
         let versions = self.edges.versions;
         // An intermediate write may have been read and then overwritten, or observed after another transaction's
         // write.

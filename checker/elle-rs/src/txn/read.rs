@@ -181,7 +181,7 @@ impl Feeder {
     }
 
     fn steps(&mut self, entry: &Entry<'_>) -> Result<(), String> {
-        if self.maps && entry.kind != Kind::Ok && is_asked_for(entry.value) {
+        if self.maps && entry.kind != Kind::Ok && lists_keys(entry.value) {
             return Ok(());
         }
         if self.maps && entry.kind == Kind::Ok {
@@ -351,7 +351,7 @@ fn at_line(error: Malformed, entry: &Entry<'_>, first_line: u64) -> Transactions
 }
 
 /// Returns whether a value lists the keys of counters rather than steps.
-fn is_asked_for(value: Value<'_>) -> bool {
+fn lists_keys(value: Value<'_>) -> bool {
     !value.is_nil() && !has_steps(value)
 }
 

@@ -44,9 +44,7 @@ pub(super) fn as_updates(
             .next()
             .is_some_and(|(next, _)| next.starts_with(piece));
         if ambiguous || piece.is_empty() {
-            return Err(format!(
-                "the string {piece:?} may be a prefix of another"
-            ));
+            return Err(format!("the string {piece:?} may be a prefix of another"));
         }
     }
     let first = history.values.all.len() as Number;
@@ -122,7 +120,9 @@ pub(super) fn as_updates(
                 Some(&TextId::Once(old)) => Effect::Update(old, number(id)),
                 Some(TextId::Unclear) | None => Effect::Write(number(id)),
             },
-            _ => return Err("the history mixes appends with deletes or compare-and-sets".to_owned()),
+            _ => {
+                return Err("the history mixes appends with deletes or compare-and-sets".to_owned());
+            }
         };
         updates.push(Operation { did, ..*operation });
     }

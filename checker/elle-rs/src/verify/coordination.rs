@@ -10,7 +10,7 @@ use crate::history::stream::{Kind, Reader, Shape, Symbols, Token, Value};
 
 const VERSIONED: &str = "versioned-register";
 /// The maximum number of states that a search visits.
-const WAYS_MAX: usize = 5_000_000;
+const SEARCH_STATES_MAX: usize = 5_000_000;
 
 /// An operation of the history.
 #[derive(Clone, Debug)]
@@ -70,7 +70,10 @@ pub fn verify(certificate: &Certificate, reader: Reader) -> Result<Verified, Ver
             {
                 return Err(refuted("no response has a fence".to_owned()));
             }
-            format!("replayed {} in witness order, key by key", plural(replayed, "operation"))
+            format!(
+                "replayed {} in witness order, key by key",
+                plural(replayed, "operation")
+            )
         }
         "violated" => {
             let [certified] = &certificate.parts[..] else {
@@ -78,7 +81,9 @@ pub fn verify(certificate: &Certificate, reader: Reader) -> Result<Verified, Ver
             };
             let ops = certified.proof.as_ref().map(|proof| &proof.ops[..]);
             let Some([Some(culprit), ..]) = ops else {
-                return Err(refuted("the proof does not identify an impossible response".to_owned()));
+                return Err(refuted(
+                    "the proof does not identify an impossible response".to_owned(),
+                ));
             };
             refute(certificate, &part(certified), *culprit).map_err(refuted)?
         }
@@ -97,7 +102,9 @@ fn replay(certificate: &Certificate, operations: &[&Seen], witness: &[u64]) -> R
     let mut latest = 0;
     for place in witness {
         let one = left.remove(place).ok_or_else(|| {
-            format!("event {place} is not an invocation on this key, or appears twice in the witness")
+            format!(
+                "event {place} is not an invocation on this key, or appears twice in the witness"
+            )
         })?;
         if one.completed.is_some_and(|completed| completed < latest) {
             return Err(format!(
@@ -110,7 +117,9 @@ fn replay(certificate: &Certificate, operations: &[&Seen], witness: &[u64]) -> R
             .flat_map(|state| steps(certificate, state, one))
             .collect();
         if states.is_empty() {
-            return Err(format!("the response to event {place} is impossible at its position in the witness"));
+            return Err(format!(
+                "the response to event {place} is impossible at its position in the witness"
+            ));
         }
     }
     match left.values().find(|one| one.completed.is_some()) {
@@ -157,8 +166,10 @@ fn refute(certificate: &Certificate, operations: &[&Seen], culprit: u64) -> Resu
         let mut next: Vec<_> = ways.into_iter().collect();
         while let Some((mut effective, state)) = next.pop() {
             tried += 1;
-            if tried > WAYS_MAX {
-                return Err(format!("the search exceeded its limit of {WAYS_MAX} states"));
+            if tried > SEARCH_STATES_MAX {
+                return Err(format!(
+                    "the search exceeded its limit of {SEARCH_STATES_MAX} states"
+                ));
             }
             if effective.remove(&id) {
                 done.insert((effective, state));
@@ -304,7 +315,7 @@ fn read(mut reader: Reader, model: &str) -> Result<Read, VerifyError> {
         let did_nothing = entry.kind == Kind::Fail
             || entry.swapped == Some(false)
             || matches!(entry.value.token(), Token::Bool(false))
-            || said_false(entry.value);
+            || is_keyed_false(entry.value);
         if did_nothing {
             continue;
         }
@@ -342,7 +353,7 @@ struct EntryData {
     pair: Option<Box<[EntryData; 2]>>,
 }
 
-fn said_false(value: Value<'_>) -> bool {
+fn is_keyed_false(value: Value<'_>) -> bool {
     value
         .pair()
         .is_some_and(|[_, inner]| inner.token() == Token::Bool(false))

@@ -80,7 +80,10 @@ impl<'a> Set<'a> {
                 Ok(before(&self.operations[then], &self.operations[first]))
             }
             ("out-of-bounds", _) if self.removes || self.adds.values().any(|&adds| adds > 1) => {
-                Err("elements were removed or added twice, so the size bounds don't apply".to_owned())
+                Err(
+                    "elements were removed or added twice, so the size bounds don't apply"
+                        .to_owned(),
+                )
             }
             ("out-of-bounds", &[size]) => self.is_size_out_of_bounds(size),
             ("out-of-bounds", &[first, then]) => self.are_sizes_apart(first, then),
@@ -132,7 +135,9 @@ impl<'a> Set<'a> {
     fn are_sizes_apart(&self, first: usize, then: usize) -> Result<bool, String> {
         let ((less, not_yet), (more, seen)) = (self.size(first)?, self.size(then)?);
         let (first, then) = (&self.operations[first], &self.operations[then]);
-        let end = first.completed.ok_or("the first operation never completed")?;
+        let end = first
+            .completed
+            .ok_or("the first operation never completed")?;
         let bounds = self.bounds().into_iter();
         let between = bounds.filter(|(element, (not_there, there))| {
             let is_later =

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use rustc_hash::FxHashMap;
 
 use super::answers::{self, Response};
-use super::keys::{EntryData, Interpretation, WAYS, object_and_steps, split};
+use super::keys::{EntryData, INTERPRETATIONS, Interpretation, object_and_steps, split};
 use super::operation::{Effect, NIL, Number, Operation};
 use crate::certificate::Certificate;
 use crate::history::stream::{
@@ -121,9 +121,9 @@ pub(super) fn read(
     let mut open: FxHashMap<i64, EntryData> = FxHashMap::default();
     let mut entries = 0;
     let ways = match model {
-        "multi-register" => &WAYS[..1],
-        "register" | "cas-register" | "kv-map" => &WAYS[..],
-        _ => &WAYS[..2],
+        "multi-register" => &INTERPRETATIONS[..1],
+        "register" | "cas-register" | "kv-map" => &INTERPRETATIONS[..],
+        _ => &INTERPRETATIONS[..2],
     };
     let mut ways = Interpretations {
         open: ways.iter().map(|&way| (way, History::new())).collect(),
@@ -158,7 +158,9 @@ pub(super) fn read(
         }
         if entry.kind == Kind::Invoke {
             if open.insert(process, said).is_some() {
-                return Ok(Err(format!("process {process} has two concurrent operations")));
+                return Ok(Err(format!(
+                    "process {process} has two concurrent operations"
+                )));
             }
             continue;
         }
@@ -233,12 +235,12 @@ impl History {
 
     fn finish(&mut self, model: &str) {
         if self.has_chosen {
-            self.forget_unsaid();
+            self.drop_unknown_writes();
         }
         if model.ends_with("-queue") {
-            self.take_batches_apart();
+            self.split_batches();
         }
-        self.give_open_drains();
+        self.expand_open_drains();
         if matches!(model, "set" | "unordered-queue") && !self.drained {
             self.split();
         }
@@ -259,7 +261,7 @@ impl History {
 
     /// Drops pending writes of `nil`. If the store chooses the written values, such a write may have written
     /// anything.
-    fn forget_unsaid(&mut self) {
+    fn drop_unknown_writes(&mut self) {
         let nothing = [
             Effect::Write(NIL),
             Effect::Enqueue(NIL),
@@ -271,7 +273,7 @@ impl History {
     }
 
     /// Splits each dequeue of a list into consecutive dequeues of its elements, unless lists were enqueued.
-    fn take_batches_apart(&mut self) {
+    fn split_batches(&mut self) {
         let values = &mut self.values;
         let list = |values: &Numbers, number: Number| {
             matches!(
@@ -307,7 +309,7 @@ impl History {
     }
 
     /// Adds pending dequeues for drains without a final response, which may have taken every value.
-    fn give_open_drains(&mut self) {
+    fn expand_open_drains(&mut self) {
         self.open_drains
             .sort_unstable_by_key(|&(_, place, _)| place);
         let mut given: Vec<Number> = Vec::new();
@@ -591,6 +593,6 @@ fn transaction(
             _ => return None,
         }
     }
-    let says_something = ok || steps.iter().any(|&(write, ..)| write);
-    Some(says_something.then_some(steps))
+    let is_informative = ok || steps.iter().any(|&(write, ..)| write);
+    Some(is_informative.then_some(steps))
 }

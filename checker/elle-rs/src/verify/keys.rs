@@ -87,7 +87,7 @@ const fn way(meant: ValueForm, versions: bool) -> Interpretation {
 }
 
 /// All interpretations. Only registers have versions. In `multi-register`, the keys are in the steps.
-pub(super) const WAYS: [Interpretation; 4] = [
+pub(super) const INTERPRETATIONS: [Interpretation; 4] = [
     way(ValueForm::Alone, false),
     way(ValueForm::WithKeys, false),
     way(ValueForm::WithKeys, true),

@@ -92,7 +92,9 @@ fn verify_linearizability(
     };
     let histories = history::read(reader, certificate)?.map_err(refuted)?;
     // The values may have several interpretations. The certificate has to hold for one of them.
-    let mut verified = Err(refuted("the history's values can't be interpreted".to_owned()));
+    let mut verified = Err(refuted(
+        "the history's values can't be interpreted".to_owned(),
+    ));
     for history in &histories {
         same_length(certificate, history.entries)?;
         verified = match certificate.verdict.as_str() {
@@ -135,7 +137,7 @@ fn verify_valid(certificate: &Certificate, history: &History) -> Result<Verified
         let keys = plural(without, "key");
         return Err(format!("the certificate has no witness for {keys}"));
     }
-    if !vacuous::says_something(history, history.initial) {
+    if !vacuous::is_informative(history, history.initial) {
         return Err("no operation in the history observed any stored data".to_owned());
     }
     let replayed: usize = certificate
@@ -155,7 +157,10 @@ fn verify_violated(certificate: &Certificate, history: &History) -> Result<Verif
     let [part] = &certificate.parts[..] else {
         return Err("a violation must have exactly one part".to_owned());
     };
-    let proof = part.proof.as_ref().ok_or("the violated part has no proof")?;
+    let proof = part
+        .proof
+        .as_ref()
+        .ok_or("the violated part has no proof")?;
     let operations = history
         .part(part.key.as_deref())
         .ok_or_else(|| format!("the history has no key {:?}", part.key))?;

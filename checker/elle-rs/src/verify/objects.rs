@@ -45,7 +45,9 @@ pub(super) fn refute(
         }
     };
     match refuted {
-        true => Ok(format!("{pattern}: the values and times match the certificate")),
+        true => Ok(format!(
+            "{pattern}: the values and times match the certificate"
+        )),
         false => Err(format!(
             "the listed operations do not form the pattern {pattern:?}"
         )),
@@ -98,14 +100,20 @@ impl<'a> Queue<'a> {
     fn put(&self, id: usize) -> Result<Number, String> {
         match self.operations[id].did {
             Effect::Enqueue(value) if self.puts[&value].len() == 1 => Ok(value),
-            _ => Err("the proof expects the only enqueue of a value but refers to another operation".to_owned()),
+            _ => Err(
+                "the proof expects the only enqueue of a value but refers to another operation"
+                    .to_owned(),
+            ),
         }
     }
 
     fn take(&self, id: usize) -> Result<Number, String> {
         match self.operations[id].did {
             Effect::Dequeue(Some(value)) => Ok(value),
-            _ => Err("the proof expects the dequeue of a value but refers to another operation".to_owned()),
+            _ => Err(
+                "the proof expects the dequeue of a value but refers to another operation"
+                    .to_owned(),
+            ),
         }
     }
 
@@ -204,7 +212,9 @@ impl<'a> Queue<'a> {
             Effect::Dequeue(None) => {}
             Effect::Dequeue(Some(value)) if self.model == "priority-queue" => {
                 let [put] = self.puts.get(&value).map_or(&[][..], |puts| puts) else {
-                    return Err("the dequeued value was enqueued more than once, or never".to_owned());
+                    return Err(
+                        "the dequeued value was enqueued more than once, or never".to_owned()
+                    );
                 };
                 now = now.max(self.operations[*put].invoked);
                 greater_than = number(value);
@@ -293,7 +303,9 @@ fn crowded(operations: &[Operation], ids: &[Option<usize>]) -> Result<bool, Stri
     let mut window = (u64::MAX, 0);
     for &id in &within {
         let operation = &operations[id];
-        let completed = operation.completed.ok_or("a listed operation never completed")?;
+        let completed = operation
+            .completed
+            .ok_or("a listed operation never completed")?;
         if (operation.did == Effect::Acquire) != acquires {
             return Ok(false);
         }

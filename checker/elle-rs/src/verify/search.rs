@@ -9,7 +9,7 @@ use super::replay::{self, Object};
 use super::{Certificate, Proof, at, pieces, plural};
 
 /// The maximum number of states that a search visits.
-const WAYS_MAX: usize = 5_000_000;
+const SEARCH_STATES_MAX: usize = 5_000_000;
 
 /// A search state: the sorted open operations that have taken effect, and the state of the object.
 type SearchState = (Vec<usize>, Object);
@@ -164,8 +164,10 @@ fn is_possible(
                 continue;
             }
             looked_at += 1;
-            if looked_at > WAYS_MAX {
-                return Err(format!("the search exceeded its limit of {WAYS_MAX} states"));
+            if looked_at > SEARCH_STATES_MAX {
+                return Err(format!(
+                    "the search exceeded its limit of {SEARCH_STATES_MAX} states"
+                ));
             }
             for &next in &open {
                 let is_twin = |&other: &usize| {
@@ -217,7 +219,7 @@ fn texts(operations: &[&Operation], history: &History) -> Vec<Vec<u8>> {
 }
 
 /// A byte that no string starts with.
-const ANOTHER: u8 = 0xfe;
+const UNOBSERVABLE: u8 = 0xfe;
 
 /// Replaces a string with a placeholder unless it is a prefix of an expected string. No operation can observe such a
 /// string, whatever is appended to it, so these states can be merged.
@@ -227,7 +229,7 @@ fn forget(object: &mut Object, texts: &[Vec<u8>]) {
     };
     let at = texts.partition_point(|other| other < text);
     if !texts.get(at).is_some_and(|other| other.starts_with(text)) {
-        *text = vec![ANOTHER];
+        *text = vec![UNOBSERVABLE];
     }
 }
 

@@ -5,7 +5,7 @@ use super::operation::{Effect, NIL, Number, Operation};
 use crate::history::stream::Value;
 
 /// Returns whether some response observes the state of an object, and some object was non-empty.
-pub(super) fn says_something(history: &History, initial: Number) -> bool {
+pub(super) fn is_informative(history: &History, initial: Number) -> bool {
     let empty_text = history.values.empty_text(&history.symbols);
     let is_something = |number: Number| {
         let value = Value::over(&history.values.all[number as usize]);

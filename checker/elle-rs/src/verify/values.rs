@@ -62,14 +62,18 @@ impl Register<'_> {
     fn place(&self, id: usize) -> Result<Place, String> {
         if !self.in_effect[id] {
             let place = self.operations[id].invoked;
-            return Err(format!("the history does not prove that event {place} took effect"));
+            return Err(format!(
+                "the history does not prove that event {place} took effect"
+            ));
         }
         let mut writer = match (self.put(id), self.saw(id)) {
             // A value that was never read may have other writers.
             (Some(value), _) if self.is_seen(value) => self.writer(value)?,
             (Some(_), _) => Some(id),
             (None, Some(value)) => self.writer(value)?,
-            (None, None) => return Err("the proof refers to an operation without a value".to_owned()),
+            (None, None) => {
+                return Err("the proof refers to an operation without a value".to_owned());
+            }
         };
         let mut length = 0;
         loop {
@@ -126,7 +130,9 @@ pub(super) fn refute(
     let whole = || ids.iter().copied().collect::<Option<Vec<usize>>>();
     let refuted = match (proof.pattern.as_str(), &ids[..]) {
         ("thin-air", &[Some(observer)]) => {
-            let seen = register.saw(observer).ok_or("the listed operation read no value")?;
+            let seen = register
+                .saw(observer)
+                .ok_or("the listed operation read no value")?;
             let nobody = !register.writers.contains_key(&seen) && seen != register.initial;
             register.in_effect[observer] && nobody
         }
@@ -140,7 +146,10 @@ pub(super) fn refute(
             register.writer(value.ok_or("the two operations did not replace the same value")?)?;
             true
         }
-        ("circle", _) => circle(&register, &whole().ok_or("the proof has an empty event index")?)?,
+        ("circle", _) => circle(
+            &register,
+            &whole().ok_or("the proof has an empty event index")?,
+        )?,
         ("backwards", &[first, Some(then)]) => backwards(&register, first, then)?,
         ("crossed", &[a_first, Some(b_last), b_first, Some(a_last)]) => {
             crossed(&register, [a_first, Some(b_last), b_first, Some(a_last)])?
@@ -191,7 +200,9 @@ fn register<'a>(
         register.like_initial = history.values.empty_text(&history.symbols);
         let puts = |value: &Number| register.writers.contains_key(value);
         if register.like_initial.as_ref().is_some_and(puts) {
-            return Err("a written empty string can't be distinguished from an absent value".to_owned());
+            return Err(
+                "a written empty string can't be distinguished from an absent value".to_owned(),
+            );
         }
     }
     // If a value was read, its writer took effect, and so did the writer of the value that it replaced.
@@ -234,12 +245,12 @@ fn backwards(register: &Register<'_>, first: Option<usize>, then: usize) -> Resu
     let first = first.ok_or("no operation can complete before the initial state")?;
     let (chain, at, behind) = register.place(first)?;
     let (other, place, behind_writer) = register.place(then)?;
-    let stands_behind = (place, behind_writer) > (at, behind);
+    let appears_before = (place, behind_writer) > (at, behind);
     let (start, finish) = (
         register.operations[first].invoked,
         register.operations[then].completed,
     );
-    Ok(chain == other && stands_behind && finish.is_some_and(|finish| finish < start))
+    Ok(chain == other && appears_before && finish.is_some_and(|finish| finish < start))
 }
 
 /// Returns whether each of two chains has an operation that completed before an operation of the other chain started.

@@ -210,7 +210,7 @@ impl<'a> Object<'a> {
     }
 
     /// Returns whether some reads are marked as final but none of them was acknowledged.
-    pub fn lacks_final_read(&self) -> bool {
+    pub fn all_final_reads_failed(&self) -> bool {
         let mut finals = self
             .operations
             .iter()

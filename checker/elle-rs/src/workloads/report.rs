@@ -44,7 +44,7 @@ pub struct Report {
 type Judge = fn(&Object<'_>, &Options) -> Result<ObjectVerdict, WorkloadError>;
 
 /// Returns the function that checks the objects of a model, and how its operations identify those objects.
-fn judge_of(model: Model) -> (Judge, Naming) {
+fn checker_for(model: Model) -> (Judge, Naming) {
     let reads = Naming::IfNamed(|function| function == "read");
     match model {
         Model::SetFull => (set_full::judge, reads),
@@ -71,7 +71,7 @@ pub(super) fn check_as_given(reader: Reader, options: &Options) -> Result<Report
     let recorded = Recorded::read(reader.with_conventions(options.model.is_set()))?;
     let operations = recorded.operations();
     let count = operations.len() as u64;
-    let (judge, naming) = judge_of(options.model);
+    let (judge, naming) = checker_for(options.model);
     let mut all = ObjectVerdict::default();
     let mut silent = Some("the history has no operations".to_owned());
     let mut undecided = Vec::new();
@@ -79,7 +79,7 @@ pub(super) fn check_as_given(reader: Reader, options: &Options) -> Result<Report
     for object in objects(operations, &recorded.symbols, naming)? {
         let mut verdict = judge(&object, options)?;
         let may_lag = options.model.is_set() || options.model == Model::EventualCounter;
-        if may_lag && object.lacks_final_read() {
+        if may_lag && object.all_final_reads_failed() {
             verdict.anomalies.retain(|anomaly| !anomaly.needs_end);
             verdict.undecided = Some(
                 "no read with :final? was acknowledged, and earlier reads may be stale".to_owned(),

@@ -28,9 +28,15 @@ fn misspelled_level_suggests_the_nearest() {
 #[test]
 fn unsupported_level_suggests_a_stronger_one() {
     let error = "cursor-stability".parse::<Level>().unwrap_err().to_string();
-    assert!(error.contains("snapshot-isolation, which implies it"), "{error}");
+    assert!(
+        error.contains("snapshot-isolation, which implies it"),
+        "{error}"
+    );
     let error = "prefix".parse::<Level>().unwrap_err().to_string();
-    assert!(error.contains("snapshot-isolation, which implies it"), "{error}");
+    assert!(
+        error.contains("snapshot-isolation, which implies it"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -62,7 +68,10 @@ fn accepts_elle_level_names() {
         ("view-serializable", "serializable"),
     ] {
         let error = name.parse::<Level>().unwrap_err().to_string();
-        assert!(error.contains(&format!("{stronger}, which implies it")), "{error}");
+        assert!(
+            error.contains(&format!("{stronger}, which implies it")),
+            "{error}"
+        );
     }
 }
 

@@ -7,7 +7,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::random::{play, rounds, timed};
 use crate::textbook::{Act, Timed, edn, linearizable};
-use crate::verifier::refuses_any;
+use crate::verifier::assert_rejects_claims;
 use crate::{checked, confirmed, is_valid, verified};
 
 /// No fragment is a prefix of another, but some are substrings of others.
@@ -105,7 +105,9 @@ fn duplicate_fragments_match_exhaustive_search() {
         "kv-map with duplicate fragments: {valid} of {} linearizable",
         rounds()
     );
-    println!("of {of_several} violations with duplicate fragments, {without_search} needed no search");
+    println!(
+        "of {of_several} violations with duplicate fragments, {without_search} needed no search"
+    );
     assert!(valid > rounds() / 10 && valid < rounds() / 10 * 9);
     assert!(without_search > of_several / 4 && without_search < of_several);
 }
@@ -118,7 +120,7 @@ fn rejects_claims_against_linearizable_histories() {
     for _ in 0..rounds() / 4 {
         let operations = small(&mut rng);
         if has_repeated_texts(&operations) && linearizable(ModelName::KvMap, &operations) {
-            tried += refuses_any(&mut rng, &edn(&operations), ModelName::KvMap);
+            tried += assert_rejects_claims(&mut rng, &edn(&operations), ModelName::KvMap);
         }
     }
     assert!(tried > 50_000, "{tried}");

@@ -120,7 +120,10 @@ fn a_torn_history_is_never_valid() {
 fn rejects_append_without_value() {
     let text = "{:type :invoke, :f :append, :key 1, :value nil}\n{:type :ok, :f :append, :key 1}";
     let error = check(reader(text), &Options::new(ModelName::KvMap)).unwrap_err();
-    assert!(error.to_string().contains(":append with a string"), "{error}");
+    assert!(
+        error.to_string().contains(":append with a string"),
+        "{error}"
+    );
 }
 
 /// If an invocation and its completion both have a key, the keys must match.
@@ -128,8 +131,5 @@ fn rejects_append_without_value() {
 fn rejects_response_for_another_key() {
     let text = "{:type :invoke, :f :read, :value [1 nil]}\n{:type :ok, :f :read, :value [2 5]}";
     let error = check(reader(text), &Options::new(ModelName::Register)).unwrap_err();
-    assert!(
-        error.to_string().contains("the requested key"),
-        "{error}"
-    );
+    assert!(error.to_string().contains("the requested key"), "{error}");
 }

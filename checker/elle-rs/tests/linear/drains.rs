@@ -7,8 +7,8 @@ use rand_chacha::ChaCha8Rng;
 use rayon::prelude::*;
 
 use crate::random::{play, rounds, timed};
-use crate::textbook::{Act, Timed, edn, linearizable, say_something};
-use crate::verifier::refuses_any;
+use crate::textbook::{Act, Timed, edn, linearizable, observes_state};
+use crate::verifier::assert_rejects_claims;
 use crate::{checked, confirmed, entries, is_valid, verified};
 
 const QUEUES: [ModelName; 3] = [
@@ -86,8 +86,8 @@ fn rejects_claims_against_linearizable_histories() {
     for model in QUEUES {
         for _ in 0..rounds() / 20 {
             let operations = history(&mut rng, model);
-            if linearizable(model, &operations) && say_something(&operations) {
-                tried += refuses_any(&mut rng, &edn(&operations), model);
+            if linearizable(model, &operations) && observes_state(&operations) {
+                tried += assert_rejects_claims(&mut rng, &edn(&operations), model);
             }
         }
     }

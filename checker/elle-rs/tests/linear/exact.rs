@@ -12,8 +12,8 @@ use rand_chacha::ChaCha8Rng;
 use rayon::prelude::*;
 
 use crate::random::{play, rounds, timed};
-use crate::textbook::{Act, Timed, edn, linearizable, say_something};
-use crate::verifier::refuses_any;
+use crate::textbook::{Act, Timed, edn, linearizable, observes_state};
+use crate::verifier::assert_rejects_claims;
 use crate::{checked, confirmed, is_valid, reader, verified};
 
 const MODELS: [ModelName; 6] = [
@@ -128,9 +128,7 @@ fn compare(model: ModelName) {
         }
         valid += u32::from(expected);
     }
-    println!(
-        "{model} with unique values: {valid} of {rounds} linearizable, {searched} searched"
-    );
+    println!("{model} with unique values: {valid} of {rounds} linearizable, {searched} searched");
     assert!(
         valid > rounds / 10 && valid < rounds - rounds / 10,
         "{model}: {valid}"
@@ -232,7 +230,7 @@ fn longer_histories_match_the_general_search() {
             let count = rng.random_range(8..=40);
             let crowd = rng.random_range(1..=3);
             let operations = history(&mut rng, model, count, crowd);
-            if !say_something(&operations) {
+            if !observes_state(&operations) {
                 continue;
             }
             let text = edn(&operations);
@@ -259,10 +257,10 @@ fn rejects_claims_against_linearizable_histories() {
     for model in MODELS {
         for _ in 0..rounds() / 10 {
             let operations = history(&mut rng, model, 6, 3);
-            if !linearizable(model, &operations) || !say_something(&operations) {
+            if !linearizable(model, &operations) || !observes_state(&operations) {
                 continue;
             }
-            tried += refuses_any(&mut rng, &edn(&operations), model);
+            tried += assert_rejects_claims(&mut rng, &edn(&operations), model);
         }
     }
     assert!(tried > 50_000, "{tried}");

@@ -6,7 +6,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::random::{history, rounds};
-use crate::textbook::{Act, Timed, edn_with, linearizable, say_something};
+use crate::textbook::{Act, Timed, edn_with, linearizable, observes_state};
 use crate::{checked, confirmed, entries, is_silent, is_valid, reader, verified};
 
 const KEYS: [&str; 6] = ["7", "\"mail\"", ":x", "[1 2]", "{:row 4}", "[nil :y]"];
@@ -52,8 +52,8 @@ fn compare(model: ModelName) {
             }),
         };
         let report = checked(&text, model);
-        let says_something = !expected || say_something(&operations);
-        if says_something && is_open(&report) {
+        let is_informative = !expected || observes_state(&operations);
+        if is_informative && is_open(&report) {
             // No invocation disambiguates the history, and the key is a pair, which a value could also be.
             assert!(keys.iter().any(|key| key.starts_with('[')), "{text}");
             open += 1;
@@ -99,7 +99,7 @@ fn pairs_may_be_values() {
             let operations = history(&mut rng, model);
             let asks = |op: &Timed| matches!(op.act, Act::Dequeue(_) | Act::Read(_));
             let expected = linearizable(model, &operations);
-            if !operations.iter().any(asks) || (expected && !say_something(&operations)) {
+            if !operations.iter().any(asks) || (expected && !observes_state(&operations)) {
                 continue;
             }
             let text = edn_with(&operations, |_, value| match value.parse::<i64>() {

@@ -24,7 +24,7 @@ use elle_rs::certificate::Certificate;
 use elle_rs::history::stream::{Format, Reader};
 use elle_rs::linear::{ModelName, Options, Outcome, Report, check};
 use elle_rs::verify::{Verified, VerifyError, verify};
-use textbook::{Timed, say_something};
+use textbook::{Timed, observes_state};
 
 fn reader(edn: &str) -> Reader {
     let input = Cursor::new(edn.as_bytes().to_vec());
@@ -64,7 +64,7 @@ fn is_silent(report: &Report) -> bool {
 /// Compares the verdict on a history with `expected`, and verifies its certificate. Returns `false` if the history is
 /// vacuous, after checking that the report recognizes that.
 fn confirmed(report: &Report, operations: &[Timed], text: &str, expected: bool) -> bool {
-    if expected && !say_something(operations) {
+    if expected && !observes_state(operations) {
         assert!(is_silent(report), "{text}{report:#?}");
         return false;
     }

@@ -54,7 +54,7 @@ fn compare(name: &str, seed: u64, rounds: u32, draw: impl Fn(&mut ChaCha8Rng) ->
 }
 
 /// Generates operations with random results from the existing values, which covers nearly every structure.
-fn answered_at_random(rng: &mut ChaCha8Rng, unique: bool) -> Vec<Timed> {
+fn random_results(rng: &mut ChaCha8Rng, unique: bool) -> Vec<Timed> {
     let count = rng.random_range(1..=6);
     let operations = (1..=count).map(|own| {
         let mut act = draw(rng, ModelName::CasRegister, own as i64, unique);
@@ -77,14 +77,14 @@ fn registers_of_small_runs() {
     let of = |model| move |rng: &mut ChaCha8Rng| history(rng, model);
     compare("reads and writes", 1, 120_000, of(ModelName::Register));
     compare("updates", 2, 180_000, of(ModelName::CasRegister));
-    compare("thin air", 3, 150_000, |rng| answered_at_random(rng, true));
+    compare("thin air", 3, 150_000, |rng| random_results(rng, true));
     compare("written twice", 4, 100_000, |rng| {
-        answered_at_random(rng, false)
+        random_results(rng, false)
     });
 }
 
 /// Generates the operations of a correct register, a tenth of them pending.
-fn true_register(seed: u64, count: u64, clients: u64) -> (ChaCha8Rng, Vec<Timed>) {
+fn correct_register(seed: u64, count: u64, clients: u64) -> (ChaCha8Rng, Vec<Timed>) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let points = (1..=count).map(|own| {
         let start = own * 1_000 + rng.random_range(0..900);
@@ -103,7 +103,7 @@ fn true_register(seed: u64, count: u64, clients: u64) -> (ChaCha8Rng, Vec<Timed>
 }
 
 fn long(seed: u64) -> (ChaCha8Rng, Vec<Timed>) {
-    true_register(seed, 3_000, 32)
+    correct_register(seed, 3_000, 32)
 }
 
 fn judged(events: &[Event]) -> KeyReport {
@@ -196,7 +196,7 @@ fn intact_histories_are_valid() {
 #[test]
 fn long_histories_with_rejected_cas_are_decided() {
     for seed in 0..ROUNDS {
-        let events = run(&true_register(seed, 20_000, 64).1);
+        let events = run(&correct_register(seed, 20_000, 64).1);
         let refused = judged(&events).refused;
         assert!(refused > 1_000, "{refused}");
         assert!(is_valid(&events), "seed {seed}");

@@ -230,7 +230,7 @@ fn search(model: ModelName, steps: &[Step], done: u32, state: &State) -> bool {
 
 /// Returns whether some response observes the object, and the object was ever non-empty. Otherwise the history is
 /// vacuous.
-pub fn say_something(operations: &[Timed]) -> bool {
+pub fn observes_state(operations: &[Timed]) -> bool {
     let answered = || {
         operations
             .iter()

@@ -39,7 +39,7 @@ pub fn denied(mut certificate: Certificate) -> Option<(Certificate, Vec<u64>)> {
 
 /// Makes random claims that a linearizable history contains a pattern, and checks that each is rejected. Returns the
 /// number of claims.
-pub fn refuses_any(rng: &mut ChaCha8Rng, text: &str, model: ModelName) -> u32 {
+pub fn assert_rejects_claims(rng: &mut ChaCha8Rng, text: &str, model: ModelName) -> u32 {
     const CLAIMS: u32 = 40;
     let certificate = checked(text, model).certificate();
     let Some((mut certificate, _)) = certificate.and_then(denied) else {
@@ -158,8 +158,14 @@ fn refused(tamper: impl Fn(&mut Certificate), words: &str) {
 
 #[test]
 fn detects_tampering() {
-    refused(|c| c.entries = 9, "entry count is 9, but the history's is 8");
-    refused(|c| c.kind = "opinion".to_owned(), "unknown certificate kind");
+    refused(
+        |c| c.entries = 9,
+        "entry count is 9, but the history's is 8",
+    );
+    refused(
+        |c| c.kind = "opinion".to_owned(),
+        "unknown certificate kind",
+    );
     refused(|c| c.model = "stack".to_owned(), "stack");
     refused(|c| c.verdict = "fine".to_owned(), "unknown verdict");
     refused(|c| c.verdict = "violated".to_owned(), "one part");

@@ -114,7 +114,8 @@ fn missing_final_newline_may_mean_truncation() {
         let (edn, torn) = log(last);
         assert_eq!(edn.lines().count(), 1, "{last}");
         assert!(
-            torn.unwrap().contains("the last line (2) has no trailing newline"),
+            torn.unwrap()
+                .contains("the last line (2) has no trailing newline"),
             "{last}"
         );
     }
@@ -128,7 +129,10 @@ fn missing_final_newline_may_mean_truncation() {
     ] {
         let (edn, torn) = log(last);
         assert_eq!(edn.lines().count(), 1, "{last}");
-        assert!(torn.is_some_and(|torn| torn.contains("is truncated")), "{last}");
+        assert!(
+            torn.is_some_and(|torn| torn.contains("is truncated")),
+            "{last}"
+        );
     }
     for last in [
         "8\t:ok\t:read\t[40 2]",

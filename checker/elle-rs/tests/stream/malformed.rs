@@ -41,7 +41,10 @@ fn errors_include_file_line_and_reason() {
             "[{\"type\":\"ok\"},3]",
             "expected an operation object, found 3",
         ),
-        ("{\"type\":\"ok\",\"value\":\"\\ud800\"}", "unpaired surrogate"),
+        (
+            "{\"type\":\"ok\",\"value\":\"\\ud800\"}",
+            "unpaired surrogate",
+        ),
         (
             "INFO  jepsen.util - 4\t:ok\t:cas\t[2 [3]\n",
             "h:1: the value [2 [3] is not terminated on its line",

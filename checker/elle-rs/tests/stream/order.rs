@@ -159,7 +159,10 @@ fn transactions_are_ordered_too() {
         "violated"
     );
     let reason = lists(&text(":time"), Level::StrictSerializable);
-    assert!(reason.contains("the time goes backward on line 3"), "{reason}");
+    assert!(
+        reason.contains("the time goes backward on line 3"),
+        "{reason}"
+    );
     assert_eq!(lists(&text(":time"), Level::Serializable), "valid");
 }
 

@@ -64,7 +64,12 @@ fn observed_element_of_indeterminate_add_can_be_lost() {
         "lost: 5 was observed by the read by process 1 (line 3)",
         &gone,
     );
-    expect(Model::EventualSet, "undecided", "the last read was empty", &gone);
+    expect(
+        Model::EventualSet,
+        "undecided",
+        "the last read was empty",
+        &gone,
+    );
 }
 
 #[test]

@@ -54,7 +54,7 @@ pub fn compare_drawn<T>(
             reasons(&report)
         );
         *verdicts.entry(told).or_default() += 1;
-        refuse_claims(&mut rng, &text, options, (patterns, keys), told);
+        assert_rejects_false_certificates(&mut rng, &text, options, (patterns, keys), told);
         if let Decision::Violated { findings } = report.decision {
             anomalies.extend(findings.into_iter().map(|finding| finding.anomaly));
         }
@@ -73,7 +73,7 @@ pub fn compare_drawn<T>(
 
 /// Checks that only a valid history can be certified as valid, and that no pattern verifies unless the history is
 /// violated.
-fn refuse_claims(
+fn assert_rejects_false_certificates(
     rng: &mut ChaCha8Rng,
     text: &str,
     options: &Options,

@@ -89,7 +89,10 @@ fn a_partial_history_keeps_only_the_anomalies_that_it_proves() {
         (Model::TotalQueue, "0 invoke dequeue nil\n0 ok dequeue 4"),
     ] {
         let report = checked_as(&partial(lines), model);
-        assert!(reasons(&report).contains("missing its beginning"), "{model}");
+        assert!(
+            reasons(&report).contains("missing its beginning"),
+            "{model}"
+        );
     }
     let lost = checked_as(
         &partial(&format!("{earlier}\n1 invoke read nil\n1 ok read [1]")),

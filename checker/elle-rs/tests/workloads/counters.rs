@@ -47,7 +47,7 @@ fn draw(rng: &mut ChaCha8Rng) -> Vec<Timed> {
     for read in operations.iter_mut().filter(|one| one.function == "read") {
         let sum = others
             .iter()
-            .filter(|one| one.may_be() && one.has_begun_by(read));
+            .filter(|one| one.may_be() && one.started_before(read));
         let sum: i64 = sum.map(amount).sum::<i64>() + INITIAL;
         let error = if rng.random_bool(errs) {
             rng.random_range(-3..=3)
@@ -80,7 +80,7 @@ fn sums(operations: &[Timed], read: &Timed, may_lag: bool) -> Vec<i64> {
     let additions = operations
         .iter()
         .filter(|one| one.function != "read" && one.may_be());
-    let additions: Vec<&Timed> = additions.filter(|one| one.has_begun_by(read)).collect();
+    let additions: Vec<&Timed> = additions.filter(|one| one.started_before(read)).collect();
     let is_needed = |one: &Timed| !may_lag && one.is_ok() && one.is_before(read);
     let choices = (0..1u32 << additions.len()).filter_map(|choice| {
         let chosen = |at: usize| choice & (1 << at) != 0;

@@ -170,7 +170,9 @@ fn torn_history_reports_only_irreparable_anomalies() {
     let lost = "0 invoke add 5\n0 ok add 5\n1 invoke read nil\n1 ok read []";
     for model in [Model::SetFull, Model::EventualSet] {
         let decision = judged(model, lost);
-        assert!(matches!(&decision, Decision::Undecided { reason } if reason.contains("is truncated")));
+        assert!(
+            matches!(&decision, Decision::Undecided { reason } if reason.contains("is truncated"))
+        );
     }
     let same = "0 invoke generate nil\n0 ok generate 5\n0 invoke generate nil\n0 ok generate 5";
     assert!(matches!(

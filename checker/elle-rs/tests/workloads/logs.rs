@@ -298,7 +298,7 @@ fn has_wrong_sends(events: &[Event]) -> bool {
 
 /// Returns the last event between `after` and `until` that reset the consumer's position. Without `after`, searches
 /// from the start of the history.
-fn begins_anew(events: &[Event], after: Option<usize>, until: usize) -> Option<usize> {
+fn last_reset(events: &[Event], after: Option<usize>, until: usize) -> Option<usize> {
     let from = after.unwrap_or(0);
     let mut between = (from..until).rev();
     between.find(|&at| {
@@ -367,7 +367,7 @@ fn defined(events: &[Event]) -> &'static str {
         let same = |one: &&Got| {
             events[one.0].process() == events[to.0].process()
                 && one.2.0 == to.2.0
-                && begins_anew(events, Some(one.0), to.0).is_none()
+                && last_reset(events, Some(one.0), to.0).is_none()
         };
         let from = got[..nth].iter().rev().find(same);
         let at_once = from.is_some_and(|from| (from.0, from.1) == (to.0, to.1));
@@ -382,7 +382,7 @@ fn defined(events: &[Event]) -> &'static str {
         let must_get = |send: &Event| match from {
             Some(_) => is_judged || all_answered,
             None => {
-                let begun = begins_anew(events, None, to.0).map(|at| &events[at]);
+                let begun = last_reset(events, None, to.0).map(|at| &events[at]);
                 let is_later = begun.is_none_or(|begun| {
                     !begun.timed.is_open() && begun.timed.stop < send.timed.start
                 });

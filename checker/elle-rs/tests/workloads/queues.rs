@@ -57,7 +57,7 @@ fn draw(rng: &mut ChaCha8Rng) -> Vec<Timed> {
         };
         let mut taken = Vec::new();
         inside.retain(|put| {
-            let takes = taken.len() < limit && put.has_begun_by(taker);
+            let takes = taken.len() < limit && put.started_before(taker);
             if takes && !rng.random_bool(errs) {
                 taken.push(put.input.clone());
             }
@@ -107,8 +107,9 @@ fn defined(operations: &[Timed]) -> &'static str {
         let of_value = enqueues.filter(|one| one.input == value);
         of_value.collect::<Vec<&Timed>>()
     };
-    let is_explained =
-        |(taker, value): &(&Timed, &str)| enqueues(value).iter().any(|put| put.has_begun_by(taker));
+    let is_explained = |(taker, value): &(&Timed, &str)| {
+        enqueues(value).iter().any(|put| put.started_before(taker))
+    };
     if !taken.iter().all(is_explained) {
         return "violated";
     }

@@ -44,7 +44,7 @@ fn comments(rng: &mut ChaCha8Rng) -> Vec<Timed> {
     for read in operations.iter_mut().filter(|one| one.function == "read") {
         let is_written = |row: &&&str| {
             let mut writes = writes.iter().filter(|write| write.input == **row);
-            writes.any(|write| write.may_be() && write.has_begun_by(read))
+            writes.any(|write| write.may_be() && write.started_before(read))
         };
         let seen = ROWS.iter().filter(is_written);
         let mut seen: Vec<&str> = seen.copied().collect();
@@ -73,7 +73,7 @@ fn comments_defined(operations: &[Timed]) -> &'static str {
         .filter(|one| one.function == "read" && one.is_ok())
     {
         for seen in ROWS.into_iter().filter(|row| read.output.contains(row)) {
-            if !writes(seen).iter().any(|write| write.has_begun_by(read)) {
+            if !writes(seen).iter().any(|write| write.started_before(read)) {
                 return "violated";
             }
             for before in ROWS {

@@ -47,7 +47,7 @@ fn draw(rng: &mut ChaCha8Rng) -> Vec<Timed> {
             let mut adds = adds
                 .iter()
                 .filter(|add| add.input == element && add.may_be());
-            adds.any(|add| add.has_begun_by(read))
+            adds.any(|add| add.started_before(read))
         };
         let mut seen = Vec::new();
         for element in ELEMENTS {
@@ -89,7 +89,7 @@ fn adds<'t>(operations: &'t [Timed], element: &str) -> Vec<&'t Timed> {
 /// Returns whether a read contains an element that can't have been added yet.
 fn is_unexpected(operations: &[Timed], read: &Timed, element: &str) -> bool {
     let adds = adds(operations, element);
-    has(read, element) && !adds.iter().any(|add| add.has_begun_by(read))
+    has(read, element) && !adds.iter().any(|add| add.started_before(read))
 }
 
 fn full(operations: &[Timed]) -> &'static str {

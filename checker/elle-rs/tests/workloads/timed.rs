@@ -47,7 +47,7 @@ impl Timed {
     }
 
     /// Returns whether this operation started before `other` completed.
-    pub fn has_begun_by(&self, other: &Timed) -> bool {
+    pub fn started_before(&self, other: &Timed) -> bool {
         other.is_open() || self.start < other.stop
     }
 }

@@ -7,7 +7,7 @@ use keyquake_rollout::Outcome;
 
 use super::{Defect, Kind};
 use crate::context::FindingContext;
-use crate::lasting_words::{constant_words, lasting_words};
+use crate::log_template::{constant_words, log_template};
 
 /// The anomalies of processes that exited or failed to restart.
 const ENDED: [Anomaly; 3] = [Anomaly::Exit, Anomaly::FailedRestart, Anomaly::MemberDown];
@@ -162,7 +162,7 @@ pub fn without_nodes(subject: &str) -> String {
 /// Returns the reason in a log line. This is the name of an error if there is one, and otherwise the first words
 /// without numbers, times, addresses and paths.
 fn reason(said: &str) -> String {
-    error_name(said).map_or_else(|| lasting_words(&without_logger(said)), str::to_owned)
+    error_name(said).map_or_else(|| log_template(&without_logger(said)), str::to_owned)
 }
 
 /// Returns the first Go-style error name in a log line, such as `ErrKEKMismatch`.

@@ -22,13 +22,13 @@ fn finding(anomaly: &str, node: Option<&str>, time: Option<u64>) -> Finding {
 
 /// Returns the signature of each defect of a run, with the signatures of its consequences.
 fn names(found: &[(&str, Finding)]) -> Vec<(String, Vec<String>)> {
-    let name = |one: &Sighting| one.signature.to_string();
+    let name = |one: &FindingOccurrence| one.signature.to_string();
     let all = sightings(found).into_iter();
     all.map(|one| (name(&one), one.behind.iter().map(name).collect()))
         .collect()
 }
 
-fn sightings(found: &[(&str, Finding)]) -> Vec<Sighting> {
+fn sightings(found: &[(&str, Finding)]) -> Vec<FindingOccurrence> {
     defects(&judgement(found), None)
 }
 

@@ -13,7 +13,7 @@ use crate::world::{Change, World};
 
 const TOO_WIDE: &[&str] = &["invalid-argument", "ErrLocalEpochOutOfRange"];
 const BEHIND: &[&str] = &["epoch-behind-registry"];
-const NOT_ITS_OWN: &[&str] = &[
+const WRONG_EPOCH: &[&str] = &[
     "epoch-not-registered",
     "epoch-behind-registry",
     "writer-not-registered",
@@ -21,8 +21,14 @@ const NOT_ITS_OWN: &[&str] = &[
 
 pub(super) fn mistake(found: &mut Vec<CallRefusal>, mistake: Mistake) {
     let (names, text): (&[&str], _) = match mistake {
-        Mistake::UsedKeyId => (&["key-id-used"], "the new key reuses the ID of an existing key"),
-        Mistake::ForeignKek => (&["kek-mismatch"], "the new key can't be decrypted with the KEK"),
+        Mistake::UsedKeyId => (
+            &["key-id-used"],
+            "the new key reuses the ID of an existing key",
+        ),
+        Mistake::ForeignKek => (
+            &["kek-mismatch"],
+            "the new key can't be decrypted with the KEK",
+        ),
         Mistake::LaterEpoch => (
             &["writer-batch"],
             "before the bootstrap, every member is at epoch 0",
@@ -46,7 +52,7 @@ pub(super) fn epoch(
     if !world.bootstrapped() {
         return;
     }
-    let known = !nodes.is_harmed(step.at) && !nodes.started;
+    let known = !nodes.is_tainted(step.at) && !nodes.started;
     let row = world.registered(step.at);
     // The model counts a node's starts only for the storage key.
     let of_storage = !matches!(step.call, Call::RotateRaft | Call::EnableRaftEnvelope);
@@ -59,7 +65,7 @@ pub(super) fn epoch(
         (Call::RegisterWriter, EpochChoice::Number(epoch)) => {
             // A rotation may reset the epochs, so the registered epoch is only known until the first rotation.
             let rotated = world.has(Change::RotateStorage);
-            let lower = epoch < row.certain && !nodes.is_harmed(step.at) && !rotated;
+            let lower = epoch < row.certain && !nodes.is_tainted(step.at) && !rotated;
             let text = "the epoch may be lower than the registered epoch";
             add(found, Invariant::RolIdempotent, BEHIND, lower, text);
         }
@@ -75,7 +81,7 @@ pub(super) fn epoch(
             let registers = nodes.setup(step.at).release >= Release::R6D;
             let certain = higher && registers && known && !is_active;
             let text = "the epoch differs from the proposer's registered epoch";
-            add(found, Invariant::RolGate, NOT_ITS_OWN, certain, text);
+            add(found, Invariant::RolGate, WRONG_EPOCH, certain, text);
         }
     }
 }

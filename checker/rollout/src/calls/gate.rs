@@ -75,7 +75,7 @@ pub(crate) fn refusals(nodes: &Nodes, world: &World, step: &CallStep) -> Vec<Cal
             "a leader may be running its startup rotation",
         ),
         (
-            nodes.is_unsure_of(Call::EnableRaftEnvelope),
+            nodes.has_indeterminate(Call::EnableRaftEnvelope),
             UNSURE,
             "a process that doesn't know the outcome of a cutover may reject further proposals",
         ),
@@ -102,7 +102,10 @@ fn proposer(found: &mut Vec<CallRefusal>, nodes: &Nodes, world: &World, step: &C
         } else {
             PROPOSER
         };
-        let text = format!("release {} can't propose encryption changes, regardless of its flags", setup.release);
+        let text = format!(
+            "release {} can't propose encryption changes, regardless of its flags",
+            setup.release
+        );
         add(found, gate, names, true, text);
     } else if !full(&setup) {
         let text = "the proposer is missing the encryption flag, the KEK or the sidecar path";
@@ -226,7 +229,7 @@ fn members(
         if step.unreachable.contains(&node) || !nodes.is_up(node) {
             let text = format!("the member at index {node} is unreachable");
             add(found, Invariant::RolCapable, UNREACHABLE, !active, text);
-        } else if nodes.is_harmed(node) {
+        } else if nodes.is_tainted(node) {
             add(
                 found,
                 Invariant::RolCapable,

@@ -30,7 +30,7 @@ pub(crate) struct CallStep {
 }
 
 /// Transient rejections, which are allowed during a fault or a concurrent call.
-const PASSING: [&str; 12] = [
+const TRANSIENT: [&str; 12] = [
     "another-change-pending",
     "raced-rotation",
     "writes-not-drained",
@@ -56,7 +56,7 @@ impl CallStep {
         if self.call == Call::Resync {
             return self.resync(nodes, &world);
         }
-        let tainted = nodes.is_harmed(self.at);
+        let tainted = nodes.is_tainted(self.at);
         let refusals = gate::refusals(nodes, &world, self);
         let refusal = refusals
             .iter()
@@ -67,7 +67,7 @@ impl CallStep {
         });
         let mut prediction = match refusal {
             Some(refusal) => Prediction::new(refusal.invariant, refusal.text.clone()),
-            None => self.not_barred(nodes, &world, quorum || tainted),
+            None => self.predict_allowed(nodes, &world, quorum || tainted),
         };
         self.add_refusals(&mut prediction, &refusals, &world, quorum);
         if tainted {
@@ -77,7 +77,7 @@ impl CallStep {
         prediction
     }
 
-    fn not_barred(&self, nodes: &Nodes, world: &World, quorum: bool) -> Prediction {
+    fn predict_allowed(&self, nodes: &Nodes, world: &World, quorum: bool) -> Prediction {
         let (invariant, because) = self.why(nodes, world, quorum);
         let mut prediction = Prediction::new(invariant, because);
         for entries in self.effects(nodes, world) {
@@ -226,7 +226,7 @@ impl CallStep {
         names.extend(["not-leader", "leader-not-verified"]);
         let stormy = self.disturbed || !quorum || !self.unreachable.is_empty();
         if stormy || self.send == Send::Concurrent {
-            names.extend(PASSING);
+            names.extend(TRANSIENT);
         }
         for (at, name) in names.iter().enumerate() {
             if !names[..at].contains(name) {
@@ -253,7 +253,7 @@ impl CallStep {
         for name in ["not-leader", "leader-not-verified"] {
             prediction.nothing(refused(name), world);
         }
-        if !has_keys || nodes.is_harmed(self.at) {
+        if !has_keys || nodes.is_tainted(self.at) {
             prediction.nothing(Outcome::Refused(None), world);
         }
         for outcome in [Outcome::Failed, Outcome::Indeterminate] {

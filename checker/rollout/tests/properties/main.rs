@@ -149,7 +149,7 @@ fn any_step_outcome() -> impl Strategy<Value = StepOutcome> {
 }
 
 /// Records one of the expected outcomes, selected by `number`.
-fn goes_as_expected(model: &mut Model, step: &Step, number: usize) -> Observation {
+fn observe_expected(model: &mut Model, step: &Step, number: usize) -> Observation {
     let expected = model.expect(step);
     let outcome = match &expected.outcomes[number % expected.outcomes.len()] {
         Outcome::Any => Outcome::Serves,
@@ -169,7 +169,7 @@ fn goes_as_expected(model: &mut Model, step: &Step, number: usize) -> Observatio
 
 fn takes(model: &mut Model, step: &Step, outcome: StepOutcome) {
     match outcome {
-        StepOutcome::Expected(number) => drop(goes_as_expected(model, step, number)),
+        StepOutcome::Expected(number) => drop(observe_expected(model, step, number)),
         StepOutcome::Anything(outcome, members) => {
             model.observe(step, &Observation { outcome, members })
         }
@@ -223,12 +223,12 @@ proptest! {
     ) {
         let mut model = Model::new(&[setup; MEMBERS as usize], SPARES);
         for step in &steps {
-            goes_as_expected(&mut model, step, 0);
+            observe_expected(&mut model, step, 0);
         }
         let call = |call| Step::call(call, 0);
         // Make two read-only calls first, so that recently started nodes have settled.
         for _ in 0..2 {
-            goes_as_expected(&mut model, &call(Call::Resync), 0);
+            observe_expected(&mut model, &call(Call::Resync), 0);
         }
         let refused = Outcome::Refused(Some("not-leader".to_owned()));
         prop_assume!(model.expect(&call(of)).allows(&refused));
@@ -259,7 +259,7 @@ proptest! {
             let expected = model.expect(step);
             let passive = matches!(step, Step::Down { .. } | Step::Copy { .. } | Step::Transfer { .. });
             prop_assert!(passive || !expected.outcomes.contains(&Outcome::Any), "{:?}: {:?}", step, expected);
-            goes_as_expected(&mut model, step, number);
+            observe_expected(&mut model, step, number);
             prop_assert!(model.majority_applies(), "{:?}\n{:?}", step, model);
         }
     }
@@ -286,7 +286,7 @@ fn an_impossible_outcome_marks_the_node_and_is_reported_once() {
         (1, "ROL-RESTART")
     );
     model.observe(&start, &refused);
-    assert!(model.is_harmed(1) && !model.is_harmed(0));
+    assert!(model.is_tainted(1) && !model.is_tainted(0));
     assert_eq!(model.expect(&start).outcomes, [Outcome::Any]);
     assert_eq!(model.expect(&start).disagreements(&refused), []);
 }

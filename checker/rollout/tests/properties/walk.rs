@@ -2,7 +2,7 @@
 
 use keyquake_rollout::{Call, Model, Outcome, Release, Setup, Step};
 
-use crate::{assert_sound, goes_as_expected, phases};
+use crate::{assert_sound, observe_expected, phases};
 
 const SETUPS: [Setup; 4] = [
     Setup::bare(Release::R6A),
@@ -61,7 +61,7 @@ fn walk(model: &Model, steps: &[Step], depth: usize) -> usize {
                 );
             }
             let mut next = model.clone();
-            let seen = goes_as_expected(&mut next, step, number);
+            let seen = observe_expected(&mut next, step, number);
             assert_sound(&next, phases(model));
             assert_one_cause(model, &next, step, &seen.outcome);
             courses += walk(&next, steps, depth - 1);

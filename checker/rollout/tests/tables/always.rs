@@ -25,10 +25,10 @@ fn any_member_restarts_at_any_point_and_serves() {
                 (expected.invariant.as_str(), &expected.outcomes[..]),
                 ("ROL-RESTART", &[Outcome::Serves][..])
             );
-            run.comes_to(&step, Outcome::Serves);
-            run.comes_to(&Step::Save { node }, Outcome::Serves);
+            run.assert_outcome(&step, Outcome::Serves);
+            run.assert_outcome(&Step::Save { node }, Outcome::Serves);
         }
-        run.comes_to(&call(of), Outcome::Accepted);
+        run.assert_outcome(&call(of), Outcome::Accepted);
     }
 }
 
@@ -43,7 +43,7 @@ fn a_later_release_starts_where_an_earlier_one_stopped() {
         for node in 0..3 {
             let expected = run.expect(&start(node, setup));
             assert_eq!(expected.outcomes, [Outcome::Serves], "{release}");
-            run.comes_to(&start(node, setup), Outcome::Serves);
+            run.assert_outcome(&start(node, setup), Outcome::Serves);
         }
         let calls: &[Call] = match release {
             Release::R6B => &[Call::Bootstrap],
@@ -53,7 +53,7 @@ fn a_later_release_starts_where_an_earlier_one_stopped() {
             _ => &[],
         };
         for of in calls {
-            run.comes_to(&call(*of), Outcome::Accepted);
+            run.assert_outcome(&call(*of), Outcome::Accepted);
         }
     }
     assert!(run.0.raft_cutover());
@@ -67,7 +67,7 @@ fn a_refused_start_consumes_no_epoch() {
         crate::kit::with_kek(ALL, keyquake_rollout::KekFile::Foreign),
     );
     for _ in 0..3 {
-        run.comes_to(&foreign, refused("ErrKEKMismatch"));
+        run.assert_outcome(&foreign, refused("ErrKEKMismatch"));
     }
     assert_eq!(run.expect(&start(1, ALL)).outcomes, [Outcome::Serves]);
 }
@@ -75,31 +75,31 @@ fn a_refused_start_consumes_no_epoch() {
 #[test]
 fn restarted_follower_catches_up_on_missed_entries() {
     let mut run = Run::new(&[ALL; 3]);
-    run.comes_to(&Step::Down { node: 2 }, Outcome::Serves);
-    run.comes_to(&call(Call::Bootstrap), Outcome::Accepted);
-    run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
+    run.assert_outcome(&Step::Down { node: 2 }, Outcome::Serves);
+    run.assert_outcome(&call(Call::Bootstrap), Outcome::Accepted);
+    run.assert_outcome(&call(Call::RotateStorage), Outcome::Accepted);
     let expected = run.expect(&start(2, ALL));
     assert_eq!(expected.outcomes, [Outcome::Serves]);
-    run.comes_to(&start(2, ALL), Outcome::Serves);
-    run.comes_to(&call(Call::EnableStorageEnvelope), Outcome::Accepted);
+    run.assert_outcome(&start(2, ALL), Outcome::Serves);
+    run.assert_outcome(&call(Call::EnableStorageEnvelope), Outcome::Accepted);
 }
 
 #[test]
 fn added_and_replaced_voters_can_restart() {
     let mut run = Run::in_phase(2);
-    run.comes_to(&member(MemberChange::AddLearner, 3, ALL), Outcome::Accepted);
-    run.comes_to(&member(MemberChange::Promote, 3, ALL), Outcome::Accepted);
-    run.comes_to(&member(MemberChange::Replace, 2, ALL), Outcome::Accepted);
+    run.assert_outcome(&member(MemberChange::AddLearner, 3, ALL), Outcome::Accepted);
+    run.assert_outcome(&member(MemberChange::Promote, 3, ALL), Outcome::Accepted);
+    run.assert_outcome(&member(MemberChange::Replace, 2, ALL), Outcome::Accepted);
     for node in [2, 3] {
         assert_eq!(run.expect(&start(node, ALL)).outcomes, [Outcome::Serves]);
-        run.comes_to(&start(node, ALL), Outcome::Serves);
+        run.assert_outcome(&start(node, ALL), Outcome::Serves);
     }
 }
 
 #[test]
 fn completed_call_can_be_acknowledged_without_a_majority() {
     let alone = |run: &mut Run, of: Call| {
-        run.comes_to(&Step::Down { node: 1 }, Outcome::Any);
+        run.assert_outcome(&Step::Down { node: 1 }, Outcome::Any);
         let mut step = call(of);
         if let Step::Call { unreachable, .. } = &mut step {
             *unreachable = vec![1, 2];
@@ -140,7 +140,7 @@ fn unappliable_request_is_rejected_by_name() {
 #[test]
 fn late_duplicates_change_nothing_or_are_rejected() {
     let mut run = Run::in_phase(2);
-    run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
+    run.assert_outcome(&call(Call::RotateStorage), Outcome::Accepted);
     for of in [
         Call::Bootstrap,
         Call::EnableStorageEnvelope,
@@ -156,8 +156,8 @@ fn late_duplicates_change_nothing_or_are_rejected() {
 #[test]
 fn call_may_commit_before_its_leader_is_killed() {
     let mut run = Run::new(&[ALL; 3]);
-    run.comes_to(&Step::Down { node: 0 }, Outcome::Accepted);
-    run.comes_to(&disturbed(call(Call::Bootstrap)), Outcome::Indeterminate);
+    run.assert_outcome(&Step::Down { node: 0 }, Outcome::Accepted);
+    run.assert_outcome(&disturbed(call(Call::Bootstrap)), Outcome::Indeterminate);
     assert!(run.0.may_be_bootstrapped() && !run.0.is_bootstrapped());
 }
 
@@ -165,11 +165,11 @@ fn call_may_commit_before_its_leader_is_killed() {
 fn lost_response_keeps_both_outcomes_until_one_is_observed() {
     let mut run = Run::new(&[ALL; 3]);
     let step = disturbed(call(Call::Bootstrap));
-    run.comes_to(&step, Outcome::Indeterminate);
+    run.assert_outcome(&step, Outcome::Indeterminate);
     assert!(!run.0.is_bootstrapped());
     let rotate = call(Call::RotateStorage);
     run.assert_allows(&rotate, &[Outcome::Accepted, refused("not-bootstrapped")]);
-    run.comes_to(&rotate, Outcome::Accepted);
+    run.assert_outcome(&rotate, Outcome::Accepted);
     assert!(run.0.is_bootstrapped());
 }
 
@@ -177,7 +177,7 @@ fn lost_response_keeps_both_outcomes_until_one_is_observed() {
 fn reported_keys_resolve_an_indeterminate_call() {
     let step = disturbed(call(Call::EnableStorageEnvelope));
     let mut run = Run::with_keys(ALL);
-    run.comes_to(&step, Outcome::Indeterminate);
+    run.assert_outcome(&step, Outcome::Indeterminate);
     // The cutover may not have reached this node yet.
     run.0.observe_keys(true, false, false);
     assert!(!run.0.storage_cutover());
@@ -194,7 +194,7 @@ fn halted_members_prove_that_a_call_committed() {
     let mut run = Run::new(&[Setup::full(Release::R6B), old, old]);
     let halted = halts("ErrKEKNotConfigured");
     let members = [(1, halted.clone()), (2, halted)];
-    run.comes_to_with(&call(Call::Bootstrap), Outcome::Indeterminate, &members);
+    run.assert_outcomes(&call(Call::Bootstrap), Outcome::Indeterminate, &members);
     // There was no response, but the members halted at the entry, so it was committed.
     assert!(run.0.is_bootstrapped());
 }
@@ -202,13 +202,13 @@ fn halted_members_prove_that_a_call_committed() {
 #[test]
 fn leadership_may_move_before_any_call() {
     let mut run = Run::new(&[ALL; 3]);
-    run.comes_to(&call(Call::Bootstrap), refused("not-leader"));
+    run.assert_outcome(&call(Call::Bootstrap), refused("not-leader"));
     assert!(!run.0.is_bootstrapped());
     let mut run = Run::in_phase(1);
-    run.comes_to(&Step::Transfer { to: 2 }, Outcome::Accepted);
-    run.comes_to(&call(Call::EnableRaftEnvelope), refused("not-leader"));
+    run.assert_outcome(&Step::Transfer { to: 2 }, Outcome::Accepted);
+    run.assert_outcome(&call(Call::EnableRaftEnvelope), refused("not-leader"));
     assert!(!run.0.raft_cutover());
-    run.comes_to(&call(Call::EnableRaftEnvelope), Outcome::Accepted);
+    run.assert_outcome(&call(Call::EnableRaftEnvelope), Outcome::Accepted);
 }
 
 #[test]
@@ -223,7 +223,7 @@ fn unappliable_entry_halts_every_restart() {
     let wrong = run.expect(&second).disagreements(&seen);
     assert_eq!(wrong[0].invariant.as_str(), "ROL-IDEMPOTENT", "{wrong:#?}");
     run.0.observe(&second, &seen);
-    assert!(run.0.stands_still() && !run.0.outage_by_design());
+    assert!(run.0.is_stalled() && !run.0.outage_by_design());
     for node in 0..3 {
         // A node that has not reached the entry yet may halt at any time.
         assert!(run.0.may_halt(node) || node != 1, "n{}", node + 1);

@@ -59,8 +59,8 @@ fn rejects_lower_epoch_after_a_restart_under_the_key() {
         (Call::RegisterWriter, "ROL-GATE"),
     ];
     let restart = |run: &mut Run| {
-        run.comes_to(&start(0, ALL), Outcome::Serves);
-        run.comes_to(&call(Call::Resync), Outcome::Accepted);
+        run.assert_outcome(&start(0, ALL), Outcome::Serves);
+        run.assert_outcome(&call(Call::Resync), Outcome::Accepted);
     };
     let assert_lower = |run: &Run| {
         for (of, invariant) in lower {
@@ -71,7 +71,7 @@ fn rejects_lower_epoch_after_a_restart_under_the_key() {
     restart(&mut run);
     assert_lower(&run);
     // Epochs restart under the next key.
-    run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
+    run.assert_outcome(&call(Call::RotateStorage), Outcome::Accepted);
     let step = with_epoch(Call::RotateStorage, EpochChoice::LOWER);
     run.assert_allows(&step, &[Outcome::Accepted]);
     restart(&mut run);
@@ -113,9 +113,12 @@ fn invalid_requests_are_rejected_by_name() {
 fn an_older_request_changes_nothing() {
     let mut run = Run::with_keys(ALL);
     let older = sent(Call::RotateStorage, Send::Older);
-    run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
-    assert!(!run.0.legal().contains(&older), "only one request has been sent");
-    run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
+    run.assert_outcome(&call(Call::RotateStorage), Outcome::Accepted);
+    assert!(
+        !run.0.legal().contains(&older),
+        "only one request has been sent"
+    );
+    run.assert_outcome(&call(Call::RotateStorage), Outcome::Accepted);
     assert!(run.0.legal().contains(&older));
     let expected = run.expect(&older);
     assert!(expected.unchanged && expected.allows(&Outcome::Accepted));
@@ -126,19 +129,19 @@ fn an_older_request_changes_nothing() {
 fn a_sidecar_copied_from_a_running_node_is_refused_once_keys_have_changed() {
     let mut run = Run::in_phase(1);
     let older = tampered(1, ALL, &[Tamper::SidecarOlder]);
-    run.comes_to(&Step::Copy { node: 1 }, Outcome::Accepted);
+    run.assert_outcome(&Step::Copy { node: 1 }, Outcome::Accepted);
     // The copy may be missing the entry that was committed just before.
     run.assert_allows(
         &older,
         &[Outcome::Serves, refused("ErrSidecarBehindRaftLog")],
     );
-    run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
+    run.assert_outcome(&call(Call::RotateStorage), Outcome::Accepted);
     run.assert_refused(&older, "ROL-REFUSE", "ErrSidecarBehindRaftLog");
     // The node has acknowledged more entries than the copy contains, and no guard can detect that.
     let mut run = Run::in_phase(1);
-    run.comes_to(&Step::Copy { node: 1 }, Outcome::Accepted);
+    run.assert_outcome(&Step::Copy { node: 1 }, Outcome::Accepted);
     let older = tampered(1, ALL, &[Tamper::DataOlder]);
     assert!(run.0.destroys(&older).is_some());
-    run.comes_to(&start(1, ALL), Outcome::Serves);
+    run.assert_outcome(&start(1, ALL), Outcome::Serves);
     run.assert_refused(&older, "ROL-REFUSE", "ErrLocalEpochRollback");
 }

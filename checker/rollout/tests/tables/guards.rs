@@ -11,7 +11,7 @@ const GUARDED: [Release; 4] = [Release::R6C, Release::R6D, Release::R6E, Release
 /// Asserts that the node refuses to start with this error, and starts once the condition is removed.
 fn trips(run: &mut Run, step: &Step, name: &str) {
     run.assert_refused(step, "ROL-REFUSE", name);
-    run.comes_to(step, refused(name));
+    run.assert_outcome(step, refused(name));
     let Step::Start {
         node,
         setup,
@@ -27,7 +27,7 @@ fn trips(run: &mut Run, step: &Step, name: &str) {
     let expected = run.expect(&back);
     assert_eq!(expected.outcomes, [Outcome::Serves], "{expected:#?}");
     assert_eq!(expected.invariant.as_str(), "ROL-REFUSE");
-    run.comes_to(&back, Outcome::Serves);
+    run.assert_outcome(&back, Outcome::Serves);
 }
 
 #[test]
@@ -81,9 +81,9 @@ fn an_unusable_kek_file() {
 #[test]
 fn a_sidecar_behind_the_log() {
     let mut run = Run::with_keys(ALL);
-    run.comes_to(&call(Call::Resync), Outcome::Accepted);
-    run.comes_to(&Step::Save { node: 1 }, Outcome::Serves);
-    run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
+    run.assert_outcome(&call(Call::Resync), Outcome::Accepted);
+    run.assert_outcome(&Step::Save { node: 1 }, Outcome::Serves);
+    run.assert_outcome(&call(Call::RotateStorage), Outcome::Accepted);
     let older = tampered(1, ALL, &[Tamper::SidecarOlder]);
     trips(&mut run, &older, "ErrSidecarBehindRaftLog");
     let removed = tampered(1, ALL, &[Tamper::SidecarRemoved]);
@@ -95,13 +95,13 @@ fn a_sidecar_behind_the_log() {
 fn resumed_between_rotations(applied: u64, tamper: Tamper) -> Run {
     let mut run = Run::with_keys(ALL);
     run.0.began_at(&[4]);
-    run.comes_to(&Step::Copy { node: 1 }, Outcome::Any);
+    run.assert_outcome(&Step::Copy { node: 1 }, Outcome::Any);
     for (of, index) in [(Call::RotateStorage, 11), (Call::RotateRaft, 16)] {
-        run.comes_to(&call(of), Outcome::Accepted);
+        run.assert_outcome(&call(of), Outcome::Accepted);
         run.0.committed_at(index);
     }
     // A later response does not change the indexes of the rotations.
-    run.comes_to(&call(Call::Bootstrap), Outcome::Accepted);
+    run.assert_outcome(&call(Call::Bootstrap), Outcome::Accepted);
     run.0.committed_at(30);
     let step = tampered(1, ALL, &[tamper]);
     run.assert_refused(&step, "ROL-REFUSE", "ErrSidecarBehindRaftLog");
@@ -114,10 +114,10 @@ fn lagging_state_replays_later_entries() {
     let older = tampered(1, ALL, &[Tamper::SidecarOlder]);
     for applied in [10, 4] {
         let mut run = resumed_between_rotations(applied, Tamper::SidecarOlder);
-        run.comes_to(&older, Outcome::Serves);
+        run.assert_outcome(&older, Outcome::Serves);
         // The node now has every key, so later starts are checked as usual.
-        run.comes_to(&start(1, ALL), Outcome::Serves);
-        run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
+        run.assert_outcome(&start(1, ALL), Outcome::Serves);
+        run.assert_outcome(&call(Call::RotateStorage), Outcome::Accepted);
         run.assert_refused(&older, "ROL-REFUSE", "ErrSidecarBehindRaftLog");
     }
     // The state includes a rotation whose key is missing from the sidecar.
@@ -136,8 +136,8 @@ fn lagging_state_replays_later_entries() {
 #[test]
 fn the_gap_may_hold_the_raft_cutover() {
     let mut run = Run::in_phase(1);
-    run.comes_to(&Step::Save { node: 1 }, Outcome::Serves);
-    run.comes_to(&call(Call::EnableRaftEnvelope), Outcome::Accepted);
+    run.assert_outcome(&Step::Save { node: 1 }, Outcome::Serves);
+    run.assert_outcome(&call(Call::EnableRaftEnvelope), Outcome::Accepted);
     let older = tampered(1, ALL, &[Tamper::SidecarOlder]);
     let names = ["ErrSidecarBehindRaftLog", "ErrEnvelopeCutoverDivergence"];
     run.assert_allows(&older, &names.map(crate::kit::refused));
@@ -160,16 +160,16 @@ fn an_exhausted_epoch() {
     let last = tampered(1, ALL, &[Tamper::SidecarEpochLast]);
     trips(&mut run, &last, "ErrLocalEpochExhausted");
     // With the second-to-last epoch, the node can start once more.
-    run.comes_to(
+    run.assert_outcome(
         &tampered(1, ALL, &[Tamper::SidecarEpochNear]),
         Outcome::Serves,
     );
     run.assert_refused(&start(1, ALL), "ROL-REFUSE", "ErrLocalEpochExhausted");
     // Under a new key, epochs either restart or carry over.
-    run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
+    run.assert_outcome(&call(Call::RotateStorage), Outcome::Accepted);
     let exhausted = crate::kit::refused("ErrLocalEpochExhausted");
     run.assert_allows(&start(1, ALL), &[Outcome::Serves, exhausted.clone()]);
-    run.comes_to(&start(1, ALL), Outcome::Serves);
+    run.assert_outcome(&start(1, ALL), Outcome::Serves);
     assert!(!run.expect(&start(1, ALL)).allows(&exhausted));
 }
 
@@ -179,9 +179,9 @@ fn a_sidecar_or_a_disk_from_an_older_copy() {
         let setup = Setup::full(release);
         for tamper in [Tamper::SidecarOlder, Tamper::DataOlder] {
             let mut run = Run::with_keys(setup);
-            run.comes_to(&call(Call::Resync), Outcome::Accepted);
-            run.comes_to(&Step::Save { node: 1 }, Outcome::Serves);
-            run.comes_to(&start(1, setup), Outcome::Serves);
+            run.assert_outcome(&call(Call::Resync), Outcome::Accepted);
+            run.assert_outcome(&Step::Save { node: 1 }, Outcome::Serves);
+            run.assert_outcome(&start(1, setup), Outcome::Serves);
             let step = tampered(1, setup, &[tamper]);
             assert_eq!(run.0.destroys(&step), None);
             trips(&mut run, &step, "ErrLocalEpochRollback");
@@ -192,7 +192,7 @@ fn a_sidecar_or_a_disk_from_an_older_copy() {
 #[test]
 fn undetectable_disk_rollback_is_never_generated() {
     let mut run = Run::new(&[ALL; 3]);
-    run.comes_to(&Step::Save { node: 1 }, Outcome::Serves);
+    run.assert_outcome(&Step::Save { node: 1 }, Outcome::Serves);
     for tamper in [Tamper::DataOlder, Tamper::DataWiped, Tamper::DataCloned] {
         let step = tampered(1, ALL, &[tamper]);
         assert!(run.0.destroys(&step).is_some(), "{tamper}");
@@ -226,10 +226,10 @@ fn members_that_share_sixteen_bits() {
     }
     // Without keys, both nodes may be members, but the cluster can't bootstrap.
     let mut run = Run::new(&[ALL; 3]);
-    run.comes_to(&step, Outcome::Accepted);
+    run.assert_outcome(&step, Outcome::Accepted);
     run.assert_refused(&call(Call::Bootstrap), "ROL-REFUSE", "node-id-collision");
-    run.comes_to(&member(MemberChange::Remove, 3, ALL), Outcome::Accepted);
-    run.comes_to(&call(Call::Bootstrap), Outcome::Accepted);
+    run.assert_outcome(&member(MemberChange::Remove, 3, ALL), Outcome::Accepted);
+    run.assert_outcome(&call(Call::Bootstrap), Outcome::Accepted);
 }
 
 #[test]
@@ -288,7 +288,7 @@ fn either_of_two_triggered_guards_may_be_reported() {
         "ROL-REFUSE",
         &[Outcome::Serves, crate::kit::refused("ErrKEKMismatch")],
     );
-    run.comes_to(&step, crate::kit::refused("ErrEnvelopeCutoverDivergence"));
+    run.assert_outcome(&step, crate::kit::refused("ErrEnvelopeCutoverDivergence"));
     let next = run.expect(&start(1, ALL));
     assert_eq!(next.outcomes, [Outcome::Serves], "{next:#?}");
     // None of these guards triggers for a directory that can be synced.
@@ -318,17 +318,17 @@ fn invariant_after_a_refusal_depends_on_whether_it_was_required() {
         let mut run = Run::with_keys(ALL);
         if due {
             let foreign = start(1, with_kek(ALL, KekFile::Foreign));
-            run.comes_to(&foreign, crate::kit::refused("ErrKEKMismatch"));
+            run.assert_outcome(&foreign, crate::kit::refused("ErrKEKMismatch"));
         } else {
             // The node may have registered a higher epoch, which makes its own look like a rollback.
-            run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
+            run.assert_outcome(&call(Call::RotateStorage), Outcome::Accepted);
             let mut register = crate::kit::call_at(Call::RegisterWriter, 1);
             if let Step::Call { epoch, .. } = &mut register {
                 *epoch = Some(7.into());
             }
-            run.comes_to(&register, Outcome::Accepted);
+            run.assert_outcome(&register, Outcome::Accepted);
             let refused = crate::kit::refused("ErrLocalEpochRollback");
-            run.comes_to(&start(1, ALL), refused);
+            run.assert_outcome(&start(1, ALL), refused);
         }
         run.expect(&start(1, ALL)).invariant.as_str()
     };
@@ -349,12 +349,12 @@ fn release_without_an_enabled_phase_may_report_that_first() {
 fn refused_downgrade_leaves_the_member_intact() {
     for (phase, below) in [(1, Release::R6C), (2, Release::R6D)] {
         let mut run = Run::in_phase(phase);
-        run.comes_to(&start(1, Setup::full(below)), refused("ErrReleaseTooOld"));
+        run.assert_outcome(&start(1, Setup::full(below)), refused("ErrReleaseTooOld"));
         let goes_on = run.expect(&start(1, ALL));
         assert_eq!(goes_on.outcomes, [Outcome::Serves], "phase {phase}");
         // If the old release did run, it may have done anything to the disk.
         let mut run = Run::in_phase(phase);
-        run.comes_to(&start(1, Setup::full(below)), Outcome::Serves);
+        run.assert_outcome(&start(1, Setup::full(below)), Outcome::Serves);
         assert_eq!(run.expect(&start(1, ALL)).outcomes, [Outcome::Any]);
     }
 }

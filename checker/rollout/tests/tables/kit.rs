@@ -96,27 +96,27 @@ impl Run {
     /// Creates a bootstrapped cluster of three nodes with this setup.
     pub fn with_keys(setup: Setup) -> Self {
         let mut run = Self::new(&[setup; 3]);
-        run.comes_to(&call(Call::Bootstrap), Outcome::Accepted);
+        run.assert_outcome(&call(Call::Bootstrap), Outcome::Accepted);
         run
     }
 
     /// Creates a cluster of three nodes in phase 1 or 2.
     pub fn in_phase(phase: u8) -> Self {
         let mut run = Self::with_keys(ALL);
-        run.comes_to(&call(Call::EnableStorageEnvelope), Outcome::Accepted);
+        run.assert_outcome(&call(Call::EnableStorageEnvelope), Outcome::Accepted);
         if phase > 1 {
-            run.comes_to(&call(Call::EnableRaftEnvelope), Outcome::Accepted);
+            run.assert_outcome(&call(Call::EnableRaftEnvelope), Outcome::Accepted);
         }
         run
     }
 
     /// Asserts that the outcome of the step is allowed, and records it.
-    pub fn comes_to(&mut self, step: &Step, outcome: Outcome) {
-        self.comes_to_with(step, outcome, &[]);
+    pub fn assert_outcome(&mut self, step: &Step, outcome: Outcome) {
+        self.assert_outcomes(step, outcome, &[]);
     }
 
     /// Asserts that the outcomes of the step and of the members are allowed, and records them.
-    pub fn comes_to_with(&mut self, step: &Step, outcome: Outcome, members: &[(u16, Outcome)]) {
+    pub fn assert_outcomes(&mut self, step: &Step, outcome: Outcome, members: &[(u16, Outcome)]) {
         let expected = self.0.expect(step);
         let seen = Observation {
             outcome,

@@ -24,19 +24,19 @@ fn bootstrap_halts_every_6a_member_until_it_can_apply_it() {
     let consequences = run.expect(&step).consequences(&Outcome::Accepted);
     assert_eq!(consequences.members[&1], [halts(KEK_NOT_CONFIGURED)]);
     assert!(!consequences.members.contains_key(&2));
-    run.comes_to_with(&step, Outcome::Accepted, &[(1, halts(KEK_NOT_CONFIGURED))]);
+    run.assert_outcomes(&step, Outcome::Accepted, &[(1, halts(KEK_NOT_CONFIGURED))]);
     assert!(run.0.majority_applies());
     for _ in 0..2 {
         // Every restart of the same release halts at the same index.
         run.assert_forbids(&start(1, OLD), "ROL-HALT", &[Outcome::Serves]);
-        run.comes_to(&start(1, OLD), halts(KEK_NOT_CONFIGURED));
+        run.assert_outcome(&start(1, OLD), halts(KEK_NOT_CONFIGURED));
     }
     let recovers = run.expect(&start(1, NEW));
     assert_eq!(
         (recovers.invariant.as_str(), &recovers.outcomes[..]),
         ("ROL-RECOVER", &[Outcome::Serves][..])
     );
-    run.comes_to(&start(1, NEW), Outcome::Serves);
+    run.assert_outcome(&start(1, NEW), Outcome::Serves);
 }
 
 #[test]
@@ -57,19 +57,19 @@ fn availability_lasts_as_long_as_a_majority_applies() {
         (1, halts(KEK_NOT_CONFIGURED)),
         (2, halts(KEK_NOT_CONFIGURED)),
     ];
-    run.comes_to_with(&call(Call::Bootstrap), Outcome::Indeterminate, &halted);
+    run.assert_outcomes(&call(Call::Bootstrap), Outcome::Indeterminate, &halted);
     assert!(!run.0.majority_applies());
     for node in [1, 2] {
-        run.comes_to(&start(node, NEW), Outcome::Serves);
+        run.assert_outcome(&start(node, NEW), Outcome::Serves);
     }
     assert!(run.0.majority_applies());
-    run.comes_to(&call(Call::RotateStorage), Outcome::Accepted);
+    run.assert_outcome(&call(Call::RotateStorage), Outcome::Accepted);
 }
 
 #[test]
 fn member_downgraded_to_6a_halts_at_the_next_rotation() {
     let mut run = Run::with_keys(NEW);
-    run.comes_to(&start(2, OLD), Outcome::Serves);
+    run.assert_outcome(&start(2, OLD), Outcome::Serves);
     for rotation in [Call::RotateStorage, Call::RotateRaft] {
         let consequences = run.expect(&call(rotation)).consequences(&Outcome::Accepted);
         assert_eq!(
@@ -108,13 +108,13 @@ fn member_without_flag_or_kek_blocks_both_cutovers() {
             true => "member-not-capable",
             false => "member-unreachable",
         };
-        run.comes_to_with(&call(Call::Bootstrap), Outcome::Accepted, &gone);
+        run.assert_outcomes(&call(Call::Bootstrap), Outcome::Accepted, &gone);
         for cutover in [Call::EnableStorageEnvelope, Call::EnableRaftEnvelope] {
             run.assert_refused(&call(cutover), "ROL-CAPABLE", name);
         }
-        run.comes_to(&start(2, ALL), Outcome::Serves);
-        run.comes_to(&call(Call::EnableStorageEnvelope), Outcome::Accepted);
-        run.comes_to(&call(Call::EnableRaftEnvelope), Outcome::Accepted);
+        run.assert_outcome(&start(2, ALL), Outcome::Serves);
+        run.assert_outcome(&call(Call::EnableStorageEnvelope), Outcome::Accepted);
+        run.assert_outcome(&call(Call::EnableRaftEnvelope), Outcome::Accepted);
     }
 }
 
@@ -133,12 +133,12 @@ fn unreachable_member_blocks_the_cutover() {
 fn learner_on_an_old_binary_blocks_the_cutover() {
     let mut run = Run::new(&[ALL; 3]);
     let old = Setup::full(Release::R6C);
-    run.comes_to(&member(MemberChange::AddLearner, 3, old), Outcome::Accepted);
-    run.comes_to(&call(Call::Bootstrap), Outcome::Accepted);
+    run.assert_outcome(&member(MemberChange::AddLearner, 3, old), Outcome::Accepted);
+    run.assert_outcome(&call(Call::Bootstrap), Outcome::Accepted);
     let step = call(Call::EnableStorageEnvelope);
     run.assert_refused(&step, "ROL-CAPABLE", "member-not-capable");
-    run.comes_to(&start(3, ALL), Outcome::Serves);
-    run.comes_to(&step, Outcome::Accepted);
+    run.assert_outcome(&start(3, ALL), Outcome::Serves);
+    run.assert_outcome(&step, Outcome::Accepted);
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn joining_node_must_be_capable_once_a_phase_is_enabled() {
             );
         }
         let mut run = run;
-        run.comes_to(&member(change, 3, ALL), Outcome::Accepted);
+        run.assert_outcome(&member(change, 3, ALL), Outcome::Accepted);
         assert_eq!(run.0.members(), [0, 1, 2, 3]);
     }
 }

@@ -61,7 +61,7 @@ fn stage_6b_mutates_only_with_flag_kek_and_sidecar_path() {
 fn stage_6b_accepts_bootstrap_rotations_and_registrations() {
     let mut run = Run::with_keys(Setup::full(Release::R6B));
     for mutator in [Call::RotateStorage, Call::RotateRaft, Call::RegisterWriter] {
-        run.comes_to(&call(mutator), Outcome::Accepted);
+        run.assert_outcome(&call(mutator), Outcome::Accepted);
     }
 }
 
@@ -77,13 +77,13 @@ fn stage_6d_adds_phase_1_and_stage_6e_adds_phase_2() {
         let mut run = Run::with_keys(Setup::full(release));
         let step = call(Call::EnableStorageEnvelope);
         if storage {
-            run.comes_to(&step, Outcome::Accepted);
+            run.assert_outcome(&step, Outcome::Accepted);
         } else {
             run.assert_refused(&step, "ROL-CAPABLE", "member-not-capable");
         }
         let step = call(Call::EnableRaftEnvelope);
         if raft {
-            run.comes_to(&step, Outcome::Accepted);
+            run.assert_outcome(&step, Outcome::Accepted);
         } else {
             run.assert_refused(&step, "ROL-CAPABLE", "member-not-capable");
         }
@@ -96,7 +96,7 @@ fn stage_6d_bootstraps_first_or_reports_missing_keys() {
     let step = call(Call::EnableStorageEnvelope);
     run.assert_allows(&step, &[Outcome::Accepted, refused("not-bootstrapped")]);
     let mut run = Run::new(&[ALL; 3]);
-    run.comes_to(&step, Outcome::Accepted);
+    run.assert_outcome(&step, Outcome::Accepted);
     assert!(run.0.is_bootstrapped() && run.0.storage_cutover());
 }
 
@@ -115,9 +115,9 @@ fn only_stage_6f_rotates_on_startup() {
     };
     for (release, may) in [(Release::R6E, false), (Release::R6F, true)] {
         let mut run = Run::with_keys(Setup::full(Release::R6B));
-        run.comes_to(&start(0, rotating(release)), Outcome::Serves);
+        run.assert_outcome(&start(0, rotating(release)), Outcome::Serves);
         // A rotation is observable because it halts the nodes that can't apply it.
-        run.comes_to(&start(2, Setup::bare(Release::R6A)), Outcome::Serves);
+        run.assert_outcome(&start(2, Setup::bare(Release::R6A)), Outcome::Serves);
         let expected = run.expect(&start(1, Setup::full(Release::R6B)));
         let halted = expected.members.get(&2).is_some_and(|outcomes| {
             outcomes.contains(&Outcome::Halts(Some("ErrKEKNotConfigured".to_owned())))
@@ -140,7 +140,7 @@ fn repeated_calls_change_nothing() {
         Call::EnableRaftEnvelope,
     ] {
         assert!(run.expect(&call(again)).unchanged, "{again}");
-        run.comes_to(&call(again), Outcome::Accepted);
+        run.assert_outcome(&call(again), Outcome::Accepted);
     }
     let _ = with_kek(ALL, KekFile::Own);
 }
@@ -149,7 +149,7 @@ fn repeated_calls_change_nothing() {
 fn indeterminate_cutover_may_block_later_proposals() {
     for (outcome, may) in [(Outcome::Accepted, false), (Outcome::Indeterminate, true)] {
         let mut run = Run::in_phase(1);
-        run.comes_to(&call(Call::EnableRaftEnvelope), outcome);
+        run.assert_outcome(&call(Call::EnableRaftEnvelope), outcome);
         let expected = run.expect(&call(Call::RotateRaft));
         assert_eq!(expected.allows(&refused("cutover-unsafe")), may);
     }

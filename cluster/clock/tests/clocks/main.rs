@@ -11,7 +11,7 @@ use process_clock::{ClockChange, ClockError, change, check_possible, readings, r
 use programs::{Reader, read, usual};
 
 const SECOND: i64 = 1_000_000_000;
-const MOMENT: Duration = Duration::from_millis(40);
+const SHORT_PAUSE: Duration = Duration::from_millis(40);
 
 #[test]
 fn wall_clock_offset_applies_until_restored() {
@@ -50,10 +50,7 @@ fn wall_clock_offset_applies_until_restored() {
         assert_eq!(answer.errors, 0, "{name}");
     }
     let moved = (read(0) - read(1) - apart).abs();
-    assert!(
-        moved < SECOND / 10,
-        "the host's clock moved by {moved} ns"
-    );
+    assert!(moved < SECOND / 10, "the host's clock moved by {moved} ns");
 }
 
 #[test]
@@ -100,7 +97,7 @@ fn monotonic_clock_drifts_but_never_goes_backwards() {
         change(process, &wanted, Duration::ZERO).unwrap();
         let mut last = reader.ask();
         for _ in 0..3 {
-            sleep(MOMENT);
+            sleep(SHORT_PAUSE);
             let now = reader.ask();
             let shortest = now.monotonic_between[0] - last.monotonic_between[1];
             let longest = now.monotonic_between[1] - last.monotonic_between[0];
@@ -118,7 +115,7 @@ fn monotonic_clock_drifts_but_never_goes_backwards() {
         let left = restore(process).unwrap();
         assert_eq!(left.is_zero(), drift < 0.0);
         while !restore(process).unwrap().is_zero() {
-            sleep(MOMENT);
+            sleep(SHORT_PAUSE);
         }
         assert_eq!(readings(process).unwrap(), None);
         let now = reader.ask();

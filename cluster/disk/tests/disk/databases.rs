@@ -28,7 +28,10 @@ fn kill_after(mut program: Command, lines: usize) -> u64 {
         }
     }
     child.wait().unwrap();
-    assert!(last as usize >= lines, "the writer exited early after {last} commits");
+    assert!(
+        last as usize >= lines,
+        "the writer exited early after {last} commits"
+    );
     last
 }
 

@@ -6,14 +6,14 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use forgetful_disk::{Action, DiskAnswer, Loss, Place, Watcher};
+use forgetful_disk::{Action, DiskResponse, Loss, Place, Watcher};
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 
 use crate::{Bench, own_mounts};
 
 /// A predicate for the expected action, and the fault to inject into it.
-type Planned = (fn(Action) -> bool, DiskAnswer);
+type Planned = (fn(Action) -> bool, DiskResponse);
 
 /// Injects a fault into the next matching action on `file`, and records all actions.
 #[derive(Default)]
@@ -23,18 +23,18 @@ struct Once {
 }
 
 impl Once {
-    fn set(&self, which: fn(Action) -> bool, answer: DiskAnswer) {
+    fn set(&self, which: fn(Action) -> bool, answer: DiskResponse) {
         *self.next.lock().unwrap() = Some((which, answer));
     }
 }
 
 impl Watcher for Once {
-    fn before(&self, action: Action, place: &Place<'_>) -> DiskAnswer {
+    fn before(&self, action: Action, place: &Place<'_>) -> DiskResponse {
         let mut next = self.next.lock().unwrap();
         if place.ends_with(Path::new("file")) && next.is_some_and(|(which, _)| which(action)) {
-            return next.take().map_or(DiskAnswer::Do, |(_, answer)| answer);
+            return next.take().map_or(DiskResponse::Do, |(_, answer)| answer);
         }
-        DiskAnswer::Do
+        DiskResponse::Do
     }
 
     fn after(&self, action: Action, place: &Place<'_>) {
@@ -56,10 +56,10 @@ fn is_write(action: Action) -> bool {
 fn injects_failed_and_short_writes() {
     let (bench, once) = bench();
     let file = File::create(bench.at.join("file")).unwrap();
-    once.set(is_write, DiskAnswer::Fail(libc::ENOSPC));
+    once.set(is_write, DiskResponse::Fail(libc::ENOSPC));
     let error = file.write_at(b"text", 0).unwrap_err();
     assert_eq!(error.raw_os_error(), Some(libc::ENOSPC));
-    once.set(is_write, DiskAnswer::Shorten(3));
+    once.set(is_write, DiskResponse::Shorten(3));
     assert_eq!(file.write_at(b"text", 0).unwrap(), 3);
     assert_eq!(file.write_at(b"text", 0).unwrap(), 4);
 }
@@ -68,7 +68,7 @@ fn injects_failed_and_short_writes() {
 fn injects_bit_flip() {
     let (bench, once) = bench();
     let file = File::create(bench.at.join("file")).unwrap();
-    once.set(is_write, DiskAnswer::FlipBit(8));
+    once.set(is_write, DiskResponse::FlipBit(8));
     file.write_at(b"aa", 0).unwrap();
     assert_eq!(fs::read(bench.files.join("file")).unwrap(), b"a`");
 }
@@ -80,7 +80,7 @@ fn fake_sync_is_not_durable() {
     File::create(&path).unwrap();
     File::open(&bench.at).unwrap().sync_all().unwrap();
     fs::write(&path, "lost").unwrap();
-    once.set(|action| action == Action::Sync, DiskAnswer::Lie);
+    once.set(|action| action == Action::Sync, DiskResponse::Lie);
     File::open(&path).unwrap().sync_all().unwrap();
     bench.lose_power(Loss::Unsynced);
     assert_eq!(fs::read(&path).unwrap(), b"");
@@ -93,7 +93,10 @@ fn retrying_failed_sync_does_not_recover_data() {
     let mut file = File::create(&path).unwrap();
     File::open(&bench.at).unwrap().sync_all().unwrap();
     file.write_all(b"lost").unwrap();
-    once.set(|action| action == Action::Sync, DiskAnswer::Fail(libc::EIO));
+    once.set(
+        |action| action == Action::Sync,
+        DiskResponse::Fail(libc::EIO),
+    );
     assert!(file.sync_all().is_err());
     file.sync_all().unwrap();
     drop(file);
@@ -108,7 +111,10 @@ fn each_handle_reports_failed_sync_once() {
     let mut one = File::create(&path).unwrap();
     let other = File::open(&path).unwrap();
     one.write_all(b"lost").unwrap();
-    once.set(|action| action == Action::Sync, DiskAnswer::Fail(libc::EIO));
+    once.set(
+        |action| action == Action::Sync,
+        DiskResponse::Fail(libc::EIO),
+    );
     let later = |file: &File| file.sync_all().map_err(|error| error.raw_os_error());
     assert_eq!(later(&one), Err(Some(libc::EIO)));
     let opened_after = File::open(&path).unwrap();
@@ -121,14 +127,14 @@ fn each_handle_reports_failed_sync_once() {
 struct Full;
 
 impl Watcher for Full {
-    fn before(&self, action: Action, place: &Place<'_>) -> DiskAnswer {
+    fn before(&self, action: Action, place: &Place<'_>) -> DiskResponse {
         let is_refused = match action {
             Action::Write(_) | Action::Reserve => place.needs_space(),
             _ => false,
         };
         match is_refused {
-            true => DiskAnswer::Fail(libc::ENOSPC),
-            false => DiskAnswer::Do,
+            true => DiskResponse::Fail(libc::ENOSPC),
+            false => DiskResponse::Do,
         }
     }
 }
@@ -209,13 +215,13 @@ fn watcher_sees_every_operation() {
 struct CloseOnSync(Mutex<Vec<File>>);
 
 impl Watcher for CloseOnSync {
-    fn before(&self, action: Action, _: &Place<'_>) -> DiskAnswer {
+    fn before(&self, action: Action, _: &Place<'_>) -> DiskResponse {
         if action == Action::Sync {
             self.0.lock().unwrap().clear();
             // The kernel forgets the files asynchronously.
             std::thread::sleep(std::time::Duration::from_millis(200));
         }
-        DiskAnswer::Do
+        DiskResponse::Do
     }
 }
 

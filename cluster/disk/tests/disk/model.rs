@@ -27,7 +27,7 @@ struct Model {
     durable: [BTreeMap<String, Id>; 2],
 }
 
-const FOLDERS: [&str; 2] = ["a", "b"];
+const DIRECTORIES: [&str; 2] = ["a", "b"];
 
 struct Case {
     random: ChaCha8Rng,
@@ -46,7 +46,7 @@ impl Case {
     }
 
     fn path(&self, folder: usize, name: &str) -> PathBuf {
-        self.at.join(FOLDERS[folder]).join(name)
+        self.at.join(DIRECTORIES[folder]).join(name)
     }
 
     fn some_file(&mut self) -> Option<(usize, String, Id)> {
@@ -117,7 +117,7 @@ impl Case {
             8 => {
                 let folder = self.below(2);
                 self.log.push(format!("sync directory {folder}"));
-                File::open(self.at.join(FOLDERS[folder]))
+                File::open(self.at.join(DIRECTORIES[folder]))
                     .unwrap()
                     .sync_all()
                     .unwrap();
@@ -147,7 +147,7 @@ impl Case {
     /// Asserts that the files on the disk equal those in the model.
     fn compare(&self, what: &str) {
         for (folder, entries) in self.model.live.iter().enumerate() {
-            let found: BTreeMap<_, _> = fs::read_dir(self.at.join(FOLDERS[folder]))
+            let found: BTreeMap<_, _> = fs::read_dir(self.at.join(DIRECTORIES[folder]))
                 .unwrap()
                 .map(|entry| {
                     let entry = entry.unwrap();
@@ -188,7 +188,7 @@ impl Case {
 fn power_loss_leaves_exactly_the_durable_state() {
     for seed in 0..20 {
         let mut bench = Bench::new();
-        for folder in FOLDERS {
+        for folder in DIRECTORIES {
             fs::create_dir(bench.at.join(folder)).unwrap();
         }
         File::open(&bench.at).unwrap().sync_all().unwrap();

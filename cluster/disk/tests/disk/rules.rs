@@ -68,7 +68,10 @@ fn leaves(
 ) {
     let mut seen = BTreeSet::new();
     for (round, state) in (1..).zip(losses(file_system, work, look)) {
-        assert!(states.contains(&&*state), "{file_system} left the unexpected state {state:?}");
+        assert!(
+            states.contains(&&*state),
+            "{file_system} left the unexpected state {state:?}"
+        );
         seen.insert(state);
         if seen.len() == states.len() && round >= ROUNDS {
             return;

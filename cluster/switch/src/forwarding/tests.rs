@@ -228,7 +228,10 @@ fn filters_by_port_and_connection_age() {
         port: Some(8),
         ..Impairment::cut()
     });
-    assert!(bench.send(1, (0, 1), b"").is_some(), "port 7 must not be affected");
+    assert!(
+        bench.send(1, (0, 1), b"").is_some(),
+        "port 7 must not be affected"
+    );
     let to_8 = packet((0, 1), (9, 8), Some(ACK), b"");
     assert_eq!(bench.take(1, 0, to_8), None);
 

@@ -1,10 +1,12 @@
 //! Generates admin calls: the node that receives a call, its deadline, and the faults that hit it in flight.
 
-use keyquake_nemesis::draw::CALM;
+use keyquake_nemesis::draw::FAULT_GAP;
 use keyquake_nemesis::{Isolation, Target};
 use keyquake_rollout::{Call, Model, Release, Send, Setup, Step};
 
-use super::forecast::{StepEnd, after, after_lost, all_up, all_would_serve, forecast, start_step};
+use super::forecast::{
+    PredictedResult, after, after_lost, all_up, all_would_serve, forecast, start_step,
+};
 use super::step_kind::Kind;
 use super::{CALL, START, ScheduleBuilder, TRANSFER, entry};
 
@@ -13,11 +15,11 @@ const HIT_HOLD: (u64, u64) = (800, 2_000);
 /// Deadlines, in milliseconds, that may expire before the response arrives.
 const DEADLINES: [u64; 4] = [20, 50, 100, 300];
 /// The deadline, in milliseconds, of a call during a fault. The old leader may never respond.
-const PATIENCE: u64 = 2_000;
+const DEADLINE_DURING_FAULT: u64 = 2_000;
 /// An epoch that does not fit in 16 bits.
 pub(super) const WIDE_EPOCH: u32 = 70_000;
 /// One in this many calls is sent to a follower instead of the leader.
-const ASIDE: u64 = 12;
+const FOLLOWER_CALL_ODDS: u64 = 12;
 
 impl ScheduleBuilder<'_> {
     /// Returns the voters that can receive a call.
@@ -39,7 +41,7 @@ impl ScheduleBuilder<'_> {
             .iter()
             .map(|at| forecast(&self.model, &to(at)))
             .collect();
-        let may = |at: &u16| self.model.may_be_drawn(&to(at));
+        let may = |at: &u16| self.model.is_safe_step(&to(at));
         if call_targets.is_empty() || !call_targets.iter().all(may) {
             return false;
         }
@@ -65,12 +67,15 @@ impl ScheduleBuilder<'_> {
             false => Target::Leader,
         };
         if let [away, ..] = away {
-            return self.call_while_away(&step, target, end, *away);
+            return self.call_during_fault(&step, target, end, *away);
         }
-        if all_up(&self.model) && self.call_targets(&[]).len() > 1 && self.dice.once_in(ASIDE) {
-            return self.call_aside(&step);
+        if all_up(&self.model)
+            && self.call_targets(&[]).len() > 1
+            && self.dice.once_in(FOLLOWER_CALL_ODDS)
+        {
+            return self.call_follower(&step);
         }
-        let plain = !one && send == Send::Once && end == StepEnd::Done;
+        let plain = !one && send == Send::Once && end == PredictedResult::Done;
         let changes = matches!(kind, Kind::Progress | Kind::Rotation);
         if plain && changes && self.dice.once_in(2) && self.hit(&step) {
             return true;
@@ -129,27 +134,33 @@ impl ScheduleBuilder<'_> {
     }
 
     /// Adds a call to a follower, if the follower must reject it.
-    fn call_aside(&mut self, step: &Step) -> bool {
+    fn call_follower(&mut self, step: &Step) -> bool {
         let mut aside = step.clone();
         if let Step::Call { leads, .. } = &mut aside {
             *leads = false;
         }
-        let refused = forecast(&self.model, &aside) == Some(StepEnd::Refused);
+        let refused = forecast(&self.model, &aside) == Some(PredictedResult::Refused);
         refused && self.call(&aside, Target::Follower, false)
     }
 
     /// Adds a call while a node is down or isolated, if the outcome is still predictable.
-    fn call_while_away(&mut self, step: &Step, target: Target, end: StepEnd, away: u16) -> bool {
+    fn call_during_fault(
+        &mut self,
+        step: &Step,
+        target: Target,
+        end: PredictedResult,
+        away: u16,
+    ) -> bool {
         let next = match end {
-            StepEnd::Done => self.lost(step),
-            StepEnd::Refused => after(&self.model, step),
+            PredictedResult::Done => self.lost(step),
+            PredictedResult::Refused => after(&self.model, step),
         };
-        let comes_back = |model: &Model| {
+        let is_rejoin = |model: &Model| {
             let setup = model.setup(away).unwrap_or(Setup::bare(Release::R5D));
             model.is_up(away) || forecast(model, &start_step(model, away, setup)).is_some()
         };
-        let next = next.filter(comes_back);
-        let entry = entry::call(self.at, step, target, Some(PATIENCE));
+        let next = next.filter(is_rejoin);
+        let entry = entry::call(self.at, step, target, Some(DEADLINE_DURING_FAULT));
         let Some((next, entry)) = next.zip(entry) else {
             return false;
         };
@@ -184,7 +195,7 @@ impl ScheduleBuilder<'_> {
         };
         let hits = entry::fault_during(call, hold, kind);
         self.schedule.extend([entry, hits]);
-        self.at += hold + self.dice.between(CALM);
+        self.at += hold + self.dice.between(FAULT_GAP);
         self.model = next;
         true
     }

@@ -28,7 +28,7 @@ impl ScheduleBuilder<'_> {
         let Some(node) = self.dice.one_of(&mut voters).filter(|_| enough && fits) else {
             return false;
         };
-        let ends = kind.may_end_nodes();
+        let ends = kind.may_terminate_nodes();
         if ends && !would_serve(&self.model, node) {
             return false;
         }

@@ -7,7 +7,7 @@ use keyquake_rollout::{Model, Observation, Outcome, Setup, Step};
 
 /// The predicted result of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum StepEnd {
+pub(super) enum PredictedResult {
     /// The started node serves, or the call or membership change is accepted.
     Done,
     /// The node refuses to start or halts, or the call or membership change is rejected.
@@ -15,32 +15,35 @@ pub(super) enum StepEnd {
 }
 
 /// Predicts the result of a step, or returns `None` if the result is uncertain.
-pub(super) fn forecast(model: &Model, step: &Step) -> Option<StepEnd> {
+pub(super) fn forecast(model: &Model, step: &Step) -> Option<PredictedResult> {
     let expected = model.expect(step);
     let outcomes = expected.outcomes.as_slice();
     let refused = |o: &Outcome| matches!(o, Outcome::Refused(_) | Outcome::Halts(_));
     match step {
         Step::Start { .. } | Step::Save { .. } if outcomes == [Outcome::Serves] => {
-            Some(StepEnd::Done)
+            Some(PredictedResult::Done)
         }
-        Step::Start { .. } => outcomes.iter().all(refused).then_some(StepEnd::Refused),
+        Step::Start { .. } => outcomes
+            .iter()
+            .all(refused)
+            .then_some(PredictedResult::Refused),
         // Only the first outcome counts, because a leader change or a transient rejection is always possible.
         Step::Call { .. } => end_of(outcomes.first()?),
         Step::Member { .. } => {
             let open = |o: &Outcome| matches!(o, Outcome::Refused(None) | Outcome::Halts(_));
             let end = end_of(outcomes.first()?)?;
             let clear = expected.members.is_empty() && !outcomes.iter().any(open);
-            (clear || end == StepEnd::Refused).then_some(end)
+            (clear || end == PredictedResult::Refused).then_some(end)
         }
-        Step::Transfer { .. } | Step::Copy { .. } => Some(StepEnd::Done),
+        Step::Transfer { .. } | Step::Copy { .. } => Some(PredictedResult::Done),
         Step::Save { .. } | Step::Down { .. } => None,
     }
 }
 
-fn end_of(outcome: &Outcome) -> Option<StepEnd> {
+fn end_of(outcome: &Outcome) -> Option<PredictedResult> {
     match outcome {
-        Outcome::Accepted => Some(StepEnd::Done),
-        Outcome::Refused(_) => Some(StepEnd::Refused),
+        Outcome::Accepted => Some(PredictedResult::Done),
+        Outcome::Refused(_) => Some(PredictedResult::Refused),
         _ => None,
     }
 }

@@ -6,7 +6,7 @@ use keyquake_rollout::{Call, EpochChoice, Mistake, Send, Step};
 
 use super::ScheduleBuilder;
 use super::calls::WIDE_EPOCH;
-use super::forecast::{StepEnd, all_up, forecast};
+use super::forecast::{PredictedResult, all_up, forecast};
 
 const EPOCHS: [EpochChoice; 4] = [
     EpochChoice::LOWER,
@@ -63,8 +63,8 @@ impl ScheduleBuilder<'_> {
             }
         );
         let end = forecast(&self.model, step);
-        let fits = end == Some(StepEnd::Refused) || (end.is_some() && is_plain);
-        fits && self.model.may_be_drawn(step)
+        let fits = end == Some(PredictedResult::Refused) || (end.is_some() && is_plain);
+        fits && self.model.is_safe_step(step)
     }
 
     /// Returns the calls that resend earlier keys or epochs, and a second bootstrap.

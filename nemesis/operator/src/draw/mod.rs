@@ -19,8 +19,8 @@ mod step_kind;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use keyquake_nemesis::draw::{CALM, HOLD, last_heal, possible, target};
-use keyquake_nemesis::{Dice, FaultKind, PlannedFault};
+use keyquake_nemesis::draw::{FAULT_GAP, HOLD, last_heal, possible, target};
+use keyquake_nemesis::{FaultKind, PlannedFault, SeededRng};
 use keyquake_rollout::{Call, MemberChange, Model, Release, Send, Setup, Step, Tamper};
 
 use forecast::{after, after_down, all_up, all_would_serve, forecast};
@@ -44,7 +44,7 @@ const REPLACE: u64 = 3_000;
 /// isolated.
 const SHORT_LOG: u64 = 500;
 /// The delay before the next attempt when no step is possible.
-const LOOK_AGAIN: u64 = 500;
+const POLL_INTERVAL: u64 = 500;
 
 /// The state of the cluster at the start of a schedule.
 #[derive(Clone, Debug)]
@@ -97,7 +97,7 @@ pub fn draw(
     let born = beginning.setups.len() as u16;
     let named = named.iter().map(|kinds| possible(born, kinds.as_ref()));
     let named: Vec<_> = named.collect();
-    let mut dice = Dice::new(*b"keyquake operator________ plan 1", seed);
+    let mut dice = SeededRng::new(*b"keyquake operator________ plan 1", seed);
     let end = last_heal(duration);
     let drawing = ScheduleBuilder {
         at: dice.between(FIRST_AT),
@@ -138,7 +138,7 @@ fn leader_call(call: Call, send: Send, at: u16, unreachable: &[u16]) -> Step {
 /// A schedule under construction.
 #[derive(Clone)]
 struct ScheduleBuilder<'a> {
-    dice: Dice,
+    dice: SeededRng,
     model: Model,
     /// The number of initial members.
     born: u16,
@@ -185,7 +185,7 @@ impl ScheduleBuilder<'_> {
             }
             steps = steps.saturating_sub(1);
             if !self.step(&[]) {
-                self.at += LOOK_AGAIN;
+                self.at += POLL_INTERVAL;
             }
         }
         while self.at + START <= self.end && !all_up(&self.model) && self.repair() {}
@@ -212,14 +212,14 @@ impl ScheduleBuilder<'_> {
         if kind.isolates.is_some() && !self.dice.once_in(4) && self.fault_over_steps(kind) {
             return true;
         }
-        if kind.may_end_nodes() && !all_would_serve(&self.model) {
+        if kind.may_terminate_nodes() && !all_would_serve(&self.model) {
             return false;
         }
         let hold = self.dice.between(HOLD).min(self.end - self.at);
         let target = target(&mut self.dice, kind, self.born);
         let fault = PlannedFault::drawn(&mut self.dice, self.at, hold, kind, target);
         self.schedule.push(fault);
-        self.at += hold + self.dice.between(CALM);
+        self.at += hold + self.dice.between(FAULT_GAP);
         true
     }
 
@@ -319,7 +319,7 @@ impl ScheduleBuilder<'_> {
                 node,
                 setup,
                 ..
-            } if self.comes_back(*change, *node)
+            } if self.is_rejoin(*change, *node)
                 && (*change == MemberChange::AddVoter
                     || setup.release < self.beginning.replaces_since) =>
             {
@@ -349,7 +349,7 @@ impl ScheduleBuilder<'_> {
 
     /// Checks whether the change adds a former member. Such a node gets an empty disk, and becomes a voter once it
     /// has caught up.
-    fn comes_back(&self, change: MemberChange, node: u16) -> bool {
+    fn is_rejoin(&self, change: MemberChange, node: u16) -> bool {
         change.adds() && (node < self.born || self.joined.contains(&node))
     }
 
@@ -373,7 +373,7 @@ impl ScheduleBuilder<'_> {
         for node in away {
             there = after_down(&there, *node);
         }
-        if self.at + room > self.end || !there.may_be_drawn(step) {
+        if self.at + room > self.end || !there.is_safe_step(step) {
             return false;
         }
         let entry = entry::step(self.at, &self.model, step);
@@ -389,7 +389,7 @@ impl ScheduleBuilder<'_> {
             self.tampered.insert(*node);
         }
         if let Step::Member { change, node, .. } = step
-            && self.comes_back(*change, *node)
+            && self.is_rejoin(*change, *node)
         {
             self.tampered.insert(*node);
         }

@@ -2,7 +2,7 @@
 //! about a fault that it never injects.
 
 use keyquake_nemesis::FaultKind;
-use keyquake_nemesis::draw::{CALM, HOLD};
+use keyquake_nemesis::draw::{FAULT_GAP, HOLD};
 
 use super::ScheduleBuilder;
 use super::forecast::all_would_serve;
@@ -19,7 +19,7 @@ impl ScheduleBuilder<'_> {
 
     /// Returns the time needed for the missing faults.
     pub(super) fn time_for_missing(&self) -> u64 {
-        self.missing().len() as u64 * (HOLD.1 + CALM.1)
+        self.missing().len() as u64 * (HOLD.1 + FAULT_GAP.1)
     }
 
     /// Checks whether the missing faults need all the remaining time.
@@ -37,7 +37,7 @@ impl ScheduleBuilder<'_> {
         if !missing.is_empty() {
             let possible = missing.into_iter();
             let mut possible: Vec<_> = possible
-                .filter(|kind| may_end || !kind.may_end_nodes())
+                .filter(|kind| may_end || !kind.may_terminate_nodes())
                 .collect();
             let kind = self.dice.one_of(&mut possible)?;
             self.round.retain(|other| *other != kind);

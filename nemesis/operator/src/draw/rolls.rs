@@ -4,14 +4,14 @@
 use keyquake_nemesis::Target;
 use keyquake_rollout::{Model, Release, Setup, Switch};
 
-use super::forecast::{StepEnd, after, forecast, start_step};
+use super::forecast::{PredictedResult, after, forecast, start_step};
 use super::step_kind::Kind;
 use super::{CALL, GAP, START, ScheduleBuilder, entry};
 
 /// The number of next releases from which a roll chooses.
 const AHEAD: usize = 3;
 /// One in this many rolls skips a node.
-const FORGETS: u64 = 2;
+const SKIP_NODE_ODDS: u64 = 2;
 
 impl ScheduleBuilder<'_> {
     /// Adds a rolling upgrade of the members. Returns false if there is no later release or not enough time.
@@ -29,7 +29,7 @@ impl ScheduleBuilder<'_> {
             _ if self.dice.once_in(4) => None,
             _ => Some(Switch::On),
         };
-        let forgets = self.dice.once_in(FORGETS) && members.len() > 2;
+        let forgets = self.dice.once_in(SKIP_NODE_ODDS) && members.len() > 2;
         // Skip the node with the oldest release, as if the operator kept overlooking the same node.
         let oldest = |node: &u16| self.model.setup(*node).map(|setup| setup.release);
         let forgotten = members
@@ -152,6 +152,7 @@ fn rolled_setup(before: &Setup, release: Release, encryption: Option<Switch>) ->
 /// Returns the model after a node starts with this setup, if the node is certain to serve.
 fn serves(model: &Model, node: u16, setup: Setup) -> Option<Model> {
     let step = start_step(model, node, setup);
-    let certain = forecast(model, &step) == Some(StepEnd::Done) && model.may_be_drawn(&step);
+    let certain =
+        forecast(model, &step) == Some(PredictedResult::Done) && model.is_safe_step(&step);
     certain.then(|| after(model, &step)).flatten()
 }

@@ -3,7 +3,7 @@
 
 use keyquake_rollout::{KekFile, MemberChange, Outcome, Setup, Step, Tamper};
 
-use super::forecast::{StepEnd, after, all_up, forecast, start_step};
+use super::forecast::{PredictedResult, after, all_up, forecast, start_step};
 use super::step_kind::Kind;
 use super::{START, ScheduleBuilder, entry, repair_time};
 
@@ -49,7 +49,7 @@ impl ScheduleBuilder<'_> {
             Sequence::Return => self.spare_returns(),
             Sequence::Replacement => self.member_is_replaced(),
             Sequence::Downgrade => self.downgrade_is_refused(),
-            Sequence::OlderSidecar => self.sidecar_lacks_rotation(),
+            Sequence::OlderSidecar => self.sidecar_misses_rotation(),
         };
         if !is_taken {
             *self = before;
@@ -112,7 +112,7 @@ impl ScheduleBuilder<'_> {
         self.put(entry, START);
         self.model = next;
         self.rotates();
-        self.starts(node, setup, &[], StepEnd::Done)
+        self.starts(node, setup, &[], PredictedResult::Done)
     }
 
     /// Checks whether the model allows any outcome for this start, and a startup guard may reject it with a named
@@ -123,7 +123,7 @@ impl ScheduleBuilder<'_> {
         outcomes.first() == Some(&Outcome::Any) && outcomes.iter().any(has_name)
     }
 
-    fn sidecar_lacks_rotation(&mut self) -> bool {
+    fn sidecar_misses_rotation(&mut self) -> bool {
         let older = [Tamper::SidecarOlder];
         let mut nodes: Vec<u16> = (0..self.born).collect();
         nodes.retain(|node| self.may_tamper(*node, &older));
@@ -138,9 +138,9 @@ impl ScheduleBuilder<'_> {
         if self.dice.once_in(2) {
             // The node has applied the first rotation, which is missing from the older sidecar, but not the second.
             return self.rotates()
-                && self.starts(node, setup, &older, StepEnd::Refused)
+                && self.starts(node, setup, &older, PredictedResult::Refused)
                 && self.rotates()
-                && self.starts(node, setup, &[Tamper::Undone], StepEnd::Done);
+                && self.starts(node, setup, &[Tamper::Undone], PredictedResult::Done);
         }
         // The older sidecar covers everything that the node has applied. The failed start only serves to keep the
         // node down.
@@ -148,9 +148,9 @@ impl ScheduleBuilder<'_> {
             kek: KekFile::Foreign,
             ..setup
         };
-        self.starts(node, foreign, &[], StepEnd::Refused)
+        self.starts(node, foreign, &[], PredictedResult::Refused)
             && self.rotates()
-            && self.starts(node, setup, &older, StepEnd::Done)
+            && self.starts(node, setup, &older, PredictedResult::Done)
     }
 
     /// Adds a membership change, if it is certain to be accepted.
@@ -161,7 +161,10 @@ impl ScheduleBuilder<'_> {
                 change: of,
                 node: at,
                 ..
-            } => (*of, *at) == (change, node) && forecast(&self.model, step) == Some(StepEnd::Done),
+            } => {
+                (*of, *at) == (change, node)
+                    && forecast(&self.model, step) == Some(PredictedResult::Done)
+            }
             _ => false,
         });
         while let Some(step) = self.dice.one_of(&mut steps) {
@@ -173,7 +176,13 @@ impl ScheduleBuilder<'_> {
     }
 
     /// Adds a start, if it is certain to have the result `end`.
-    fn starts(&mut self, node: u16, setup: Setup, changes: &[Tamper], end: StepEnd) -> bool {
+    fn starts(
+        &mut self,
+        node: u16,
+        setup: Setup,
+        changes: &[Tamper],
+        end: PredictedResult,
+    ) -> bool {
         let mut step = start_step(&self.model, node, setup);
         if let Step::Start { tampers, .. } = &mut step {
             *tampers = changes.to_vec();

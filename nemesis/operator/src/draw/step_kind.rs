@@ -3,7 +3,7 @@
 
 use keyquake_rollout::{Call, MemberChange, Model, Outcome, Send, Step, Tamper};
 
-use super::forecast::{StepEnd, all_up};
+use super::forecast::{PredictedResult, all_up};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
@@ -96,7 +96,7 @@ pub(super) const DURING_FAULT: [Kind; 8] = [
 
 /// Classifies a step with this predicted result, or returns `None` if schedules never include such a step. The
 /// initial members (the first `born` nodes) are never removed, because clients connect to them.
-pub(super) fn kind(model: &Model, step: &Step, end: StepEnd, born: u16) -> Option<Kind> {
+pub(super) fn kind(model: &Model, step: &Step, end: PredictedResult, born: u16) -> Option<Kind> {
     Some(match step {
         Step::Start {
             node,
@@ -106,18 +106,18 @@ pub(super) fn kind(model: &Model, step: &Step, end: StepEnd, born: u16) -> Optio
         } => {
             let before = model.setup(*node)?;
             match (model.is_up(*node), end) {
-                (false, StepEnd::Done) => Kind::Repair,
-                (false, StepEnd::Refused) => Kind::RefusedStart,
-                (true, StepEnd::Refused) if tampers.is_empty() => Kind::RefusedFlags,
-                (true, StepEnd::Refused) if tampers.contains(&Tamper::SidecarOlder) => {
+                (false, PredictedResult::Done) => Kind::Repair,
+                (false, PredictedResult::Refused) => Kind::RefusedStart,
+                (true, PredictedResult::Refused) if tampers.is_empty() => Kind::RefusedFlags,
+                (true, PredictedResult::Refused) if tampers.contains(&Tamper::SidecarOlder) => {
                     Kind::OlderSidecar
                 }
-                (true, StepEnd::Refused) => Kind::TamperedFiles,
-                (true, StepEnd::Done) if !tampers.is_empty() => return None,
-                (true, StepEnd::Done) if setup.release > before.release => Kind::Upgrade,
-                (true, StepEnd::Done) if setup.release < before.release => Kind::Downgrade,
-                (true, StepEnd::Done) if *setup == before => Kind::Restart,
-                (true, StepEnd::Done) => Kind::Flags,
+                (true, PredictedResult::Refused) => Kind::TamperedFiles,
+                (true, PredictedResult::Done) if !tampers.is_empty() => return None,
+                (true, PredictedResult::Done) if setup.release > before.release => Kind::Upgrade,
+                (true, PredictedResult::Done) if setup.release < before.release => Kind::Downgrade,
+                (true, PredictedResult::Done) if *setup == before => Kind::Restart,
+                (true, PredictedResult::Done) => Kind::Flags,
             }
         }
         Step::Save { .. } | Step::Copy { .. } => Kind::Save,
@@ -126,7 +126,7 @@ pub(super) fn kind(model: &Model, step: &Step, end: StepEnd, born: u16) -> Optio
         Step::Member { change, node, .. } => match (change, end) {
             _ if !all_up(model) => return None,
             (MemberChange::Remove, _) if *node < born => return None,
-            (_, StepEnd::Refused) => Kind::Refused,
+            (_, PredictedResult::Refused) => Kind::Refused,
             (MemberChange::AddLearner | MemberChange::AddVoter, _) => Kind::Join,
             (MemberChange::Promote, _) => Kind::Promote,
             (MemberChange::Remove, _) => Kind::Leave,
@@ -136,7 +136,12 @@ pub(super) fn kind(model: &Model, step: &Step, end: StepEnd, born: u16) -> Optio
     })
 }
 
-fn call_kind(model: &Model, step: &Step, (call, send): (Call, Send), end: StepEnd) -> Option<Kind> {
+fn call_kind(
+    model: &Model,
+    step: &Step,
+    (call, send): (Call, Send),
+    end: PredictedResult,
+) -> Option<Kind> {
     let done = match call {
         Call::EnableStorageEnvelope => model.storage_cutover(),
         Call::EnableRaftEnvelope => model.raft_cutover(),
@@ -144,11 +149,14 @@ fn call_kind(model: &Model, step: &Step, (call, send): (Call, Send), end: StepEn
         Call::RegisterWriter | Call::Resync => true,
     };
     // By the rules, phase 1 bootstraps first if necessary, but the call carries no keys for that.
-    if call == Call::EnableStorageEnvelope && end == StepEnd::Done && !model.is_bootstrapped() {
+    if call == Call::EnableStorageEnvelope
+        && end == PredictedResult::Done
+        && !model.is_bootstrapped()
+    {
         return None;
     }
     let rotation = matches!(call, Call::RotateStorage | Call::RotateRaft);
-    if call == Call::Bootstrap && end == StepEnd::Done {
+    if call == Call::Bootstrap && end == PredictedResult::Done {
         let known = model.is_bootstrapped();
         return match (model.may_be_bootstrapped(), send) {
             // After a lost response, resend the same request. New keys would be a second bootstrap.
@@ -160,16 +168,20 @@ fn call_kind(model: &Model, step: &Step, (call, send): (Call, Send), end: StepEn
     }
     Some(match end {
         // A store that accepts a second bootstrap may halt permanently, so only the last call tries it.
-        StepEnd::Refused if call == Call::Bootstrap && model.may_be_bootstrapped() => return None,
-        StepEnd::Refused => Kind::Refused,
-        // An old key or epoch may halt a store permanently, so only the last call sends one.
-        StepEnd::Done if send.is_earlier() && (rotation || call == Call::RegisterWriter) => {
+        PredictedResult::Refused if call == Call::Bootstrap && model.may_be_bootstrapped() => {
             return None;
         }
-        StepEnd::Done if send.is_earlier() => Kind::LateCall,
-        StepEnd::Done if done => Kind::RepeatedCall,
-        StepEnd::Done if rotation => Kind::Rotation,
-        StepEnd::Done => Kind::Progress,
+        PredictedResult::Refused => Kind::Refused,
+        // An old key or epoch may halt a store permanently, so only the last call sends one.
+        PredictedResult::Done
+            if send.is_earlier() && (rotation || call == Call::RegisterWriter) =>
+        {
+            return None;
+        }
+        PredictedResult::Done if send.is_earlier() => Kind::LateCall,
+        PredictedResult::Done if done => Kind::RepeatedCall,
+        PredictedResult::Done if rotation => Kind::Rotation,
+        PredictedResult::Done => Kind::Progress,
     })
 }
 

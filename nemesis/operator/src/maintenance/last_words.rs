@@ -17,7 +17,7 @@ const ARRIVE_WITHIN: Duration = Duration::from_millis(300);
 const STARTED: &str = " --- started ";
 /// Keywords that mark the reason for an exit, most informative first. The lines after a panic are only its stack
 /// trace.
-const ENDINGS: [&[&str]; 3] = [
+const EXIT_KEYWORDS: [&[&str]; 3] = [
     &["panic", "exception in thread"],
     &["fatal", "[ftl]"],
     &["error", "[err]", "can't", "cannot", "failed"],
@@ -71,7 +71,7 @@ pub fn last_words_in(log: &str) -> Option<&str> {
         let line = line.to_lowercase();
         words.iter().any(|word| line.contains(word))
     };
-    let [panic, others @ ..] = ENDINGS;
+    let [panic, others @ ..] = EXIT_KEYWORDS;
     let first = lines.iter().find(|line| has(line, panic));
     let last = |words: &&[&str]| lines.iter().rfind(|line| has(line, words));
     let found = first.or_else(|| others.iter().find_map(last));

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use keyquake_cluster::{NodeSpec, NodeStatus};
 use keyquake_invariants::Invariant;
 use keyquake_nemesis::{
-    Context, Fault, GRACE, HEAL_WITHIN, OutcomeRecord, PlannedFault, is_asked_to_end,
+    Context, Fault, GRACE, HEAL_WITHIN, OutcomeRecord, PlannedFault, is_shutdown_exit,
 };
 use keyquake_record::{OutcomeFacts, StepSubject};
 use keyquake_rollout::{MemberChange, Outcome};
@@ -19,8 +19,8 @@ use crate::request::{Member, Roll};
 use crate::rollout::{Expect, Rollout};
 
 /// How long a change is retried. There may be no leader, or another change may be in progress.
-const ASK_WITHIN: Duration = Duration::from_secs(20);
-const ASK_AGAIN: Duration = Duration::from_millis(200);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Changes the membership of a store defined by a store file.
 #[async_trait]
@@ -53,10 +53,10 @@ pub(super) fn check(
     step: &PlannedFault,
     members: Option<&dyn MemberRequests>,
 ) -> Result<(), String> {
-    let members = members.ok_or(
-        "this store does not support `member`: its store file has no [members] section",
-    )?;
-    let Member { change, roll } = Member::of(step).ok_or("the step does not specify a valid `change`")?;
+    let members = members
+        .ok_or("this store does not support `member`: its store file has no [members] section")?;
+    let Member { change, roll } =
+        Member::of(step).ok_or("the step does not specify a valid `change`")?;
     if roll != Roll::default() || !Expect::of(step).is_empty() {
         return Err(format!(
             "`{change}` takes no other fields on a store defined by a store file; set the node's release in \
@@ -95,7 +95,9 @@ pub(super) fn make<'a>(
     nodes: &[u16],
 ) -> Result<Box<dyn Fault + 'a>, String> {
     check(step, members)?;
-    let (members, member) = members.zip(Member::of(step)).ok_or("the step does not specify a valid `change`")?;
+    let (members, member) = members
+        .zip(Member::of(step))
+        .ok_or("the step does not specify a valid `change`")?;
     Ok(Box::new(ChangeMembers {
         members,
         rollout,
@@ -159,7 +161,7 @@ impl ChangeMembers<'_> {
         let stopped = context.cluster.stop(self.node, GRACE).await;
         let stopped = stopped.map_err(|error| format!("{removed}, but {error}"))?;
         let why = match stopped {
-            NodeStatus::Exited(ending) if !is_asked_to_end(ending) => {
+            NodeStatus::Exited(ending) if !is_shutdown_exit(ending) => {
                 last_words::of_node(context, self.node).await
             }
             _ => None,
@@ -196,12 +198,12 @@ impl ChangeMembers<'_> {
                 while context.cluster.status(member).is_up()
                     && !matches!(self.members.is_member(node, &other).await, Ok(true))
                 {
-                    tokio::time::sleep(ASK_AGAIN).await;
+                    tokio::time::sleep(RETRY_INTERVAL).await;
                 }
             }
         };
         // Ignore a timeout, because a fault may be blocking a member.
-        let _ = tokio::time::timeout(ASK_WITHIN, wait).await;
+        let _ = tokio::time::timeout(CHANGE_TIMEOUT, wait).await;
     }
 
     /// Promotes a learner. The store allows this once the learner has caught up.
@@ -270,7 +272,7 @@ impl ChangeMembers<'_> {
             context.cluster.id(self.node),
             spec(context, self.node).await?,
         );
-        let until = Instant::now() + ASK_WITHIN;
+        let until = Instant::now() + CHANGE_TIMEOUT;
         let (mut was_asked, mut is_accepted) = (false, false);
         let mut last = "there is no known leader".to_owned();
         while Instant::now() < until {
@@ -306,9 +308,9 @@ impl ChangeMembers<'_> {
                     Err(error) => last = error,
                 }
             }
-            tokio::time::sleep(ASK_AGAIN).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
-        let seconds = ASK_WITHIN.as_secs();
+        let seconds = CHANGE_TIMEOUT.as_secs();
         Err(format!(
             "`{change}` of {name} was not applied within {seconds} s: {last}"
         ))

@@ -73,14 +73,18 @@ impl RotateKey<'_> {
         let next = next.map_err(|error| format!("{name} has no next key: {error}"))?;
         let begun = Instant::now();
         let started = context.cluster.restart(node, next).await;
-        let pid = started.map_err(|error| format!("failed to restart {name} (previously {before}): {error}"))?;
-        let how = format!("{name} (previously {before}) was restarted with the next key as pid {pid}");
+        let pid = started
+            .map_err(|error| format!("failed to restart {name} (previously {before}): {error}"))?;
+        let how =
+            format!("{name} (previously {before}) was restarted with the next key as pid {pid}");
         let Err(error) = context.serves(node, begun + HEAL_WITHIN).await else {
             let leader = context.leader_by(begun + HEAL_WITHIN).await;
             let leader = leader.map_err(|error| format!("{how} and serves, but {error}"))?;
             let ms = begun.elapsed().as_millis();
             self.record(context, node, &Outcome::Serves, &how).await;
-            return Ok(format!("{how} and served after {ms} ms; the leader is {leader}"));
+            return Ok(format!(
+                "{how} and served after {ms} ms; the leader is {leader}"
+            ));
         };
         let evidence = format!("{how}, but does not serve: {error}");
         let outcome = match context.cluster.status(node).is_up() {
@@ -111,7 +115,7 @@ impl RotateKey<'_> {
     }
 
     /// Records the nodes that exited unexpectedly while other nodes were being restarted.
-    async fn note_ends(&mut self, context: &Context<'_>) {
+    async fn record_exits(&mut self, context: &Context<'_>) {
         for node in self.nodes.clone() {
             let is_down = !context.cluster.status(node).is_up() && !self.lost.contains(&node);
             if !is_down || context.was_taken_down_since(node).await {
@@ -138,7 +142,7 @@ impl Fault for RotateKey<'_> {
         let mut seen = Vec::new();
         for node in self.nodes.clone() {
             seen.push(self.turn(context, node).await?);
-            self.note_ends(context).await;
+            self.record_exits(context).await;
             if !self.lost.is_empty() {
                 seen.push("the remaining nodes were skipped".to_owned());
                 break;
@@ -148,7 +152,7 @@ impl Fault for RotateKey<'_> {
     }
 
     async fn check(&mut self, context: &Context<'_>) -> Result<String, String> {
-        self.note_ends(context).await;
+        self.record_exits(context).await;
         let look = |node: &u16| {
             format!(
                 "{}: {}",

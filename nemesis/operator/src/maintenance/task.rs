@@ -19,9 +19,8 @@ pub static TASK: FaultKind = FaultKind {
 
 fn name(details: &Table) -> Result<&str, String> {
     let name = details.get("name").and_then(|name| name.as_str());
-    name.filter(|name| !name.is_empty()).ok_or_else(|| {
-        "missing field `name`: the task from the store file to run".to_owned()
-    })
+    name.filter(|name| !name.is_empty())
+        .ok_or_else(|| "missing field `name`: the task from the store file to run".to_owned())
 }
 
 /// Rejects a task that the store file does not define.

@@ -5,7 +5,7 @@ use keyquake_rollout::Model;
 use super::Rollout;
 
 /// Once this many nodes have unexpectedly halted at the same entry, every node is assumed to halt there.
-const SHOWS_IT: usize = 2;
+const HALTING_ENTRY_THRESHOLD: usize = 2;
 
 impl Rollout {
     /// Records that a node's files were tampered with. The old files can be restored until a process has run on the
@@ -42,7 +42,7 @@ impl Rollout {
         let mut state = self.state();
         let nodes = state.halted_at.entry(index).or_default();
         nodes.insert(node);
-        if nodes.len() >= SHOWS_IT
+        if nodes.len() >= HALTING_ENTRY_THRESHOLD
             && let Some(model) = &mut state.model
         {
             model.observe_halting_entry();

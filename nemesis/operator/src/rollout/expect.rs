@@ -44,7 +44,8 @@ impl Expect {
         }
         if expect.is_empty() {
             return Err(
-                "`expect` is empty; list the allowed outcomes of the step, or remove the field".into(),
+                "`expect` is empty; list the allowed outcomes of the step, or remove the field"
+                    .into(),
             );
         }
         Ok(expect)
@@ -78,7 +79,10 @@ impl Serialize for Expect {
 impl<'de> Deserialize<'de> for Expect {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         #[derive(Deserialize)]
-        #[serde(untagged, expecting = "an outcome (\"accepted\") or a list of outcomes")]
+        #[serde(
+            untagged,
+            expecting = "an outcome (\"accepted\") or a list of outcomes"
+        )]
         enum Words {
             One(String),
             All(Vec<String>),

@@ -102,7 +102,7 @@ impl StepRule {
 }
 
 /// Checks whether every one of these outcomes requires the process to stop serving.
-pub(crate) fn must_end(outcomes: &[Outcome]) -> bool {
+pub(crate) fn must_exit(outcomes: &[Outcome]) -> bool {
     !outcomes.is_empty() && !outcomes.iter().any(|may| may.allows(&Outcome::Serves))
 }
 
@@ -276,7 +276,7 @@ impl Rollout {
             was_serving: false,
         };
         self.rule(&step, &Expect::default())
-            .is_none_or(|rule| !must_end(&rule.outcomes))
+            .is_none_or(|rule| !must_exit(&rule.outcomes))
     }
 
     /// Checks whether a node's exit is accounted for: either a step checks it as its outcome, or the model allows the
@@ -290,13 +290,13 @@ impl Rollout {
     }
 
     /// Makes the caller responsible for checking the exits of these nodes until the guard is dropped.
-    pub(crate) fn judging(&self, nodes: impl IntoIterator<Item = u16>) -> JudgingGuard<'_> {
+    pub(crate) fn judging(&self, nodes: impl IntoIterator<Item = u16>) -> ExitCheckGuard<'_> {
         let nodes: Vec<u16> = nodes.into_iter().collect();
         let mut state = self.state();
         for &node in &nodes {
             *state.judging.entry(node).or_default() += 1;
         }
-        JudgingGuard {
+        ExitCheckGuard {
             rollout: self,
             nodes,
         }
@@ -344,12 +344,12 @@ pub(crate) enum OutageChange {
 }
 
 /// Gives up the responsibility for checking its nodes' exits when dropped.
-pub(crate) struct JudgingGuard<'a> {
+pub(crate) struct ExitCheckGuard<'a> {
     rollout: &'a Rollout,
     nodes: Vec<u16>,
 }
 
-impl Drop for JudgingGuard<'_> {
+impl Drop for ExitCheckGuard<'_> {
     fn drop(&mut self) {
         let mut state = self.rollout.state();
         for node in &self.nodes {

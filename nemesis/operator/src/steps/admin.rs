@@ -31,7 +31,7 @@ pub static ADMIN: FaultKind = FaultKind {
     holds_nodes: false,
     targets: Targets {
         all: "\"leader\" (the default), \"follower\" or one node",
-        leader_if_unsaid: true,
+        defaults_to_leader: true,
         ..Targets::ONE_NODE
     },
     fields: &[
@@ -58,7 +58,7 @@ impl CallRequest {
 /// The delay between a rejection and the check that it changed nothing.
 const SETTLE: Duration = Duration::from_millis(300);
 /// The delay before retrying a node that did not respond.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How long a lagging node may take to report the same keys as the others.
 const CATCH_UP: Duration = Duration::from_secs(10);
 
@@ -92,7 +92,8 @@ pub(super) fn make<'a>(
     Ok(Box::new(AdminStep {
         supervision,
         named: entry.planned.target != Target::Leader,
-        request: CallRequest::of(entry.planned).ok_or("the step does not specify a valid `call`")?,
+        request: CallRequest::of(entry.planned)
+            .ok_or("the step does not specify a valid `call`")?,
         expect: Expect::of(entry.planned),
         hit: entry.flight.is_some(),
         flight: entry.flight.cloned().unwrap_or_default(),
@@ -208,7 +209,7 @@ impl AdminStep<'_> {
     }
 
     /// Sends a call that has no expected outcome. The only check is that it does not halt the cluster.
-    async fn call_unjudged(&self, context: &StepContext<'_>) -> Answer {
+    async fn call_unchecked(&self, context: &StepContext<'_>) -> Answer {
         let ends = context.log_ends().await;
         let _open_call = context.rollout.begin_call();
         let mut answer = self.call(context).await;
@@ -251,7 +252,7 @@ impl AdminStep<'_> {
         };
         // A busy node may need more time to respond.
         if silent(&after).is_some() {
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
             after = keys(context).await;
         }
         let names = |node: u16| context.run.cluster.id(node).to_owned();
@@ -277,12 +278,18 @@ impl AdminStep<'_> {
             }
             (None, Some(node)) => (
                 Outcome::Unknown,
-                format!("{} reported its keys before the call, but not after it", names(node)),
+                format!(
+                    "{} reported its keys before the call, but not after it",
+                    names(node)
+                ),
             ),
             // Nodes without keys report none, and have none that could change.
             (None, None) => (
                 Outcome::Unchanged,
-                format!("all nodes with keys ({}) report the same keys as before", before.len()),
+                format!(
+                    "all nodes with keys ({}) report the same keys as before",
+                    before.len()
+                ),
             ),
         };
         let about = OutcomeSubject {
@@ -338,7 +345,7 @@ impl Fault for AdminStep<'_> {
                 (answer, texts, true)
             }
             None => {
-                let answer = self.call_unjudged(context).await;
+                let answer = self.call_unchecked(context).await;
                 let texts = answer.evidence.clone();
                 (answer, texts, false)
             }
@@ -351,7 +358,9 @@ impl Fault for AdminStep<'_> {
             }
             (Outcome::Indeterminate, _) if self.hit || self.request.deadline.is_some() => {
                 self.result = CallResult::Lost;
-                Ok(format!("{call} was sent, but its response was lost: {texts}"))
+                Ok(format!(
+                    "{call} was sent, but its response was lost: {texts}"
+                ))
             }
             (outcome @ Outcome::Halts(_), _) => {
                 self.result = CallResult::Settled(outcome.to_string());
@@ -432,7 +441,11 @@ mod tests {
         );
         assert_eq!(node(&before, &[(0, 7)]), None);
         assert_eq!(node(&before, &[(0, 7), (1, 9)]), Some(1));
-        assert_eq!(node(&[(0, 7)], &[(0, 7), (1, 3)]), None, "it was unreachable");
+        assert_eq!(
+            node(&[(0, 7)], &[(0, 7), (1, 3)]),
+            None,
+            "it was unreachable"
+        );
         assert_eq!(node(&[(0, 7)], &[(0, 3)]), Some(0), "old keys are back");
         assert_eq!(node(&[], &[(2, 7)]), Some(2));
         assert_eq!(node(&[], &[]), None);

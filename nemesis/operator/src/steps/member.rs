@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use keyquake_cluster::NodeSpec;
 use keyquake_nemesis::{
     Context, Fault, FaultKind, Field, GRACE, HEAL_WITHIN, PlannedFault, Target, Targets,
-    is_asked_to_end,
+    is_shutdown_exit,
 };
 use keyquake_record::{OutcomeFacts, StepSubject};
 use keyquake_rollout::{MemberChange, Outcome, Step, Tamper};
@@ -31,7 +31,7 @@ pub static MEMBER: FaultKind = FaultKind {
     needs: "an entry in a plan, and a spare node (`spares`) for each node to add",
     proves: "the cluster's configuration shows the change and a joining node serves, or the change is rejected with a \
          named error",
-    explains: is_asked_to_end,
+    explains: is_shutdown_exit,
     targets: Targets {
         fits: |target| matches!(target, Target::Nodes(nodes) if nodes.len() == 1),
         all: "one named node",
@@ -60,7 +60,7 @@ impl Member {
 }
 
 /// The interval at which a joining node's applied index is polled.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 struct MemberStep<'a> {
     supervision: &'a Supervision<'a>,
@@ -232,7 +232,7 @@ async fn catch_up(context: &StepContext<'_>, node: u16) {
         if progress.is_ok_and(|progress| progress.applied >= goal) {
             return;
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
@@ -254,14 +254,14 @@ impl Fault for MemberStep<'_> {
             collides: context.operator.collides(&spec),
             disturbed: context.run.is_disturbed(),
         };
-        context.note_ends();
+        context.record_exits();
         let rule = context.rollout.rule(&step, &self.expect);
         let members = rule.iter().flat_map(|rule| rule.members.keys().copied());
         let judging = context.rollout.judging(members.chain([node]));
         let ends = context.log_ends().await;
         let answer = self.perform(context, node, &spec).await;
         // A learner that exited in the meantime could not have been promoted.
-        context.note_ends();
+        context.record_exits();
         let later = context.rollout.rule(&step, &self.expect);
         let is_explained = |rule: &StepRule| rule.allows(&answer.outcome);
         let rule = match rule.as_ref().is_none_or(is_explained) {

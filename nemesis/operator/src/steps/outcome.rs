@@ -12,20 +12,20 @@ use keyquake_rollout::{Observation, Outcome, Step};
 
 use super::StepContext;
 use crate::operator::ExitReason;
-use crate::rollout::{Members, OutageChange, StepRule, must_end};
+use crate::rollout::{Members, OutageChange, StepRule, must_exit};
 
 /// The invariant of members that can't apply a committed entry.
 pub(super) const HALT: Invariant = Invariant::RolHalt;
 /// How long a member that must halt may take to exit.
 const HALT_WITHIN: Duration = Duration::from_secs(15);
 /// How long to watch a member that is allowed, but not required, to halt.
-const LOOK: Duration = Duration::from_millis(300);
+const WATCH_WINDOW: Duration = Duration::from_millis(300);
 /// The interval at which a watched node's log is read.
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a halted process may take to exit.
 const ZOMBIE_AFTER: Duration = Duration::from_secs(3);
 /// How long the last lines of a process may take to reach its log.
-const WORDS_WITHIN: Duration = Duration::from_millis(700);
+const LOG_FLUSH_TIMEOUT: Duration = Duration::from_millis(700);
 
 impl StepContext<'_> {
     /// Records an outcome in the history.
@@ -55,7 +55,8 @@ impl StepContext<'_> {
         match self.rollout.observe(step, &seen) {
             Some(OutageChange::Begins) => self.run.sink.outage(
                 true,
-                "according to the rollout rules, no majority can apply the committed entries".to_owned(),
+                "according to the rollout rules, no majority can apply the committed entries"
+                    .to_owned(),
             ),
             Some(OutageChange::Ends) => self
                 .run
@@ -72,7 +73,7 @@ impl StepContext<'_> {
     }
 
     /// Updates the model with nodes that exited on their own, because it otherwise only sees steps and faults.
-    pub(super) fn note_ends(&self) {
+    pub(super) fn record_exits(&self) {
         for node in 0..self.run.cluster.node_count() {
             let has_ended = matches!(self.run.cluster.status(node), NodeStatus::Exited(_));
             if has_ended && self.rollout.counts_as_up(node) {
@@ -97,8 +98,8 @@ impl StepContext<'_> {
             if !from.contains_key(&node) {
                 continue;
             }
-            let (name, has_to) = (self.run.cluster.id(node), must_end(may));
-            let until = begun + if has_to { HALT_WITHIN } else { LOOK };
+            let (name, has_to) = (self.run.cluster.id(node), must_exit(may));
+            let until = begun + if has_to { HALT_WITHIN } else { WATCH_WINDOW };
             let log = from.get(&node).copied().unwrap_or(0);
             let (mut log_line, mut last) = (None, None);
             let (observed, evidence) = match self.ends(node, log, until).await {
@@ -149,7 +150,7 @@ impl StepContext<'_> {
     ) -> Result<Option<StoppedNode>, String> {
         let mut exit = std::pin::pin!(self.run.cluster.wait_exit(node));
         loop {
-            let look = until.min(Instant::now() + LOOK_AGAIN);
+            let look = until.min(Instant::now() + POLL_INTERVAL);
             match tokio::time::timeout_at(look.into(), &mut exit).await {
                 Ok(Ok(ending)) => {
                     let reason = self.exit_reason(node, Some(log)).await;
@@ -178,7 +179,7 @@ impl StepContext<'_> {
     /// Returns why a node's process exited, waiting briefly for its last log lines.
     pub(crate) async fn exit_reason(&self, node: u16, from: Option<u64>) -> Option<ExitReason> {
         let spec = self.run.cluster.spec(node).await.ok()?;
-        let deadline = Instant::now() + WORDS_WITHIN;
+        let deadline = Instant::now() + LOG_FLUSH_TIMEOUT;
         loop {
             let reason = self.operator.exit_reason(&spec, from.unwrap_or(0));
             let named = reason.as_ref().is_some_and(|reason| reason.name.is_some());

@@ -6,7 +6,7 @@ use std::time::Instant;
 use async_trait::async_trait;
 use keyquake_cluster::{NodeSpec, NodeStatus};
 use keyquake_nemesis::{
-    Context, Fault, FaultKind, Field, HEAL_WITHIN, PlannedFault, bring_up, is_asked_to_end, join,
+    Context, Fault, FaultKind, Field, HEAL_WITHIN, PlannedFault, bring_up, is_shutdown_exit, join,
 };
 use keyquake_rollout::{Outcome, Tamper};
 
@@ -26,7 +26,7 @@ pub static ROLL: FaultKind = FaultKind {
     needs: "an entry in a plan; for an external store, a binary or image of each release",
     proves: "each restarted node serves and reports its release and flags (for an external store, its binary or \
         image has the digest of that release), or it exits as expected with a named error and an unchanged disk",
-    explains: is_asked_to_end,
+    explains: is_shutdown_exit,
     fields: &[
         RELEASE,
         ENCRYPTION,
@@ -64,7 +64,8 @@ pub(super) fn make<'a>(
 ) -> Result<Box<dyn Fault + 'a>, String> {
     Ok(Box::new(RollStep {
         supervision,
-        change: Roll::of(entry.planned).ok_or("the step does not specify valid changes to the nodes")?,
+        change: Roll::of(entry.planned)
+            .ok_or("the step does not specify valid changes to the nodes")?,
         expect: Expect::of(entry.planned),
         nodes: entry.nodes,
         started: Vec::new(),
@@ -155,7 +156,9 @@ impl Fault for RollStep<'_> {
                     Ok(format!("{name} is running"))
                 }
                 NodeStatus::Exited(ending) if !serves => Ok(format!("{name} {ending}")),
-                status => Err(format!("{name} should be running as pid {pid} (status: {status})")),
+                status => Err(format!(
+                    "{name} should be running as pid {pid} (status: {status})"
+                )),
             }
         };
         join(self.started.iter().map(look).collect())

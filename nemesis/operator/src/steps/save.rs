@@ -3,7 +3,7 @@
 
 use async_trait::async_trait;
 use keyquake_cluster::NodeStatus;
-use keyquake_nemesis::{Context, Fault, FaultKind, Field, bring_up, is_asked_to_end, join};
+use keyquake_nemesis::{Context, Fault, FaultKind, Field, bring_up, is_shutdown_exit, join};
 use keyquake_rollout::{Outcome, Step};
 
 use super::starting::Start;
@@ -17,7 +17,7 @@ pub static SAVE: FaultKind = FaultKind {
         takes a point-in-time copy of the running node instead; a later roll can restore the copy (`tamper`)",
     needs: "an entry in a plan, and disk space for the copy in the run directory",
     proves: "the files were copied, and each node serves again",
-    explains: is_asked_to_end,
+    explains: is_shutdown_exit,
     fields: &[Field::of::<bool>("live"), EXPECT],
     describe: Save::describe,
     ..FaultKind::STEP

@@ -15,7 +15,7 @@ pub static SPLIT: FaultKind = FaultKind {
     targets: Targets {
         fits: |target| *target == Target::Leader,
         all: "\"leader\"",
-        leader_if_unsaid: true,
+        defaults_to_leader: true,
         ..Targets::NODES
     },
     fields: &[Field::of::<String>("key")],

@@ -12,11 +12,11 @@ use crate::operator::{Answer, ExitReason};
 use crate::rollout::{Members, StepRule};
 
 /// How long members may take to log a halt that the response reported.
-const SAID_WITHIN: Duration = Duration::from_secs(3);
+const HALT_LOG_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long members are watched after a lost response.
-const LOOK: Duration = Duration::from_millis(500);
+const WATCH_WINDOW: Duration = Duration::from_millis(500);
 /// The interval at which their logs are read.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const RULE: &str =
     "a request that no replica can apply must be rejected with a named error before it is proposed";
@@ -51,7 +51,7 @@ impl StepContext<'_> {
         if !said && answer.outcome != Outcome::Indeterminate {
             return BTreeMap::new();
         }
-        let until = Instant::now() + if said { SAID_WITHIN } else { LOOK };
+        let until = Instant::now() + if said { HALT_LOG_TIMEOUT } else { WATCH_WINDOW };
         let could: Vec<_> = from
             .iter()
             .filter(|(node, _)| !may.contains_key(node))
@@ -69,7 +69,7 @@ impl StepContext<'_> {
             if halted.len() * 2 > could.len() || Instant::now() >= until {
                 break halted;
             }
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         };
         // A minority of the members may halt for unrelated reasons.
         if !said && halted.len() * 2 <= could.len() {

@@ -11,10 +11,10 @@ use super::StepContext;
 use super::outcome::{OutcomeSubject, StoppedNode, log_end, outcome_of_exit};
 use crate::operator::DiskState;
 use crate::request::Roll;
-use crate::rollout::{Expect, StepRule, must_end};
+use crate::rollout::{Expect, StepRule, must_exit};
 
 /// How long a node that must not serve may keep serving before it exits.
-const END_WITHIN: Duration = Duration::from_secs(15);
+const EXIT_WITHIN: Duration = Duration::from_secs(15);
 
 /// The parameters of a node start.
 pub(crate) struct Start<'a> {
@@ -99,7 +99,9 @@ impl Start<'_> {
         if !tampers.is_empty() {
             let from = context.rollout.last_saved_other(node);
             let did = context.operator.tamper(&spec, &tampers, from);
-            done.extend(did.map_err(|error| format!("failed to tamper with the files of {name}: {error}"))?);
+            done.extend(
+                did.map_err(|error| format!("failed to tamper with the files of {name}: {error}"))?,
+            );
             context.rollout.forget_halt(node);
             if tampers.first() != Some(&Tamper::Undone) {
                 context.rollout.tampered(node);
@@ -111,7 +113,8 @@ impl Start<'_> {
         let begun = Instant::now();
         context.rollout.started(node);
         let started = context.run.cluster.restart(node, spec.clone()).await;
-        let pid = started.map_err(|error| format!("failed to restart {name} (previously {was}): {error}"))?;
+        let pid = started
+            .map_err(|error| format!("failed to restart {name} (previously {was}): {error}"))?;
         let done: String = done.iter().map(|did| format!("; {did}")).collect();
         let how = match self.step {
             true => format!("{name} (previously {was}{done}) was restarted as pid {pid}"),
@@ -128,7 +131,11 @@ impl Start<'_> {
         let reason = stopped.and_then(|stopped| stopped.reason);
         // Another fault may have killed and restarted the node in the meantime.
         let pid = context.run.cluster.status(node).pid().unwrap_or(pid);
-        let and = if outcome == Outcome::Serves { "and " } else { "" };
+        let and = if outcome == Outcome::Serves {
+            "and "
+        } else {
+            ""
+        };
         let evidence = format!("{how}, {and}{evidence}");
         if matches!(outcome, Outcome::Refused(_) | Outcome::Halts(_)) {
             context.rollout.ended(node);
@@ -248,7 +255,7 @@ impl Start<'_> {
         }
         let serves = format!("served after {} ms", begun.elapsed().as_millis());
         let has_to_end =
-            |rule: &Option<StepRule>| rule.as_ref().is_some_and(|rule| must_end(&rule.outcomes));
+            |rule: &Option<StepRule>| rule.as_ref().is_some_and(|rule| must_exit(&rule.outcomes));
         if has_to_end(rule)
             && let Some(by_state) = self.rule_by_state(context, step, log).await
         {
@@ -264,7 +271,7 @@ impl Start<'_> {
                 }
             };
         }
-        match context.ends(node, log, Instant::now() + END_WITHIN).await {
+        match context.ends(node, log, Instant::now() + EXIT_WITHIN).await {
             Ok(Some(stopped)) => StartResult {
                 outcome: outcome_of_exit(stopped.reason.as_ref(), true),
                 evidence: format!("served, but then {stopped}"),
@@ -272,7 +279,10 @@ impl Start<'_> {
             },
             Ok(None) => StartResult::without_reason(
                 Outcome::Serves,
-                format!("{serves} and was still serving {} s later", END_WITHIN.as_secs()),
+                format!(
+                    "{serves} and was still serving {} s later",
+                    EXIT_WITHIN.as_secs()
+                ),
             ),
             Err(error) => StartResult::without_reason(Outcome::Unknown, error),
         }
@@ -319,7 +329,10 @@ impl Start<'_> {
         let changed = before.and_then(|before| Ok((before.changed()?, before.describe())));
         let (outcome, evidence) = match changed {
             Ok((None, texts)) => (Outcome::Unchanged, texts),
-            Ok((Some(how), texts)) => (Outcome::Changed, format!("{how}; before the start: {texts}")),
+            Ok((Some(how), texts)) => (
+                Outcome::Changed,
+                format!("{how}; before the start: {texts}"),
+            ),
             Err(error) => (Outcome::Unknown, error),
         };
         let name = context.run.cluster.id(self.node);

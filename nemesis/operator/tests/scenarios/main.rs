@@ -28,19 +28,13 @@ const ANYWHERE: &[Scenario] = &[
         "detects_roll_to_release_that_fails_to_start",
         steps::roll_to_broken,
     ),
-    (
-        "detects_roll_to_wrong_release",
-        steps::roll_to_liar,
-    ),
+    ("detects_roll_to_wrong_release", steps::roll_to_liar),
     ("detects_roll_undone_externally", steps::roll_undone),
     (
         "detects_disk_change_by_refused_start",
         starts::refused_with_changes,
     ),
-    (
-        "detects_halt_at_different_entry",
-        starts::halts_elsewhere,
-    ),
+    ("detects_halt_at_different_entry", starts::halts_elsewhere),
     (
         "restores_files_after_refused_start",
         starts::undone_after_a_refusal,
@@ -55,58 +49,34 @@ const ANYWHERE: &[Scenario] = &[
     ),
     ("an_accepted_call_takes_effect", steps::call_accepted),
     ("detects_rejected_call", steps::call_refused),
-    (
-        "detects_call_that_no_node_applies",
-        steps::call_not_applied,
-    ),
-    ("each_node_gets_the_next_key", maintenance::key_turned),
+    ("detects_call_that_no_node_applies", steps::call_not_applied),
+    ("each_node_gets_the_next_key", maintenance::key_rotated),
     (
         "a_node_that_does_not_start_with_the_next_key_is_a_finding",
         maintenance::key_not_taken,
     ),
     ("task_runs_on_each_node", maintenance::task_done),
     ("detects_failed_task", maintenance::task_failed),
-    (
-        "rejects_unsupported_steps",
-        maintenance::others_refused,
-    ),
+    ("rejects_unsupported_steps", maintenance::others_refused),
     ("a_member_is_replaced", members::replaced),
     (
         "joining_node_that_does_not_serve_is_a_finding",
         members::not_serving,
     ),
-    (
-        "detects_impossible_membership_change",
-        members::refused,
-    ),
+    ("detects_impossible_membership_change", members::refused),
     ("a_kill_hits_a_call_in_flight", in_flight::hit),
-    (
-        "detects_kill_that_misses_its_call",
-        in_flight::missed,
-    ),
-    (
-        "detects_kill_for_unsent_call",
-        in_flight::never_sent,
-    ),
+    ("detects_kill_that_misses_its_call", in_flight::missed),
+    ("detects_kill_for_unsent_call", in_flight::never_sent),
     ("several_faults_hit_one_call", overlaps::several_hit),
     ("a_call_is_made_during_a_call", overlaps::call_during_call),
     ("step_runs_during_faults", overlaps::beside),
-    (
-        "detects_conflicting_faults",
-        overlaps::in_the_way,
-    ),
-    (
-        "follower_is_isolated_until_snapshot",
-        until::snapshot_comes,
-    ),
+    ("detects_conflicting_faults", overlaps::conflicting_faults),
+    ("follower_is_isolated_until_snapshot", until::snapshot_comes),
     (
         "snapshot_must_follow_concurrent_steps",
         until::steps_come_before_it,
     ),
-    (
-        "detects_missing_snapshot",
-        until::snapshot_missed,
-    ),
+    ("detects_missing_snapshot", until::snapshot_missed),
     ("operations_trigger_fires", watched::operations_come),
     (
         "detects_missed_operations_trigger",
@@ -116,14 +86,8 @@ const ANYWHERE: &[Scenario] = &[
     ("detects_missed_log_trigger", watched::line_missed),
     ("answer_trigger_fires", watched::answer_comes),
     ("detects_missed_answer_trigger", watched::answer_missed),
-    (
-        "between_trigger_fires",
-        watched::between_comes,
-    ),
-    (
-        "detects_missed_between_trigger",
-        watched::between_missed,
-    ),
+    ("between_trigger_fires", watched::between_comes),
+    ("detects_missed_between_trigger", watched::between_missed),
 ];
 
 fn main() -> ExitCode {

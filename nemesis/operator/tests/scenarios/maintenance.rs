@@ -65,7 +65,7 @@ fn outcomes(records: &Records) -> Vec<String> {
     told.collect()
 }
 
-pub fn key_turned() {
+pub fn key_rotated() {
     let kind = loopback();
     block_on(async {
         let fixture = serving(&kind, 3).await;
@@ -116,7 +116,8 @@ pub fn task_done() {
         let records = maintained(&fixture, "", task("compact")).await;
         assert_eq!(records.states(), HELD);
         let evidence = records.evidence(FaultStep::Effective);
-        let expected = "n3 responded to `compact`: n3 is smaller; n1 responded to `compact`: n1 is smaller";
+        let expected =
+            "n3 responded to `compact`: n3 is smaller; n1 responded to `compact`: n1 is smaller";
         assert!(evidence.starts_with(expected), "{evidence}");
         fixture.end().await;
     });

@@ -144,7 +144,10 @@ pub fn refused() {
     block_on(async {
         let fixture = serving(&kind, 3).await;
         for (change, expected) in [
-            (MemberChange::AddVoter, "cannot add n3: it is already a member"),
+            (
+                MemberChange::AddVoter,
+                "cannot add n3: it is already a member",
+            ),
             (
                 MemberChange::Promote,
                 "the store file does not define `promote`; add its requests to [members]",

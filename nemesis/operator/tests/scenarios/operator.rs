@@ -182,7 +182,7 @@ impl Operator for MockOperator<'_> {
         None
     }
 
-    async fn raw_answers(&self, _: u16) -> Vec<(&'static str, Vec<u8>)> {
+    async fn raw_responses(&self, _: u16) -> Vec<(&'static str, Vec<u8>)> {
         Vec::new()
     }
 

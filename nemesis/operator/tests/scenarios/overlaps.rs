@@ -13,7 +13,10 @@ use crate::operator::{IDLE, MockOperator, admin, perform_watched, roll_to};
 use crate::stage::block_on;
 
 /// Runs a schedule on three nodes that n2 leads. Returns the records, and whether each entry took effect.
-fn carry_out(mock: MockOperator<'static>, schedule: &[PlannedFault]) -> (Arc<Records>, Vec<bool>) {
+fn run_schedule(
+    mock: MockOperator<'static>,
+    schedule: &[PlannedFault],
+) -> (Arc<Records>, Vec<bool>) {
     let kind = enter_own_network(NetworkMode::Loopback).unwrap();
     block_on(async {
         let fixture = serving(&kind, 3).await;
@@ -55,7 +58,7 @@ pub fn several_hit() {
         during(call, fault(&KILL, Target::Leader, 100)),
         during(call, fault(&PAUSE, Target::Follower, 100)),
     ];
-    let (records, effective) = carry_out(slow(300), &schedule);
+    let (records, effective) = run_schedule(slow(300), &schedule);
     assert_eq!(effective, [true; 3]);
     for (hit, node) in [(1, "n2"), (2, "n3")] {
         let said = evidence(&records, hit, FaultStep::Effective);
@@ -74,7 +77,7 @@ pub fn call_during_call() {
         // The second call can be hit too.
         during(raft, fault(&KILL, Target::Leader, 50)),
     ];
-    let (records, effective) = carry_out(slow(300), &schedule);
+    let (records, effective) = run_schedule(slow(300), &schedule);
     assert_eq!(effective, [true; 3]);
     let said = evidence(&records, 1, FaultStep::Effective);
     let hit = "rotate-storage was sent, before its response: rotate-raft was accepted";
@@ -98,7 +101,7 @@ pub fn beside() {
         // This entry is planned after all the others, so it waits until they have finished.
         at(1_500, fault(&KILL, Target::Nodes(vec![2]), 50)),
     ];
-    let (records, effective) = carry_out(IDLE, &schedule);
+    let (records, effective) = run_schedule(IDLE, &schedule);
     assert_eq!(effective, [true; 4]);
     let order: Vec<_> = records
         .all()
@@ -119,14 +122,14 @@ pub fn beside() {
     assert_eq!(order, wanted);
 }
 
-pub fn in_the_way() {
+pub fn conflicting_faults() {
     let pause = fault(&PAUSE, Target::Nodes(vec![0]), 600);
     let kill = PlannedFault {
         when: when(Trigger::Operations(100)),
         ..fault(&KILL, Target::Nodes(vec![0]), 50)
     };
     // Validation can't predict this overlap, so it is detected at run time.
-    let (records, effective) = carry_out(IDLE, &[pause, kill]);
+    let (records, effective) = run_schedule(IDLE, &[pause, kill]);
     assert_eq!(effective, [true, false]);
     assert_eq!(
         evidence(&records, 1, FaultStep::Ineffective),

@@ -66,7 +66,9 @@ pub fn halts_elsewhere() {
     assert_eq!(halts(|_| 17), [same.clone(), same.clone()]);
     let another = |first: u64| {
         let now = first + 1;
-        format!("{place}changed: n1 previously halted at entry {first}, but now halted at entry {now}")
+        format!(
+            "{place}changed: n1 previously halted at entry {first}, but now halted at entry {now}"
+        )
     };
     // The fixture's initial start served and counts as start 1. The rollout still remembers n1's halts from above.
     let elsewhere = [same, another(17), another(18)];

@@ -65,7 +65,8 @@ pub fn roll_of_the_dead() {
         assert_eq!(records.states(), DONE);
         let effective = records.evidence(FaultStep::Effective);
         assert!(
-            effective.starts_with("n1 (previously test, ended by signal 9 (SIGKILL)) was restarted"),
+            effective
+                .starts_with("n1 (previously test, ended by signal 9 (SIGKILL)) was restarted"),
             "{effective}"
         );
         fixture.end().await;

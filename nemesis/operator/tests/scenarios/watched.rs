@@ -24,7 +24,7 @@ fn kill_when(trigger: Trigger) -> PlannedFault {
 
 /// Runs a schedule on three nodes. Returns the records, and whether the last entry, which has a trigger, took effect.
 /// Calls `meanwhile` once any entry has taken effect.
-fn carry_out(
+fn run_schedule(
     mock: MockOperator<'static>,
     watch: &Watch,
     schedule: &[PlannedFault],
@@ -75,7 +75,7 @@ pub fn operations_come() {
         ..roll_n1()
     };
     let watch = Watch::new(1_000.0, &[]);
-    let (records, effective) = carry_out(IDLE, &watch, &[roll, after], || ());
+    let (records, effective) = run_schedule(IDLE, &watch, &[roll, after], || ());
     assert!(effective);
     let (ms, rest) = offset(&records, 0);
     assert!(
@@ -91,7 +91,7 @@ pub fn operations_come() {
 pub fn operations_missed() {
     let kill = [kill_when(Trigger::Operations(1_000_000))];
     let watch = Watch::new(1_000.0, &[]);
-    let (records, effective) = carry_out(IDLE, &watch, &kill, || ());
+    let (records, effective) = run_schedule(IDLE, &watch, &kill, || ());
     assert!(!effective);
     let why = missed(&records, 0);
     assert!(why.starts_with("operation 1000000: only "), "{why}");
@@ -100,7 +100,7 @@ pub fn operations_missed() {
     let watch = Watch::new(1_000_000.0, &[]);
     watch.operations_done();
     std::thread::sleep(Duration::from_millis(10));
-    let (records, effective) = carry_out(IDLE, &watch, &kill, || ());
+    let (records, effective) = run_schedule(IDLE, &watch, &kill, || ());
     assert!(!effective);
     let why = missed(&records, 0);
     assert!(why.ends_with("when the trigger was armed"), "{why}");
@@ -119,7 +119,7 @@ pub fn line_comes() {
     // The trigger fires during the roll, when n1 logs its release.
     for node in [None, Some(0)] {
         let schedule = [roll_n1(), kill_when(line("serving as 6b", node))];
-        let (records, effective) = carry_out(IDLE, &BLIND, &schedule, || ());
+        let (records, effective) = run_schedule(IDLE, &BLIND, &schedule, || ());
         assert!(effective);
         let (_, rest) = offset(&records, 1);
         let begins = "n1 logged \"serving as 6b\": n3 was running";
@@ -131,7 +131,7 @@ pub fn line_missed() {
     // Neither n1's earlier lines nor another node's lines fire the trigger.
     for (text, node) in [("serving as 6b", Some(1)), ("no such line", None)] {
         let schedule = [roll_n1(), kill_when(line(text, node))];
-        let (records, effective) = carry_out(IDLE, &BLIND, &schedule, || ());
+        let (records, effective) = run_schedule(IDLE, &BLIND, &schedule, || ());
         assert!(!effective);
         let why = missed(&records, 1);
         assert!(
@@ -150,7 +150,7 @@ pub fn answer_comes() {
     let watch = Watch::new(0.0, &KEYS);
     let turn = || watch.answers(1, Ok("9"));
     let schedule = [roll_n1(), another_key(Some(1))];
-    let (records, effective) = carry_out(IDLE, &watch, &schedule, turn);
+    let (records, effective) = run_schedule(IDLE, &watch, &schedule, turn);
     assert!(effective);
     let (_, rest) = offset(&records, 1);
     let begins = "active-storage-key of n2 changed from 7 to 9: n3 was running";
@@ -165,7 +165,7 @@ pub fn answer_missed() {
         watch.answers(1, Ok("9"));
         watch.answers(0, Err("refused"));
     };
-    let (records, effective) = carry_out(IDLE, &watch, &schedule, turn);
+    let (records, effective) = run_schedule(IDLE, &watch, &schedule, turn);
     assert!(!effective);
     assert_eq!(
         missed(&records, 1),
@@ -191,7 +191,7 @@ fn between(
         ..IDLE
     };
     let watch = Watch::new(0.0, &KEYS);
-    carry_out(mock, &watch, &schedule, || meanwhile(&watch))
+    run_schedule(mock, &watch, &schedule, || meanwhile(&watch))
 }
 
 pub fn between_comes() {

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use keyquake_cluster::{AnswerCounts, Cluster, WithheldAnswers};
+use keyquake_cluster::{AnswerCounts, Cluster, WithheldResponses};
 
 use super::datagrams::end_names;
 use super::fields::Settings;
@@ -14,9 +14,9 @@ use crate::plural::counted;
 const HIT_WITHIN: Duration = Duration::from_secs(10);
 /// How long released responses may take to be delivered.
 const DELIVERED_WITHIN: Duration = Duration::from_secs(5);
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-pub(super) struct LateAnswers {
+pub(super) struct DelayedResponses {
     method: String,
     /// The delay, or `None` to hold responses until the fault is healed.
     delay: Option<Duration>,
@@ -27,7 +27,7 @@ pub(super) struct LateAnswers {
     made: Vec<(u16, u64)>,
 }
 
-impl LateAnswers {
+impl DelayedResponses {
     pub(super) fn new(method: String, settings: &Settings, links: Vec<(u16, u16)>) -> Self {
         let impairment = &settings.impairment;
         Self {
@@ -46,7 +46,7 @@ impl LateAnswers {
             ..AnswerCounts::default()
         };
         for &(node, before) in &self.made {
-            let counts = cluster.answer_counts(node).await;
+            let counts = cluster.response_counts(node).await;
             let counts = counts.map_err(|error| error.to_string())?;
             sum.withheld += counts.withheld - before;
             sum.waiting += counts.waiting;
@@ -57,7 +57,7 @@ impl LateAnswers {
 }
 
 #[async_trait]
-impl Fault for LateAnswers {
+impl Fault for DelayedResponses {
     fn nodes(&self) -> Vec<u16> {
         let ends = self.links.iter().flat_map(|&(from, to)| [from, to]);
         let mut nodes: Vec<_> = ends.collect();
@@ -77,16 +77,16 @@ impl Fault for LateAnswers {
             if from.is_empty() {
                 continue;
             }
-            let before = cluster.answer_counts(node).await;
+            let before = cluster.response_counts(node).await;
             let before = before.map_err(|error| error.to_string())?.withheld;
             self.made.push((node, before));
-            let answers = WithheldAnswers {
+            let answers = WithheldResponses {
                 method: self.method.clone(),
                 from,
                 delay: self.delay,
                 loss: self.loss,
             };
-            let withheld = cluster.withhold_answers(node, Some(answers)).await;
+            let withheld = cluster.withhold_responses(node, Some(answers)).await;
             withheld.map_err(|error| error.to_string())?;
         }
         let names = end_names(&self.links, cluster.clients());
@@ -119,13 +119,13 @@ impl Fault for LateAnswers {
                     self.method
                 ));
             }
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     async fn heal(&mut self, context: &Context<'_>) -> Result<String, String> {
         for &(node, _) in &self.made {
-            let released = context.cluster.withhold_answers(node, None).await;
+            let released = context.cluster.withhold_responses(node, None).await;
             released.map_err(|error| error.to_string())?;
         }
         let deadline = Instant::now() + DELIVERED_WITHIN;
@@ -136,14 +136,12 @@ impl Fault for LateAnswers {
             } = counts;
             match waiting {
                 0 => {
-                    return Ok(format!(
-                        "all withheld responses ({withheld}) were released"
-                    ));
+                    return Ok(format!("all withheld responses ({withheld}) were released"));
                 }
                 _ if Instant::now() > deadline => {
                     return Err(format!("withheld responses still queued: {waiting}"));
                 }
-                _ => tokio::time::sleep(LOOK_AGAIN).await,
+                _ => tokio::time::sleep(POLL_INTERVAL).await,
             }
         }
     }

@@ -6,10 +6,10 @@ use keyquake_cluster::{LinkFigures, LinkProbes, node_name};
 
 use crate::plural::counted;
 
-pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(1);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// A link with its measurements.
-pub(super) type Figures = ((u16, u16), LinkFigures);
+pub(super) type MeasuredLink = ((u16, u16), LinkFigures);
 
 pub(super) async fn send(probes: &mut LinkProbes, count: u32, bytes: usize) -> Result<(), String> {
     let sent = probes.send(count, bytes).await;
@@ -19,7 +19,7 @@ pub(super) async fn send(probes: &mut LinkProbes, count: u32, bytes: usize) -> R
 pub(super) async fn receive_for(probes: &mut LinkProbes, time: Duration) -> Result<(), String> {
     let end = Instant::now() + time;
     loop {
-        tokio::time::sleep(LOOK_AGAIN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         probes.receive().await.map_err(|error| error.to_string())?;
         if Instant::now() >= end {
             return Ok(());
@@ -27,7 +27,7 @@ pub(super) async fn receive_for(probes: &mut LinkProbes, time: Duration) -> Resu
     }
 }
 
-pub(super) fn measured(probes: &LinkProbes) -> Vec<Figures> {
+pub(super) fn measured(probes: &LinkProbes) -> Vec<MeasuredLink> {
     let figures = |link| (link, probes.figures(link));
     probes.links().map(figures).collect()
 }
@@ -60,7 +60,7 @@ pub(super) fn described(figures: &LinkFigures) -> String {
 }
 
 /// Summarizes several links: `8 other links with at most 0.3 ms latency`.
-pub(super) fn sum_of(which: &str, links: &[&Figures]) -> String {
+pub(super) fn sum_of(which: &str, links: &[&MeasuredLink]) -> String {
     let slowest = links.iter().map(|(_, one)| one.median).max();
     let slowest = slowest.unwrap_or_default().as_secs_f64() * 1e3;
     let count = counted(links.len(), &format!("{which} link"));

@@ -2,7 +2,7 @@
 
 use toml::{Table, Value};
 
-use crate::dice::Dice;
+use crate::dice::SeededRng;
 use crate::target::Target;
 
 /// Single effects, and combinations that work well together. All are equally likely.
@@ -23,7 +23,7 @@ const LOSSES: &[&str] = &["2%", "5%", "10%", "25%"];
 const FLAPS: &[&str] = &["100ms", "300ms", "700ms"];
 
 /// Picks a target: usually one node, and otherwise one directed link, two halves, or a bridge.
-pub(super) fn target(dice: &mut Dice, order: Vec<u16>) -> Target {
+pub(super) fn target(dice: &mut SeededRng, order: Vec<u16>) -> Target {
     match dice.below(8) {
         0..=4 => dice.one_node(order),
         5 => Target::Cuts(vec![(order[0], order[1])]),
@@ -38,7 +38,7 @@ pub(super) fn target(dice: &mut Dice, order: Vec<u16>) -> Target {
     }
 }
 
-pub(super) fn degraded(dice: &mut Dice, target: &Target) -> Table {
+pub(super) fn degraded(dice: &mut SeededRng, target: &Target) -> Table {
     let effects = EFFECTS[dice.below(EFFECTS.len() as u64) as usize];
     let mut details = Table::new();
     for (name, values) in effects {
@@ -48,7 +48,7 @@ pub(super) fn degraded(dice: &mut Dice, target: &Target) -> Table {
     details
 }
 
-pub(super) fn hold(dice: &mut Dice, target: &Target) -> Table {
+pub(super) fn hold(dice: &mut SeededRng, target: &Target) -> Table {
     let mut details = Table::new();
     if dice.once_in(4) {
         set(&mut details, dice, "flap", FLAPS);
@@ -59,7 +59,7 @@ pub(super) fn hold(dice: &mut Dice, target: &Target) -> Table {
 
 /// Occasionally restricts the fault by direction, peer or connection age. Usually it affects all packets between
 /// nodes.
-fn choose_packets(details: &mut Table, dice: &mut Dice, target: &Target) {
+fn choose_packets(details: &mut Table, dice: &mut SeededRng, target: &Target) {
     let is_of_nodes = !matches!(target, Target::Groups(_) | Target::Cuts(_));
     if is_of_nodes && dice.once_in(4) {
         set(details, dice, "way", &["out", "in"]);
@@ -72,7 +72,7 @@ fn choose_packets(details: &mut Table, dice: &mut Dice, target: &Target) {
     }
 }
 
-fn set(details: &mut Table, dice: &mut Dice, name: &str, values: &[&str]) {
+fn set(details: &mut Table, dice: &mut SeededRng, name: &str, values: &[&str]) {
     let value = values[dice.below(values.len() as u64) as usize];
     details.insert(name.to_owned(), Value::from(value));
 }

@@ -7,15 +7,15 @@ use keyquake_cluster::{Affected, Cluster, Impairment, LinkCounts, LinkProbes, No
 use toml::Value;
 
 use super::datagrams::end_names;
-use super::fields::{Settings, answers_port};
-use super::healed::{show_open, show_released};
+use super::fields::{Settings, proxied_port};
+use super::healed::{verify_open, verify_released};
 use super::proof::Proof;
 use crate::fault::{Context, Fault};
 use crate::planned::PlannedFault;
 
 /// How long to wait for a packet on the selected port before reporting the port as unused.
 const USED_WITHIN: Duration = Duration::from_secs(5);
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) struct ImpairedLinks {
     settings: Settings,
@@ -74,7 +74,7 @@ impl ImpairedLinks {
                     "for {seconds} s, no packet was sent on port `{port}` over these links"
                 ));
             }
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -105,7 +105,7 @@ impl Fault for ImpairedLinks {
         };
         let mut probes = cluster.link_probes(port).await.map_err(|e| e.to_string())?;
         if impairment.affected == Affected::Established {
-            show_open(&mut probes, &[], &impairment).await?;
+            verify_open(&mut probes, &[], &impairment).await?;
         }
         self.probes = Some(probes);
         for &link in &self.links {
@@ -141,9 +141,9 @@ impl Fault for ImpairedLinks {
         let mut seen = String::new();
         if let Some(probes) = self.probes.as_mut() {
             if hold && flap.is_none() && self.is_shown {
-                seen = show_released(probes, &self.links, self.cluster_size).await? + "; ";
+                seen = verify_released(probes, &self.links, self.cluster_size).await? + "; ";
             }
-            seen += &show_open(probes, &self.links, &self.settings.impairment).await?;
+            seen += &verify_open(probes, &self.links, &self.settings.impairment).await?;
         }
         let LinkCounts { hit, lost, reset } = counts;
         let mut text = format!("{seen}; node packets affected: {hit}, lost: {lost}");
@@ -167,7 +167,7 @@ pub fn port_of(node: &NodeSpec, name: &str) -> Result<u16, String> {
 /// Rejects a fault on a port that the store's nodes don't have.
 pub fn check_port(planned: &PlannedFault, node: &NodeSpec) -> Result<(), String> {
     let port = planned.details.get("port").and_then(Value::as_str);
-    let port = port.or(answers_port(planned));
+    let port = port.or(proxied_port(planned));
     let port = port.filter(|_| planned.kind.needs_switch);
     port.map_or(Ok(()), |name| port_of(node, name).map(drop))
 }

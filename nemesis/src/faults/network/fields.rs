@@ -149,7 +149,7 @@ impl Settings {
             return Err("`reorder` must not be more than 50%".to_owned());
         }
         if let Some(method) = &written.answers_to {
-            check_answers(method, details)?;
+            check_response_fields(method, details)?;
         }
         let flap = time(written.flap);
         if flap.is_some_and(|flap| flap < FLAP[0] || flap > FLAP[1]) {
@@ -176,7 +176,7 @@ impl Settings {
 }
 
 /// Rejects fields that cannot be applied to individual responses.
-fn check_answers(method: &str, details: &Table) -> Result<(), String> {
+fn check_response_fields(method: &str, details: &Table) -> Result<(), String> {
     let fits = ["delay", "loss", WAY.name, PORT.name, ANSWERS_TO.name];
     if !method.starts_with('/') {
         return Err(format!(
@@ -192,7 +192,7 @@ fn check_answers(method: &str, details: &Table) -> Result<(), String> {
 }
 
 /// Returns the name of the port on which a fault withholds individual responses, if it does.
-pub fn answers_port(planned: &PlannedFault) -> Option<&str> {
+pub fn proxied_port(planned: &PlannedFault) -> Option<&str> {
     let port = planned.details.get(PORT.name).and_then(Value::as_str);
     let hits_answers = planned.details.contains_key(ANSWERS_TO.name);
     hits_answers.then_some(port.unwrap_or(GRPC))
@@ -293,17 +293,17 @@ mod tests {
     #[test]
     fn rejects_invalid_fields() {
         for (text, reason) in [
-            (
-                "",
-                "needs at least one of `delay`, `jitter`, `loss`",
-            ),
+            ("", "needs at least one of `delay`, `jitter`, `loss`"),
             ("with = \"all\"", "needs at least one of"),
             ("loss = \"0.1%\"", "invalid percentage"),
             ("loss = \"5\"", "invalid percentage"),
             ("bandwidth = \"1Gbit\"", "invalid bandwidth"),
             ("bandwidth = \"1\"", "invalid bandwidth"),
             ("delay = \"1ms\"", "`delay` must be at least 5ms"),
-            ("delay = \"5ms\"\njitter = \"6ms\"", "`jitter` must not be greater"),
+            (
+                "delay = \"5ms\"\njitter = \"6ms\"",
+                "`jitter` must not be greater",
+            ),
             ("reorder = \"60%\"", "more than 50%"),
             (
                 "loss = \"9%\"\nflap = \"9s\"",

@@ -4,7 +4,9 @@ use std::time::{Duration, Instant};
 
 use keyquake_cluster::{Impairment, LinkProbes};
 
-use super::datagrams::{Figures, LOOK_AGAIN, link_name, measured, receive_for, send, sum_of};
+use super::datagrams::{
+    MeasuredLink, POLL_INTERVAL, link_name, measured, receive_for, send, sum_of,
+};
 
 /// How long links may take to recover.
 const OPEN_WITHIN: Duration = Duration::from_secs(10);
@@ -12,7 +14,7 @@ const OPEN_WITHIN: Duration = Duration::from_secs(10);
 const ARRIVE_WITHIN: Duration = Duration::from_millis(100);
 
 /// Waits until probes show that no link loses packets, and that `links` no longer delay them.
-pub(super) async fn show_open(
+pub(super) async fn verify_open(
     probes: &mut LinkProbes,
     links: &[(u16, u16)],
     was: &Impairment,
@@ -27,10 +29,10 @@ pub(super) async fn show_open(
         probes.begin();
         send(probes, DATAGRAMS, 0).await?;
         let begun = Instant::now();
-        let is_whole = |(_, figures): &Figures| figures.arrived == DATAGRAMS;
+        let is_whole = |(_, figures): &MeasuredLink| figures.arrived == DATAGRAMS;
         let mut all = measured(probes);
         while !all.iter().all(is_whole) && begun.elapsed() < ARRIVE_WITHIN {
-            receive_for(probes, LOOK_AGAIN).await?;
+            receive_for(probes, POLL_INTERVAL).await?;
             all = measured(probes);
         }
         let others = all.iter().filter(|(link, _)| !links.contains(link));
@@ -54,14 +56,14 @@ pub(super) async fn show_open(
 }
 
 /// Waits until the held datagrams arrive on every link, and checks that they are in order.
-pub(super) async fn show_released(
+pub(super) async fn verify_released(
     probes: &mut LinkProbes,
     links: &[(u16, u16)],
     clients: u16,
 ) -> Result<String, String> {
     let deadline = Instant::now() + OPEN_WITHIN;
     loop {
-        receive_for(probes, LOOK_AGAIN).await?;
+        receive_for(probes, POLL_INTERVAL).await?;
         let missing = links.iter().find(|link| probes.late(**link).is_empty());
         match missing {
             None => break,
@@ -76,9 +78,7 @@ pub(super) async fn show_released(
     match late.iter().all(|numbers| numbers.is_sorted()) {
         true => {
             let all: usize = late.iter().map(Vec::len).sum();
-            Ok(format!(
-                "all held datagrams ({all}) arrived in order"
-            ))
+            Ok(format!("all held datagrams ({all}) arrived in order"))
         }
         false => Err("the held datagrams arrived out of order".to_owned()),
     }

@@ -12,7 +12,7 @@ mod healed;
 mod links;
 mod proof;
 
-use self::answers::LateAnswers;
+use self::answers::DelayedResponses;
 use self::fault::ImpairedLinks;
 use self::fields::Settings;
 use crate::fault::{Fault, ResolvedTarget};
@@ -20,7 +20,7 @@ use crate::kind::FaultKind;
 use crate::target::Targets;
 
 pub use fault::{check_port, port_of};
-pub use fields::{answers_port, hits_clients};
+pub use fields::{hits_clients, proxied_port};
 
 /// The properties that both kinds share.
 const NETWORK: FaultKind = FaultKind {
@@ -81,7 +81,7 @@ fn fault(resolved: &ResolvedTarget<'_>, hold: bool) -> Box<dyn Fault> {
     let settings = Settings::of(resolved.details, hold).unwrap_or_default();
     let links = links::links(resolved, &settings);
     match settings.answers_to.clone() {
-        Some(method) => Box::new(LateAnswers::new(method, &settings, links)),
+        Some(method) => Box::new(DelayedResponses::new(method, &settings, links)),
         None => Box::new(ImpairedLinks::new(settings, links, resolved.cluster_size)),
     }
 }

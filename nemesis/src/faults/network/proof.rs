@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use keyquake_cluster::{Impairment, LinkFigures, LinkProbes};
 
-use super::datagrams::{Figures, described, link_name, measured, receive_for, send, sum_of};
+use super::datagrams::{MeasuredLink, described, link_name, measured, receive_for, send, sum_of};
 
 /// How long to wait for evidence of the impairment. This leaves enough time for rare effects.
 const SHOWN_WITHIN: Duration = Duration::from_secs(10);
@@ -30,7 +30,7 @@ pub(super) struct Proof<'a> {
 
 /// The reason why the measurements so far do not confirm the impairment.
 #[derive(Debug, PartialEq)]
-enum Doubt {
+enum Unconfirmed {
     /// More datagrams may still confirm the impairment.
     NotYet(String),
     /// The measurements show that the impairment is not in effect.
@@ -46,16 +46,16 @@ impl Proof<'_> {
         loop {
             send(probes, count, bytes).await?;
             receive_for(probes, PAUSE.max(self.burst_time(count, bytes) * 2)).await?;
-            let all: Vec<Figures> = measured(probes);
+            let all: Vec<MeasuredLink> = measured(probes);
             match self.doubt(&all, begun.elapsed()) {
                 None => return Ok(self.evidence(&all)),
-                Some(Doubt::Refuted(what)) => {
+                Some(Unconfirmed::Refuted(what)) => {
                     return Err(format!("{}; {what}", self.evidence(&all)));
                 }
-                Some(Doubt::NotYet(what)) if begun.elapsed() > SHOWN_WITHIN => {
+                Some(Unconfirmed::NotYet(what)) if begun.elapsed() > SHOWN_WITHIN => {
                     return Err(format!("{}; {what}", self.evidence(&all)));
                 }
-                Some(Doubt::NotYet(_)) => {}
+                Some(Unconfirmed::NotYet(_)) => {}
             }
         }
     }
@@ -92,22 +92,30 @@ impl Proof<'_> {
     }
 
     /// Returns why the measurements do not confirm the impairment, or `None` if they do.
-    fn doubt(&self, all: &[Figures], elapsed: Duration) -> Option<Doubt> {
-        let (hit, others): (Vec<&Figures>, Vec<_>) =
+    fn doubt(&self, all: &[MeasuredLink], elapsed: Duration) -> Option<Unconfirmed> {
+        let (hit, others): (Vec<&MeasuredLink>, Vec<_>) =
             all.iter().partition(|(link, _)| self.links.contains(link));
-        let of_link = hit.iter().find_map(|one| self.doubt_of_link(one, elapsed));
+        let of_link = hit
+            .iter()
+            .find_map(|one| self.check_link_effects(one, elapsed));
         let silent = others.iter().find(|(_, figures)| figures.arrived == 0);
         let silent = silent.map(|(link, _)| {
             let name = link_name(*link, self.clients);
-            Doubt::NotYet(format!("{name} should deliver every packet"))
+            Unconfirmed::NotYet(format!("{name} should deliver every packet"))
         });
-        of_link.or_else(|| self.doubt_of_shares(&hit)).or(silent)
+        of_link
+            .or_else(|| self.check_random_effects(&hit))
+            .or(silent)
     }
 
-    fn doubt_of_link(&self, (link, figures): &Figures, elapsed: Duration) -> Option<Doubt> {
+    fn check_link_effects(
+        &self,
+        (link, figures): &MeasuredLink,
+        elapsed: Duration,
+    ) -> Option<Unconfirmed> {
         let name = link_name(*link, self.clients);
-        let not_yet = |what: &str| Some(Doubt::NotYet(format!("{name} {what}")));
-        let refuted = |what: &str| Some(Doubt::Refuted(format!("{name} {what}")));
+        let not_yet = |what: &str| Some(Unconfirmed::NotYet(format!("{name} {what}")));
+        let refuted = |what: &str| Some(Unconfirmed::Refuted(format!("{name} {what}")));
         let Impairment { delay, jitter, .. } = *self.impairment;
         if let Some(flap) = self.impairment.flap {
             let late = if self.impairment.hold { flap } else { delay } / 2;
@@ -151,7 +159,7 @@ impl Proof<'_> {
     }
 
     /// Checks the effects that apply to only a fraction of the packets.
-    fn doubt_of_shares(&self, hit: &[&Figures]) -> Option<Doubt> {
+    fn check_random_effects(&self, hit: &[&MeasuredLink]) -> Option<Unconfirmed> {
         let Impairment {
             loss,
             corrupt,
@@ -178,15 +186,15 @@ impl Proof<'_> {
         .map(|(share, _, decided, what)| {
             let text = format!("some datagrams should be {what}");
             match f64::from(decided) * share > TRIES && self.impairment.flap.is_none() {
-                true => Doubt::Refuted(text),
-                false => Doubt::NotYet(text),
+                true => Unconfirmed::Refuted(text),
+                false => Unconfirmed::NotYet(text),
             }
         })
     }
 
     /// Formats the measurements of the affected links, and the highest latency of the other links.
-    fn evidence(&self, all: &[Figures]) -> String {
-        let (hit, others): (Vec<&Figures>, Vec<_>) =
+    fn evidence(&self, all: &[MeasuredLink]) -> String {
+        let (hit, others): (Vec<&MeasuredLink>, Vec<_>) =
             all.iter().partition(|(link, _)| self.links.contains(link));
         let Impairment {
             loss,

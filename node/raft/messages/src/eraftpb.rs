@@ -1,9 +1,6 @@
 //! Raft message definitions.
 
-#![allow(
-    missing_docs,
-    reason = "the fields use the standard Raft names"
-)]
+#![allow(missing_docs, reason = "the fields use the standard Raft names")]
 
 use bytes::Bytes;
 use prost::{Enumeration, Message as Prost};

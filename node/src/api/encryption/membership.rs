@@ -80,7 +80,9 @@ impl Admission {
         };
         let registered = self.node.keys(KeyEntry::Register(row)).await;
         registered.map(drop).map_err(|refusal| match refusal {
-            RequestRejection::NotLeader => Status::failed_precondition("etcd raft engine is not leader"),
+            RequestRejection::NotLeader => {
+                Status::failed_precondition("etcd raft engine is not leader")
+            }
             other => Status::failed_precondition(other.to_string()),
         })
     }

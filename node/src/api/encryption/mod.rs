@@ -114,9 +114,11 @@ impl EncryptionService {
         outcome.map_err(|refusal| match refusal {
             RequestRejection::NotLeader => self.not_leader(),
             RequestRejection::Refused(text) => Status::failed_precondition(text),
-            RequestRejection::TransferInProgress | RequestRejection::LeadershipLost => Status::failed_precondition(
-                format!("encryption: propose 0x{opcode:02x} rejected by raft engine: {refusal}"),
-            ),
+            RequestRejection::TransferInProgress | RequestRejection::LeadershipLost => {
+                Status::failed_precondition(format!(
+                    "encryption: propose 0x{opcode:02x} rejected by raft engine: {refusal}"
+                ))
+            }
             other => Status::new(
                 Code::Unavailable,
                 format!("encryption: propose 0x{opcode:02x} failed: {other}"),

@@ -15,7 +15,7 @@ use super::apply::halt;
 use crate::bugs::{self, Bug};
 use crate::consensus::EngineError;
 use crate::consensus::RequestRejection;
-use crate::consensus::handle::{Responder, Applied, KeysApplied};
+use crate::consensus::handle::{Applied, KeysApplied, Responder};
 use crate::consensus::pending::Waiter;
 use crate::encryption::{
     self, Acceptance, ApplyError, KeyEntry, KeyRejection, Slot, State, Writer, WriterRow,
@@ -134,7 +134,9 @@ impl Driver {
         }
         let text = "encryption: §7.1 step-2 drain wait: writes in flight did not drain; the \
                     barrier is lifted, try again";
-        let _ = barrier.answer.send(Err(RequestRejection::Refused(text.to_owned())));
+        let _ = barrier
+            .answer
+            .send(Err(RequestRejection::Refused(text.to_owned())));
         Ok(())
     }
 

@@ -20,10 +20,12 @@ use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{Config, RawNode, ReadOnlyOption, SnapshotStatus, StateRole};
 use tokio::sync::watch;
 
-use super::handle::{Responder, Applied, Input};
+use super::handle::{Applied, Input, Responder};
 use super::pending::{Proposals, Reads, Waiter};
 use super::seeded::Seeded;
-use super::{EngineError, Membership, Origin, Outbox, RaftLog, RequestRejection, Role, Status, logger};
+use super::{
+    EngineError, Membership, Origin, Outbox, RaftLog, RequestRejection, Role, Status, logger,
+};
 use crate::bugs::{self, Bug};
 use crate::clock;
 use crate::encryption::Encryption;

@@ -89,7 +89,10 @@ fn idle_ticks_skip_no_timers() {
         driver.node.tick();
         driver.settle().expect("loop iteration");
     }
-    assert!(driver.is_leader(), "the node should have won an election by now");
+    assert!(
+        driver.is_leader(),
+        "the node should have won an election by now"
+    );
     assert!(slept > 300, "slept through only {slept} ticks");
 }
 
@@ -104,7 +107,11 @@ fn new_leader_applies_backlog_in_time_slices() {
     driver.settle().expect("loop iteration");
     assert!(driver.is_leader());
     let (applied, committed) = (driver.applied, driver.node.raft.raft_log.committed);
-    assert_eq!(committed, LAST + 1, "includes the first entry of the new term");
+    assert_eq!(
+        committed,
+        LAST + 1,
+        "includes the first entry of the new term"
+    );
     assert!(
         applied < LAST && driver.has_more_to_apply,
         "applied {applied} entries in one iteration"

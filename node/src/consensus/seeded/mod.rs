@@ -11,7 +11,7 @@ use raft::RawNode;
 use raft::eraftpb::{ConfChange, Entry, Message, MessageType};
 
 use self::elections::LastElection;
-use super::handle::{Responder, Applied};
+use super::handle::{Applied, Responder};
 use super::{EngineError, Outbox, RaftLog, RequestRejection};
 use crate::bugs::{self, Bug};
 use crate::fsm::{Fsm, Writes};

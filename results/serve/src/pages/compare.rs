@@ -13,8 +13,7 @@ pub fn page(site: &Site, overview: &Overview, query: &Query) -> anyhow::Result<P
     let ids: Vec<&str> = ids.map(|(_, id)| id.as_str()).collect();
     let runs: Vec<_> = ids.iter().filter_map(|id| overview.run(id)).collect();
     let [one, other] = runs.as_slice() else {
-        let why =
-            "Select exactly two runs in the list of all runs. If you did, one of them may have been deleted.";
+        let why = "Select exactly two runs in the list of all runs. If you did, one of them may have been deleted.";
         return Ok(error_page("Select two runs to compare", why, 0));
     };
     let all = [facts(&site.open_run(one)?), facts(&site.open_run(other)?)];

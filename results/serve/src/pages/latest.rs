@@ -4,11 +4,11 @@
 use keyquake_findings::shortened;
 use maud::{Markup, html};
 
+use super::super::active::{self, ActiveRun};
 use super::super::campaigns::StoredTable;
 use super::super::layout::{Page, minute};
 use super::super::overview::{FindingHistory, Overview};
 use super::super::site::Site;
-use super::super::active::{self, ActiveRun};
 use super::{finding_link, notes};
 
 /// The maximum number of characters of an explanation in a table.

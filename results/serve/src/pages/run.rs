@@ -7,7 +7,7 @@ use keyquake_audit::EvidenceIndex;
 use keyquake_judge::{Finding, InvariantVerdict, Verdict};
 use keyquake_record::FaultInterval;
 use keyquake_results::{
-    chart, fault_status, fault_targets, invariant_cells, node_name, seconds, shell_word,
+    chart, fault_status, fault_targets, invariant_cells, node_name, seconds, shell_quote,
 };
 use keyquake_runner::with_causes;
 use maud::{Markup, html};
@@ -15,9 +15,9 @@ use maud::{Markup, html};
 use super::super::index::IndexedRun;
 use super::super::layout::{Medium, Page, command, minute, segment};
 use super::super::overview::Overview;
-use super::super::zoom_chart::{self, Window};
 use super::super::site::{OpenRun, Site};
-use super::{Query, finding_link, error_page};
+use super::super::zoom_chart::{self, Window};
+use super::{Query, error_page, finding_link};
 
 const DEPTH: usize = 2;
 /// The maximum number of counterexamples per invariant. The full report shows more, with all their operations.
@@ -85,7 +85,7 @@ fn header(overview: &Overview, open: &OpenRun) -> Markup {
                 @for cause in causes.take(FINDINGS) {
                     p { strong { (keyquake_results::invariant_label(&cause.invariant)) " " (cause.anomaly) } ": " (cause.explanation) }
                 }
-                @if run.verdict.is_none() { p { "The run is still in progress or was interrupted. To check it, run:" } (command(&format!("keyquake check {}", shell_word(run.id().as_ref())))) }
+                @if run.verdict.is_none() { p { "The run is still in progress or was interrupted. To check it, run:" } (command(&format!("keyquake check {}", shell_quote(run.id().as_ref())))) }
                 @if let Some(problem) = &run.problem { p { (problem) } }
                 @if !run.has_data { p.soft { "Its history and disks were removed or are missing." } }
             }

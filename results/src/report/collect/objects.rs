@@ -172,7 +172,8 @@ mod tests {
                 "{{\"process\":1,\"type\":\"invoke\",{asked}}}\n{{\"process\":1,\"type\":\"ok\",{head},{answer}}}\n"
             );
             std::fs::write(&file, text).expect("a file");
-            let entries: Result<Vec<_>, _> = object_entries(&file).expect("the history opens").collect();
+            let entries: Result<Vec<_>, _> =
+                object_entries(&file).expect("the history opens").collect();
             let entries = entries.expect("the history is readable");
             let asked = describe_invocation(&entries[0], &entries[0].value());
             assert_eq!(describe_completion(&entries[1], Some(&asked)), expected);

@@ -213,7 +213,11 @@ fn node_events(view: &View, evidence: &EvidenceIndex) -> Vec<NodeEvent> {
         });
     };
     for load in &evidence.loads {
-        let begun = format!("started with release {} (pid {})", release_and_flags(load), load.pid);
+        let begun = format!(
+            "started with release {} (pid {})",
+            release_and_flags(load),
+            load.pid
+        );
         add(load.begun_ns, &load.node, begun, false);
         if let Some(ended) = load.ended_ns {
             let ending = load.ending.as_deref().unwrap_or("exited");

@@ -90,7 +90,7 @@ pub fn expected_events(plan: &Plan) -> ExpectedEvents {
         let restarts = match kind {
             _ if kind == &ROLL => hit,
             _ if kind == &SAVE && !planned.details.contains_key("live") => hit,
-            _ if kind.ends_nodes => hit,
+            _ if kind.terminates_nodes => hit,
             _ => 0.0,
         };
         let is_away = !kind.step && (kind.isolates.is_some() || kind.needs_links);

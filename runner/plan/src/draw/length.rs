@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{CANDIDATES, Machine, PlanOptions, plan_that_takes, random_seed};
+use super::{CANDIDATES, HostCapabilities, PlanOptions, plan_with_duration, random_seed};
 use crate::{Plan, Programs, untried};
 
 /// The default duration of a run.
@@ -26,11 +26,12 @@ pub struct PlanWithNote {
 pub fn plan(
     shape: &PlanOptions,
     programs: &Programs,
-    machine: Machine<'_>,
+    machine: HostCapabilities<'_>,
 ) -> anyhow::Result<PlanWithNote> {
     let seed = shape.seed.unwrap_or_else(random_seed);
     let tried = BTreeMap::new();
-    let draw = |time| plan_that_takes(time, (seed, CANDIDATES), shape, programs, machine, &tried);
+    let draw =
+        |time| plan_with_duration(time, (seed, CANDIDATES), shape, programs, machine, &tried);
     let plan = draw(shape.time.unwrap_or(USUAL))?;
     plan.check()?;
     if plan.untried.is_empty() {
@@ -45,8 +46,9 @@ pub fn plan(
     let (plan, note) = match (shape.time, longer) {
         (None, Some(longer)) => {
             let needed = humantime::format_duration(longer.time);
-            let note =
-                format!("the run takes {needed}, because the default of {time} is too short for {missing}");
+            let note = format!(
+                "the run takes {needed}, because the default of {time} is too short for {missing}"
+            );
             (longer, note)
         }
         (Some(_), Some(longer)) => {

@@ -29,7 +29,7 @@ use crate::{ClusterPlan, DiskSize, FORMAT, Plan, Programs, default_release};
 pub use self::events::expected_events;
 pub use self::length::plan;
 pub use self::options::PlanOptions;
-use self::upkeep::Upkeep;
+use self::upkeep::MaintenanceSteps;
 
 /// The number of candidate schedules from which a run's schedule is chosen.
 const CANDIDATES: u64 = 8;
@@ -38,7 +38,7 @@ pub const UNNAMED_RELEASE: &str = "unnamed";
 
 /// The host capabilities that determine which faults can be injected.
 #[derive(Clone, Copy)]
-pub struct Machine<'a> {
+pub struct HostCapabilities<'a> {
     /// The network that runs use. `None` allows all faults.
     pub network: Option<&'a NetworkKind>,
     /// Whether processes can [lose power](keyquake_cluster::can_lose_power).
@@ -50,15 +50,15 @@ pub struct Machine<'a> {
 /// `tried` counts the [outcomes](expected_outcomes) of operator steps in earlier plans, and this plan prefers the
 /// rare ones. If no faults are requested, all that the host supports are used. `programs` has the releases of an
 /// external store.
-pub fn plan_beside(
+pub fn candidate_plan(
     shape: &PlanOptions,
     programs: &Programs,
-    machine: Machine<'_>,
+    machine: HostCapabilities<'_>,
     tried: &BTreeMap<String, u32>,
 ) -> anyhow::Result<Plan> {
     let seed = shape.seed.unwrap_or_else(random_seed);
     let time = shape.time.unwrap_or(length::USUAL);
-    plan_that_takes(time, (seed, 1), shape, programs, machine, tried)
+    plan_with_duration(time, (seed, 1), shape, programs, machine, tried)
 }
 
 /// Returns the plan of a built-in scenario.
@@ -72,12 +72,12 @@ fn random_seed() -> u64 {
 }
 
 /// Generates `candidates` schedules for a seed, and returns the plan with the most eventful one.
-fn plan_that_takes(
+fn plan_with_duration(
     time: Duration,
     (seed, candidates): (u64, u64),
     shape: &PlanOptions,
     programs: &Programs,
-    Machine { network, power }: Machine<'_>,
+    HostCapabilities { network, power }: HostCapabilities<'_>,
     tried: &BTreeMap<String, u32>,
 ) -> anyhow::Result<Plan> {
     let cluster = &shape.cluster;
@@ -135,7 +135,7 @@ fn plan_that_takes(
     // The rollout rules do not apply to stores defined by a store file.
     let maintenance = store.maintenance(&[]);
     let upkeep = maintenance.as_deref().filter(|_| operator);
-    let upkeep = upkeep.map(|store| Upkeep::of(&plan.cluster, store));
+    let upkeep = upkeep.map(|store| MaintenanceSteps::of(&plan.cluster, store));
     let upkeep = upkeep.transpose()?;
     let has_groups = cluster.groups > 1;
     let walks_rollout = operator && upkeep.is_none() && !has_groups;
@@ -208,8 +208,8 @@ fn plan_that_takes(
         .workloads
         .iter()
         .any(|workload| workload.load != Load::Pauses);
-    if words.is_empty() && next_key::can_be_turned(&plan) {
-        next_key::turn_at_the_end(&mut plan);
+    if words.is_empty() && next_key::can_rotate_key(&plan) {
+        next_key::append_rotation(&mut plan);
     }
     Ok(plan)
 }
@@ -239,7 +239,11 @@ fn kinds(words: &[String], nodes: u16) -> anyhow::Result<Vec<Vec<&'static FaultK
     for word in words {
         let all = CATALOGUE.family(word).map_err(|error| {
             let known = CATALOGUE.names();
-            unknown(error, word, &[&known[..], &operator::OTHER_WORDS].concat())
+            unknown(
+                error,
+                word,
+                &[&known[..], &operator::SPECIAL_FAULT_NAMES].concat(),
+            )
         })?;
         let needed = all.iter().map(|kind| kind.nodes_min).min();
         ensure!(

@@ -10,7 +10,7 @@ use crate::{Encryption, Plan};
 /// The time for three nodes to restart in turn, and for clients to resume.
 const TAKES: Duration = Duration::from_secs(6);
 
-pub fn can_be_turned(plan: &Plan) -> bool {
+pub fn can_rotate_key(plan: &Plan) -> bool {
     let maintenance = keyquake_systems::system(plan.cluster.system).maintenance(&[]);
     let has_keys = maintenance.is_some_and(|maintenance| maintenance.has_keys());
     has_keys && plan.cluster.encryption != Encryption::Off && plan.time > TAKES
@@ -18,7 +18,7 @@ pub fn can_be_turned(plan: &Plan) -> bool {
 
 /// Appends the key rotation, replacing the faults that would overlap it. It comes last because a node that fails to
 /// start with its next key stays down, and another fault could then cost the cluster its majority.
-pub fn turn_at_the_end(plan: &mut Plan) {
+pub fn append_rotation(plan: &mut Plan) {
     let latest = plan.time - TAKES;
     plan.faults.retain(|fault| fault.at + fault.hold <= latest);
     let at = latest.as_millis() as u64;

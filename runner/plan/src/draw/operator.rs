@@ -10,7 +10,7 @@ use crate::untried::{NONE, OPERATOR};
 use crate::{ClusterPlan, Encryption, Programs};
 
 /// The values of `--faults` that do not name a single fault.
-pub(super) const OTHER_WORDS: [&str; 4] = [OPERATOR, "partition", "network", NONE];
+pub(super) const SPECIAL_FAULT_NAMES: [&str; 4] = [OPERATOR, "partition", "network", NONE];
 
 /// Returns the number of spares for membership changes: one, unless the cluster already has nine nodes.
 pub(super) fn spares(nodes: u16) -> u16 {

@@ -22,7 +22,7 @@ const CALM: Duration = Duration::from_secs(2);
 const KEY: [u8; 32] = *b"upkeep of a store by its file   ";
 
 /// The steps that a cluster's store supports.
-pub struct Upkeep {
+pub struct MaintenanceSteps {
     nodes: u16,
     /// The node that is alternately added and removed, or `None` if the store does not support this.
     spare: Option<u16>,
@@ -31,19 +31,19 @@ pub struct Upkeep {
     has_keys: bool,
 }
 
-impl Upkeep {
+impl MaintenanceSteps {
     /// Determines the steps that the store supports.
     ///
     /// # Errors
     /// The store supports no steps at all.
-    pub fn of(cluster: &ClusterPlan, store: &dyn Maintenance) -> anyhow::Result<Upkeep> {
+    pub fn of(cluster: &ClusterPlan, store: &dyn Maintenance) -> anyhow::Result<MaintenanceSteps> {
         let has = |change| {
             store
                 .membership()
                 .is_some_and(|members| members.has(change))
         };
         let can_remove = has(MemberChange::Remove) && has(MemberChange::AddVoter);
-        let upkeep = Upkeep {
+        let upkeep = MaintenanceSteps {
             nodes: cluster.nodes,
             spare: (can_remove && spares(cluster.nodes) > 0).then_some(cluster.nodes),
             // With only two members, removing one would leave no majority.
@@ -130,14 +130,14 @@ mod tests {
 
     use super::*;
 
-    fn upkeep(system: &str) -> anyhow::Result<Upkeep> {
+    fn upkeep(system: &str) -> anyhow::Result<MaintenanceSteps> {
         let text = format!(
             "format = 1\nseed = 1\ntime = \"9s\"\n[cluster]\nsystem = \"{system}\"\nnodes = 3\n\
              [[workloads]]\nname = \"register\"\n"
         );
         let cluster = Plan::parse(&text).unwrap().cluster;
         let store = keyquake_systems::system(cluster.system).maintenance(&[]);
-        Upkeep::of(&cluster, &*store.unwrap())
+        MaintenanceSteps::of(&cluster, &*store.unwrap())
     }
 
     #[test]

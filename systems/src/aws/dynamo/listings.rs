@@ -54,7 +54,8 @@ pub(super) async fn perform(
         }
         ObjectAction::Size { of, size } => {
             let page = page(client, of.key, false, "COUNT").await?;
-            let no_count = || RequestError::Unexpected(format!("unexpected response to a query: {page}"));
+            let no_count =
+                || RequestError::Unexpected(format!("unexpected response to a query: {page}"));
             *size = Some(page["Count"].as_u64().ok_or_else(no_count)?);
         }
         _ => return Ok(unsupported(action)),

@@ -217,11 +217,7 @@ mod tests {
         }
         write(&at("fsm-snap/3.fsm"), b"a snapshot");
         write(&at("snap/1-4.snap"), b"new");
-        assert!(
-            changed()
-                .unwrap()
-                .ends_with("1-4.snap was created")
-        );
+        assert!(changed().unwrap().ends_with("1-4.snap was created"));
         fs::remove_file(at("snap/1-4.snap")).unwrap();
         fs::remove_file(&wal).unwrap();
         assert!(changed().unwrap().ends_with("0-0.wal was removed"));

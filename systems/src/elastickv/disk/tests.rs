@@ -184,7 +184,10 @@ fn impossible_tampering_fails_without_data_loss() {
     fs::write(&disk.sidecar, r#"{"active":{"storage":0}}"#).unwrap();
     for tamper in [Tamper::SidecarEpochLast, Tamper::SidecarCutover] {
         let error = disk.tamper(&[tamper], None).unwrap_err();
-        assert!(error.contains("sidecar.json: the sidecar has no"), "{error}");
+        assert!(
+            error.contains("sidecar.json: the sidecar has no"),
+            "{error}"
+        );
     }
     fs::remove_file(&disk.sidecar).unwrap();
     assert!(disk.tamper(&[Tamper::SidecarCorrupt], None).is_err());

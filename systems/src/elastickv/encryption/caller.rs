@@ -10,7 +10,7 @@ use keyquake_cluster::NodeSpec;
 use keyquake_operator::{Answer, Call, CallRequest, InFlight, Outcome, Send};
 use tokio::time::Instant;
 
-use super::node::{QUERY_TIMEOUT, MAX_QUERY_TIMEOUT, Node, leading};
+use super::node::{MAX_QUERY_TIMEOUT, Node, QUERY_TIMEOUT, leading};
 use super::reply::{Attempt, attempt_result, combined_result};
 use super::request::Request;
 use super::{AdminError, Kek, Refusal, SidecarStateReport};
@@ -82,9 +82,10 @@ impl Caller {
             }
             Send::Late | Send::Older => match self.earlier(order.call, order.send) {
                 Some(request) => attempts.run(RequestSource::Earlier(&request)).await.0,
-                None if order.send == Send::Older => {
-                    Answer::failed(format!("there is no {} older than the last one to resend", order.call))
-                }
+                None if order.send == Send::Older => Answer::failed(format!(
+                    "there is no {} older than the last one to resend",
+                    order.call
+                )),
                 None => Answer::failed(format!("there is no earlier {} to resend", order.call)),
             },
         }

@@ -19,7 +19,7 @@ use super::{AdminClient, AdminError, Dek, Kek, KeyError, Purpose, full_node_id};
 pub enum ComposeError {
     /// The node did not provide the required information.
     #[error(transparent)]
-    NoAnswer(#[from] AdminError),
+    NoResponse(#[from] AdminError),
     /// A key could not be generated, wrapped or unwrapped.
     #[error(transparent)]
     Keys(#[from] KeyError),

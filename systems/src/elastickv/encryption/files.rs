@@ -171,7 +171,11 @@ mod tests {
             let loaded = Kek::load(&path);
             let before = fs::read(&path).ok();
             files.provide(kek).unwrap();
-            assert_eq!(fs::read(&path).ok(), before, "the file must be created only once");
+            assert_eq!(
+                fs::read(&path).ok(),
+                before,
+                "the file must be created only once"
+            );
             match kek {
                 KekFile::Own => drop(loaded.unwrap().unwrap(&wrapped).unwrap()),
                 KekFile::Foreign => assert!(loaded.unwrap().unwrap(&wrapped).is_err()),

@@ -164,7 +164,10 @@ impl Leader {
             None => Ok(()),
             Some(twins) => {
                 let (one, two) = &twins.raft_ids;
-                let text = format!("{one} and {two} have the same node id {:#06x}", twins.node_id);
+                let text = format!(
+                    "{one} and {two} have the same node id {:#06x}",
+                    twins.node_id
+                );
                 Err(refused(Refusal::NodeIdCollision, text))
             }
         }

@@ -33,7 +33,9 @@ impl QueryClient {
         let endpoint = Endpoint::from_shared(format!("http://{}", addresses::of(node, GRPC)));
         let endpoint = endpoint.map_err(|error| errors::chain(&error))?;
         Ok(Self {
-            channel: endpoint.connect_timeout(QUERY_CONNECT_TIMEOUT).connect_lazy(),
+            channel: endpoint
+                .connect_timeout(QUERY_CONNECT_TIMEOUT)
+                .connect_lazy(),
         })
     }
 

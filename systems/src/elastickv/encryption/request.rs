@@ -70,7 +70,11 @@ impl fmt::Display for Request {
                 asked.storage_dek_id,
                 asked.raft_dek_id,
                 asked.writer_batch.len(),
-                if asked.writer_batch.len() == 1 { "" } else { "s" }
+                if asked.writer_batch.len() == 1 {
+                    ""
+                } else {
+                    "s"
+                }
             ),
             Request::Rotate(asked) => write!(f, "key {}", asked.new_dek_id),
             Request::Register(asked) => {

@@ -23,11 +23,14 @@ pub(super) async fn split(nodes: &[NodeSpec], key: &str) -> Result<String, Strin
     let mut was_sent = false;
     loop {
         let tried = timeout(SPLIT_ATTEMPT_TIMEOUT, try_split(nodes, key, &mut was_sent)).await;
-        match tried.unwrap_or_else(|_| Err(format!("no response within {SPLIT_ATTEMPT_TIMEOUT:?}"))) {
+        match tried.unwrap_or_else(|_| Err(format!("no response within {SPLIT_ATTEMPT_TIMEOUT:?}")))
+        {
             Ok(Some(shown)) if was_sent => return Ok(shown),
             Ok(Some(shown)) => return Err(format!("there was nothing to split: {shown}")),
             Ok(None) if Instant::now() < until => {}
-            Ok(None) => return Err("the split was accepted, but the catalog does not show it".to_owned()),
+            Ok(None) => {
+                return Err("the split was accepted, but the catalog does not show it".to_owned());
+            }
             Err(error) if Instant::now() >= until => return Err(error),
             Err(_) => sleep(RETRY_INTERVAL).await,
         }

@@ -51,7 +51,9 @@ impl StoreOperator {
 
     pub(super) async fn progress_of(&self, node: u16) -> Result<Progress, String> {
         let asked = tokio::time::timeout(PROGRESS_TIMEOUT, self.query_client(node)?.raft_view());
-        let view = asked.await.map_err(|_| "the request timed out".to_owned())??;
+        let view = asked
+            .await
+            .map_err(|_| "the request timed out".to_owned())??;
         let view = view.ok_or_else(|| "the node does not report its log status".to_owned())?;
         Ok(Progress {
             leads: view.leads(),

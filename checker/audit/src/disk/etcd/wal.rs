@@ -159,8 +159,8 @@ impl Segments {
         let fits = counted.contains(&record.crc);
         if !fits {
             let what = "checksum mismatch in a WAL record";
-            if self.next_fitting(file, end, Some(record.crc)).is_none()
-                && self.next_fitting(file, end, Some(counted[0])).is_none()
+            if self.next_valid(file, end, Some(record.crc)).is_none()
+                && self.next_valid(file, end, Some(counted[0])).is_none()
                 && is_torn(&file[at + LENGTH_BYTES..end], at + LENGTH_BYTES)
             {
                 segment.cut = Some((at as u64, what.to_owned()));
@@ -197,7 +197,7 @@ impl Segments {
         segment: &mut Segment,
     ) -> Option<usize> {
         let Broken { what, reaches_end } = broken;
-        let next = self.next_fitting(file, at + LENGTH_BYTES, None);
+        let next = self.next_valid(file, at + LENGTH_BYTES, None);
         let used = file
             .iter()
             .rposition(|byte| *byte != 0)
@@ -217,7 +217,7 @@ impl Segments {
     /// one that the next record's checksum continues.
     ///
     /// If `crc` is given, only the first aligned offset is tried, and its record must continue `crc`.
-    fn next_fitting(&self, file: &[u8], from: usize, crc: Option<u32>) -> Option<usize> {
+    fn next_valid(&self, file: &[u8], from: usize, crc: Option<u32>) -> Option<usize> {
         let used = file
             .iter()
             .rposition(|byte| *byte != 0)

@@ -9,7 +9,7 @@ const TRAILER_BYTES: usize = 5;
 /// An upper bound on the compression ratio of the supported compressors.
 const EXPANSION_MAX: usize = 4096;
 /// The size limit for a decompressed block, so that a corrupt length cannot exhaust memory.
-const OPENED_BYTES_MAX: usize = 256 << 20;
+const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 
 /// The location of a block in its file, excluding the trailer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -126,7 +126,7 @@ pub(super) fn open(
 
 fn bounded(length: usize, compressed: &[u8]) -> Read<usize> {
     let most = compressed.len().saturating_mul(EXPANSION_MAX);
-    match length <= most.min(OPENED_BYTES_MAX) {
+    match length <= most.min(DECOMPRESSED_BYTES_MAX) {
         true => Ok(length),
         false => Err(format!(
             "a {}-byte block has an implausible decompressed size of {length} bytes",

@@ -95,7 +95,7 @@ pub(super) fn parse(file: &[u8]) -> Read<Footer> {
     if padding.iter().any(|byte| *byte != 0) {
         damage = Some("the table footer has nonzero padding".to_owned());
     }
-    if version >= Version::Pebble(6) && !checksum_fits(footer) {
+    if version >= Version::Pebble(6) && !checksum_matches(footer) {
         damage = Some("checksum mismatch in the table footer".to_owned());
     }
     Ok(Footer {
@@ -115,7 +115,7 @@ fn numbered(file: &[u8]) -> Read<u32> {
 }
 
 /// Verifies the footer's checksum, which precedes the version and magic number and covers the rest of the footer.
-fn checksum_fits(footer: &[u8]) -> bool {
+fn checksum_matches(footer: &[u8]) -> bool {
     let Some(at) = footer.len().checked_sub(END_BYTES + 4) else {
         return false;
     };

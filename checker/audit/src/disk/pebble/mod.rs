@@ -128,7 +128,7 @@ fn read_table(
             if let Some(differs) = differs.filter(|_| is_whole) {
                 let what =
                     format!("the table is intact but does not match the manifest: it {differs}");
-                found.other_tables.push((path.to_owned(), what));
+                found.mismatched_tables.push((path.to_owned(), what));
             }
             found.table(Place::Tables, path, live, content);
             return is_whole.then(|| {

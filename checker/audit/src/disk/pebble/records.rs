@@ -132,7 +132,7 @@ impl<'a> Reader<'a> {
                 // Only the checksum is wrong, so inspect this chunk as well as the following bytes.
                 let torn = is_torn(&self.file[at..chunk.end], at);
                 self.breaks(at, "checksum mismatch in a record", torn);
-                let next = self.next_fitting(at + 1, end);
+                let next = self.next_valid(at + 1, end);
                 if next.is_none_or(|next| next == chunk.end) && !torn {
                     self.take_part(chunk);
                 }
@@ -142,7 +142,7 @@ impl<'a> Reader<'a> {
                 let reaches_end = end == self.file.len() && end < block_end;
                 let torn = reaches_end || is_torn(rest, at);
                 self.breaks(at, &what, torn);
-                self.next_fitting(at + 1, end).unwrap_or(end)
+                self.next_valid(at + 1, end).unwrap_or(end)
             }
         }
     }
@@ -155,7 +155,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the offset of the next valid chunk in the same block, starting at `from`.
-    fn next_fitting(&self, from: usize, end: usize) -> Option<usize> {
+    fn next_valid(&self, from: usize, end: usize) -> Option<usize> {
         (from..end).find(|at| chunk(self.file, *at, end).is_ok_and(|chunk| chunk.fits))
     }
 

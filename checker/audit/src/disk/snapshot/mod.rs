@@ -27,7 +27,7 @@ pub(super) struct Content {
     /// The rows, each with the file offset of its value.
     pub(super) rows: Vec<Row>,
     /// Whether the trailing checksum matches.
-    pub(super) checksum_fits: bool,
+    pub(super) checksum_matches: bool,
     /// The decompressed blocks of the bundled tables.
     pub(super) inflated: Vec<Inflated>,
     pub(super) deletions: u64,
@@ -47,12 +47,12 @@ pub(super) fn parse(file: &[u8]) -> Read<Content> {
         .checked_sub(CRC_BYTES)
         .ok_or("the snapshot is too short")?;
     let (body, crc) = file.split_at(body_bytes);
-    let checksum_fits = crc == crc32c::crc32c(body).to_be_bytes();
+    let checksum_matches = crc == crc32c::crc32c(body).to_be_bytes();
     let (mut content, cut) = stream(body)?;
-    content.checksum_fits = checksum_fits;
+    content.checksum_matches = checksum_matches;
     match cut {
         // If the checksum is wrong, malformed rows are expected, so keep the readable ones.
-        Some(what) if checksum_fits => Err(what),
+        Some(what) if checksum_matches => Err(what),
         _ => Ok(content),
     }
 }
@@ -140,13 +140,13 @@ impl DiskContents {
                     }
                     Err(error) => self.gaps.push(error),
                 },
-                _ => self.half_snapshot(path),
+                _ => self.partial_snapshot(path),
             }
         }
     }
 
     /// Reads an unfinished snapshot. Its rows are checked, but its header is not.
-    pub(super) fn half_snapshot(&mut self, path: &Path) {
+    pub(super) fn partial_snapshot(&mut self, path: &Path) {
         let Some(file) = self.file(path) else { return };
         match stream(&file) {
             Ok((content, cut)) => {
@@ -155,7 +155,7 @@ impl DiskContents {
                     path,
                     cut.map(|what| (at, format!("unfinished snapshot: {what}"))),
                 );
-                self.half_snapshots.push(content.table(path));
+                self.partial_snapshots.push(content.table(path));
             }
             Err(what) => self.cut(path, Some((0, format!("unfinished snapshot: {what}")))),
         }
@@ -187,7 +187,7 @@ fn read(path: &Path) -> Result<(Snapshot, Vec<String>), DiskError> {
         index,
         version: content.version,
         cutover: content.cutover,
-        checksum_fits: content.checksum_fits,
+        checksum_matches: content.checksum_matches,
         damage: std::mem::take(&mut content.damage),
         table: content.table(path),
     };
@@ -226,7 +226,10 @@ mod tests {
     fn reads_both_header_versions() {
         let rows: &[(&[u8], &[u8])] = &[(b"k1", b"v"), (b"k2", b"")];
         let old = parse(&whole(&[&HEADER_1[..], &[0; 8]].concat(), rows)).unwrap();
-        assert_eq!((old.version, old.cutover, old.checksum_fits), (1, 0, true));
+        assert_eq!(
+            (old.version, old.cutover, old.checksum_matches),
+            (1, 0, true)
+        );
         for more in [0, 10, 1008] {
             let file = whole(&version_2(77, more), rows);
             let new = parse(&file).unwrap();
@@ -248,21 +251,22 @@ mod tests {
         for length in 0..file.len() - 4 {
             let cut = parse(&file[..length]);
             assert!(
-                cut.map_or(true, |content| !content.checksum_fits),
+                cut.map_or(true, |content| !content.checksum_matches),
                 "{length}"
             );
         }
         let mut flipped = file.clone();
         let last = flipped.len() - 6;
         flipped[last] ^= 1;
-        assert!(!parse(&flipped).unwrap().checksum_fits);
+        assert!(!parse(&flipped).unwrap().checksum_matches);
         assert!(parse(&whole(&version_2(1, 1009), &[])).is_err());
         assert!(parse(&whole(b"EKVTHLC3........", &[])).is_err());
         let mut endless = whole(&version_2(1, 0), &[(b"key", b"value")]);
         let at = endless.len() - 4 - 5 - 8;
         endless[at..at + 8].fill(0xff);
         assert!(
-            parse(&endless).is_ok_and(|content| content.rows.is_empty() && !content.checksum_fits)
+            parse(&endless)
+                .is_ok_and(|content| content.rows.is_empty() && !content.checksum_matches)
         );
         let crc = crc32c::crc32c(&endless[..endless.len() - 4]).to_be_bytes();
         let end = endless.len() - 4;

@@ -287,7 +287,7 @@ impl Fields {
             .kind
             .ok_or("the operation has no :type; expected :invoke, :ok, :fail or :info")?;
         if self.like != [None; Role::ALL.len()] {
-            self.refuse_misnamed(symbols)?;
+            self.reject_misnamed(symbols)?;
         }
         Ok(Entry {
             place,
@@ -308,7 +308,7 @@ impl Fields {
 
     /// Rejects an entry that has a value under the wrong field name, because the value would otherwise be treated as
     /// empty.
-    fn refuse_misnamed(&self, symbols: &Symbols) -> Result<(), SyntaxError> {
+    fn reject_misnamed(&self, symbols: &Symbols) -> Result<(), SyntaxError> {
         if client(self.process.unwrap_or(Token::Int(0)), symbols).is_none() {
             return Ok(());
         }

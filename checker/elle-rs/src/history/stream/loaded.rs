@@ -141,14 +141,22 @@ impl Replay {
     }
 
     /// Replays synthetic invocations for the entries in `invoked`, and then all entries in `order`.
-    pub fn behind_invocations(loaded: &Arc<Loaded>, invoked: &[usize], order: &[usize]) -> Replay {
+    pub fn with_early_invocations(
+        loaded: &Arc<Loaded>,
+        invoked: &[usize],
+        order: &[usize],
+    ) -> Replay {
         let invocations = invoked.iter().map(|&at| (at, true));
         let entries = order.iter().map(|&at| (at, false));
         Replay::over(loaded, invocations.chain(entries))
     }
 
     /// Replays the entries in `order`, with a synthetic invocation directly before each entry in `invoked`.
-    pub fn beside_invocations(loaded: &Arc<Loaded>, invoked: &[usize], order: &[usize]) -> Replay {
+    pub fn with_late_invocations(
+        loaded: &Arc<Loaded>,
+        invoked: &[usize],
+        order: &[usize],
+    ) -> Replay {
         let turns = order.iter().flat_map(|&at| {
             let invocation = invoked.contains(&at).then_some((at, true));
             invocation.into_iter().chain([(at, false)])

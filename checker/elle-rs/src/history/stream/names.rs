@@ -127,7 +127,7 @@ impl Field {
 }
 
 /// Returns whether a field holds metadata of an operation, such as its duration, rather than its value.
-pub(super) fn is_circumstance(name: &str) -> bool {
+pub(super) fn is_metadata_field(name: &str) -> bool {
     const WORDS: [&str; 32] = [
         "addr", "attempt", "clock", "code", "comment", "debug", "duration", "elapsed", "end",
         "finish", "host", "id", "latency", "leader", "len", "line", "node", "note", "port",

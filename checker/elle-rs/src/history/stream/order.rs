@@ -73,7 +73,7 @@ pub(crate) fn judge<T: Verdict, E: From<ReadError>>(
         );
         if !verdict.is_violated() {
             // These operations may have started at any earlier time, so also try the latest possible start.
-            let replay = Replay::beside_invocations(loaded, begun_before, order);
+            let replay = Replay::with_late_invocations(loaded, begun_before, order);
             if let Ok(other) = judge(Reader::replay(replay)) {
                 let reason = format!("{reason}, and the verdict depends on when it was invoked");
                 verdict = verdict.undecided_unless(&other, &reason);
@@ -166,7 +166,8 @@ fn judge_by_index<T, E: From<ReadError>>(
             let Some(begun_before) = begun_before.filter(|_| verdict.is_err()) else {
                 return (verdict, Some(suspect));
             };
-            let replay = Replay::behind_invocations(&suspect.loaded, &begun_before, &suspect.order);
+            let replay =
+                Replay::with_early_invocations(&suspect.loaded, &begun_before, &suspect.order);
             suspect.begun_before = begun_before;
             (judge(Reader::replay(replay)), Some(suspect))
         }

@@ -30,7 +30,7 @@ pub(super) fn unpacked(mut input: impl Read + Send + 'static) -> io::Result<Inpu
 }
 
 /// Rejects archives and unsupported compression formats, with an error that names the format.
-pub(super) fn refuse_archive(start: &[u8]) -> io::Result<()> {
+pub(super) fn reject_archive(start: &[u8]) -> io::Result<()> {
     const KNOWN: [(usize, &[u8], &str, &str); 9] = [
         (0, b"PK\x03\x04", "a zip archive", "unzip"),
         (0, b"\xfd7zXZ\0", "an xz-compressed file", "xz -dk"),
@@ -87,7 +87,7 @@ pub(super) fn as_utf8(start: &mut Vec<u8>, rest: impl Read + Send + 'static) -> 
         text: Cursor::new(Vec::new()),
     };
     // The format is detected from the start, so that must be decoded too.
-    text.by_ref().take(LOOK_BYTES).read_to_end(start)?;
+    text.by_ref().take(DETECTION_BYTES).read_to_end(start)?;
     Ok(Box::new(text))
 }
 
@@ -99,7 +99,7 @@ pub(crate) fn utf8(text: &[u8]) -> io::Result<Vec<u8>> {
 }
 
 /// The number of bytes inspected to detect the format. It leaves space for a long leading comment.
-pub(super) const LOOK_BYTES: u64 = 64 * 1024;
+pub(super) const DETECTION_BYTES: u64 = 64 * 1024;
 
 /// Decodes UTF-16 to UTF-8.
 struct Utf16<R> {
@@ -115,7 +115,7 @@ impl<R: Read> Utf16<R> {
         let got = self
             .input
             .by_ref()
-            .take(LOOK_BYTES)
+            .take(DETECTION_BYTES)
             .read_to_end(&mut self.bytes)?;
         let pairs = self.bytes.chunks_exact(2).map(|pair| {
             let pair = [pair[0], pair[1]];

@@ -13,9 +13,9 @@ use super::format::{Format, first_byte, format_of};
 use super::json_events::JsonEvents;
 use super::lines::Lines;
 use super::loaded::{Loaded, Replay};
-use super::names::is_circumstance;
+use super::names::is_metadata_field;
 use super::origin::{BufferedInput, Origin};
-use super::packed::{self, Input, LOOK_BYTES};
+use super::packed::{self, DETECTION_BYTES, Input};
 use super::run_events;
 use super::spelling::Spelling;
 use super::token::Symbols;
@@ -138,7 +138,7 @@ impl Reader {
         };
         let mut input = packed::unpacked(input).map_err(io)?;
         let mut start = Vec::new();
-        let looked = input.by_ref().take(LOOK_BYTES).read_to_end(&mut start);
+        let looked = input.by_ref().take(DETECTION_BYTES).read_to_end(&mut start);
         match looked {
             Ok(_) => {}
             // The compressed file is truncated. Keep the part that was decompressed.
@@ -147,7 +147,7 @@ impl Reader {
             }
             Err(error) => return Err(io(error)),
         }
-        packed::refuse_archive(&start).map_err(io)?;
+        packed::reject_archive(&start).map_err(io)?;
         let is_own = start.starts_with(&file::MAGIC);
         if !is_own && format != Some(Format::Keyquake) {
             input = packed::as_utf8(&mut start, input).map_err(io)?;
@@ -293,14 +293,14 @@ impl Reader {
         self.fields_that(|_| true)
     }
 
-    pub(crate) fn unlisted_answers(&self) -> Option<String> {
+    pub(crate) fn unlisted_in_responses(&self) -> Option<String> {
         self.fields_that(|field| field.in_response && !field.in_invocation)
     }
 
     fn fields_that(&self, is_meant: impl Fn(&Unlisted) -> bool) -> Option<String> {
         let fields = self.fields.unlisted.iter().filter(|field| is_meant(field));
         let names = fields.map(|field| self.symbols.spelling(field.name));
-        let names = names.filter(|name| !is_circumstance(name));
+        let names = names.filter(|name| !is_metadata_field(name));
         let names: Vec<String> = names.map(|name| format!("\"{name}\"")).collect();
         (!names.is_empty()).then(|| names.join(", "))
     }

@@ -63,7 +63,7 @@ impl Valueless {
             );
             return Some((line, reason));
         }
-        let (line, fields) = (self.read_line?, reader.unlisted_answers()?);
+        let (line, fields) = (self.read_line?, reader.unlisted_in_responses()?);
         let reason = format!(
             "no read has a result, but the responses have the fields {fields}; if one of them holds the results, \
              rename it to :value, otherwise remove it"

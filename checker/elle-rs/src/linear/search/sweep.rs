@@ -177,7 +177,7 @@ const PENDING: u32 = 1 << 31;
 const NO_WAY: u32 = u32::MAX;
 
 /// The number of operations scanned per budget step. Most are impossible, which is cheap to detect.
-const LOOKED_AT: usize = 64;
+const SCANNED_PER_STEP: usize = 64;
 
 enum Stop {
     Budget,
@@ -338,7 +338,7 @@ impl Sweep<'_, '_> {
                 }
                 continue;
             }
-            let scanned = (self.open.len() + self.active.len()) / LOOKED_AT;
+            let scanned = (self.open.len() + self.active.len()) / SCANNED_PER_STEP;
             *steps = steps.checked_sub(scanned as u64).ok_or(Stop::Budget)?;
             for place in 0..self.open.len() {
                 let open = self.open[place];

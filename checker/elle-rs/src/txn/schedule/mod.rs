@@ -159,7 +159,7 @@ impl Scheduler<'_> {
             }
             self.place[state as usize] = self.order.len() as u32;
             self.order.push(state);
-            self.each_behind(state, |scheduler, to| {
+            self.each_successor(state, |scheduler, to| {
                 let left = &mut scheduler.before[to as usize];
                 *left -= 1;
                 let left = *left;
@@ -171,7 +171,7 @@ impl Scheduler<'_> {
         }
     }
 
-    fn each_behind(&mut self, state: u32, give: impl Fn(&mut Self, u32)) {
+    fn each_successor(&mut self, state: u32, give: impl Fn(&mut Self, u32)) {
         let mut nth = 0;
         loop {
             match self.view.nth(state, nth) {
@@ -409,7 +409,7 @@ impl Scheduler<'_> {
         let taken_back = self.order.split_off(length);
         for &state in taken_back.iter().rev() {
             self.place[state as usize] = NONE;
-            self.each_behind(state, |scheduler, to| scheduler.before[to as usize] += 1);
+            self.each_successor(state, |scheduler, to| scheduler.before[to as usize] += 1);
             if self.view.is_transaction(state) {
                 self.undo(state);
             }

@@ -67,7 +67,7 @@ pub(super) fn refute(
                 && was_read(history, key, [value, behind])
         }
         ("lost-update", &[a, b], &[]) => lost_update([a, b], key()?),
-        ("cyclic-versions", round @ [_, _, ..], &[]) => all_round(history, round, key()?),
+        ("cyclic-versions", round @ [_, _, ..], &[]) => has_version_cycle(history, round, key()?),
         ("incompatible-order", &[a, b], &[]) => incompatible([a, b], key()?),
         ("incompatible-order", &[writer, reader], &[first, second]) => {
             let key = key()?;
@@ -75,7 +75,7 @@ pub(super) fn refute(
                 && alone(history, writer, key, first)
                 && alone(history, writer, key, second)
                 && reader.is_ok()
-                && lists(reader, key).any(|list| stands_behind(list, second, first))
+                && lists(reader, key).any(|list| appears_before(list, second, first))
         }
         ("lost-append", &[writer, reader], &[first, second]) => {
             let key = key()?;
@@ -136,7 +136,7 @@ fn in_order(writer: &Transaction, key: i64, first: i64, second: i64) -> bool {
     writes.any(|value| value == first) && writes.any(|value| value == second)
 }
 
-fn stands_behind(list: &[i64], first: i64, later: i64) -> bool {
+fn appears_before(list: &[i64], first: i64, later: i64) -> bool {
     let mut elements = list.iter();
     elements.any(|&element| element == first) && elements.any(|&element| element == later)
 }
@@ -144,7 +144,7 @@ fn stands_behind(list: &[i64], first: i64, later: i64) -> bool {
 fn was_read(history: &History, key: i64, [first, later]: [i64; 2]) -> bool {
     let readers = history.transactions.iter().filter(|t| t.is_ok());
     let mut all = readers.flat_map(|reader| lists(reader, key));
-    all.any(|list| stands_behind(list, first, later))
+    all.any(|list| appears_before(list, first, later))
 }
 
 /// Returns whether both transactions read the same version of the key and then wrote to it.
@@ -155,7 +155,7 @@ fn lost_update([a, b]: [&Transaction; 2], key: i64) -> bool {
 }
 
 /// Returns whether each transaction overwrote the version of another, so that no version can be the first.
-fn all_round(history: &History, round: &[&Transaction], key: i64) -> bool {
+fn has_version_cycle(history: &History, round: &[&Transaction], key: i64) -> bool {
     round.iter().all(|t| {
         let writes = |step: &Step| step.key == key && matches!(step.did, Access::Write(_));
         let last = t.steps.iter().rposition(writes).unwrap_or(0);

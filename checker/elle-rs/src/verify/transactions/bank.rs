@@ -113,8 +113,13 @@ fn holds(
         _ if reads.values().all(|read| read.accounts == 0) => {
             Err("no operation read the accounts".to_owned())
         }
-        Some(place) => Err(format!("the read invoked at event {place} has a wrong total or balance")),
-        None => Ok(format!("summed the balances in {}", plural(reads.len(), "read"))),
+        Some(place) => Err(format!(
+            "the read invoked at event {place} has a wrong total or balance"
+        )),
+        None => Ok(format!(
+            "summed the balances in {}",
+            plural(reads.len(), "read")
+        )),
     }
 }
 
@@ -127,7 +132,10 @@ fn broken(
     if !forbids(level, anomaly) {
         return Err(format!("{level} does not forbid {anomaly:?}"));
     }
-    let shows = certificate.shows.as_ref().ok_or("the certificate lists no reads")?;
+    let shows = certificate
+        .shows
+        .as_ref()
+        .ok_or("the certificate lists no reads")?;
     let named: Vec<Read> = shows
         .ops
         .iter()

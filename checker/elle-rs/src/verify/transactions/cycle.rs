@@ -40,7 +40,9 @@ fn forbidden(level: Level, cycle: &[Hop]) -> Result<(), String> {
             .any(|hop| hop.kind == what || hop.rule.as_deref() == Some(what))
     };
     if (by("realtime") && !strict) || (by("process") && !strict && !session) {
-        return Err(format!("{name} does not enforce the process or real-time order that the cycle uses"));
+        return Err(format!(
+            "{name} does not enforce the process or real-time order that the cycle uses"
+        ));
     }
     let missed = |at: usize| cycle[at % cycle.len()].kind == "rw";
     let allowed = if name.ends_with("read-uncommitted") {
@@ -89,7 +91,9 @@ fn holds(history: &History, level: Level, hop: &Hop) -> Result<(), String> {
             let complete = before
                 .completed
                 .is_some_and(|completed| completed < after.invoked);
-            complete.then_some(()).ok_or("the transactions overlap".to_owned())
+            complete
+                .then_some(())
+                .ok_or("the transactions overlap".to_owned())
         }
         "wr" | "ww" | "rw" => {
             let key = hop.key.ok_or("the edge has no key")?;
@@ -144,12 +148,16 @@ fn data(
     }
     let next = hop.next.ok_or("the edge has no later value")?;
     if !after.wrote(key, next) || !only_writer(history, key, next) {
-        return Err(format!("the second transaction is not the only writer of {next}"));
+        return Err(format!(
+            "the second transaction is not the only writer of {next}"
+        ));
     }
     if hop.kind == "ww" {
         let value = hop.value.ok_or("the edge has no value")?;
         if !before.wrote(key, value) || !only_writer(history, key, value) {
-            return Err(format!("the first transaction is not the only writer of {value}"));
+            return Err(format!(
+                "the first transaction is not the only writer of {value}"
+            ));
         }
     }
     if history.lists {

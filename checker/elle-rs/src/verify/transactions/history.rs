@@ -147,7 +147,9 @@ impl History {
             });
             return Ok(());
         }
-        let at = open.remove(&process).ok_or("a completion has no invocation")?;
+        let at = open
+            .remove(&process)
+            .ok_or("a completion has no invocation")?;
         let transaction = &mut self.transactions[at];
         if entry.kind == Kind::Ok {
             transaction.completed = Some(entry.place);

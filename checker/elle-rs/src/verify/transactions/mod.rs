@@ -36,7 +36,7 @@ pub(super) fn verify(certificate: &Certificate, reader: Reader) -> Result<String
     history.growing = certificate.model == "monotonic";
     super::same_length(certificate, history.entries)?;
     let shown = match certificate.verdict.as_str() {
-        _ if history.completions_only && rests_on_time(certificate, level) => {
+        _ if history.completions_only && depends_on_real_time(certificate, level) => {
             Err("the history has no invocations, so its real-time order is unknown".to_owned())
         }
         "valid" if history.torn => Err("the history is truncated".to_owned()),
@@ -66,10 +66,10 @@ fn is_weak(level: Level) -> bool {
 }
 
 /// Returns whether a verdict depends on real-time order.
-fn rests_on_time(certificate: &Certificate, level: Level) -> bool {
+fn depends_on_real_time(certificate: &Certificate, level: Level) -> bool {
     let mut hops = certificate.cycle.iter().flatten();
     match certificate.verdict.as_str() {
-        "valid" => order::asks_for(level).1,
+        "valid" => order::required_orders(level).1,
         _ => hops.any(|hop| hop.kind == "realtime" || hop.rule.as_deref() == Some("realtime")),
     }
 }

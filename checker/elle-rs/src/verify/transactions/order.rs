@@ -56,7 +56,7 @@ fn apply(history: &History, contents: &mut Contents, own: &HashMap<i64, Vec<i64>
 }
 
 /// Returns whether a level enforces process order, and whether it enforces real-time order.
-pub(super) fn asks_for(level: Level) -> (bool, bool) {
+pub(super) fn required_orders(level: Level) -> (bool, bool) {
     let name = level.name();
     let strict = name == "strict-serializable"
         || (name.starts_with("strong-") && !name.starts_with("strong-session-"));
@@ -64,7 +64,7 @@ pub(super) fn asks_for(level: Level) -> (bool, bool) {
 }
 
 /// Checks that the order contains each acknowledged transaction exactly once, and no failed transaction.
-pub(super) fn all_there(
+pub(super) fn check_complete(
     history: &History,
     happened: &HashMap<u64, u8>,
     each: u8,
@@ -97,7 +97,7 @@ pub(super) struct Clock {
 
 impl Clock {
     pub fn begins(&mut self, level: Level, transaction: &Transaction) -> Result<(), String> {
-        let (processes, _) = asks_for(level);
+        let (processes, _) = required_orders(level);
         let last = self.last_of_process.entry(transaction.process).or_insert(0);
         if processes && *last > transaction.invoked {
             return Err(format!(
@@ -111,7 +111,7 @@ impl Clock {
     }
 
     pub fn ends(&self, level: Level, transaction: &Transaction) -> Result<(), String> {
-        let (_, real_time) = asks_for(level);
+        let (_, real_time) = required_orders(level);
         let late = transaction
             .completed
             .is_some_and(|completed| completed < self.latest_invoked);
@@ -139,7 +139,7 @@ pub(super) fn serial(history: &History, level: Level, order: &[u64]) -> Result<S
         run(history, transaction, &contents, &mut own)?;
         apply(history, &mut contents, &own);
     }
-    all_there(history, &happened, 1)?;
+    check_complete(history, &happened, 1)?;
     Ok(format!(
         "replayed {} in order",
         plural(order.len(), "transaction")
@@ -157,14 +157,16 @@ struct Running {
 pub(super) fn apart(history: &History, level: Level, moments: &[i64]) -> Result<String, String> {
     let is_snapshot = level.name().ends_with("snapshot-isolation");
     if !is_snapshot {
-        return Err(format!("an order of starts and commits can't prove {level}"));
+        return Err(format!(
+            "an order of starts and commits can't prove {level}"
+        ));
     }
     let mut contents = Contents::new();
     let mut commits: HashMap<i64, u64> = HashMap::new();
     let mut running: HashMap<u64, Running> = HashMap::new();
     let mut happened: HashMap<u64, u8> = HashMap::new();
     let mut clock = Clock::default();
-    let (processes, _) = asks_for(level);
+    let (processes, _) = required_orders(level);
     let mut open_of_process: HashMap<i64, u64> = HashMap::new();
     for &moment in moments {
         let (place, starts) = match u64::try_from(moment) {
@@ -177,7 +179,9 @@ pub(super) fn apart(history: &History, level: Level, moments: &[i64]) -> Result<
             clock.begins(level, transaction)?;
             let before = open_of_process.insert(transaction.process, place);
             if processes && before.is_some() {
-                return Err(format!("transaction {place} starts before the previous transaction of its process commits"));
+                return Err(format!(
+                    "transaction {place} starts before the previous transaction of its process commits"
+                ));
             }
             let mut own = HashMap::new();
             run(history, transaction, &contents, &mut own)?;
@@ -189,16 +193,19 @@ pub(super) fn apart(history: &History, level: Level, moments: &[i64]) -> Result<
         clock.ends(level, transaction)?;
         open_of_process.remove(&transaction.process);
         let done = running.remove(&place);
-        let done = done.ok_or_else(|| format!("transaction {place} commits without having started"))?;
+        let done =
+            done.ok_or_else(|| format!("transaction {place} commits without having started"))?;
         for (key, seen) in &done.commits {
             let now = commits.entry(*key).or_insert(0);
             if *now != *seen {
-                return Err(format!("transaction {place} commits to key {key}, which has changed since it started"));
+                return Err(format!(
+                    "transaction {place} commits to key {key}, which has changed since it started"
+                ));
             }
             *now += 1;
         }
         apply(history, &mut contents, &done.own);
     }
-    all_there(history, &happened, 2)?;
+    check_complete(history, &happened, 2)?;
     Ok(format!("replayed {} starts and commits", moments.len()))
 }

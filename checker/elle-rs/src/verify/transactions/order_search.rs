@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, HashSet};
 
 use super::super::plural;
 use super::history::{Access, History, Step, Transaction};
-use super::order::asks_for;
+use super::order::required_orders;
 use crate::levels::Level;
 
 /// The maximum numbers of search states and of transactions.
-const SITUATIONS_MAX: usize = 5_000_000;
+const ORDER_STATES_MAX: usize = 5_000_000;
 const TRANSACTIONS_MAX: usize = 32;
 
 /// A search state: the started and committed transactions, and the contents of the keys. A register is a list with
 /// one element.
 #[derive(Clone, PartialEq, Eq, Hash)]
-struct Situation {
+struct OrderState {
     started: u32,
     committed: u32,
     contents: BTreeMap<i64, Vec<i64>>,
@@ -26,14 +26,14 @@ struct OrderSearch<'a> {
     all: Vec<&'a Transaction>,
     /// The values that transactions outside the set also wrote. A read of such a value may come from one of those
     /// writes.
-    not_told: HashSet<(i64, i64)>,
+    ambiguous_values: HashSet<(i64, i64)>,
     /// Whether starts and commits are separate, as in snapshot isolation.
     apart: bool,
     processes: bool,
     real_time: bool,
     /// Whether a transaction may miss its own writes.
     forgets: bool,
-    known: HashSet<Situation>,
+    known: HashSet<OrderState>,
 }
 
 /// Checks that the transactions exhibit an anomaly under every version order.
@@ -49,7 +49,7 @@ pub(super) fn refute(
         .unwrap_or((anomaly, ""));
     let snapshot = level.name().ends_with("snapshot-isolation");
     let serial = level.name().ends_with("serializable") || level == Level::RepeatableRead;
-    let (processes, real_time) = asks_for(level);
+    let (processes, real_time) = required_orders(level);
     let is_forbidden = match name {
         "G-single" | "G-nonadjacent" => snapshot || serial,
         "G2-item" => serial,
@@ -60,7 +60,10 @@ pub(super) fn refute(
         return Err(format!("{level} does not forbid {anomaly:?}"));
     }
     if ops.is_empty() || ops.len() > TRANSACTIONS_MAX {
-        return Err(format!("the certificate must list 1 to {TRANSACTIONS_MAX} transactions, not {}", ops.len()));
+        return Err(format!(
+            "the certificate must list 1 to {TRANSACTIONS_MAX} transactions, not {}",
+            ops.len()
+        ));
     }
     let all: Vec<&Transaction> = ops
         .iter()
@@ -80,7 +83,7 @@ pub(super) fn refute(
     });
     let mut few = OrderSearch {
         history,
-        not_told: written.collect(),
+        ambiguous_values: written.collect(),
         all,
         apart: name != "G2-item",
         processes: !order.is_empty(),
@@ -88,7 +91,7 @@ pub(super) fn refute(
         forgets: level == Level::RepeatableRead,
         known: HashSet::new(),
     };
-    let beginning = Situation {
+    let beginning = OrderState {
         started: 0,
         committed: 0,
         contents: BTreeMap::new(),
@@ -104,7 +107,7 @@ pub(super) fn refute(
 }
 
 impl OrderSearch<'_> {
-    fn has_order(&mut self, now: &Situation) -> Result<bool, String> {
+    fn has_order(&mut self, now: &OrderState) -> Result<bool, String> {
         let is_done = |at: usize| now.committed & 1 << at != 0;
         if (0..self.all.len()).all(|at| is_done(at) || !self.all[at].is_ok()) {
             return Ok(true);
@@ -112,9 +115,9 @@ impl OrderSearch<'_> {
         if !self.known.insert(now.clone()) {
             return Ok(false);
         }
-        if self.known.len() > SITUATIONS_MAX {
+        if self.known.len() > ORDER_STATES_MAX {
             return Err(format!(
-                "the search exceeded its limit of {SITUATIONS_MAX} states"
+                "the search exceeded its limit of {ORDER_STATES_MAX} states"
             ));
         }
         for at in 0..self.all.len() {
@@ -142,7 +145,7 @@ impl OrderSearch<'_> {
         Ok(false)
     }
 
-    fn may_start(&self, at: usize, now: &Situation) -> bool {
+    fn may_start(&self, at: usize, now: &OrderState) -> bool {
         let this = self.all[at];
         let may_follow = |(other, transaction): (usize, &&Transaction)| {
             let (started, committed) = (now.started & 1 << other, now.committed & 1 << other);
@@ -166,7 +169,7 @@ impl OrderSearch<'_> {
     }
 
     fn known_part(&self, key: i64, list: &[i64]) -> Vec<i64> {
-        let is_told = |value: &&i64| !self.not_told.contains(&(key, **value));
+        let is_told = |value: &&i64| !self.ambiguous_values.contains(&(key, **value));
         list.iter().filter(is_told).copied().collect()
     }
 
@@ -193,7 +196,11 @@ impl OrderSearch<'_> {
                         false => own == seen,
                     })
                 }
-                Access::Value(Some(value)) if self.not_told.contains(&(step.key, *value)) => true,
+                Access::Value(Some(value))
+                    if self.ambiguous_values.contains(&(step.key, *value)) =>
+                {
+                    true
+                }
                 Access::Value(value) => match (own.last(), value) {
                     (Some(_), Some(value)) if self.forgets && own.contains(value) => true,
                     (Some(last), _) if !self.forgets => value.as_ref() == Some(last),

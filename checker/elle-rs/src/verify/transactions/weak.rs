@@ -8,7 +8,7 @@ use std::collections::{HashMap, HashSet};
 
 use super::super::plural;
 use super::history::{Access, History, Reads, Transaction};
-use super::order::{Clock, all_there};
+use super::order::{Clock, check_complete};
 use crate::levels::Level;
 
 /// A key and its value.
@@ -40,7 +40,7 @@ pub(super) fn in_order(history: &History, level: Level, order: &[u64]) -> Result
         clock.begins(level, transaction)?;
         places.insert(place, at);
     }
-    all_there(history, &happened, 1)?;
+    check_complete(history, &happened, 1)?;
     let mut check = Check {
         history,
         committed: level.name().ends_with("read-committed"),
@@ -111,7 +111,9 @@ impl Check<'_> {
         match written.by[..] {
             [] => Ok(None),
             [(_, Some(place))] => Ok(Some(place)),
-            [(writer, None)] => Err(format!("the value's writer, transaction {writer}, is not in the order")),
+            [(writer, None)] => Err(format!(
+                "the value's writer, transaction {writer}, is not in the order"
+            )),
             _ => Err(format!("{value} was written more than once")),
         }
     }
@@ -134,9 +136,12 @@ impl Check<'_> {
             if !self.committed {
                 continue;
             }
-            let writer = writer.ok_or_else(|| format!("the transaction that wrote {value} failed"))?;
+            let writer =
+                writer.ok_or_else(|| format!("the transaction that wrote {value} failed"))?;
             if self.places.get(&reader.invoked) <= Some(&writer) {
-                return Err(format!("the writer of {value} is not ordered before the reader"));
+                return Err(format!(
+                    "the writer of {value} is not ordered before the reader"
+                ));
             }
         }
         let last = read.others.and_then(|read| read.last());
@@ -182,7 +187,9 @@ impl Check<'_> {
                 continue;
             };
             if writer < latest {
-                return Err(format!("{value} appears in the list after the value of a later transaction"));
+                return Err(format!(
+                    "{value} appears in the list after the value of a later transaction"
+                ));
             }
             latest = writer;
         }

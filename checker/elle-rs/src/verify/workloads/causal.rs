@@ -29,7 +29,10 @@ impl<'s> Causes<'s> {
             for operation in &subject.operations {
                 let is_write = operation.function == "write";
                 if !is_write && !["read", "read-init"].contains(&&*operation.function) {
-                    return Err(format!("event {} is not a register operation", operation.start));
+                    return Err(format!(
+                        "event {} is not a register operation",
+                        operation.start
+                    ));
                 }
                 let value = if is_write {
                     operation.asked()
@@ -144,7 +147,9 @@ impl<'s> Causes<'s> {
                     })
                 };
                 if let Some(write) = writes[..before].last().filter(replaces) {
-                    return Err(format!("event {write} overwrote a value that a causally later read observed"));
+                    return Err(format!(
+                        "event {write} overwrote a value that a causally later read observed"
+                    ));
                 }
             }
         }
@@ -157,11 +162,11 @@ impl<'s> Causes<'s> {
 
 impl Definition for Causes<'_> {
     fn holds(&self) -> Result<bool, String> {
-        let mut says_something = false;
+        let mut is_informative = false;
         for (operation, held) in self.operations.values() {
             let is_read = operation.function != "write";
             let is_written = self.writes.contains_key(held);
-            says_something |= is_read && is_written;
+            is_informative |= is_read && is_written;
             if is_read && !is_written && !self.is_initial(held) {
                 return Err(format!(
                     "event {} read a value that was never written",
@@ -170,7 +175,7 @@ impl Definition for Causes<'_> {
             }
         }
         self.check_reads()?;
-        Ok(says_something)
+        Ok(is_informative)
     }
 
     fn shows(

@@ -86,12 +86,18 @@ impl Counter {
             let amount = i128::from(if operation.asked().is_nil() {
                 1
             } else {
-                integer(operation.asked(), subject.symbols).ok_or("the amount of an addition is not a number")?
+                integer(operation.asked(), subject.symbols)
+                    .ok_or("the amount of an addition is not a number")?
             });
             let amount = match &*operation.function {
                 "add" | "inc" => amount,
                 "dec" => -amount,
-                _ => return Err(format!("event {} is not a counter operation", operation.start)),
+                _ => {
+                    return Err(format!(
+                        "event {} is not a counter operation",
+                        operation.start
+                    ));
+                }
             };
             if operation.is_failed() || amount == 0 {
                 continue;
@@ -175,7 +181,10 @@ impl Definition for Counter {
             false => !is_in(read, read.exact),
         });
         if let Some(read) = wrong {
-            return Err(format!("the read invoked at event {} is out of bounds", read.start));
+            return Err(format!(
+                "the read invoked at event {} is out of bounds",
+                read.start
+            ));
         }
         if self.is_eventual
             && self
@@ -188,7 +197,9 @@ impl Definition for Counter {
             return Err("the counter was never read".to_owned());
         }
         if self.is_eventual && self.reads.iter().all(|read| read.start < self.added_until) {
-            return Err("the last read started before the last addition was acknowledged".to_owned());
+            return Err(
+                "the last read started before the last addition was acknowledged".to_owned(),
+            );
         }
         Ok(self.has_additions)
     }

@@ -16,7 +16,10 @@ impl Definition for Ids<'_> {
             }
             if operation.is_ok() && (operation.answer().is_nil() || !ids.insert(operation.answer()))
             {
-                return Err(format!("event {} returned a nil or duplicate ID", operation.start));
+                return Err(format!(
+                    "event {} returned a nil or duplicate ID",
+                    operation.start
+                ));
             }
         }
         Ok(ids.len() > 1)

@@ -53,8 +53,9 @@ impl<'s> Logs<'s> {
                 "assign" | "subscribe" | "crash" => begins = Some(operation.stop),
                 function if has_data && !function.starts_with("debug") => {
                     let polls = logs.add(subject, operation, *epoch, &mut batch);
-                    let polls =
-                        polls.ok_or_else(|| format!("event {} is not a log operation", operation.start))?;
+                    let polls = polls.ok_or_else(|| {
+                        format!("event {} is not a log operation", operation.start)
+                    })?;
                     if polls && !operation.is_ok() {
                         logs.all_answered = false;
                         begins = Some(u64::MAX);
@@ -214,7 +215,7 @@ impl<'s> Logs<'s> {
 
     /// Returns whether a consumer that received these two records must also have received a record of `send` that
     /// lies between them.
-    fn must_have_got(
+    fn must_have_received(
         &self,
         (from, to): (Option<&Record<'_>>, &Record<'_>),
         send: &Operation,
@@ -277,9 +278,7 @@ impl Definition for Logs<'_> {
                     .flatten()
             });
             if before.is_some_and(|before| Some(before) >= one.offset) {
-                return Err(
-                    "a process sent two messages whose offsets do not increase".to_owned(),
-                );
+                return Err("a process sent two messages whose offsets do not increase".to_owned());
             }
         }
         let mut places: HashMap<&Message<'_>, BTreeSet<i64>> = HashMap::new();
@@ -320,7 +319,10 @@ impl Definition for Logs<'_> {
         let known = self.known();
         for step @ (from, to) in self.steps() {
             if !self.is_in_order(step) {
-                return Err(format!("event {} polled a non-increasing offset", to.operation.start));
+                return Err(format!(
+                    "event {} polled a non-increasing offset",
+                    to.operation.start
+                ));
             }
             let Some(from) = from.filter(|from| from.batch == to.batch || !self.is_shared(to))
             else {
@@ -411,7 +413,7 @@ impl Definition for Logs<'_> {
                     };
                     is_named
                         && lost.iter().any(|one| is_passed(&one))
-                        && self.must_have_got(step, send)
+                        && self.must_have_received(step, send)
                 })
             }
             ("int-poll-skip" | "poll-skip", [from, to, witness]) => {

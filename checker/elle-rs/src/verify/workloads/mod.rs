@@ -127,19 +127,19 @@ fn holds(certificate: &Certificate, subjects: &[ObjectOperations<'_>]) -> Result
     if !certificate.parts.is_empty() {
         return Err("the certificate of a valid history must not have parts".to_owned());
     }
-    let mut says_something = false;
+    let mut is_informative = false;
     for scope in scopes(certificate, subjects)? {
         let with_key = |reason: String| match scope.key {
             Some(key) => format!("key {key}: {reason}"),
             None => reason,
         };
-        says_something |= scope.definition.holds().map_err(with_key)?;
+        is_informative |= scope.definition.holds().map_err(with_key)?;
     }
     let operations: usize = subjects
         .iter()
         .map(|subject| subject.operations.len())
         .sum();
-    match says_something {
+    match is_informative {
         true => Ok(format!(
             "rechecked {} against the definition of {}",
             plural(operations, "operation"),
@@ -157,7 +157,10 @@ fn shown(
     let [part] = &certificate.parts[..] else {
         return Err("a violation must have exactly one part".to_owned());
     };
-    let Proof { pattern, ops } = part.proof.as_ref().ok_or("the violated part has no proof")?;
+    let Proof { pattern, ops } = part
+        .proof
+        .as_ref()
+        .ok_or("the violated part has no proof")?;
     // Definitions that span several keys compare the key themselves.
     let judges_all = matches!(&*certificate.model, "kafka" | "sequential" | "causal");
     let mut scopes = scopes(certificate, subjects)?.into_iter();
@@ -178,7 +181,9 @@ fn shown(
     let operations: Vec<Option<&Operation>> =
         ops.iter().map(operation).collect::<Result<_, String>>()?;
     if is_torn && scope.definition.is_final(pattern) {
-        return Err("the history is truncated, and the missing events may explain the anomaly".to_owned());
+        return Err(
+            "the history is truncated, and the missing events may explain the anomaly".to_owned(),
+        );
     }
     match scope
         .definition

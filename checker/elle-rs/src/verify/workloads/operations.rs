@@ -122,7 +122,9 @@ pub fn read(mut reader: Reader) -> Result<Result<History, String>, ReadError> {
                 key: entry.key.tokens().to_vec(),
             };
             if open.insert(process, operations.len()).is_some() {
-                return Ok(Err(format!("process {process} has two concurrent operations")));
+                return Ok(Err(format!(
+                    "process {process} has two concurrent operations"
+                )));
             }
             operations.push(operation);
         }

@@ -51,7 +51,12 @@ impl<'s> Queue<'s> {
                     }
                     _ => vec![operation.answer()],
                 },
-                _ => return Err(format!("event {} is not a queue operation", operation.start)),
+                _ => {
+                    return Err(format!(
+                        "event {} is not a queue operation",
+                        operation.start
+                    ));
+                }
             };
             taken.push((operation, values));
         }

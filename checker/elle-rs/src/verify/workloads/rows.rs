@@ -71,7 +71,12 @@ impl<'s> Sequential<'s> {
                 }
                 _ if !operation.is_ok() => continue,
                 Some(pair) => pair,
-                None => return Err(format!("the read invoked at event {} returned no rows", operation.start)),
+                None => {
+                    return Err(format!(
+                        "the read invoked at event {} returned no rows",
+                        operation.start
+                    ));
+                }
             };
             let rows = rows.parts().into_iter().flatten();
             let is_there = rows.map(|row| row.token() != Token::Nil).collect();
@@ -120,7 +125,10 @@ impl Definition for Sequential<'_> {
             .iter()
             .find(|read| read.is_out_of_order() || (!read.is_empty() && !self.is_written(read)));
         match wrong {
-            Some(read) => Err(format!("the read invoked at event {} returned out-of-order or unwritten rows", read.operation.start)),
+            Some(read) => Err(format!(
+                "the read invoked at event {} returned out-of-order or unwritten rows",
+                read.operation.start
+            )),
             None => Ok(self
                 .reads
                 .iter()

@@ -40,10 +40,7 @@ impl<'s> Sets<'s> {
                     elements,
                 });
             } else if operation.function != add {
-                return Err(format!(
-                    "event {} is not a set operation",
-                    operation.start
-                ));
+                return Err(format!("event {} is not a set operation", operation.start));
             } else if !operation.is_failed() {
                 match operation.put() {
                     Some(element) => sets.adds.entry(element).or_default().push(operation),
@@ -115,10 +112,14 @@ impl Definition for SetFull<'_> {
         for (number, read) in reads.iter().enumerate() {
             let start = read.operation.start;
             if self.0.has_unexpected(read) {
-                return Err(format!("the read invoked at event {start} contains an element that was never added"));
+                return Err(format!(
+                    "the read invoked at event {start} contains an element that was never added"
+                ));
             }
             if read.elements.values().any(|&times| times > 1) {
-                return Err(format!("the read invoked at event {start} contains a duplicate element"));
+                return Err(format!(
+                    "the read invoked at event {start} contains a duplicate element"
+                ));
             }
             for element in read.elements.keys() {
                 seen.entry(*element).or_default().push(number);
@@ -219,7 +220,10 @@ impl Definition for EventualSet<'_> {
                 return Err("an added element is missing from all last reads".to_owned());
             }
             if without.any(|read| added < read.operation.start) {
-                return Err("a last read is missing an element that was added before the read started".to_owned());
+                return Err(
+                    "a last read is missing an element that was added before the read started"
+                        .to_owned(),
+                );
             }
         }
         Ok(last.iter().any(|read| !read.elements.is_empty()))
@@ -273,7 +277,7 @@ pub struct Comments<'s>(pub Sets<'s>);
 
 impl Definition for Comments<'_> {
     fn holds(&self) -> Result<bool, String> {
-        let mut says_something = false;
+        let mut is_informative = false;
         let mut by_time = Vec::from_iter(
             self.0
                 .adds
@@ -292,13 +296,16 @@ impl Definition for Comments<'_> {
             });
             let begun = begun.max().unwrap_or(0);
             for (_, row) in by_time.iter().take_while(|(added, _)| *added < begun) {
-                says_something = true;
+                is_informative = true;
                 if !read.elements.contains_key(*row) {
-                    return Err("a read contains a row but is missing one that was written earlier".to_owned());
+                    return Err(
+                        "a read contains a row but is missing one that was written earlier"
+                            .to_owned(),
+                    );
                 }
             }
         }
-        Ok(says_something)
+        Ok(is_informative)
     }
 
     fn shows(

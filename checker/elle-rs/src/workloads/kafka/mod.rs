@@ -61,10 +61,10 @@ pub(super) fn judge(object: &Object<'_>, _: &Options) -> Result<ObjectVerdict, W
     logs.origins();
     logs.places();
     logs.send_order();
-    let unread = logs.go_through();
+    let unread = logs.check_consumers();
     let mut verdict = logs.verdict;
     if unread > 0 {
-        let advice = if records.lacks_records {
+        let advice = if records.missing_records {
             "some polls have no records; Maelstrom omits them from history.edn, so check its history.txt instead"
         } else {
             "finish the test by polling each log from beginning to end"
@@ -250,7 +250,7 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
 
     /// Checks the progress of all consumers. Returns the number of acknowledged messages that no consumer received
     /// but that are not provably lost.
-    fn go_through(&mut self) -> usize {
+    fn check_consumers(&mut self) -> usize {
         let moves = moves(self.object, self.records);
         let answered = |by: &usize| self.operation(*by).is_ok();
         let all_answered = self.records.pollers.iter().all(answered);

@@ -34,7 +34,7 @@ pub(super) struct Records<'a> {
     /// The positions of all operations that poll, including failed ones.
     pub pollers: Vec<usize>,
     /// Whether an acknowledged poll has no records, not even an empty map.
-    pub lacks_records: bool,
+    pub missing_records: bool,
     batches: usize,
 }
 
@@ -116,7 +116,7 @@ impl<'a> Records<'a> {
                 "poll" => {
                     polls = true;
                     let records = answer.and_then(|answer| answer.parts()?.nth(1));
-                    self.lacks_records |= operation.is_ok() && records.is_none();
+                    self.missing_records |= operation.is_ok() && records.is_none();
                     self.add_polled(by, records.unwrap_or(Value::NIL), symbols, numbers)?;
                 }
                 "send" => {

@@ -50,7 +50,7 @@ pub enum Call {
         data_only: bool,
     },
     SyncFolder(Name),
-    MakeFolder(Name),
+    MakeDir(Name),
     MakePipe(Name),
     Link(Name, Name),
     SymbolicLink(Name, Name),
@@ -60,7 +60,7 @@ pub enum Call {
         flags: u32,
     },
     Remove(Name),
-    RemoveFolder(Name),
+    RemoveDir(Name),
     Look(Name),
 }
 
@@ -74,7 +74,7 @@ impl Call {
         let files = ["a", "b", "d/a"].into_iter().enumerate();
         let flags = libc::O_CREAT;
         let open = files.map(|(slot, name)| Self::Open { slot, name, flags });
-        [Self::MakeFolder("d")].into_iter().chain(open).collect()
+        [Self::MakeDir("d")].into_iter().chain(open).collect()
     }
 
     pub fn draw(random: &mut impl Rng) -> Self {
@@ -122,7 +122,7 @@ impl Call {
                 data_only: random.random_bool(0.6),
             },
             20 | 21 => Call::SyncFolder(one_of(random, &[".", "d", "d/e"])),
-            22 | 23 => Call::MakeFolder(one_of(random, &["d", "d/e", name])),
+            22 | 23 => Call::MakeDir(one_of(random, &["d", "d/e", name])),
             24 => Call::MakePipe(name),
             25 | 26 => Call::Link(name, other),
             27 => Call::SymbolicLink(name, other),
@@ -141,7 +141,7 @@ impl Call {
                 }
             }
             31 | 32 => Call::Remove(name),
-            33 => Call::RemoveFolder(name),
+            33 => Call::RemoveDir(name),
             _ => Call::Look(name),
         }
     }
@@ -234,7 +234,7 @@ impl Program {
                 let options = options.read(true).custom_flags(libc::O_DIRECTORY);
                 options.open(path(name))?.sync_all().map(done)
             }
-            Call::MakeFolder(name) => fs::create_dir(path(name)).map(done),
+            Call::MakeDir(name) => fs::create_dir(path(name)).map(done),
             Call::MakePipe(name) => {
                 let path = CString::new(path(name).as_os_str().as_bytes())?;
                 // SAFETY: the path is NUL-terminated.
@@ -258,7 +258,7 @@ impl Program {
                 )?))
             }
             Call::Remove(name) => fs::remove_file(path(name)).map(done),
-            Call::RemoveFolder(name) => fs::remove_dir(path(name)).map(done),
+            Call::RemoveDir(name) => fs::remove_dir(path(name)).map(done),
             Call::Look(name) => Ok(format!("{:?}", look(&path(name))?)),
         }
     }

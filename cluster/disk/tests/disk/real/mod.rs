@@ -42,7 +42,9 @@ const REGRESSIONS: [u64; 8] = [
 /// Yields seeds until the time is up. `KEYQUAKE_SEED` sets the first generated seed.
 fn seeds() -> impl Iterator<Item = u64> {
     let first = std::env::var("KEYQUAKE_SEED").ok();
-    let first = first.map_or(0, |seed| seed.parse().expect("KEYQUAKE_SEED must be a number"));
+    let first = first.map_or(0, |seed| {
+        seed.parse().expect("KEYQUAKE_SEED must be a number")
+    });
     let begun = Instant::now();
     // Cap the range so that a faster host does not test different seeds.
     let last = first + if is_slow() { 3000 } else { 60 };
@@ -135,7 +137,7 @@ impl Pair {
                     self.unsynced.folders.insert(folder(name));
                 }
             }
-            Call::MakeFolder(name) => {
+            Call::MakeDir(name) => {
                 self.unsynced.folders.extend([folder(name), name.into()]);
             }
             Call::Rename { from, to, .. } => {
@@ -148,7 +150,7 @@ impl Pair {
             | Call::Link(_, name)
             | Call::SymbolicLink(_, name)
             | Call::Remove(name)
-            | Call::RemoveFolder(name) => {
+            | Call::RemoveDir(name) => {
                 self.unsynced.folders.insert(folder(name));
             }
             Call::Close(_) | Call::Read { .. } | Call::Look(_) => {}
@@ -209,7 +211,9 @@ impl Pair {
             );
         }
         if let Err(reasons) = self.bench.disk.may_leave(file_system, left).unwrap() {
-            panic!("{file_system} left a state that the model does not allow: {seen:#?}\n{reasons}{log}");
+            panic!(
+                "{file_system} left a state that the model does not allow: {seen:#?}\n{reasons}{log}"
+            );
         }
     }
 

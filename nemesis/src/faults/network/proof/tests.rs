@@ -6,16 +6,16 @@ const MS: Duration = Duration::from_millis(1);
 
 /// Evaluates the measurements `hit` of an impaired link, alongside a healthy link that delivers ten datagrams without
 /// delay.
-fn doubt(impairment: Impairment, hit: LinkFigures) -> Option<Doubt> {
+fn doubt(impairment: Impairment, hit: LinkFigures) -> Option<Unconfirmed> {
     let proof = Proof {
         links: &[(0, 1)],
         impairment: &impairment,
         clients: 3,
     };
-    proof.doubt(&[((0, 1), hit), ((1, 0), all_at_once())], SILENT_FOR)
+    proof.doubt(&[((0, 1), hit), ((1, 0), healthy_link())], SILENT_FOR)
 }
 
-fn all_at_once() -> LinkFigures {
+fn healthy_link() -> LinkFigures {
     LinkFigures {
         sent: 10,
         arrived: 10,
@@ -31,14 +31,14 @@ fn after(ms: u32) -> LinkFigures {
         fastest: MS * ms,
         median: MS * ms,
         slowest: MS * ms,
-        ..all_at_once()
+        ..healthy_link()
     }
 }
 
 #[track_caller]
 fn refutes(impairment: Impairment, hit: LinkFigures, what: &str) {
     let doubt = doubt(impairment, hit);
-    let Some(Doubt::Refuted(reason)) = doubt else {
+    let Some(Unconfirmed::Refuted(reason)) = doubt else {
         panic!("{doubt:?}");
     };
     assert_eq!(reason, what);
@@ -52,7 +52,11 @@ fn healthy_link_refutes_impairment() {
         jitter: MS * 10,
         ..none.clone()
     };
-    refutes(late.clone(), after(39), "n1→n2 should have a higher latency");
+    refutes(
+        late.clone(),
+        after(39),
+        "n1→n2 should have a higher latency",
+    );
     assert_eq!(doubt(late, after(40)), None);
     let held = Impairment {
         hold: true,
@@ -78,12 +82,15 @@ fn refuting_random_loss_needs_many_datagrams() {
         loss: 0.1,
         ..Impairment::default()
     };
-    let not_yet = doubt(loss.clone(), all_at_once());
-    assert!(matches!(not_yet, Some(Doubt::NotYet(_))), "{not_yet:?}");
+    let not_yet = doubt(loss.clone(), healthy_link());
+    assert!(
+        matches!(not_yet, Some(Unconfirmed::NotYet(_))),
+        "{not_yet:?}"
+    );
     let many = LinkFigures {
         sent: 141,
         arrived: 141,
-        ..all_at_once()
+        ..healthy_link()
     };
     refutes(loss.clone(), many, "some datagrams should be lost");
     let on_their_way = LinkFigures {
@@ -91,11 +98,14 @@ fn refuting_random_loss_needs_many_datagrams() {
         ..many
     };
     let not_yet = doubt(loss.clone(), on_their_way);
-    assert!(matches!(not_yet, Some(Doubt::NotYet(_))), "{not_yet:?}");
+    assert!(
+        matches!(not_yet, Some(Unconfirmed::NotYet(_))),
+        "{not_yet:?}"
+    );
     let one = LinkFigures {
         arrived: 9,
         lost: 1,
-        ..all_at_once()
+        ..healthy_link()
     };
     assert_eq!(doubt(loss, one), None);
 }
@@ -109,7 +119,7 @@ fn overtaken_datagram_may_still_arrive() {
     let many = LinkFigures {
         sent: 60,
         arrived: 60,
-        ..all_at_once()
+        ..healthy_link()
     };
     refutes(reorder.clone(), many, "some datagrams should be reordered");
     let some_missing = LinkFigures {
@@ -118,7 +128,10 @@ fn overtaken_datagram_may_still_arrive() {
         ..many
     };
     let not_yet = doubt(reorder, some_missing);
-    assert!(matches!(not_yet, Some(Doubt::NotYet(_))), "{not_yet:?}");
+    assert!(
+        matches!(not_yet, Some(Unconfirmed::NotYet(_))),
+        "{not_yet:?}"
+    );
 }
 
 #[test]
@@ -130,16 +143,16 @@ fn a_flapping_link_shows_both_phases() {
         ..Impairment::default()
     };
     let is_doubted = |impairment, figures| match doubt(impairment, figures) {
-        Some(Doubt::NotYet(_)) => true,
+        Some(Unconfirmed::NotYet(_)) => true,
         None => false,
         refuted => panic!("{refuted:?}"),
     };
     let lost = LinkFigures {
         arrived: 5,
         lost: 5,
-        ..all_at_once()
+        ..healthy_link()
     };
-    assert!(is_doubted(flapping(1.0, Duration::ZERO), all_at_once()));
+    assert!(is_doubted(flapping(1.0, Duration::ZERO), healthy_link()));
     assert!(is_doubted(
         flapping(1.0, Duration::ZERO),
         LinkFigures::default()
@@ -147,9 +160,9 @@ fn a_flapping_link_shows_both_phases() {
     assert!(!is_doubted(flapping(1.0, Duration::ZERO), lost));
     let sometimes_late = LinkFigures {
         slowest: MS * 50,
-        ..all_at_once()
+        ..healthy_link()
     };
-    assert!(is_doubted(flapping(0.0, MS * 50), all_at_once()));
+    assert!(is_doubted(flapping(0.0, MS * 50), healthy_link()));
     assert!(is_doubted(flapping(0.0, MS * 50), after(50)));
     assert!(!is_doubted(flapping(0.0, MS * 50), sometimes_late));
 }
@@ -165,5 +178,5 @@ fn detects_blocked_link_outside_the_target() {
     let none = LinkFigures::default();
     let doubt = proof.doubt(&[((0, 1), none), ((2, 0), none)], SILENT_FOR);
     let text = "clients→n1 should deliver every packet".to_owned();
-    assert_eq!(doubt, Some(Doubt::NotYet(text)));
+    assert_eq!(doubt, Some(Unconfirmed::NotYet(text)));
 }

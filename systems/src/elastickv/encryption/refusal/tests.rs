@@ -64,7 +64,11 @@ const SAMPLE_RESPONSES: &[(Code, &str, Class)] = &[
 
 #[test]
 fn each_sample_matches_its_own_row_first() {
-    assert_eq!(SAMPLE_RESPONSES.len(), ROWS.len(), "expected one response per row, in order");
+    assert_eq!(
+        SAMPLE_RESPONSES.len(),
+        ROWS.len(),
+        "expected one response per row, in order"
+    );
     for (at, (code, text, class)) in SAMPLE_RESPONSES.iter().enumerate() {
         let fits = |row: &super::RefusalRow| row.codes.contains(code) && text.contains(row.text);
         assert_eq!(ROWS.iter().position(fits), Some(at), "{text}");

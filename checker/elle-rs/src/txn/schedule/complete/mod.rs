@@ -45,7 +45,7 @@ pub(crate) enum Answer {
 }
 
 /// The step budget for testing whether more transactions can be removed from a counterexample.
-const STEPS_TO_LEAVE_OUT: u64 = 200_000;
+const SHRINK_STEPS: u64 = 200_000;
 /// The maximum number of transactions that a finding describes.
 const SHOWN: usize = 8;
 
@@ -217,7 +217,7 @@ impl LevelCheck<'_> {
             for &kind in &kinds {
                 let apart = kind == CycleKind::GNonadjacent;
                 let rules = Rules { apart, order };
-                let mut steps = STEPS_TO_LEAVE_OUT;
+                let mut steps = SHRINK_STEPS;
                 if matches!(search(&question, rules, &mut steps), Found::Nothing) {
                     return (named(kind, more), rules);
                 }
@@ -248,7 +248,7 @@ fn fewest(part: &Part<'_>, rules: Rules) -> (Vec<usize>, bool) {
         while from < few.len() {
             let to = few.len().min(from + count);
             let without = [&few[..from], &few[to..]].concat();
-            let mut steps = STEPS_TO_LEAVE_OUT;
+            let mut steps = SHRINK_STEPS;
             match search(&part.question(&without), rules, &mut steps) {
                 Found::Nothing => few = without,
                 Found::Order(_) => from = to,

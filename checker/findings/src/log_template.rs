@@ -4,11 +4,11 @@
 const WORDS: usize = 10;
 
 /// Returns the first words of a text, without numbers, IDs, times, addresses and paths.
-pub fn lasting_words(text: &str) -> String {
+pub fn log_template(text: &str) -> String {
     constant_words(text, WORDS)
 }
 
-/// Like [`lasting_words`], but keeps up to `limit` words.
+/// Like [`log_template`], but keeps up to `limit` words.
 pub(crate) fn constant_words(text: &str, limit: usize) -> String {
     let is_lasting = |word: &&str| {
         let letters = word.chars().filter(|letter| letter.is_alphabetic()).count();
