@@ -92,9 +92,10 @@ impl RunProgress {
             let (ok, fail, info) = (live.ok, live.fail, live.info);
             format!("{name} ok {ok} fail {fail} info {info}")
         });
-        let counters = match on_terminal {
-            true => format!("ok {ok} fail {fail} info {info}"),
-            false => counters.collect::<Vec<_>>().join(" · "),
+        let counters = if on_terminal {
+            format!("ok {ok} fail {fail} info {info}")
+        } else {
+            counters.collect::<Vec<_>>().join(" · ")
         };
         format!(
             "{elapsed:>4.0}s/{total}s  {rate:>5.0} op/s  {}  leader {}  fault {}",

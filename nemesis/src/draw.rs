@@ -55,13 +55,12 @@ pub fn draw(
     let end = last_heal(duration);
     let mut at = dice.between(FIRST_AT);
     let lower = seed & u64::from(u32::MAX);
-    let mut round = match lower == seed {
-        true => Vec::new(),
+    let mut round = if lower == seed {
+        Vec::new()
+    } else {
         // A schedule that is twice as long has at least as many faults as this one can need.
-        false => {
-            let same = draw(lower, 2 * duration, nodes, enabled).into_iter();
-            same.rev().map(|planned| planned.kind).collect()
-        }
+        let same = draw(lower, 2 * duration, nodes, enabled).into_iter();
+        same.rev().map(|planned| planned.kind).collect()
     };
     while at.saturating_add(HOLD.0) <= end {
         if round.is_empty() {

@@ -56,9 +56,10 @@ pub async fn services(
             }
             let serves = ended.is_none() && protocols.values().all(Option::is_none);
             let service = MemberService {
-                said: match serves {
-                    true => None,
-                    false => last_words(running, member).await,
+                said: if serves {
+                    None
+                } else {
+                    last_words(running, member).await
                 },
                 ended,
                 protocols,

@@ -78,9 +78,10 @@ impl Command {
 impl Cli {
     /// Fails if the command uses the repository's defaults and they are invalid.
     pub fn check_defaults(&self) -> anyhow::Result<()> {
-        match self.command.ignores_defaults() {
-            true => Ok(()),
-            false => defaults::check(),
+        if self.command.ignores_defaults() {
+            Ok(())
+        } else {
+            defaults::check()
         }
     }
 
@@ -114,10 +115,11 @@ impl Cli {
 /// Returns the complete clap definition of the command line.
 pub fn command() -> clap::Command {
     let command = with_grouped_help(with_exit_codes(Cli::command()));
-    match io::stdout().is_terminal() {
-        true => command,
+    if io::stdout().is_terminal() {
+        command
+    } else {
         // Scripts parse the help too, so keep each option on one line.
-        false => command.term_width(0),
+        command.term_width(0)
     }
 }
 

@@ -54,9 +54,10 @@ pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
     }
     if builds[last].tally.shown == 0 {
         let (name, tally) = (&builds[last].name, builds[last].tally);
-        let (end, give) = match args.fixed {
-            true => ("oldest build", "start the list"),
-            false => ("last build", "end the list"),
+        let (end, give) = if args.fixed {
+            ("oldest build", "start the list")
+        } else {
+            ("last build", "end the list")
         };
         let error = anyhow!(
             "{id} reproduced in {tally} of {name}, the {end}; {give} with a build that reproduces it, or try:\n  {}",
@@ -125,9 +126,10 @@ fn builds(args: &BisectArgs) -> anyhow::Result<Vec<Build>> {
     let ProgramArgs { binary, image } = &args.repeat.programs;
     let mut builds = Vec::new();
     if let (Some(good), Some(bad)) = (&args.good, &args.bad) {
-        let all = match args.fixed {
-            true => [vec![bad.clone()], revisions::revisions(bad, good)?].concat(),
-            false => revisions::revisions(good, bad)?,
+        let all = if args.fixed {
+            [vec![bad.clone()], revisions::revisions(bad, good)?].concat()
+        } else {
+            revisions::revisions(good, bad)?
         };
         let build = |revision: &String| build(revision, Programs::default(), false, true);
         builds.extend(all.iter().map(build));
@@ -140,9 +142,10 @@ fn builds(args: &BisectArgs) -> anyhow::Result<Vec<Build>> {
             let (release, what) = split_release(word);
             // All nodes run this binary, regardless of their release in the plan.
             let given = vec![what.to_owned()];
-            let (binary, image) = match is_binary {
-                true => (given, Vec::new()),
-                false => (Vec::new(), given),
+            let (binary, image) = if is_binary {
+                (given, Vec::new())
+            } else {
+                (Vec::new(), given)
             };
             let programs = ProgramArgs { binary, image }.read()?;
             let name = release.unwrap_or(what);

@@ -230,13 +230,14 @@ fn run_trials(
 
 fn print_summary(results: &Path, summary: &CampaignSummary, is_json: bool) -> anyhow::Result<()> {
     let page = page::write(results, summary)?;
-    match is_json {
-        true => println!("{}", serde_json::to_string_pretty(summary)?),
-        false => print_markdown(&format!(
+    if is_json {
+        println!("{}", serde_json::to_string_pretty(summary)?)
+    } else {
+        print_markdown(&format!(
             "{}\nsummary  {}",
             page::markdown(summary),
             page.display()
-        )),
+        ))
     }
     Ok(())
 }

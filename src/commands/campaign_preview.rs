@@ -63,9 +63,10 @@ pub fn dry_run(
         disk: DiskUse::of(file, &args.results.root)?,
         missing,
     };
-    match args.json {
-        true => println!("{}", serde_json::to_string_pretty(&dry_run)?),
-        false => print!("{dry_run}"),
+    if args.json {
+        println!("{}", serde_json::to_string_pretty(&dry_run)?)
+    } else {
+        print!("{dry_run}")
     }
     Ok(Done::Fine)
 }

@@ -58,9 +58,10 @@ pub fn crash_points(args: &CrashPointsArgs) -> Result<Done, Failure> {
     let points = sweep(&operation, &steps, width, &setup, results)?;
     drop(setup);
     let all = steps.len() * operation.crashes.len();
-    match args.json {
-        true => println!("{}", serde_json::to_string_pretty(&points)?),
-        false => print_markdown(page::table(&points, all).trim_end()),
+    if args.json {
+        println!("{}", serde_json::to_string_pretty(&points)?)
+    } else {
+        print_markdown(page::table(&points, all).trim_end())
     }
     Ok(Done::Judged(page::verdict(&points, all)))
 }

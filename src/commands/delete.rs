@@ -47,13 +47,15 @@ pub fn delete(args: &DeleteArgs) -> Result<Done, Failure> {
         let named = named(results, &args.runs).map_err(input)?;
         runs.retain(|run| named.contains(&run.id));
     }
-    let live = match args.dry_run {
-        true => Vec::new(),
-        false => live_runs(results)?,
+    let live = if args.dry_run {
+        Vec::new()
+    } else {
+        live_runs(results)?
     };
-    let repeated = match args.with_findings {
-        true => BTreeMap::new(),
-        false => repeated(results)?,
+    let repeated = if args.with_findings {
+        BTreeMap::new()
+    } else {
+        repeated(results)?
     };
     let mut done = Deletion {
         dry_run: args.dry_run,

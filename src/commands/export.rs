@@ -60,9 +60,10 @@ fn export_all(
     let mut reader = Reader::open(history, format).map_err(input)?;
     let mut out = BufWriter::new(File::create(to).with_context(failed)?);
     while let Some(entry) = reader.next_entry().map_err(input)? {
-        let written = match as_json {
-            true => write_json(&mut out, &entry),
-            false => write_edn(&mut out, &entry),
+        let written = if as_json {
+            write_json(&mut out, &entry)
+        } else {
+            write_edn(&mut out, &entry)
         };
         written.with_context(failed)?;
     }

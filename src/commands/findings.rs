@@ -214,9 +214,10 @@ fn pin(args: FindingsPinArgs) -> Result<Done, Failure> {
     let run = Runs::at(&args.results.root).find(&finding.shortest);
     let run = run.map_err(input)?;
     let mut plan = Plan::parse(&run.read_plan()?)?;
-    let on = match args.on.is_empty() {
-        true => vec![plan.cluster.release.clone()],
-        false => args.on,
+    let on = if args.on.is_empty() {
+        vec![plan.cluster.release.clone()]
+    } else {
+        args.on
     };
     let sighting = &finding.sighting;
     let what = format!("{} {}", sighting.invariant, sighting.anomaly);

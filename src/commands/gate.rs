@@ -177,10 +177,11 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
     // The results of finished trials are uploaded even after an error.
     ran?;
     setup.work_dir.end();
-    let untried = match shard.is_whole() {
-        true => queue.untried,
+    let untried = if shard.is_whole() {
+        queue.untried
+    } else {
         // Other shards may have covered the values that this one did not.
-        false => Untried::default(),
+        Untried::default()
     };
     let command = command(&args, path);
     let advice = if builds.as_ref().is_some_and(ComparedBuilds::can_continue) {
@@ -283,16 +284,15 @@ fn open_share(
 /// Writes the report to the results directory and prints it.
 pub fn print_report(results: &Path, report: &GateReport, is_json: bool) -> anyhow::Result<()> {
     let page = page::write(results, report)?;
-    match is_json {
-        true => {
-            println!("{}", serde_json::to_string_pretty(report)?);
-            eprintln!("report   {}", page.display());
-        }
-        false => print_markdown(&format!(
+    if is_json {
+        println!("{}", serde_json::to_string_pretty(report)?);
+        eprintln!("report   {}", page.display());
+    } else {
+        print_markdown(&format!(
             "{}\nreport   {}",
             page::markdown(report),
             page.display()
-        )),
+        ))
     }
     Ok(())
 }

@@ -56,9 +56,10 @@ fn of_run(run: &RunDir, model: &str) -> Result<Vec<PathBuf>, Failure> {
         folder.join(object_history(position))
     });
     let files: Vec<PathBuf> = files.collect();
-    Ok(match files.is_empty() {
-        true => vec![run.history()],
-        false => files,
+    Ok(if files.is_empty() {
+        vec![run.history()]
+    } else {
+        files
     })
 }
 

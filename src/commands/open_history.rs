@@ -10,9 +10,10 @@ use crate::exit::{Failure, input};
 /// Opens a history, applying `--compare-as-text`.
 pub fn open(path: &Path, format: Option<Format>, args: &HistoryArgs) -> Result<Reader, Failure> {
     let reader = Reader::open(path, format).map_err(input)?;
-    Ok(match args.compare_as_text {
-        true => reader.compare_as_text(),
-        false => reader,
+    Ok(if args.compare_as_text {
+        reader.compare_as_text()
+    } else {
+        reader
     })
 }
 

@@ -25,9 +25,10 @@ const LINKS_MAX: usize = 40;
 impl Destination {
     fn of(path: &Path) -> Destination {
         if let Ok(found) = std::fs::metadata(path) {
-            return match found.is_file() {
-                true => Destination::File(found.dev(), found.ino()),
-                false => Destination::Stream,
+            return if found.is_file() {
+                Destination::File(found.dev(), found.ino())
+            } else {
+                Destination::Stream
             };
         }
         // Writing to a dangling link creates its target.

@@ -27,9 +27,10 @@ pub fn open_session(args: &RepeatArgs, trials: u32, time: Duration) -> Result<Se
 /// Selects the binaries from the options, or else those of the run, or the repository's defaults for a saved plan.
 pub fn use_programs(session: &mut Session, args: &RepeatArgs) -> Result<(), Failure> {
     let cluster = &session.subject.plan.cluster;
-    let of_run = match args.programs.is_empty() {
-        true => session.subject.programs().map_err(input)?,
-        false => None,
+    let of_run = if args.programs.is_empty() {
+        session.subject.programs().map_err(input)?
+    } else {
+        None
     };
     let given = || args.programs.for_store(cluster.system, cluster.runtime);
     session.trials.options.programs = of_run.map_or_else(given, Ok).map_err(input)?;

@@ -38,9 +38,12 @@ pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
     }
     expected(&plan).map_err(input)?;
     let known = plan.must.as_ref().and_then(|must| must.frequency);
-    let usual = || match args.until_found {
-        true => MOST,
-        false => known.map_or(USUAL, enough),
+    let usual = || {
+        if args.until_found {
+            MOST
+        } else {
+            known.map_or(USUAL, enough)
+        }
     };
     let times = args.times.unwrap_or_else(usual);
     let job = shared_job(&args.share, session.subject.file_name(), None)?;

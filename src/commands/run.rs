@@ -33,9 +33,10 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
     let runtime = runtime.unwrap_or_default();
     let system = cluster.map_or(args.shape.system, |cluster| cluster.system);
     let is_repeated = given.as_ref().is_some_and(|given| given.run.is_some());
-    let programs = match is_repeated {
-        true => args.programs.read(),
-        false => args.programs.for_store(system, runtime),
+    let programs = if is_repeated {
+        args.programs.read()
+    } else {
+        args.programs.for_store(system, runtime)
     };
     let programs = programs.map_err(input)?;
     let mode = cluster.map_or(args.shape.network.into(), |cluster| cluster.network);

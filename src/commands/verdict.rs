@@ -132,25 +132,28 @@ fn print_as(run: &JudgedRun, form: Form) {
 /// Returns the ID of a run, or its path if it is not in the default results directory.
 fn name_of(run: &RunDir) -> String {
     let usual = results_root().join(run.id());
-    match usual.canonicalize().ok() == run.path().canonicalize().ok() {
-        true => run.id().to_owned(),
-        false => shell_quote(run.path().as_os_str()),
+    if usual.canonicalize().ok() == run.path().canonicalize().ok() {
+        run.id().to_owned()
+    } else {
+        shell_quote(run.path().as_os_str())
     }
 }
 
 pub fn done(run: &JudgedRun) -> Done {
-    match run.is_stored {
-        true => Done::Stored(run.judgement.verdict),
-        false => Done::Judged(run.judgement.verdict),
+    if run.is_stored {
+        Done::Stored(run.judgement.verdict)
+    } else {
+        Done::Judged(run.judgement.verdict)
     }
 }
 
 fn headline(screen: &mut Screen, summary: &Summary, with_details: bool) {
     let verdict = summary.verdict.as_str().to_uppercase();
     let verdict = TonedText::new(verdict, Tone::Verdict(summary.verdict));
-    let outcomes = match with_details {
-        true => format!(" ({})", summary.outcomes),
-        false => String::new(),
+    let outcomes = if with_details {
+        format!(" ({})", summary.outcomes)
+    } else {
+        String::new()
     };
     let text = format!("{}{outcomes}, {}", summary.operations, summary.about);
     screen.hanging(0, &[verdict], text);

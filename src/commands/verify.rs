@@ -30,9 +30,10 @@ pub fn command(args: VerifyArgs) -> Result<Done, Failure> {
         return run(&args);
     };
     let checked = check(&args.subject, history, format)?;
-    match args.json {
-        true => println!("{}", serde_json::to_string_pretty(&checked.json())?),
-        false => println!("{}", checked.describe()),
+    if args.json {
+        println!("{}", serde_json::to_string_pretty(&checked.json())?)
+    } else {
+        println!("{}", checked.describe())
     }
     Ok(done(&[checked.holds]))
 }

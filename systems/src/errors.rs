@@ -38,16 +38,18 @@ impl Effect {
     }
 
     pub fn of_object(action: &ObjectAction) -> Effect {
-        match action.changes() {
-            true => Effect::Possible,
-            false => Effect::None,
+        if action.changes() {
+            Effect::Possible
+        } else {
+            Effect::None
         }
     }
 
     pub fn of_steps(steps: &[Step]) -> Effect {
-        match steps.iter().any(|step| matches!(step, Step::Append { .. })) {
-            true => Effect::Possible,
-            false => Effect::None,
+        if steps.iter().any(|step| matches!(step, Step::Append { .. })) {
+            Effect::Possible
+        } else {
+            Effect::None
         }
     }
 }

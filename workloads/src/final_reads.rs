@@ -66,9 +66,10 @@ pub async fn final_reads(
         let state = queue.lock();
         total.reads += state.reads;
         for (key, read) in queue.keys.clone().zip(&state.read) {
-            match read {
-                true => total.keys_read += 1,
-                false => total.keys_unread.push((position, key)),
+            if read {
+                total.keys_read += 1
+            } else {
+                total.keys_unread.push((position, key))
             }
         }
     }

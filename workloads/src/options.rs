@@ -71,12 +71,13 @@ pub enum OptionsError {
 
 /// Suggests a fix for a workload that the store does not support over this protocol.
 fn remedy(workload: &Workload, protocol: Protocol) -> String {
-    match protocol == workload.protocol {
-        true => "choose another workload for this store".to_owned(),
-        false => format!(
+    if protocol == workload.protocol {
+        "choose another workload for this store".to_owned()
+    } else {
+        format!(
             "choose another protocol (the default is {})",
             workload.protocol
-        ),
+        )
     }
 }
 

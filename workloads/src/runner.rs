@@ -316,9 +316,10 @@ impl Driver {
             self.client_bugs += 1;
             self.first_client_bug.get_or_insert(bug);
         }
-        match is_replaced {
-            true => self.listeners.ended(),
-            false => self.idle.push_back(client),
+        if is_replaced {
+            self.listeners.ended()
+        } else {
+            self.idle.push_back(client)
         }
         Ok(())
     }

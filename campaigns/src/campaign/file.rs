@@ -246,9 +246,12 @@ impl CampaignFile {
             plan.file = folder.join(&plan.file);
         }
         self.known = self.known.map(|known| folder.join(known));
-        self.share = self.share.map(|share| match share.contains("://") {
-            true => share,
-            false => folder.join(share).display().to_string(),
+        self.share = self.share.map(|share| {
+            if share.contains("://") {
+                share
+            } else {
+                folder.join(share).display().to_string()
+            }
         });
         self.gate.baseline = self.gate.baseline.map(|baseline| folder.join(baseline));
         self

@@ -98,9 +98,10 @@ fn shard_row(shard: &ListedShard) -> Vec<String> {
 
 fn trial_row(trial: &ListedTrial) -> Vec<LinkedText> {
     let verdict = trial.verdict.map_or("failed to run", Verdict::as_str);
-    let but = match trial.counts {
-        true => "",
-        false => ", not counted because the host was busy",
+    let but = if trial.counts {
+        ""
+    } else {
+        ", not counted because the host was busy"
     };
     vec![
         match trial.verdict {
@@ -235,9 +236,10 @@ pub fn markdown(summary: &CampaignSummary) -> String {
 fn html(summary: &CampaignSummary, results: &Path) -> String {
     let [verdict, counts] = headline(summary);
     let heading = format!("keyquake {}", name(summary));
-    let ended = match summary.under_way {
-        true => "Still running at",
-        false => "Finished at",
+    let ended = if summary.under_way {
+        "Still running at"
+    } else {
+        "Finished at"
     };
     let lines = html! {
         p { (reason(summary)) }

@@ -17,8 +17,9 @@ pub fn how(trial: &TrialRecord) -> String {
             format!("shows {}", ids.join(", "))
         }
     };
-    match trial.note.counts || trial.verdict.is_none() {
-        true => verdict,
-        false => format!("{verdict} (not counted because the host was busy)"),
+    if trial.note.counts || trial.verdict.is_none() {
+        verdict
+    } else {
+        format!("{verdict} (not counted because the host was busy)")
     }
 }

@@ -80,9 +80,10 @@ impl<'a> OpenShare<'a> {
         let own = self.found.sessions.iter().filter(is_own);
         let used = own.fold(Duration::ZERO, |used, session| {
             let worked = session.seen.duration_since(session.began);
-            match session.is_done {
-                true => Duration::ZERO,
-                false => used + Duration::try_from(worked).unwrap_or_default(),
+            if session.is_done {
+                Duration::ZERO
+            } else {
+                used + Duration::try_from(worked).unwrap_or_default()
             }
         });
         time.saturating_sub(used)

@@ -12,9 +12,10 @@ pub fn table(points: &[CrashPoint], all: usize) -> String {
         "| step | crash | after | next start | verdict |\n|---|---|---|---|---|\n".to_owned();
     for point in points {
         let verdict = point.verdict.map_or("none", Verdict::as_str);
-        let broken = match point.broken.is_empty() {
-            true => String::new(),
-            false => format!(": {}", point.broken.join(", ")),
+        let broken = if point.broken.is_empty() {
+            String::new()
+        } else {
+            format!(": {}", point.broken.join(", "))
         };
         let missed = if point.hit { "" } else { "step missed, " };
         let (at, then) = (point.at.replace('|', "/"), point.then.replace('|', "/"));

@@ -58,9 +58,10 @@ fn without_numbers(path: &str) -> String {
     let mut pattern = String::new();
     for word in path.split_inclusive(|letter: char| !letter.is_ascii_alphanumeric()) {
         let name = word.trim_end_matches(|letter: char| !letter.is_ascii_alphanumeric());
-        let letters = match is_random(name) {
-            true => format!("*{}", &word[name.len()..]),
-            false => word.to_owned(),
+        let letters = if is_random(name) {
+            format!("*{}", &word[name.len()..])
+        } else {
+            word.to_owned()
         };
         for letter in letters.chars() {
             match letter.is_ascii_digit() || letter == '*' {

@@ -131,9 +131,10 @@ pub fn removal_order<'a>(
 /// Reads all trials in a results directory. This also works while a campaign has the ledger open.
 pub fn read(results: &Path) -> anyhow::Result<Vec<TrialRecord>> {
     let ledger = ledger_below(results, FOLDER);
-    let stored = match ledger.exists() {
-        true => Ledger::look(&ledger),
-        false => Ok(BTreeMap::new()),
+    let stored = if ledger.exists() {
+        Ledger::look(&ledger)
+    } else {
+        Ok(BTreeMap::new())
     };
     let mut trials = stored.unwrap_or_else(|error| {
         let why = with_causes(&error);

@@ -86,9 +86,10 @@ fn whole_report(sessions: &[GateSession], known: &KnownFindings) -> GateReport {
         ..GateRules::default()
     };
     let are_all_there = unfinished.is_empty();
-    let untried = match are_all_there && outline.random > 0 {
-        true => Untried::of_all((last.iter()).map(|one| (&outline.words, &one.work.untried))),
-        false => Untried::default(),
+    let untried = if are_all_there && outline.random > 0 {
+        Untried::of_all((last.iter()).map(|one| (&outline.words, &one.work.untried)))
+    } else {
+        Untried::default()
     };
     let began = job.began();
     let plans: Vec<PlanSamples> = last

@@ -66,9 +66,10 @@ fn sections(report: &GateReport) -> [Section; 5] {
             accepted => format!("{verdict} (accepted: {})", accepted.join(", ")),
         };
         let (now, before) = (speed(line.speed), speed(line.before));
-        let before = match line.is_other_machine {
-            true => "measured on a different kind of host".to_owned(),
-            false => before,
+        let before = if line.is_other_machine {
+            "measured on a different kind of host".to_owned()
+        } else {
+            before
         };
         vec![
             line.name.as_str().into(),

@@ -71,9 +71,10 @@ impl ReplayResult {
     /// Returns the text to print and the verdict. A complete replay of a plan without expectations has no verdict.
     pub fn render(&self, is_json: bool) -> anyhow::Result<(String, Option<Verdict>)> {
         let (words, verdict) = held(self.expected, self.tally, self.known);
-        let verdict = match self.missing.is_empty() {
-            true => verdict,
-            false => Some(so_far(self.expected, verdict)),
+        let verdict = if self.missing.is_empty() {
+            verdict
+        } else {
+            Some(so_far(self.expected, verdict))
         };
         if is_json {
             return Ok((serde_json::to_string_pretty(&self.json(verdict))?, verdict));

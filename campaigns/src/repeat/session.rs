@@ -42,9 +42,10 @@ impl Session {
     ) -> anyhow::Result<Session> {
         let folder = (FOLDER, "replay, shrink or bisect");
         // An emulated VM has its own network and disks.
-        let network = match exact {
-            true => NetworkMode::Loopback,
-            false => subject.plan.cluster.network,
+        let network = if exact {
+            NetworkMode::Loopback
+        } else {
+            subject.plan.cluster.network
         };
         let mut setup = TrialSetup::open(&results, folder, network, Programs::default())?;
         let mounts_disks = subject.plan.mounts_disks() && !exact;

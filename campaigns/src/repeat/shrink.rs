@@ -41,17 +41,19 @@ impl Shrinking<'_> {
         let whole = self.plan.clone();
         let short = self.seen_at.and_then(|seen_at| until(&whole, seen_at));
         let short = short.or_else(|| without_end(&whole));
-        match self.is_exact {
-            true => self.find_seed(short, whole)?,
-            false => self.find_rate(short, whole)?,
+        if self.is_exact {
+            self.find_seed(short, whole)?
+        } else {
+            self.find_rate(short, whole)?
         }
         let first = self.tally;
         if first.shown == 0 {
             return Ok(false);
         }
-        let test = match self.is_exact {
-            true => StillShown::Once(SEEDS),
-            false => StillShown::Often(UsefulRate::beside(first)),
+        let test = if self.is_exact {
+            StillShown::Once(SEEDS)
+        } else {
+            StillShown::Often(UsefulRate::beside(first))
         };
         while self.cut(quarters(&self.plan), test)? {
             self.try_plan(faster, test)?;
@@ -62,9 +64,10 @@ impl Shrinking<'_> {
         let mut in_vain = 0;
         while in_vain < rounds && !self.trials.is_exhausted() {
             let single = cuts(&self.plan).into_iter().map(|cut| vec![cut]);
-            match self.cut(single.collect(), test)? {
-                true => in_vain = 0,
-                false => in_vain += 1,
+            if self.cut(single.collect(), test)? {
+                in_vain = 0
+            } else {
+                in_vain += 1
             }
         }
         while self.try_plan(faster, test)? {}

@@ -181,9 +181,10 @@ impl TrialQueue for Round<'_> {
         if shows && self.trials.until_found {
             self.trials.options.stop.stop("the finding was reproduced");
         }
-        let old = match shows {
-            true => self.trials.shown.replace(folder),
-            false => Some(folder),
+        let old = if shows {
+            self.trials.shown.replace(folder)
+        } else {
+            Some(folder)
         };
         old.as_deref().map_or(Ok(()), remove)
     }

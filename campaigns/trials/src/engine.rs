@@ -127,9 +127,10 @@ pub fn run_all<Q: TrialQueue>(
             'all: loop {
                 let running_now = || running.load(Ordering::SeqCst);
                 let is_stopped = || options.stop.is_stopped();
-                let judged = match width.is_one() {
-                    true => 0,
-                    false => progress.long_checks(),
+                let judged = if width.is_one() {
+                    0
+                } else {
+                    progress.long_checks()
                 };
                 while has_room(width.now, running_now(), judged, !alone.is_empty()) && !is_stopped()
                 {
@@ -140,9 +141,10 @@ pub fn run_all<Q: TrialQueue>(
                     }
                 }
                 if running_now() == 0 {
-                    let next = match is_stopped() {
-                        true => None,
-                        false => alone.pop_front(),
+                    let next = if is_stopped() {
+                        None
+                    } else {
+                        alone.pop_front()
                     };
                     let Some(trial) = next else {
                         alone.into_iter().for_each(|trial| queue.take_back(trial));

@@ -99,9 +99,10 @@ pub fn missing(needs: &[Needs], programs: &Programs) -> anyhow::Result<Vec<Missi
         .then(|| "no power-loss simulation: it requires /dev/fuse and permission to mount".into());
     let disks = enter_own_mounts().err().map(|error| error.to_string());
     let clocks = check_clocks().err().map(|error| error.to_string());
-    let containers = match needs.iter().any(|one| one.containers) {
-        true => engine_error()?,
-        false => None,
+    let containers = if needs.iter().any(|one| one.containers) {
+        engine_error()?
+    } else {
+        None
     };
     let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for one in needs {

@@ -55,9 +55,10 @@ impl Shard {
 
     /// Derives this shard's RNG seed from the job's seed.
     pub fn seed(self, of_job: u64) -> u64 {
-        match self.is_whole() {
-            true => of_job,
-            false => stable_hash(format!("{of_job} {self}").as_bytes()),
+        if self.is_whole() {
+            of_job
+        } else {
+            stable_hash(format!("{of_job} {self}").as_bytes())
         }
     }
 

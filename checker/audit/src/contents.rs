@@ -67,9 +67,10 @@ impl Contents {
         for table in tables {
             let folder = name(&table.path);
             for row in table.rows {
-                let piece = match row.key.starts_with(REGISTRY) {
-                    true => Piece::Writer(row.key),
-                    false => Piece::Row(folder.clone(), row.key),
+                let piece = if row.key.starts_with(REGISTRY) {
+                    Piece::Writer(row.key)
+                } else {
+                    Piece::Row(folder.clone(), row.key)
                 };
                 pieces.insert(piece, row.value);
             }

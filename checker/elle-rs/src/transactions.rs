@@ -190,15 +190,16 @@ fn check_as_given(reader: Reader, options: &Options) -> Result<Report, Transacti
         entries: read.entries,
         outcome: &outcome,
     };
-    let certified = match store.seen_only {
-        true => Err(
+    let certified = if store.seen_only {
+        Err(
             "certificates are not available for counter histories that record only the values read"
                 .to_owned(),
-        ),
-        false => subject.of_store(store).map(|certificate| Certificate {
+        )
+    } else {
+        subject.of_store(store).map(|certificate| Certificate {
             compared_as_text,
             ..with_names(store, certificate)
-        }),
+        })
     };
     let keys = name_keys(store, &mut outcome);
     let mut report = Report::new(model, outcome, certified);

@@ -254,12 +254,13 @@ impl ObjectHistory {
             .collect();
         if !wrong.is_empty() {
             verdict.verdict = Verdict::Violated;
-            verdict.reason = match verdict.findings.is_empty() {
-                true => format!(
+            verdict.reason = if verdict.findings.is_empty() {
+                format!(
                     "{} that no operations explain",
                     count(wrong.len(), "answer")
-                ),
-                false => verdict.reason,
+                )
+            } else {
+                verdict.reason
             };
             verdict.findings.splice(..0, wrong);
         }

@@ -216,9 +216,10 @@ impl StaleRead {
             );
         };
         let led_ns = self.answered_ns - leader.since_ns;
-        let elected = match led_ns < NEW_NS {
-            true => format!(" (elected {} before)", words::time(led_ns)),
-            false => String::new(),
+        let elected = if led_ns < NEW_NS {
+            format!(" (elected {} before)", words::time(led_ns))
+        } else {
+            String::new()
         };
         // One that is cut off may not know that another node leads.
         let has_led = before.last().is_some_and(|one| one.node == self.node);

@@ -103,9 +103,10 @@ impl Expectation {
         Consequences {
             outcome: outcome.clone(),
             members: union(&cases),
-            unchanged: match cases.is_empty() {
-                true => nothing_done,
-                false => cases.iter().all(|case| case.unchanged),
+            unchanged: if cases.is_empty() {
+                nothing_done
+            } else {
+                cases.iter().all(|case| case.unchanged)
             },
         }
     }

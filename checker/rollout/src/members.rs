@@ -131,9 +131,10 @@ impl MemberStep {
         if self.collides && world.bootstrapped() {
             let because = "the node has the same 16-bit ID as a member, and keys are in use";
             // The store may check either condition first.
-            return match is_incapable {
-                true => refuse(because, &[&COLLISION[..], &NOT_CAPABLE].concat()),
-                false => refuse(because, &COLLISION),
+            return if is_incapable {
+                refuse(because, &[&COLLISION[..], &NOT_CAPABLE].concat())
+            } else {
+                refuse(because, &COLLISION)
             };
         }
         if is_incapable {
@@ -163,9 +164,10 @@ impl MemberStep {
         let gated = world.any_phase() && !fit && !nodes.is_tainted(self.node);
         let mut prediction = Prediction::new(
             Invariant::RolMember,
-            match gated {
-                true => "a cutover is active, and the learner is down or not encryption-capable",
-                false => "the learner may be promoted",
+            if gated {
+                "a cutover is active, and the learner is down or not encryption-capable"
+            } else {
+                "the learner may be promoted"
             },
         );
         if !gated {

@@ -28,9 +28,10 @@ impl StoredRun {
         let node = |index: u16| {
             let id = node_name(index);
             // Data directories and nonces use the id in the Raft group.
-            let name = match cluster.collide && index == cluster.nodes {
-                true => colliding_id(&node_name(0), &id),
-                false => id.clone(),
+            let name = if cluster.collide && index == cluster.nodes {
+                colliding_id(&node_name(0), &id)
+            } else {
+                id.clone()
             };
             let log = run.logs().join(format!("{id}.log"));
             NodePaths {
@@ -71,9 +72,10 @@ impl StoredRun {
             nodes,
             former_members: Vec::new(),
             answered: answered(run)?,
-            canaries: Some(match encrypts_itself {
-                true => canaries(canary, history, Encryption::Raft, (0, 0))?,
-                false => planted(canary, history, plan)?,
+            canaries: Some(if encrypts_itself {
+                canaries(canary, history, Encryption::Raft, (0, 0))?
+            } else {
+                planted(canary, history, plan)?
             }),
             encrypts_itself,
             evidence: Some(evidence),
@@ -135,9 +137,10 @@ pub fn canaries(
             (false, _) => ClearAllowed::Anywhere,
         }
     };
-    let mut canaries = match history.is_whole {
-        true => Canaries::new(canary),
-        false => Canaries::only_restricted(canary),
+    let mut canaries = if history.is_whole {
+        Canaries::new(canary)
+    } else {
+        Canaries::only_restricted(canary)
     };
     history.each(|event| canaries.event(event, clear_allowed))?;
     Ok(canaries)

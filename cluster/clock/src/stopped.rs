@@ -43,9 +43,10 @@ impl StoppedProcess {
         let deadline = Instant::now() + STOPS_WITHIN;
         // Repeat, because a thread may spawn another thread before it stops.
         while process.stop_more(deadline)? {}
-        match process.threads.is_empty() {
-            true => Err(ClockError::NotHeld(id, Errno::ESRCH)),
-            false => Ok(process),
+        if process.threads.is_empty() {
+            Err(ClockError::NotHeld(id, Errno::ESRCH))
+        } else {
+            Ok(process)
         }
     }
 

@@ -72,9 +72,10 @@ impl Change {
         match self {
             Change::Made(slot) => {
                 let path = slot.path();
-                match fs::symlink_metadata(&path)?.is_dir() {
-                    true => fs::remove_dir_all(path),
-                    false => fs::remove_file(path),
+                if fs::symlink_metadata(&path)?.is_dir() {
+                    fs::remove_dir_all(path)
+                } else {
+                    fs::remove_file(path)
                 }
             }
             Change::Removed(slot, what) => what.put_back(&slot.path()),
@@ -124,9 +125,10 @@ impl Removed {
     /// exists.
     pub fn hold(path: &Path, holder: PathBuf, node: Option<Arc<Node>>) -> io::Result<Self> {
         let metadata = fs::symlink_metadata(path)?;
-        match metadata.is_dir() {
-            true => fs::rename(path, &holder)?,
-            false => fs::hard_link(path, &holder)?,
+        if metadata.is_dir() {
+            fs::rename(path, &holder)?
+        } else {
+            fs::hard_link(path, &holder)?
         }
         Ok(Self::held(&metadata, holder, node))
     }

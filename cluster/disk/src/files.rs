@@ -337,9 +337,10 @@ impl Files {
                     return Err(error);
                 }
                 let mut latest = lock(&node.latest);
-                match grows {
-                    true => latest.data(&self.journal),
-                    false => latest.written(&self.journal),
+                if grows {
+                    latest.data(&self.journal)
+                } else {
+                    latest.written(&self.journal)
                 }
                 Ok(())
             })?;
@@ -375,9 +376,10 @@ impl Files {
             let changes_size = unsynced.before_resize(file, self.journal.add(), size)?;
             file.set_len(size)?;
             let mut latest = lock(&node.latest);
-            match changes_size {
-                true => latest.data(&self.journal),
-                false => latest.attributes(&self.journal),
+            if changes_size {
+                latest.data(&self.journal)
+            } else {
+                latest.attributes(&self.journal)
             }
             Ok(())
         })
@@ -392,9 +394,10 @@ impl Files {
         // Some real file systems do not support collapsing a range either.
         let mode = FallocateFlags::from_bits(mode).filter(|mode| known.contains(*mode));
         let mode = mode.ok_or_else(|| io::Error::from_raw_os_error(libc::EOPNOTSUPP))?;
-        let action = match mode.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE) {
-            true => Action::Resize,
-            false => Action::Reserve,
+        let action = if mode.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE) {
+            Action::Resize
+        } else {
+            Action::Reserve
         };
         self.watched(action, part(&node, at, length), |_| {
             self.with_space(|| self.allocate_in(&node, at, length, mode))
@@ -469,9 +472,10 @@ impl Files {
     /// Updates the journal after a file or directory was synced.
     fn synced(&self, node: &Node, allocates: bool, data_only: bool) {
         let mut latest = lock(&node.latest);
-        self.journal.write(match allocates {
-            true => self.journal.latest(),
-            false => latest.needed(data_only),
+        self.journal.write(if allocates {
+            self.journal.latest()
+        } else {
+            latest.needed(data_only)
         });
         let has_new_names = latest.synced();
         drop(latest);

@@ -57,9 +57,10 @@ impl Journal {
     /// Returns the latest change that is guaranteed to be committed.
     pub fn written(&self, file_system: FileSystem) -> u64 {
         let by_time = self.written_by_time();
-        match file_system.syncs_journal() {
-            true => by_time.max(lock(&self.written).by_syncs),
-            false => by_time,
+        if file_system.syncs_journal() {
+            by_time.max(lock(&self.written).by_syncs)
+        } else {
+            by_time
         }
     }
 

@@ -84,9 +84,10 @@ impl Page {
         let at = number * PAGE;
         let is_hole =
             at >= durable_size || first_data(file, at)?.is_none_or(|data| data >= at + PAGE);
-        let durable = match is_hole {
-            true => None,
-            false => Some(read_page(file, number)?),
+        let durable = if is_hole {
+            None
+        } else {
+            Some(read_page(file, number)?)
         };
         let versions = Vec::new();
         Ok(Self { durable, versions })

@@ -367,12 +367,13 @@ impl Unsynced {
         found: &File,
     ) -> io::Result<Result<(), String>> {
         let size = found.metadata()?.len();
-        let sizes = match self.sizes.is_empty() {
-            true => Sizes {
+        let sizes = if self.sizes.is_empty() {
+            Sizes {
                 least: file.metadata()?.len(),
                 grown: Vec::new(),
-            },
-            false => self.sizes(file_system, journal),
+            }
+        } else {
+            self.sizes(file_system, journal)
         };
         if !sizes.contain(size) {
             return Ok(Err(format!("has size {size}, expected one of {sizes:?}")));

@@ -46,8 +46,9 @@ fn header_block(frame: &Frame) -> Option<&[u8]> {
         let (padding, rest) = content.split_first()?;
         content = rest.get(..rest.len().checked_sub(usize::from(*padding))?)?;
     }
-    match frame.has(PRIORITY) {
-        true => content.get(PRIORITY_BYTES..),
-        false => Some(content),
+    if frame.has(PRIORITY) {
+        content.get(PRIORITY_BYTES..)
+    } else {
+        Some(content)
     }
 }

@@ -294,9 +294,10 @@ fn mount_one(
         mounts::in_memory(marker, &disk.root, bytes).map_err(at(&disk.root))?;
     }
     let names = parts(node).map(|(name, _)| name);
-    let power = match kind.has_power {
-        true => Some(Power::turn_on(&mounts::source(marker), &disk.root, &names)),
-        false => None,
+    let power = if kind.has_power {
+        Some(Power::turn_on(&mounts::source(marker), &disk.root, &names))
+    } else {
+        None
     };
     let power = power.transpose().map_err(at(&disk.root))?;
     for (name, seen) in parts(node) {

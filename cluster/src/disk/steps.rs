@@ -205,9 +205,10 @@ impl Watcher for DiskSteps {
                 file: place.path(),
             });
         }
-        match self.wait(state) {
-            true => DiskResponse::Fail(libc::EIO),
-            false => self.failures.answer(action, place),
+        if self.wait(state) {
+            DiskResponse::Fail(libc::EIO)
+        } else {
+            self.failures.answer(action, place)
         }
     }
 

@@ -16,9 +16,12 @@ impl Network {
         let link = (usize::from(from), usize::from(to));
         let switch = self.switch();
         let switch = switch.filter(|switch| from != to && link.0.max(link.1) < switch.ends());
-        let name = |end| match end == self.node_count() {
-            true => "the clients".to_owned(),
-            false => node_name(end),
+        let name = |end| {
+            if end == self.node_count() {
+                "the clients".to_owned()
+            } else {
+                node_name(end)
+            }
         };
         let found = switch.map(|switch| (switch, link));
         found.ok_or_else(|| NetworkError::NoSwitch {

@@ -54,9 +54,10 @@ impl Packet {
         }
         let (from, to) = (address(bytes, 12)?, address(bytes, 16)?);
         let is_later_fragment = u16_at(bytes, 6)? & 0x1fff != 0;
-        let segment = match is_later_fragment {
-            true => None,
-            false => Segment::read(bytes, header, from, to),
+        let segment = if is_later_fragment {
+            None
+        } else {
+            Segment::read(bytes, header, from, to)
         };
         Some(Packet { to, segment })
     }
@@ -73,12 +74,11 @@ impl Segment {
             (to, u16_at(bytes, header + 2)?),
         ];
         ends.sort_unstable();
-        let (opens, length) = match protocol == TCP {
-            true => {
-                let length = usize::from(*bytes.get(header + 12)? >> 4) * 4;
-                (*bytes.get(header + 13)? & (SYN | ACK) == SYN, length)
-            }
-            false => (false, UDP_HEADER),
+        let (opens, length) = if protocol == TCP {
+            let length = usize::from(*bytes.get(header + 12)? >> 4) * 4;
+            (*bytes.get(header + 13)? & (SYN | ACK) == SYN, length)
+        } else {
+            (false, UDP_HEADER)
         };
         Some(Segment {
             connection: Connection { protocol, ends },

@@ -21,9 +21,10 @@ pub(crate) fn reset(packet: &[u8]) -> Option<Vec<u8>> {
         .len()
         .saturating_sub(usize::from(segment[12] >> 4) * 4) as u32;
     let marks = u32::from(flags & SYN != 0) + u32::from(flags & FIN != 0);
-    let (sequence, acknowledged, flags) = match flags & ACK != 0 {
-        true => (number(8), 0, RST),
-        false => (0, number(4).wrapping_add(payload + marks), RST | ACK),
+    let (sequence, acknowledged, flags) = if flags & ACK != 0 {
+        (number(8), 0, RST)
+    } else {
+        (0, number(4).wrapping_add(payload + marks), RST | ACK)
     };
     let mut answer = Vec::with_capacity(HEADERS);
     answer.extend([0x45, 0, 0, HEADERS as u8, 0, 0, 0x40, 0, 64, TCP, 0, 0]);

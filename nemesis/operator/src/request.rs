@@ -83,12 +83,13 @@ pub(crate) fn read<T: DeserializeOwned>(details: &Table) -> Result<T, String> {
 impl Roll {
     pub(crate) fn describe(details: &Table) -> Result<String, String> {
         let roll: Roll = read(details)?;
-        match roll == Roll::default() {
-            true => Err(
+        if roll == Roll::default() {
+            Err(
                 "`roll` changes nothing; set `release`, `encryption` (\"on\" or \"off\"), another flag, or `tamper`"
                     .to_owned(),
-            ),
-            false => Ok(roll.to_string()),
+            )
+        } else {
+            Ok(roll.to_string())
         }
     }
 }
@@ -161,12 +162,13 @@ impl Member {
 
 /// Rejects a step that is missing its main field.
 fn require(details: &Table, field: &str, step: &str, known: &[&str]) -> Result<(), String> {
-    match details.contains_key(field) {
-        true => Ok(()),
-        false => Err(format!(
+    if details.contains_key(field) {
+        Ok(())
+    } else {
+        Err(format!(
             "missing field `{field}`: {step} needs one of {}",
             known.join(", ")
-        )),
+        ))
     }
 }
 

@@ -102,11 +102,10 @@ pub(super) fn read(details: &Table) -> Result<ClockChange, String> {
         drift: part(details.drift),
         monotonic_drift: part(details.monotonic_drift),
     };
-    match change == ClockChange::default() {
-        true => Err(
-            "`clock` needs an `offset`, `jump`, `swing`, `drift` or `monotonic-drift`".to_owned(),
-        ),
-        false => Ok(change),
+    if change == ClockChange::default() {
+        Err("`clock` needs an `offset`, `jump`, `swing`, `drift` or `monotonic-drift`".to_owned())
+    } else {
+        Ok(change)
     }
 }
 

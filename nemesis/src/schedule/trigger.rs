@@ -45,11 +45,12 @@ impl WrittenTrigger {
             0 => Err("`operations` must be at least 1".to_owned()),
             count => Ok(Trigger::Operations(count)),
         });
-        let log = self.log.map(|text| match text.is_empty() {
-            true => {
+        let log = self.log.map(|text| {
+            if text.is_empty() {
                 Err("`log` must not be empty, because an empty text matches every line".to_owned())
+            } else {
+                Ok(Trigger::Log { text, node })
             }
-            false => Ok(Trigger::Log { text, node }),
         });
         let answer = self.answer.map(|word| {
             let question = question(catalogue, &word)?;

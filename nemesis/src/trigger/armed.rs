@@ -124,9 +124,10 @@ impl<'a> ArmedTrigger<'a> {
 
 /// Fails once the deadline has passed, describing the awaited event and what was observed instead.
 fn late(what: String, deadline: Instant, seen: &str) -> Result<(), String> {
-    match Instant::now() < deadline {
-        true => Ok(()),
-        false => Err(format!("{what}: {seen}")),
+    if Instant::now() < deadline {
+        Ok(())
+    } else {
+        Err(format!("{what}: {seen}"))
     }
 }
 
@@ -197,12 +198,13 @@ async fn file(
     match reached.ok().flatten() {
         Some(step) => Ok(Fired {
             since: Instant::now(),
-            what: match wanted.before_folder_sync {
-                true => format!(
+            what: if wanted.before_folder_sync {
+                format!(
                     "{name} was blocked before {} was synced",
                     step.file.display()
-                ),
-                false => format!("{name} was blocked at {step}"),
+                )
+            } else {
+                format!("{name} was blocked at {step}")
             },
             held: Some((held, step.to_string())),
         }),

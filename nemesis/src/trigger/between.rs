@@ -149,9 +149,10 @@ impl Between<'_> {
                 MemberState::Nothing => answers.first.is_none(),
             };
             if tells && answer.received < deadline {
-                let pause = match answer.received < sent + FAST_POLL_WINDOW {
-                    true => Pause::Turn,
-                    false => Pause::Time(SLOW_POLL_INTERVAL),
+                let pause = if answer.received < sent + FAST_POLL_WINDOW {
+                    Pause::Turn
+                } else {
+                    Pause::Time(SLOW_POLL_INTERVAL)
                 };
                 asked.push(ask(answer.member, pause));
             }
@@ -202,9 +203,10 @@ impl Between<'_> {
         let first = answers.first;
         let not_yet = |state| matches!(state, MemberState::Before(sent) if first.is_some_and(|first| sent >= first));
         let silent = answers.names(|state| state == MemberState::Nothing);
-        let silent = match silent.is_empty() {
-            true => String::new(),
-            false => format!("; no response from {silent}"),
+        let silent = if silent.is_empty() {
+            String::new()
+        } else {
+            format!("; no response from {silent}")
         };
         format!(
             "{} was applied by {}, but not yet by {}{silent}",

@@ -63,9 +63,10 @@ impl Fsm {
 
     /// Returns true if new values are encrypted.
     pub(super) fn seals(&self) -> bool {
-        let has_cutover = match self.follows_keys {
-            true => self.encryption.has_storage_cutover() && !bugs::acts(Bug::GroupStaysClear),
-            false => self.keys().storage_envelope_active,
+        let has_cutover = if self.follows_keys {
+            self.encryption.has_storage_cutover() && !bugs::acts(Bug::GroupStaysClear)
+        } else {
+            self.keys().storage_envelope_active
         };
         has_cutover && self.encryption.seals_values() && !self.encryption.forgot_phase_1()
     }

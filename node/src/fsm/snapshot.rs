@@ -166,9 +166,10 @@ impl SnapshotFiles {
         let (header, rest) = head.split_at(18);
         let mut cutover = [0; 8];
         cutover.copy_from_slice(rest);
-        Ok(match &header[..8] == HEADER_2 {
-            true => u64::from_be_bytes(cutover),
-            false => 0,
+        Ok(if &header[..8] == HEADER_2 {
+            u64::from_be_bytes(cutover)
+        } else {
+            0
         })
     }
 

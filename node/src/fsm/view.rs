@@ -41,9 +41,10 @@ impl Election {
     /// Returns a value's expiry as this leader sees it.
     fn expires_at(self, row_key: &[u8], expires_at: u64) -> u64 {
         let is_older = rows::index(row_key).is_some_and(|index| index <= self.index);
-        match is_older && expires_at > self.time_ms {
-            true => 0,
-            false => expires_at,
+        if is_older && expires_at > self.time_ms {
+            0
+        } else {
+            expires_at
         }
     }
 }
@@ -315,12 +316,11 @@ impl<'a> View<'a> {
             if let Some(Value { body, expires_at }) = value {
                 let row_key = rows::row_key(user_key, ts);
                 let header = rows::header(sealed, *expires_at);
-                let value = match sealed {
-                    true => {
-                        let envelope = self.encryption.seal_value(&header, &row_key, body)?;
-                        [&header[..], &envelope].concat()
-                    }
-                    false => [&header[..], body].concat(),
+                let value = if sealed {
+                    let envelope = self.encryption.seal_value(&header, &row_key, body)?;
+                    [&header[..], &envelope].concat()
+                } else {
+                    [&header[..], body].concat()
                 };
                 batch.insert(self.rows, row_key, value);
             }

@@ -90,11 +90,12 @@ impl Parts {
             Reply { shape }
         };
         let mut items: Vec<Reply> = self.pieces.iter().map(&mut join).collect();
-        match self.is_batch {
-            true => Reply {
+        if self.is_batch {
+            Reply {
                 shape: Some(Shape::Array(Replies { items })),
-            },
-            false => items.pop().unwrap_or_default(),
+            }
+        } else {
+            items.pop().unwrap_or_default()
         }
     }
 }

@@ -42,9 +42,10 @@ impl Ranges {
                 raft_group_id,
             });
         }
-        match ranges.last().is_some_and(|last| last.end.is_empty()) {
-            true => Ok(Ranges(ranges)),
-            false => Err("the last range must have no end".to_owned()),
+        if ranges.last().is_some_and(|last| last.end.is_empty()) {
+            Ok(Ranges(ranges))
+        } else {
+            Err("the last range must have no end".to_owned())
         }
     }
 

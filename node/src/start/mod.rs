@@ -163,9 +163,10 @@ async fn serve(
     let encryption = encryption::load(&flags)?;
     let mut listeners = Vec::new();
     for group in &initial {
-        let flag = match flags.raft_groups.is_empty() {
-            true => "address",
-            false => "raftGroups",
+        let flag = if flags.raft_groups.is_empty() {
+            "address"
+        } else {
+            "raftGroups"
         };
         listeners.push(bind(flag, &group.address).await?);
     }

@@ -91,9 +91,10 @@ struct FaultFacet {
 impl RunIndex {
     pub fn new(results: Arc<ResultsDir>) -> RunIndex {
         let ledger = results.path().join(FOLDER).join("ledger.redb");
-        let recorded = match ledger.exists() {
-            true => Ledger::look(&ledger),
-            false => Ok(BTreeMap::new()),
+        let recorded = if ledger.exists() {
+            Ledger::look(&ledger)
+        } else {
+            Ok(BTreeMap::new())
         };
         RunIndex {
             results,
@@ -201,13 +202,14 @@ impl RunIndex {
             };
         }
         let info = folder.read_run().map_err(|error| note(error.into())).ok();
-        let judgement = match folder.verdict_json().exists() {
-            true => folder
+        let judgement = if folder.verdict_json().exists() {
+            folder
                 .read_verdict()
                 .map_err(|error| note(error.into()))
-                .ok(),
+                .ok()
+        } else {
             // A missing verdict is not an error.
-            false => None,
+            None
         };
         let plan = folder.read_plan().map_err(anyhow::Error::from);
         let plan = plan.and_then(|text| Ok(toml::from_str::<PlanFacets>(&text)?));

@@ -124,9 +124,10 @@ fn check_origin(uri: &Uri, headers: &HeaderMap, port: u16) -> Result<(), &'stati
         let host = origin.and_then(|origin| origin.strip_prefix("http://"));
         !host.is_some_and(is_own)
     };
-    match headers.get_all(ORIGIN).iter().any(is_foreign) {
-        true => Err("Cross-origin requests are not allowed."),
-        false => Ok(()),
+    if headers.get_all(ORIGIN).iter().any(is_foreign) {
+        Err("Cross-origin requests are not allowed.")
+    } else {
+        Ok(())
     }
 }
 

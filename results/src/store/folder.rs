@@ -158,14 +158,15 @@ impl RunDir {
 
     /// Fails if the run's data, including its history, was removed.
     pub fn require_data(&self) -> Result<(), StoreError> {
-        match self.has_data() {
-            true => Ok(()),
-            false => Err(StoreError::Missing {
+        if self.has_data() {
+            Ok(())
+        } else {
+            Err(StoreError::Missing {
                 id: self.id.clone(),
                 file: "history.kqh",
                 hint: "its data was removed to save disk space, so it cannot be checked again; use `keyquake report` \
                      to show its verdict, or `keyquake run --plan` with its plan.toml to repeat it",
-            }),
+            })
         }
     }
 

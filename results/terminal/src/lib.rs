@@ -72,10 +72,13 @@ pub fn message(text: Arguments<'_>) {
     let text = match size.filter(|_| io::stderr().is_terminal()) {
         Some((_, width)) => {
             let text = text.to_string();
-            let lines = text.split('\n').map(|line| match line.starts_with(' ') {
-                // An indented line is already formatted.
-                true => line.to_owned(),
-                false => wrapped(line, usize::from(width)).join("\n"),
+            let lines = text.split('\n').map(|line| {
+                if line.starts_with(' ') {
+                    // An indented line is already formatted.
+                    line.to_owned()
+                } else {
+                    wrapped(line, usize::from(width)).join("\n")
+                }
             });
             lines.collect::<Vec<_>>().join("\n")
         }

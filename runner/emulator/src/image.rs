@@ -146,13 +146,14 @@ pub fn libraries_of(program: &Path) -> anyhow::Result<Vec<PathBuf>> {
     if !ldd.status.success() {
         let error = String::from_utf8_lossy(&ldd.stderr);
         let is_static = error.contains("not a dynamic executable");
-        return match is_static {
-            true => Ok(Vec::new()),
-            false => bail!(
+        return if is_static {
+            Ok(Vec::new())
+        } else {
+            bail!(
                 "cannot add {} to the VM image: {}",
                 program.display(),
                 error.trim()
-            ),
+            )
         };
     }
     let text = String::from_utf8_lossy(&ldd.stdout);

@@ -162,9 +162,10 @@ fn all_files(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     while let Some(next) = folders.pop() {
         for entry in fs::read_dir(&next).with_context(failed)? {
             let entry = entry.with_context(failed)?;
-            match entry.file_type().with_context(failed)?.is_dir() {
-                true => folders.push(entry.path()),
-                false => files.push(entry.path()),
+            if entry.file_type().with_context(failed)?.is_dir() {
+                folders.push(entry.path())
+            } else {
+                files.push(entry.path())
             }
         }
     }

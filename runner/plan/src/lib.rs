@@ -363,9 +363,10 @@ impl Plan {
             "the last fault lasts until {}, but the run ends at {}{}",
             humantime::format_duration(end),
             humantime::format_duration(self.time),
-            match self.faults.iter().any(|fault| fault.when.is_some()) {
-                true => "; a trigger may fire as late as its `within` (10s by default)",
-                false => "",
+            if self.faults.iter().any(|fault| fault.when.is_some()) {
+                "; a trigger may fire as late as its `within` (10s by default)"
+            } else {
+                ""
             }
         );
         Ok(())

@@ -112,13 +112,15 @@ impl Collector {
         let folder = self.shared.run.join("evidence").join(name);
         let time_ns = self.shared.now_ns();
         let operations = self.shared.recorder.completed();
-        let answers = match job.asks {
-            true => self.ask(job, &folder).await,
-            false => Vec::new(),
+        let answers = if job.asks {
+            self.ask(job, &folder).await
+        } else {
+            Vec::new()
         };
-        let nodes = match job.at_once {
-            true => self.all_at_once(job, &folder).await,
-            false => self.one_by_one(job, &folder).await,
+        let nodes = if job.at_once {
+            self.all_at_once(job, &folder).await
+        } else {
+            self.one_by_one(job, &folder).await
         };
         let bytes = self.copier().bytes;
         let mut index = self.shared.index();
@@ -284,9 +286,12 @@ fn raft_id(data: &Path) -> String {
 
 fn slug(words: &str) -> String {
     const LONGEST: usize = 40;
-    let plain = |letter: char| match letter.is_ascii_alphanumeric() {
-        true => letter.to_ascii_lowercase(),
-        false => '-',
+    let plain = |letter: char| {
+        if letter.is_ascii_alphanumeric() {
+            letter.to_ascii_lowercase()
+        } else {
+            '-'
+        }
     };
     let text: String = words.chars().map(plain).take(LONGEST).collect();
     let parts: Vec<_> = text.split('-').filter(|part| !part.is_empty()).collect();

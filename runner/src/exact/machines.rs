@@ -106,9 +106,10 @@ pub fn programs(plan: &Plan, options: &RunOptions) -> anyhow::Result<Vec<Program
         Some(source) => vec![(None, source)],
         None => options.programs.all().collect(),
     };
-    let on_path = match given.is_empty() {
-        true => system.on_path()?.map(ImageSource::Program),
-        false => None,
+    let on_path = if given.is_empty() {
+        system.on_path()?.map(ImageSource::Program)
+    } else {
+        None
     };
     let all = given
         .into_iter()

@@ -85,10 +85,13 @@ fn result(action: &Action) -> String {
         Action::Read {
             value: Some(value), ..
         } => format!("value {value} was found"),
-        Action::Cas { swapped, .. } => match swapped {
-            true => "it was set".to_owned(),
-            false => "it was not set".to_owned(),
-        },
+        Action::Cas { swapped, .. } => {
+            if swapped {
+                "it was set".to_owned()
+            } else {
+                "it was not set".to_owned()
+            }
+        }
         Action::Write { .. } | Action::Swap { .. } => "it was written".to_owned(),
         Action::Txn { steps } => {
             let lists = steps.iter().filter_map(|step| match step {

@@ -251,9 +251,10 @@ impl Fields {
     }
 
     fn number_or_0(&mut self, name: &str) -> Result<u64, FieldError> {
-        match self.fields.contains_key(name) {
-            true => self.number(name, u64::MAX),
-            false => Ok(0),
+        if self.fields.contains_key(name) {
+            self.number(name, u64::MAX)
+        } else {
+            Ok(0)
         }
     }
 

@@ -251,11 +251,12 @@ impl Endpoint {
             ..HttpRequest::new(Method::POST, "/")
         };
         let answer = self.send(request).await?;
-        match answer.body.is_empty() {
-            true => Ok(Json::Null),
-            false => serde_json::from_slice(&answer.body).map_err(|error| {
+        if answer.body.is_empty() {
+            Ok(Json::Null)
+        } else {
+            serde_json::from_slice(&answer.body).map_err(|error| {
                 RequestError::Unexpected(format!("invalid JSON in the response: {error}"))
-            }),
+            })
         }
     }
 }

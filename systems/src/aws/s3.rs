@@ -93,9 +93,10 @@ impl S3Client {
             }
             &mut Action::Write { key, value } => {
                 let request = self.put(key, encoding::register(key), value);
-                let etag = match request.body.len() > PART_BYTES || value % IN_PARTS_EVERY == 0 {
-                    true => self.upload_in_parts(key, request).await?,
-                    false => self.send(key, request).await?.etag,
+                let etag = if request.body.len() > PART_BYTES || value % IN_PARTS_EVERY == 0 {
+                    self.upload_in_parts(key, request).await?
+                } else {
+                    self.send(key, request).await?.etag
                 };
                 self.etags.note(key, value, etag);
             }
@@ -173,9 +174,10 @@ impl S3Client {
             }
         };
         let bucket = self.resources.address(&bucket, make).await?;
-        let path = match request.path.is_empty() {
-            true => bucket,
-            false => format!("{bucket}/{}", request.path),
+        let path = if request.path.is_empty() {
+            bucket
+        } else {
+            format!("{bucket}/{}", request.path)
         };
         let answer = self.endpoint.send(HttpRequest { path, ..request }).await;
         self.resources.notice_missing(answer)

@@ -90,9 +90,10 @@ pub(super) fn all_same(pairs: &Pairs, answer: &Json, names: &Names) -> bool {
 
 /// Evaluates one side of a pair.
 fn side(text: &str, answer: &Json, names: &Names) -> Option<String> {
-    match text.starts_with('/') {
-        true => part(answer, text),
-        false => fill(text, names).ok(),
+    if text.starts_with('/') {
+        part(answer, text)
+    } else {
+        fill(text, names).ok()
     }
 }
 

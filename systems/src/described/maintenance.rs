@@ -171,9 +171,10 @@ async fn command(words: &[String], folder: &Path) -> Result<String, String> {
     let output = output.map_err(|_| format!("the command timed out after {TASK_TIMEOUT:?}"))?;
     let output = output.map_err(|error| format!("failed to start {program}: {error}"))?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-    match output.status.success() {
-        true => Ok(text(&output.stdout)),
-        false => Err(format!("{}: {}", output.status, text(&output.stderr))),
+    if output.status.success() {
+        Ok(text(&output.stdout))
+    } else {
+        Err(format!("{}: {}", output.status, text(&output.stderr)))
     }
 }
 

@@ -80,9 +80,10 @@ impl DescribedSystem {
 
     /// Returns the binary for this release. Defaults to the one in `PATH`.
     fn program(&self, release: &str) -> Result<PathBuf, SystemError> {
-        match self.programs == Programs::NONE {
-            true => self.store.on_path(),
-            false => self.programs.of(self.store.name(), release),
+        if self.programs == Programs::NONE {
+            self.store.on_path()
+        } else {
+            self.programs.of(self.store.name(), release)
         }
     }
 
@@ -146,13 +147,14 @@ impl DescribedSystem {
         let connect = self.connect(nodes, Canary::of_seed(0));
         let mut client = connect.connect(Protocol::Resp, place);
         errors::within(PROBE_TIMEOUT, async {
-            let completion = match self.capabilities(Protocol::Resp).queues {
+            let completion = if self.capabilities(Protocol::Resp).queues {
                 // A queue store has no registers. Each new client creates its queue, which counts as a write.
-                true => client
+                client
                     .invoke_object(&ObjectAction::peek(PROBED))
                     .await
-                    .map(drop),
-                false => client.invoke(&action).await.map(drop),
+                    .map(drop)
+            } else {
+                client.invoke(&action).await.map(drop)
             };
             match completion {
                 Completion::Ok(()) | Completion::Corrupt { .. } => Ok(()),
@@ -195,14 +197,15 @@ impl DescribedSystem {
             );
         }
         let answer = ask::ask(&ready.ask, self.client_port(), node, &names, QUERY_TIMEOUT).await?;
-        match ready
+        if ready
             .any
             .iter()
             .any(|pairs| ask::all_same(pairs, &answer, &names))
         {
-            true => Ok(()),
-            false => Err(Rejected("not-ready")
-                .with(format!("the response to [ready] does not match: {answer}"))),
+            Ok(())
+        } else {
+            Err(Rejected("not-ready")
+                .with(format!("the response to [ready] does not match: {answer}")))
         }
     }
 }

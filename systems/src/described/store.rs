@@ -138,11 +138,12 @@ pub fn in_folder<T>(folder: &Path, read: impl FnOnce() -> T) -> T {
 /// Resolves a store given in a plan or on the command line, either by the path of its file or by its name.
 pub(crate) fn named(word: &str) -> Result<Option<Store>, SystemError> {
     let is_path = word.contains('/') || word.ends_with(".toml");
-    match is_path {
-        true => Store::read(&FOLDER.with_borrow(|folder| folder.join(word))).map(Some),
-        false => Ok(Store::built_in()
+    if is_path {
+        Store::read(&FOLDER.with_borrow(|folder| folder.join(word))).map(Some)
+    } else {
+        Ok(Store::built_in()
             .iter()
             .copied()
-            .find(|store| store.name() == word)),
+            .find(|store| store.name() == word))
     }
 }

@@ -79,9 +79,12 @@ impl NodeFiles {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         };
-        let kept = gone.and_then(|()| match what.iter().any(changes_data) {
-            true => replace(&before.join(DATA), &self.data),
-            false => Ok(0),
+        let kept = gone.and_then(|()| {
+            if what.iter().any(changes_data) {
+                replace(&before.join(DATA), &self.data)
+            } else {
+                Ok(0)
+            }
         });
         kept.and_then(|_| replace_keys(&before.join(KEYS), &self.keys))
             .map_err(|error| {
@@ -301,9 +304,10 @@ fn replace(to: &Path, from: &Path) -> io::Result<u64> {
 
 /// Like [`replace`], but for the sidecar directory, which does not exist in a run without keys.
 fn replace_keys(to: &Path, from: &Path) -> io::Result<u64> {
-    match from.exists() {
-        true => replace(to, from),
-        false => clear(to).map(|()| 0),
+    if from.exists() {
+        replace(to, from)
+    } else {
+        clear(to).map(|()| 0)
     }
 }
 

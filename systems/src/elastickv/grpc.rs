@@ -112,9 +112,10 @@ async fn write(
         value: Bytes::from(encoding::value(&client.canary, key, value)),
     };
     let response = connection.raw_put(request).await?.into_inner();
-    Ok(match response.success {
-        true => Completion::Ok(Action::Write { key, value }),
+    Ok(if response.success {
+        Completion::Ok(Action::Write { key, value })
+    } else {
         // The protocol does not define this response, so the outcome is unknown.
-        false => Completion::Info(Rejected("unexpected").with("RawPut returned success=false")),
+        Completion::Info(Rejected("unexpected").with("RawPut returned success=false"))
     })
 }

@@ -51,9 +51,10 @@ pub(super) fn prepare(
         data: dir.join(NODES),
     };
     let files = KeyFiles::of_run(&dir);
-    let setup = match options.encryption {
-        true => Setup::full(Release::R6F),
-        false => Setup::bare(Release::R6F),
+    let setup = if options.encryption {
+        Setup::full(Release::R6F)
+    } else {
+        Setup::bare(Release::R6F)
     };
     let newest = match name {
         SystemName::Reference => NEWEST_REFERENCE,

@@ -175,11 +175,12 @@ pub(super) async fn elements(
 fn read_elements(reader: &mut ValueReader<'_>, of: Collection, pairs: &[KeyValue]) -> Vec<Element> {
     let read = |pair: &KeyValue| {
         let element = reader.value(of.key, &pair.value);
-        match pair.key == key(of, element) {
-            true => element,
+        if pair.key == key(of, element) {
+            element
+        } else {
             // The value belongs to another element. A key is never a valid value, so decoding the key makes the
             // reader record corruption.
-            false => reader.value(of.key, &pair.key),
+            reader.value(of.key, &pair.key)
         }
     };
     pairs.iter().map(read).collect()

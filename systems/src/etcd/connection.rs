@@ -73,9 +73,10 @@ impl Connection {
         steps: Vec<Request>,
     ) -> Result<Option<Vec<Response>>, FailedRequest> {
         let reads = |step: &Request| matches!(step, Request::RequestRange(_));
-        let effect = match steps.iter().all(reads) {
-            true => Effect::None,
-            false => Effect::Possible,
+        let effect = if steps.iter().all(reads) {
+            Effect::None
+        } else {
+            Effect::Possible
         };
         let count = steps.len();
         let steps = steps.into_iter().map(Some);
@@ -89,12 +90,13 @@ impl Connection {
         }
         let answers = done.responses.into_iter();
         let answers: Vec<_> = answers.filter_map(|answer| answer.response).collect();
-        match answers.len() == count {
-            true => Ok(Some(answers)),
-            false => Err(etcd_errors::unexpected(
+        if answers.len() == count {
+            Ok(Some(answers))
+        } else {
+            Err(etcd_errors::unexpected(
                 &format!("expected one response per step ({count}), but got {answers:?}"),
                 effect,
-            )),
+            ))
         }
     }
 
@@ -122,12 +124,13 @@ impl Connection {
     pub async fn lease(&mut self, seconds: i64) -> Result<i64, FailedRequest> {
         let request = LeaseGrantRequest { ttl: seconds };
         let lease = answer(self.leases.lease_grant(request).await, Effect::None)?;
-        match lease.error.is_empty() && lease.ttl >= seconds {
-            true => Ok(lease.id),
-            false => Err(etcd_errors::unexpected(
+        if lease.error.is_empty() && lease.ttl >= seconds {
+            Ok(lease.id)
+        } else {
+            Err(etcd_errors::unexpected(
                 &format!("requested a lease of {seconds} s, but got {lease:?}"),
                 Effect::None,
-            )),
+            ))
         }
     }
 }

@@ -65,9 +65,10 @@ pub(super) fn has_value(key: String, value: Vec<u8>) -> Compare {
 
 /// Builds a comparison that holds if keys exist in the range or, if `are_there` is false, if none do.
 pub(super) fn exist(keys: KeyRange, are_there: bool) -> Compare {
-    let result = match are_there {
-        true => CompareResult::Greater,
-        false => CompareResult::Equal,
+    let result = if are_there {
+        CompareResult::Greater
+    } else {
+        CompareResult::Equal
     };
     Compare {
         result: result.into(),

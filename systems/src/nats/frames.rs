@@ -46,9 +46,10 @@ impl Decoder for Codec {
     fn decode(&mut self, buffer: &mut BytesMut) -> io::Result<Option<Frame>> {
         let end = buffer.windows(2).position(|two| two == LINE_END);
         let Some(end) = end else {
-            return match buffer.len() > LINE_BYTES_MAX {
-                true => Err(malformed("unterminated line")),
-                false => Ok(None),
+            return if buffer.len() > LINE_BYTES_MAX {
+                Err(malformed("unterminated line"))
+            } else {
+                Ok(None)
             };
         };
         let line = std::str::from_utf8(&buffer[..end]).map_err(|_| malformed("invalid UTF-8"))?;
@@ -93,9 +94,10 @@ impl Sizes {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
         let (total, others) = words.split_last()?;
         let total = total.parse().ok()?;
-        let header = match has_header {
-            true => others.last()?.parse().ok()?,
-            false => 0,
+        let header = if has_header {
+            others.last()?.parse().ok()?
+        } else {
+            0
         };
         let names = others.len() - usize::from(has_header);
         let fits = (2..=3).contains(&names) && header <= total && total <= MESSAGE_BYTES_MAX;

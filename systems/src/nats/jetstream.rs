@@ -77,9 +77,10 @@ impl Failure {
     }
 
     pub(super) fn completion<A>(self, effect: Effect) -> Completion<A> {
-        match self.is_definite {
-            true => Completion::Fail(self.error),
-            false => errors::indeterminate(self.error, effect),
+        if self.is_definite {
+            Completion::Fail(self.error)
+        } else {
+            errors::indeterminate(self.error, effect)
         }
     }
 }
@@ -235,9 +236,10 @@ fn refusal(error: ApiError, expected: Option<u64>) -> Failure {
     let last = error.description.rsplit(' ').next();
     let last = last.and_then(|last| last.parse::<u64>().ok());
     let is_passed = error.err_code == WRONG_LAST_SEQUENCE && last > expected && expected.is_some();
-    match is_passed {
-        true => Failure::definite(Rejected("changed-meanwhile").with(error.description)),
-        false => Failure::refused(error),
+    if is_passed {
+        Failure::definite(Rejected("changed-meanwhile").with(error.description))
+    } else {
+        Failure::refused(error)
     }
 }
 

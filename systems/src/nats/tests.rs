@@ -118,11 +118,12 @@ async fn rejection_is_indeterminate_unless_newer_message_exists() {
 
 /// Simulates a bucket that holds the value 2 and rejects writes because its last sequence number is `last`.
 fn refusal(subject: &str, last: u64) -> String {
-    match subject.contains(".MSG.GET.") {
-        true => holds_two(),
-        false => format!(
+    if subject.contains(".MSG.GET.") {
+        holds_two()
+    } else {
+        format!(
             r#"{{"error":{{"code":400,"err_code":10071,"description":"wrong last sequence: {last}"}}}}"#
-        ),
+        )
     }
 }
 

@@ -176,15 +176,14 @@ fn options(command: &str) -> Vec<Vec<String>> {
     let (_, listed) = help.split_once("Options:\n").expect("it has options");
     let mut rows: Vec<Vec<String>> = Vec::new();
     for line in listed.lines().map(str::trim) {
-        let (option, means) = match line.starts_with("--") {
-            true => line.split_once("  ").unwrap_or((line, "")),
+        let (option, means) = if line.starts_with("--") {
+            line.split_once("  ").unwrap_or((line, ""))
+        } else {
             // Clap puts the help of a long option on the next line.
-            false => {
-                if let Some(row) = rows.last_mut().filter(|row| row[1].is_empty()) {
-                    row[1] = in_words(line);
-                }
-                continue;
+            if let Some(row) = rows.last_mut().filter(|row| row[1].is_empty()) {
+                row[1] = in_words(line);
             }
+            continue;
         };
         let option = option.split("[=").next().unwrap_or_default();
         rows.push(vec![

@@ -279,9 +279,10 @@ impl Lab {
             self.lead(node).await;
             self.check().await;
             let status = self.cluster.status(node).await;
-            match status.is_ok_and(|status| status.state == 3) {
-                true => Ok(()),
-                false => Err(format!("n{} led no longer", node + 1)),
+            if status.is_ok_and(|status| status.state == 3) {
+                Ok(())
+            } else {
+                Err(format!("n{} led no longer", node + 1))
             }
         })
         .await;

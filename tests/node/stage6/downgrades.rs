@@ -36,9 +36,10 @@ async fn roll_back_in_phase_1(release: &'static str) {
     lab.restart_as(0, Setup::bare(release));
     // An encryption entry may be met again before the state is reached: also visible.
     let up = lab.leads_or_ends(0).await;
-    let harm = match up {
-        true => visible_harm(&lab, 0).await,
-        false => usize::from(lab.said(0).contains("halt")),
+    let harm = if up {
+        visible_harm(&lab, 0).await
+    } else {
+        usize::from(lab.said(0).contains("halt"))
     };
     println!("{release}: up {up}, harm {harm}");
     assert!(harm > 0, "{release} on sealed values shows nothing");

@@ -212,9 +212,10 @@ impl Generator for Elements {
         let turn = self.rng.next_u64();
         let active = &self.active[place];
         let of = (self.collection)(active.key);
-        let removable = match self.is_listing {
-            true => seen.last_added(of.key),
-            false => turn.checked_rem(active.elements).map(|place| 1 + place),
+        let removable = if self.is_listing {
+            seen.last_added(of.key)
+        } else {
+            turn.checked_rem(active.elements).map(|place| 1 + place)
         };
         let action = match percent {
             0..40 => self.add(place)?,

@@ -24,9 +24,10 @@ pub static DELETION: Workload = Workload {
     missing_operation: |_, store| (!store.objects).then_some(("collection", "")),
     generator: |options, store, first_key, rng| {
         let end = first_key + KEYS_PER_WORKLOAD;
-        let first_key = match store.streams {
-            true => first_key + WITH_STREAMS,
-            false => first_key,
+        let first_key = if store.streams {
+            first_key + WITH_STREAMS
+        } else {
+            first_key
         };
         let next_key = first_key + u64::from(options.keys);
         Box::new(Deletions {
@@ -57,9 +58,10 @@ const KINDS: [CollectionKind; 6] = [
 ];
 
 fn collection(key: Key) -> Collection {
-    let kinds = match key % KEYS_PER_WORKLOAD < WITH_STREAMS {
-        true => &KINDS[..KINDS.len() - 1],
-        false => &KINDS[..],
+    let kinds = if key % KEYS_PER_WORKLOAD < WITH_STREAMS {
+        &KINDS[..KINDS.len() - 1]
+    } else {
+        &KINDS[..]
     };
     let kind = kinds[(key % kinds.len() as u64) as usize];
     Collection { kind, key }

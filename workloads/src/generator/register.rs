@@ -22,9 +22,10 @@ pub static REGISTER: Workload = Workload {
     own_options: &[CAS, LARGE_VALUES, LONGEST_VALUE],
     missing_operation: |options, store| {
         let missing = options.cas && !store.compare_and_set;
-        match store.registers {
-            false => Some(("read or write", "")),
-            true => missing.then_some(("compare-and-set", "  or disable cas")),
+        if store.registers {
+            missing.then_some(("compare-and-set", "  or disable cas"))
+        } else {
+            Some(("read or write", ""))
         }
     },
     generator: |options, capabilities, first_key, rng| {

@@ -224,12 +224,11 @@ mod tests {
         std::fs::create_dir_all(target).unwrap();
         for path in entries(packed).unwrap() {
             let to = target.join(path.file_stem().unwrap());
-            match path.is_dir() {
-                true => unpack(&path, &target.join(path.file_name().unwrap())),
-                false => {
-                    let bytes = std::fs::read(&path).unwrap();
-                    std::fs::write(to, zstd::stream::decode_all(&bytes[..]).unwrap()).unwrap();
-                }
+            if path.is_dir() {
+                unpack(&path, &target.join(path.file_name().unwrap()))
+            } else {
+                let bytes = std::fs::read(&path).unwrap();
+                std::fs::write(to, zstd::stream::decode_all(&bytes[..]).unwrap()).unwrap();
             }
         }
     }

@@ -41,9 +41,10 @@ fn batch(cursor: &mut Cursor<'_>) -> Read<Vec<KeyValue>> {
             CLEAR => _ = cursor.take(KEYSPACE_BYTES)?,
             END => {
                 cursor.take(CHECKSUM_BYTES)?;
-                return match cursor.take(TRAILER.len())? == TRAILER {
-                    true => Ok(sets),
-                    false => Err("the batch has no trailer".to_owned()),
+                return if cursor.take(TRAILER.len())? == TRAILER {
+                    Ok(sets)
+                } else {
+                    Err("the batch has no trailer".to_owned())
                 };
             }
             tag => return Err(format!("unknown record type {tag}")),

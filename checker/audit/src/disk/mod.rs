@@ -220,17 +220,19 @@ impl DiskContents {
 /// Starts reading a data directory of either store. For elastickv this reads the Raft log, which is needed to map
 /// rows to log indexes.
 pub(crate) fn begin(data_dir: &Path) -> DiskContents {
-    match elastickv::is_elastickv(data_dir) {
-        true => elastickv::read_logs(data_dir),
-        false => DiskContents::default(),
+    if elastickv::is_elastickv(data_dir) {
+        elastickv::read_logs(data_dir)
+    } else {
+        DiskContents::default()
     }
 }
 
 /// Reads the part of a data directory that [`begin`] skipped.
 pub(crate) fn read_on(data_dir: &Path, begun: DiskContents) -> DiskContents {
-    let mut found = match elastickv::is_elastickv(data_dir) {
-        true => elastickv::read_rest(data_dir, begun),
-        false => reference::read(data_dir),
+    let mut found = if elastickv::is_elastickv(data_dir) {
+        elastickv::read_rest(data_dir, begun)
+    } else {
+        reference::read(data_dir)
     };
     found.registry = registry::newest(found.tables.iter().chain(&found.table_logs));
     found

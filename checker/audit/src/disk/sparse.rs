@@ -52,9 +52,10 @@ pub(crate) fn bytes_below(folder: &Path) -> io::Result<u64> {
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;
         let about = entry.metadata()?;
-        bytes += match about.is_dir() {
-            true => bytes_below(&entry.path())?,
-            false => about.blocks() * BLOCK_BYTES,
+        bytes += if about.is_dir() {
+            bytes_below(&entry.path())?
+        } else {
+            about.blocks() * BLOCK_BYTES
         };
     }
     Ok(bytes)

@@ -141,9 +141,10 @@ fn active_agree(
         // A difference at the same index has already been reported.
         let others = purposes.iter().filter(|(_, uses, others)| uses != others);
         for (what, uses, others) in others.filter(|_| sidecar.raft_applied_index != index) {
-            let has = match sidecar.keys.contains_key(others) {
-                true => "",
-                false => " (missing from this node's sidecar)",
+            let has = if sidecar.keys.contains_key(others) {
+                ""
+            } else {
+                " (missing from this node's sidecar)"
             };
             let text = format!(
                 "{name} uses {what} key {uses}, but {} uses key {others}{has}",

@@ -122,9 +122,10 @@ impl<'a> Auditor<'a> {
             before.insert(&paths.name, signature);
             let found = self.read_times(&paths.data_dir, &known.ever);
             kept_bytes += bytes_of_logs(&found);
-            begun.push(match kept_bytes <= KEPT_BYTES_MAX {
-                true => FirstPass::Kept(found),
-                false => FirstPass::Dropped,
+            begun.push(if kept_bytes <= KEPT_BYTES_MAX {
+                FirstPass::Kept(found)
+            } else {
+                FirstPass::Dropped
             });
         }
         for ((copy, paths), begun) in copies.iter().zip(begun) {

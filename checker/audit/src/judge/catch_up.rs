@@ -47,8 +47,9 @@ pub(super) fn judge(
             )),
         }
     }
-    match unknown.is_empty() {
-        true => Ok(()),
-        false => Err(unknown.join("; ")),
+    if unknown.is_empty() {
+        Ok(())
+    } else {
+        Err(unknown.join("; "))
     }
 }

@@ -37,9 +37,12 @@ impl InvariantChecker for Groups {
         let has_several = self.0.len() > 1;
         let (mut held, mut unknown) = (Vec::new(), Vec::new());
         for (&group, convergence) in &mut self.0 {
-            let name = |text| match has_several {
-                true => format!("group {group}: {text}"),
-                false => text,
+            let name = |text| {
+                if has_several {
+                    format!("group {group}: {text}")
+                } else {
+                    text
+                }
             };
             match convergence.verdict(group, all) {
                 Some(Ok(text)) => held.push(name(text)),
@@ -52,9 +55,10 @@ impl InvariantChecker for Groups {
                 None => {}
             }
         }
-        match unknown.is_empty() {
-            true => (!held.is_empty()).then(|| Ok(held.join("; "))),
-            false => Some(Err(unknown.join("; "))),
+        if unknown.is_empty() {
+            (!held.is_empty()).then(|| Ok(held.join("; ")))
+        } else {
+            Some(Err(unknown.join("; ")))
         }
     }
 }

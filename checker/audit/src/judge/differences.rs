@@ -146,9 +146,10 @@ impl Differences {
             };
             let is_gone =
                 |(has, other): &(Option<u64>, Option<u64>)| has.is_none() != other.is_none();
-            let anomaly = match group.rows.values().any(is_gone) {
-                true => Anomaly::RowMissing,
-                false => Anomaly::RowDiffers,
+            let anomaly = if group.rows.values().any(is_gone) {
+                Anomaly::RowMissing
+            } else {
+                Anomaly::RowDiffers
             };
             let location = Location::new(node, Place::Tables, &group.path);
             let location = match written.first() {

@@ -29,12 +29,13 @@ impl InvariantChecker for Open {
                 continue;
             }
             let has_no_sidecar = flaw.is_of_key() && look.node.never_had_sidecar;
-            let text = match has_no_sidecar {
-                true => format!(
+            let text = if has_no_sidecar {
+                format!(
                     "{} has no sidecar and therefore no keys: {text}",
                     look.node.name
-                ),
-                false => text,
+                )
+            } else {
+                text
             };
             let cause = match item.key_id {
                 _ if has_no_sidecar => "no sidecar".to_owned(),

@@ -288,9 +288,10 @@ fn content(ring: &Keyring, key: &[u8], value: &[u8]) -> Option<u64> {
         _ => return None,
     };
     let mut hasher = DefaultHasher::new();
-    let parts = match key.starts_with(LOCK) && plain.len() > LOCK_EXPIRY.end {
-        true => [&plain[..LOCK_EXPIRY.start], &plain[LOCK_EXPIRY.end..]],
-        false => [plain, &[]],
+    let parts = if key.starts_with(LOCK) && plain.len() > LOCK_EXPIRY.end {
+        [&plain[..LOCK_EXPIRY.start], &plain[LOCK_EXPIRY.end..]]
+    } else {
+        [plain, &[]]
     };
     (header[0] & !STATE, &header[1..], parts).hash(&mut hasher);
     Some(hasher.finish())

@@ -99,9 +99,10 @@ impl Clock {
             });
             let payload = opened.as_ref().map_or(&payload[..], |plain| &plain[..]);
             for (time, writes) in times(payload) {
-                let of = match writes {
-                    true => &mut self.indexes,
-                    false => &mut self.locks,
+                let of = if writes {
+                    &mut self.indexes
+                } else {
+                    &mut self.locks
                 };
                 let index = of.entry(time).or_insert(entry.index);
                 *index = entry.index.min(*index);

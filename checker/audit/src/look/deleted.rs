@@ -30,9 +30,10 @@ impl Reader<'_> {
                     continue;
                 }
                 let mut item = Item::new(Place::Deleted, &deleted.path, Source::Deleted);
-                match deleted.of_log {
-                    true => self.deleted_entry(node, &mut item, key, value),
-                    false => self.deleted_row(node, &mut item, key, value),
+                if deleted.of_log {
+                    self.deleted_entry(node, &mut item, key, value)
+                } else {
+                    self.deleted_row(node, &mut item, key, value)
                 }
                 items.extend(Some(item).filter(|item| item.index.is_some()));
             }

@@ -64,15 +64,16 @@ pub(super) fn diagnose<B: Binding>(
         let (version, flag) = (envelope.version, envelope.flag);
         let text = format!("the envelope starts with {version:02x} {flag:02x} instead of 01 00");
         let repaired = envelope.in_known_form();
-        return match opens(&repaired) {
-            true => Diagnosis::new(
+        return if opens(&repaired) {
+            Diagnosis::new(
                 Anomaly::HeaderChanged,
                 format!("{text}; it decrypts once these bytes are restored"),
-            ),
-            false => Diagnosis::new(
+            )
+        } else {
+            Diagnosis::new(
                 Anomaly::HeaderChanged,
                 format!("{text}; it fails to decrypt even with these bytes restored"),
-            ),
+            )
         };
     }
     let key_id = envelope.key_id;

@@ -92,9 +92,12 @@ impl<'a> Known<'a> {
         let answered = subject.answered;
         let own = known.own_sidecars();
         // If the plan modified every sidecar, fall back to the index in the store's response.
-        let cutover = |index: fn(&Sidecar) -> u64, answered: Option<u64>| match own.is_empty() {
-            true => answered.unwrap_or_default(),
-            false => named(&own, index),
+        let cutover = |index: fn(&Sidecar) -> u64, answered: Option<u64>| {
+            if own.is_empty() {
+                answered.unwrap_or_default()
+            } else {
+                named(&own, index)
+            }
         };
         let storage = cutover(|one| one.storage_envelope_cutover_index, answered.storage);
         let raft = cutover(|one| one.raft_envelope_cutover_index, answered.raft);

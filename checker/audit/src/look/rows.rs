@@ -95,9 +95,10 @@ impl Reader<'_> {
                 self.see_clear(item, body, true);
                 let is_late = self.is_late(node, written_at);
                 let counts = self.tally.counts(node, item.place);
-                match is_late {
-                    true => counts.clear_by_wrong += 1,
-                    false => counts.clear_by_right += 1,
+                if is_late {
+                    counts.clear_by_wrong += 1
+                } else {
+                    counts.clear_by_right += 1
                 }
                 item.content = Content::Clear { is_late };
                 if is_late && opens_if_marked(node, row) {

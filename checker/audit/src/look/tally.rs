@@ -71,9 +71,10 @@ impl Tally {
     }
 
     pub(crate) fn of(&mut self, node: &Node<'_>) -> &mut Counted {
-        match node.is_final() {
-            true => &mut self.end,
-            false => &mut self.copies,
+        if node.is_final() {
+            &mut self.end
+        } else {
+            &mut self.copies
         }
     }
 

@@ -26,9 +26,12 @@ struct Scene {
 }
 
 fn hex(bytes: &[u8], upper: bool) -> String {
-    let digits = bytes.iter().map(|byte| match upper {
-        true => format!("{byte:02X}"),
-        false => format!("{byte:02x}"),
+    let digits = bytes.iter().map(|byte| {
+        if upper {
+            format!("{byte:02X}")
+        } else {
+            format!("{byte:02x}")
+        }
     });
     digits.collect()
 }

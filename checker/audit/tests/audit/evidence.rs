@@ -346,9 +346,10 @@ pub fn copy_dir(from: &Path, to: &Path) {
     for entry in fs::read_dir(from).unwrap() {
         let path: PathBuf = entry.unwrap().path();
         let target = to.join(path.file_name().unwrap());
-        match path.is_dir() {
-            true => copy_dir(&path, &target),
-            false => drop(keyquake_audit::copy_sparse(&path, &target).unwrap()),
+        if path.is_dir() {
+            copy_dir(&path, &target)
+        } else {
+            drop(keyquake_audit::copy_sparse(&path, &target).unwrap())
         }
     }
 }

@@ -175,9 +175,10 @@ impl Disks {
     }
 
     fn row(&self, node_id: u16, index: u64) -> Vec<u8> {
-        match index > STORAGE_CUTOVER {
-            true => self.sealed_row(index, &row_key(index), nonce(node_id, EPOCH, index)),
-            false => self.clear_row(index),
+        if index > STORAGE_CUTOVER {
+            self.sealed_row(index, &row_key(index), nonce(node_id, EPOCH, index))
+        } else {
+            self.clear_row(index)
         }
     }
 
@@ -364,9 +365,10 @@ pub fn bytes_below(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
-        match path.is_dir() {
-            true => found.append(&mut bytes_below(&path)),
-            false => found.push((path.clone(), fs::read(&path).unwrap())),
+        if path.is_dir() {
+            found.append(&mut bytes_below(&path))
+        } else {
+            found.push((path.clone(), fs::read(&path).unwrap()))
         }
     }
     found.sort();

@@ -198,9 +198,10 @@ fn key_never_held_or_lost_in_power_loss_is_not_retired() {
         assert_eq!(open.findings[0].anomaly, "key-missing-here");
         assert!(open.findings[0].places > Some(10), "{audit}");
         let was_dropped = had_it && !lost_power;
-        let expected: &[&str] = match was_dropped {
-            true => &["dropped-key-in-use"],
-            false => &[],
+        let expected: &[&str] = if was_dropped {
+            &["dropped-key-in-use"]
+        } else {
+            &[]
         };
         assert_eq!(anomalies(&audit, "ENC-RETIRE"), expected, "{audit}");
     }

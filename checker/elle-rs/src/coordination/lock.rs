@@ -171,9 +171,10 @@ pub fn check(reader: Reader, options: &Options) -> Result<Report, CheckError> {
     }
     let objects = raw.map(|op| {
         let holder = clients.holder(&op);
-        match op.is_acquire {
-            true => LockOp::Acquire(holder, op.fence),
-            false => LockOp::Release(holder),
+        if op.is_acquire {
+            LockOp::Acquire(holder, op.fence)
+        } else {
+            LockOp::Release(holder)
         }
     });
     let mut report = objects.report(options, |object| {

@@ -217,9 +217,10 @@ impl Describe<'_> {
         }
         let quoted = seen.replace('\'', "'\\''");
         let is_plain = |letter: char| letter.is_alphanumeric() || "-_.:".contains(letter);
-        let word = match quoted.chars().all(is_plain) {
-            true => quoted,
-            false => format!("'{quoted}'"),
+        let word = if quoted.chars().all(is_plain) {
+            quoted
+        } else {
+            format!("'{quoted}'")
         };
         format!("; if that is the initial value, pass --initial {word}")
     }

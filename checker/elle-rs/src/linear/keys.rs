@@ -59,11 +59,14 @@ impl Reading {
     ) -> Result<(Value<'a>, Call<'a>), Refused> {
         match self {
             Reading::Plain => Ok((Value::NIL, *call)),
-            Reading::Wrapped => unwrapped(call, model).and_then(|(key, call)| match key.is_nil() {
-                true => Err(Refused::Reading(
-                    "the key of this operation is nil".to_owned(),
-                )),
-                false => Ok((key, call)),
+            Reading::Wrapped => unwrapped(call, model).and_then(|(key, call)| {
+                if key.is_nil() {
+                    Err(Refused::Reading(
+                        "the key of this operation is nil".to_owned(),
+                    ))
+                } else {
+                    Ok((key, call))
+                }
             }),
         }
     }

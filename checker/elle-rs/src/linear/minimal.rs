@@ -109,9 +109,10 @@ impl Conflict<'_> {
                 let leave = |id: u32| self.touches(id, &out);
                 let left: FxHashSet<u32> =
                     self.kept.iter().copied().filter(|&id| leave(id)).collect();
-                match self.leave_out(|id| left.contains(&id)) {
-                    true => values.retain(|value| !out.contains(value)),
-                    false => start = end,
+                if self.leave_out(|id| left.contains(&id)) {
+                    values.retain(|value| !out.contains(value))
+                } else {
+                    start = end
                 }
             }
             chunk /= 2;

@@ -114,9 +114,10 @@ pub(super) fn read(reader: Reader, model: ModelName) -> Result<Operations<'stati
             continue;
         }
         if has_keys(model) && *fields.get_or_insert(has_field) != has_field {
-            let reason = match has_field {
-                true => "this operation has a :key, but earlier operations do not",
-                false => "this operation has no :key, but earlier operations do",
+            let reason = if has_field {
+                "this operation has a :key, but earlier operations do not"
+            } else {
+                "this operation has no :key, but earlier operations do"
             };
             return Err(not_of_model(reason.to_owned()));
         }

@@ -182,9 +182,10 @@ pub(super) fn unknown(call: &Call<'_>, understood: &str) -> String {
     let name = call.function.map_or("nil".to_owned(), |name| {
         format!(":{}", call.symbols.spelling(name))
     });
-    let answer = match call.output.is_nil() || call.output == call.input {
-        true => String::new(),
-        false => format!(" with result {}", call.output.display(call.symbols)),
+    let answer = if call.output.is_nil() || call.output == call.input {
+        String::new()
+    } else {
+        format!(" with result {}", call.output.display(call.symbols))
     };
     format!(
         "unsupported operation {name} {}{answer}; expected {understood}",
@@ -194,9 +195,10 @@ pub(super) fn unknown(call: &Call<'_>, understood: &str) -> String {
 
 /// Returns the written value, which is in the response if the store chose it.
 fn put<'a>(call: &Call<'a>, model: ModelName) -> Value<'a> {
-    match answers::is_chosen(call, model) {
-        true => call.output,
-        false => call.input,
+    if answers::is_chosen(call, model) {
+        call.output
+    } else {
+        call.input
     }
 }
 
@@ -343,9 +345,10 @@ fn counter(call: &Call<'_>, values: &mut Values) -> Compiled {
         Some(known::DEC) => Op::new(OpKind::Add, values.intern_token(Token::Int(add(-1)?))),
         Some(known::ADD_AND_GET) => {
             let a = values.intern_token(Token::Int(add(1)?));
-            let b = match ok {
-                true => values.intern_token(Token::Int(number(call.output)?)),
-                false => NIL,
+            let b = if ok {
+                values.intern_token(Token::Int(number(call.output)?))
+            } else {
+                NIL
             };
             let verb = OpKind::Add;
             Op { verb, a, b }
@@ -353,9 +356,10 @@ fn counter(call: &Call<'_>, values: &mut Values) -> Compiled {
         Some(known::READ) if !ok => return Ok(None),
         Some(known::READ) => {
             // A counter may be missing until its first addition.
-            let count = match call.output.is_nil() {
-                true => 0,
-                false => number(call.output)?,
+            let count = if call.output.is_nil() {
+                0
+            } else {
+                number(call.output)?
             };
             Op::new(OpKind::Read, values.intern_token(Token::Int(count)))
         }

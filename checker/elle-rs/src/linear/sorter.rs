@@ -130,9 +130,10 @@ impl Sorter {
         if self.versions.is_some() {
             (call, version) = Versions::split(&call)?;
         }
-        let key = match key.is_nil() {
-            true => NIL,
-            false => values.intern(key),
+        let key = if key.is_nil() {
+            NIL
+        } else {
+            values.intern(key)
         };
         if let (Some(version), Some(versions)) = (version, &mut self.versions) {
             versions.add(key, [start, finish], &call, version);

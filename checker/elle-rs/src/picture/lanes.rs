@@ -40,12 +40,15 @@ pub(super) fn draw(certificate: &Certificate, scene: &Scene, left_out: usize) ->
     let numbers = EntryNumbers::new(scene);
     let mut top = LEFT + LINE;
     svg.text(LEFT, top, &title, INK, true);
-    let why = |proof: &Proof| match is_about_order {
-        true => why(proof),
-        false => vec![format!(
-            "{}: these operations demonstrate the anomaly",
-            proof.pattern
-        )],
+    let why = |proof: &Proof| {
+        if is_about_order {
+            why(proof)
+        } else {
+            vec![format!(
+                "{}: these operations demonstrate the anomaly",
+                proof.pattern
+            )]
+        }
     };
     for line in proof.map(why).unwrap_or_default() {
         top += LINE;

@@ -83,11 +83,12 @@ pub(crate) fn judge(
 pub(crate) fn ambiguous(findings: Findings, reason: &str) -> Judgement {
     let mut findings = findings.all;
     findings.retain(|finding| ["internal", "thin-air"].contains(&finding.anomaly.as_str()));
-    let decision = match findings.is_empty() {
-        true => Decision::Undecided {
+    let decision = if findings.is_empty() {
+        Decision::Undecided {
             reason: reason.to_owned(),
-        },
-        false => Decision::Violated { findings },
+        }
+    } else {
+        Decision::Violated { findings }
     };
     Judgement {
         decision,

@@ -27,9 +27,10 @@ impl Store {
 
     /// Returns the transactions as seen by a level. If the level allows contradicting reads, they are included.
     pub(crate) fn at_level(&self, level: Level) -> Cow<'_, Store> {
-        match self.contradicts() && !level.forbids("internal") {
-            true => Cow::Owned(self.with_every_read()),
-            false => Cow::Borrowed(self),
+        if self.contradicts() && !level.forbids("internal") {
+            Cow::Owned(self.with_every_read())
+        } else {
+            Cow::Borrowed(self)
         }
     }
 

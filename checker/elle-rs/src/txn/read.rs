@@ -237,9 +237,10 @@ impl Feeder {
     }
 
     fn expected(&self) -> &'static str {
-        match self.lists {
-            true => "[:append key value] or [:r key list]",
-            false => "[:w key value] or [:r key value]",
+        if self.lists {
+            "[:append key value] or [:r key list]"
+        } else {
+            "[:w key value] or [:r key value]"
         }
     }
 

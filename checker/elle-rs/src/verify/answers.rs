@@ -38,8 +38,9 @@ pub(super) fn answer<'a>(
         known::ADD => model == "set",
         _ => [known::WRITE, known::PUT, known::ENQUEUE].contains(&name),
     };
-    match writes && input.is_nil() && !seen.is_nil() && !is_truth(seen) && !is_status {
-        true => Response::Chosen(seen),
-        false => Response::Done,
+    if writes && input.is_nil() && !seen.is_nil() && !is_truth(seen) && !is_status {
+        Response::Chosen(seen)
+    } else {
+        Response::Done
     }
 }

@@ -408,9 +408,12 @@ fn understand(all: Vec<(i64, u64, Option<u64>, String, EntryData)>, model: &str)
         .iter()
         .filter_map(|(process, .., said)| Some((*process, said.client.clone()?)));
     let names: BTreeMap<i64, String> = named.collect();
-    let client = |process: i64, said: &EntryData| match names.is_empty() {
-        true => Some(process.to_string()),
-        false => said.client.clone().or_else(|| names.get(&process).cloned()),
+    let client = |process: i64, said: &EntryData| {
+        if names.is_empty() {
+            Some(process.to_string())
+        } else {
+            said.client.clone().or_else(|| names.get(&process).cloned())
+        }
     };
     all.into_iter()
         .map(|(process, invoked, completed, function, said)| Seen {

@@ -222,9 +222,10 @@ pub(super) fn counter(
             let (here, until) = (&operations[then], said(then)?.0);
             let steps = adds().map(|add| counted(add).0);
             // If all additions have the same amount, each response reveals the position of its addition.
-            let step = match steps.clone().min() == steps.clone().max() {
-                true => steps.min().unwrap_or(0),
-                false => 0,
+            let step = if steps.clone().min() == steps.clone().max() {
+                steps.min().unwrap_or(0)
+            } else {
+                0
             };
             let (mut least, mut most) = (0, 0);
             for add in adds() {

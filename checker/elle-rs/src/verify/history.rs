@@ -104,9 +104,12 @@ impl Interpretations {
     fn settle(&mut self) {
         let told = self.open.iter().any(|(_, history)| history.has_versions);
         let plain = self.open.iter().any(|(way, _)| !way.versions);
-        self.open.retain(|(way, history)| match told {
-            true => history.has_versions,
-            false => !way.versions || !plain,
+        self.open.retain(|(way, history)| {
+            if told {
+                history.has_versions
+            } else {
+                !way.versions || !plain
+            }
         });
     }
 }

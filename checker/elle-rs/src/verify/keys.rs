@@ -61,9 +61,10 @@ pub(super) fn object_and_steps<'a>(
     };
     let is_list = matches!(steps.token(), Token::Open(Shape::Sequence, _));
     let all = || steps.parts().into_iter().flatten().all(names_a_step);
-    match steps.is_nil() || is_list && all() {
-        true => (Some(object), steps),
-        false => (None, said),
+    if steps.is_nil() || is_list && all() {
+        (Some(object), steps)
+    } else {
+        (None, said)
     }
 }
 

@@ -50,9 +50,10 @@ pub struct Verified {
 
 /// Checks a certificate against its history.
 pub fn verify(certificate: &Certificate, reader: Reader) -> Result<Verified, VerifyError> {
-    let reader = match certificate.compared_as_text {
-        true => reader.compare_as_text(),
-        false => reader,
+    let reader = if certificate.compared_as_text {
+        reader.compare_as_text()
+    } else {
+        reader
     };
     order::by_index(reader, |reader| verify_as_given(certificate, reader))
 }

@@ -44,13 +44,14 @@ pub(super) fn refute(
             Queue::new(model, history, operations).refute(pattern, &whole)?
         }
     };
-    match refuted {
-        true => Ok(format!(
+    if refuted {
+        Ok(format!(
             "{pattern}: the values and times match the certificate"
-        )),
-        false => Err(format!(
+        ))
+    } else {
+        Err(format!(
             "the listed operations do not form the pattern {pattern:?}"
-        )),
+        ))
     }
 }
 
@@ -58,9 +59,10 @@ fn named(ids: &[Option<usize>]) -> Result<Vec<usize>, String> {
     let whole: Option<Vec<usize>> = ids.iter().copied().collect();
     let whole = whole.ok_or("this pattern can't refer to the initial state")?;
     let distinct: FxHashSet<usize> = whole.iter().copied().collect();
-    match distinct.len() == whole.len() {
-        true => Ok(whole),
-        false => Err("an operation is listed twice".to_owned()),
+    if distinct.len() == whole.len() {
+        Ok(whole)
+    } else {
+        Err("an operation is listed twice".to_owned())
     }
 }
 
@@ -231,9 +233,10 @@ impl<'a> Queue<'a> {
                 return Ok(false);
             }
             let mut takes = self.takes.get(&value).into_iter().flatten();
-            let until = match takes.any(|&taken| self.is_later(taken, culprit)) {
-                true => u64::MAX,
-                false => self.until(value, id, ranks),
+            let until = if takes.any(|&taken| self.is_later(taken, culprit)) {
+                u64::MAX
+            } else {
+                self.until(value, id, ranks)
             };
             intervals.push((start, until));
         }
@@ -311,9 +314,10 @@ fn crowded(operations: &[Operation], ids: &[Option<usize>]) -> Result<bool, Stri
         }
         window = (window.0.min(operation.invoked), window.1.max(completed));
     }
-    let (start, end) = match from_beginning {
-        true => (0, window.1),
-        false => window,
+    let (start, end) = if from_beginning {
+        (0, window.1)
+    } else {
+        window
     };
     let others = operations.iter().filter(|operation| {
         (operation.did == Effect::Acquire) != acquires
@@ -322,9 +326,10 @@ fn crowded(operations: &[Operation], ids: &[Option<usize>]) -> Result<bool, Stri
                 .completed
                 .is_none_or(|completed| completed > start)
     });
-    let needed = match from_beginning && !acquires {
-        true => within.len(),
-        false => within.len() - 1,
+    let needed = if from_beginning && !acquires {
+        within.len()
+    } else {
+        within.len() - 1
     };
     Ok(others.count() < needed)
 }

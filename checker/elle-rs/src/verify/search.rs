@@ -63,12 +63,13 @@ pub(super) fn refute(
         ));
     }
     let count = named.len();
-    match is_possible(certificate, history, &named, end)? {
-        true => Err("the operations have a valid order".to_owned()),
-        false => Ok(format!(
+    if is_possible(certificate, history, &named, end)? {
+        Err("the operations have a valid order".to_owned())
+    } else {
+        Ok(format!(
             "an independent search of {} found no valid order",
             plural(count, "operation")
-        )),
+        ))
     }
 }
 

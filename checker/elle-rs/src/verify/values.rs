@@ -119,12 +119,11 @@ pub(super) fn refute(
         .collect::<Result<Vec<Option<usize>>, String>>()?;
     let updates;
     let appends = |operation: &Operation| matches!(operation.did, Effect::Append(_));
-    let operations = match operations.iter().any(appends) {
-        true => {
-            updates = appends::as_updates(operations, history)?;
-            &updates[..]
-        }
-        false => operations,
+    let operations = if operations.iter().any(appends) {
+        updates = appends::as_updates(operations, history)?;
+        &updates[..]
+    } else {
+        operations
     };
     let register = register(operations, history.initial, history)?;
     let whole = || ids.iter().copied().collect::<Option<Vec<usize>>>();
@@ -156,15 +155,16 @@ pub(super) fn refute(
         }
         _ => return Err(format!("unknown pattern {:?}", proof.pattern)),
     };
-    match refuted {
-        true => Ok(format!(
+    if refuted {
+        Ok(format!(
             "{}: the values and times match the certificate",
             proof.pattern
-        )),
-        false => Err(format!(
+        ))
+    } else {
+        Err(format!(
             "the listed operations do not form the pattern {:?}",
             proof.pattern
-        )),
+        ))
     }
 }
 

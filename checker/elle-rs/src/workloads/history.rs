@@ -243,9 +243,10 @@ impl<'a> Object<'a> {
 
     /// Returns the error for an operation that the model does not support.
     pub fn refuse(&self, operation: &Operation<'_>, understood: &str) -> WorkloadError {
-        let answer = match operation.is_ok() {
-            true => format!(" with result {}", self.spell(operation.output)),
-            false => String::new(),
+        let answer = if operation.is_ok() {
+            format!(" with result {}", self.spell(operation.output))
+        } else {
+            String::new()
         };
         WorkloadError::NotOfModel {
             line: operation.line,
@@ -313,9 +314,10 @@ pub(super) fn objects<'a>(
         Naming::Whole => operations.into_iter().map(|one| (None, one)).collect(),
         Naming::IfNamed(asks) => keyed(operations, symbols, asks)?,
         Naming::Always => {
-            let keys = match operations.iter().any(|one| !one.key.is_nil()) {
-                true => Keys::Field,
-                false => Keys::Wrapped,
+            let keys = if operations.iter().any(|one| !one.key.is_nil()) {
+                Keys::Field
+            } else {
+                Keys::Wrapped
             };
             split_all(operations, symbols, keys, |_| false)?
         }
@@ -353,9 +355,10 @@ fn keys(operations: &[Operation<'_>], asks: fn(&str) -> bool) -> Keys {
             && questions.all(wraps)
             && operations.iter().all(|one| one.input.pair().is_some())
     };
-    match is_wrapped {
-        true => Keys::Wrapped,
-        false => Keys::None,
+    if is_wrapped {
+        Keys::Wrapped
+    } else {
+        Keys::None
     }
 }
 

@@ -132,9 +132,10 @@ fn fate<'o, 'a>(
     let last_missed = by_start.find(missed).map(read);
     let last_missed = last_missed.filter(|read| known.is_before(read.operation));
     let Some(last_missed) = last_missed else {
-        return match element.seen.is_empty() {
-            true => Fate::NeverRead,
-            false => Fate::Stable,
+        return if element.seen.is_empty() {
+            Fate::NeverRead
+        } else {
+            Fate::Stable
         };
     };
     let seen_until = element.seen.iter().map(|&one| read(one).completed).max();

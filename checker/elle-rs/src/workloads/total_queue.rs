@@ -200,9 +200,10 @@ fn messages<'a>(
     let is_several = answer.parts().is_some()
         && !numbers.contains_key(&answer)
         && parts.all(|part| numbers.contains_key(&part));
-    match is_several {
-        true => answer.parts().into_iter().flatten().collect(),
-        false => vec![answer],
+    if is_several {
+        answer.parts().into_iter().flatten().collect()
+    } else {
+        vec![answer]
     }
 }
 

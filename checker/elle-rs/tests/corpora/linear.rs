@@ -65,9 +65,10 @@ fn porcupine() {
     let expected: BTreeMap<String, bool> = serde_json::from_str(&expected).unwrap();
     let mut looked_at = 0;
     for (name, expected) in &expected {
-        let model = match name.starts_with("jepsen/") {
-            true => ModelName::CasRegister,
-            false => ModelName::KvMap,
+        let model = if name.starts_with("jepsen/") {
+            ModelName::CasRegister
+        } else {
+            ModelName::KvMap
         };
         let path = corpora.join("porcupine").join(name);
         assert_eq!(

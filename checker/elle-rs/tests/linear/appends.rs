@@ -44,9 +44,10 @@ fn history(rng: &mut ChaCha8Rng, count: u64, longest: u64, changes: u32) -> Vec<
     let points = (0..count)
         .map(|_| {
             let start = rng.random_range(0..span);
-            let kind = match rng.random_bool(pending) {
-                true => ["info", ""][rng.random_range(0..2)],
-                false => "ok",
+            let kind = if rng.random_bool(pending) {
+                ["info", ""][rng.random_range(0..2)]
+            } else {
+                "ok"
             };
             let text = TEXTS[rng.random_range(0..texts)].to_owned();
             let act = match rng.random_range(0..2) {

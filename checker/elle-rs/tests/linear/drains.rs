@@ -25,9 +25,10 @@ fn history(rng: &mut ChaCha8Rng, model: ModelName) -> Vec<Timed> {
     let drains = rng.random_range(1..=2);
     let points = (1..=count)
         .map(|own| {
-            let value = match unique {
-                true => own as i64 * 5 % 7,
-                false => rng.random_range(1..=2),
+            let value = if unique {
+                own as i64 * 5 % 7
+            } else {
+                rng.random_range(1..=2)
             };
             let act = match rng.random_range(0..4) {
                 _ if own <= drains => Act::Drain(Vec::new()),

@@ -89,9 +89,10 @@ fn history(rng: &mut ChaCha8Rng, model: ModelName, count: u64, crowd: u64) -> Ve
     let points = (1..=count as i64)
         .map(|own| {
             let start = rng.random_range(0..span);
-            let kind = match rng.random_bool(pending) {
-                true => ["info", ""][rng.random_range(0..2)],
-                false => "ok",
+            let kind = if rng.random_bool(pending) {
+                ["info", ""][rng.random_range(0..2)]
+            } else {
+                "ok"
             };
             let act = draw(rng, model, own, amount, looks);
             timed(rng, start, longest, kind, act)

@@ -45,11 +45,12 @@ fn compare(model: ModelName) {
             keys.extend(part.iter().map(|_| key));
             operations.extend(part);
         }
-        let text = match rng.random() {
-            true => edn_with(&operations, |id, value| wrapped(keys[id], &value)),
-            false => edn_with(&operations, |id, value| {
+        let text = if rng.random() {
+            edn_with(&operations, |id, value| wrapped(keys[id], &value))
+        } else {
+            edn_with(&operations, |id, value| {
                 format!("{value}, :key {}", keys[id])
-            }),
+            })
         };
         let report = checked(&text, model);
         let is_informative = !expected || observes_state(&operations);

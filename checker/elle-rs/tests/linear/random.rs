@@ -20,9 +20,10 @@ pub fn draw(rng: &mut ChaCha8Rng, model: ModelName, own: i64, unique: bool) -> A
     let value = if unique { own } else { rng.random_range(1..=3) };
     let any = rng.random_range(1..=if unique { own + 1 } else { 3 });
     // No unique fragment is a prefix of another, but some are substrings of others.
-    let text = match unique {
-        true => ["a", "b", "ca", "cb", "ec", "fca"][own as usize % 6].to_owned(),
-        false => ["a", "b", "ab", ""][rng.random_range(0..4)].to_owned(),
+    let text = if unique {
+        ["a", "b", "ca", "cb", "ec", "fca"][own as usize % 6].to_owned()
+    } else {
+        ["a", "b", "ab", ""][rng.random_range(0..4)].to_owned()
     };
     match model {
         ModelName::Register => match rng.random_range(0..2) {
@@ -47,10 +48,13 @@ pub fn draw(rng: &mut ChaCha8Rng, model: ModelName, own: i64, unique: bool) -> A
                 .collect();
             Act::Transaction(steps)
         }
-        ModelName::Mutex => match rng.random() {
-            true => Act::Acquire,
-            false => Act::Release,
-        },
+        ModelName::Mutex => {
+            if rng.random() {
+                Act::Acquire
+            } else {
+                Act::Release
+            }
+        }
         ModelName::Set => match rng.random_range(0..7) {
             0 | 1 => Act::Add(any, rng.random_bool(0.3).then_some(true)),
             2 => Act::Remove(any, rng.random_bool(0.3).then_some(true)),
@@ -63,10 +67,13 @@ pub fn draw(rng: &mut ChaCha8Rng, model: ModelName, own: i64, unique: bool) -> A
             1 => Act::PlusTo(rng.random_range(-1..=2), 0),
             _ => Act::Count(0),
         },
-        _ => match rng.random() {
-            true => Act::Enqueue(value),
-            false => Act::Dequeue(None),
-        },
+        _ => {
+            if rng.random() {
+                Act::Enqueue(value)
+            } else {
+                Act::Dequeue(None)
+            }
+        }
     }
 }
 
@@ -86,9 +93,10 @@ pub fn answer(model: ModelName, state: &State, act: &mut Act, rng: &mut ChaCha8R
             let mut state = state.clone();
             for (write, register, value) in steps {
                 let here = &mut state[*register as usize];
-                match write {
-                    true => *here = value.unwrap_or(-1),
-                    false => *value = seen(*here),
+                if write {
+                    *here = value.unwrap_or(-1)
+                } else {
+                    *value = seen(*here)
                 }
             }
         }

@@ -198,9 +198,10 @@ fn apart<'a>(operations: impl Iterator<Item = &'a Timed> + Clone) -> Vec<Step> {
             continue;
         };
         let is_answered = operation.kind == "ok";
-        let dequeues: Vec<Option<i64>> = match is_answered {
-            true => taken.iter().copied().map(Some).chain([None]).collect(),
-            false => vec![None; puts],
+        let dequeues: Vec<Option<i64>> = if is_answered {
+            taken.iter().copied().map(Some).chain([None]).collect()
+        } else {
+            vec![None; puts]
         };
         for (nth, seen) in dequeues.into_iter().enumerate() {
             let before = (is_answered && nth > 0).then(|| steps.len() - 1);

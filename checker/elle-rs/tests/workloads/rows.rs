@@ -34,9 +34,10 @@ fn comments(rng: &mut ChaCha8Rng) -> Vec<Timed> {
     for moments in moments(rng, count) {
         let row = ROWS[rng.random_range(0..ROWS.len())].to_owned();
         let is_read = rng.random_bool(0.35);
-        let (function, input) = match is_read {
-            true => ("read", "nil".to_owned()),
-            false => ("write", row.clone()),
+        let (function, input) = if is_read {
+            ("read", "nil".to_owned())
+        } else {
+            ("write", row.clone())
         };
         operations.push(timed(rng, function, moments, [input, row]));
     }
@@ -99,16 +100,18 @@ fn sequential(rng: &mut ChaCha8Rng) -> Vec<Timed> {
     for moments in moments(rng, count) {
         let key = rng.random_range(0..2);
         let inserted = rng.random_range(0..=3);
-        let rows = (0..3)
-            .rev()
-            .map(|row| match (row < inserted) != rng.random_bool(errs) {
-                true => format!("\"{key}_{row}\""),
-                false => "nil".to_owned(),
-            });
+        let rows = (0..3).rev().map(|row| {
+            if (row < inserted) != rng.random_bool(errs) {
+                format!("\"{key}_{row}\"")
+            } else {
+                "nil".to_owned()
+            }
+        });
         let rows: Vec<String> = rows.collect();
-        let (function, output) = match rng.random() {
-            true => ("read", format!("[{key} [{}]]", rows.join(" "))),
-            false => ("write", key.to_string()),
+        let (function, output) = if rng.random() {
+            ("read", format!("[{key} [{}]]", rows.join(" ")))
+        } else {
+            ("write", key.to_string())
         };
         operations.push(timed(rng, function, moments, [key.to_string(), output]));
     }

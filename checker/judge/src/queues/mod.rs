@@ -49,9 +49,10 @@ pub(crate) fn judge(
             check.hidden(number, message);
             check.gone(number, message);
             if let Some(send) = sent(message).filter(|_| message.acknowledgements.is_empty()) {
-                match is_drained {
-                    true => check.lost(number, send),
-                    false => undecided += 1,
+                if is_drained {
+                    check.lost(number, send)
+                } else {
+                    undecided += 1
                 }
             }
         }

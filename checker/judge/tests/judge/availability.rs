@@ -277,9 +277,10 @@ fn a_node_that_was_refused_at_its_start_need_not_serve() {
         }
         faults_in_a_row(&mut history, 60, &[1]);
         let judgement = history.judged();
-        match is_valid {
-            true => assert_valid(&judgement, "AVAIL"),
-            false => assert_violated(&judgement, "AVAIL", &["unavailable"]),
+        if is_valid {
+            assert_valid(&judgement, "AVAIL")
+        } else {
+            assert_violated(&judgement, "AVAIL", &["unavailable"])
         }
     }
 }
@@ -372,9 +373,10 @@ fn stopping(history: &mut History, seconds: u64, (nodes, stops_ms): (&[u16], u64
         for number in 0..stops_ms / 20 {
             let (begun, is_held) = waits(history, number);
             history.wait(18);
-            match is_held {
-                true => held.push(begun),
-                false => drop(history.end(&begun, Kind::Ok)),
+            if is_held {
+                held.push(begun)
+            } else {
+                drop(history.end(&begun, Kind::Ok))
             }
         }
         for begun in held {
@@ -495,9 +497,10 @@ fn nodes_may_wait_before_they_connect_again_as_long_as_the_outage_was() {
             ..modest()
         };
         let verdict = judged(&history, &expectations);
-        let expected = match is_fine {
-            true => Verdict::Valid,
-            false => Verdict::Violated,
+        let expected = if is_fine {
+            Verdict::Valid
+        } else {
+            Verdict::Violated
         };
         assert_eq!(
             verdict.verdict, expected,

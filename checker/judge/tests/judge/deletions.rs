@@ -95,8 +95,8 @@ fn random_history(random: &mut StdRng, is_string: bool) -> String {
     let mut entries: Vec<(i64, String)> = Vec::new();
     for operation in 1..80 {
         let existed = !elements.is_empty();
-        let kinds = match is_string {
-            true => [
+        let kinds = if is_string {
+            [
                 "put",
                 "put-if-absent",
                 "put-if-present",
@@ -104,8 +104,9 @@ fn random_history(random: &mut StdRng, is_string: bool) -> String {
                 "delete",
                 "read",
                 "size",
-            ],
-            false => ["add", "add", "renew", "delete", "contains", "read", "size"],
+            ]
+        } else {
+            ["add", "add", "renew", "delete", "contains", "read", "size"]
         };
         let f = kinds[random.random_range(0..kinds.len())];
         let is_lost = random.random_ratio(1, 12);
@@ -136,9 +137,10 @@ fn random_history(random: &mut StdRng, is_string: bool) -> String {
             entries.push((moment, text));
         };
         entry(at - random.random_range(0..40), "invoke", &asked);
-        match is_lost {
-            true => entry(at + 5_000, "info", &asked),
-            false => entry(at + random.random_range(1..40), "ok", &answer),
+        if is_lost {
+            entry(at + 5_000, "info", &asked)
+        } else {
+            entry(at + random.random_range(1..40), "ok", &answer)
         }
     }
     entries.sort();

@@ -54,9 +54,10 @@ fn go_on(history: &mut History, for_ms: u64, unserved: &[u16]) {
     for _ in 0..for_ms / 22 {
         let value = 100 + history.events.len() as u64;
         let begun = history.begin(write(1, value));
-        let kind = match unserved.contains(&begun.node()) {
-            true => Kind::Info,
-            false => Kind::Ok,
+        let kind = if unserved.contains(&begun.node()) {
+            Kind::Info
+        } else {
+            Kind::Ok
         };
         history.end(&begun, kind).wait(20);
     }

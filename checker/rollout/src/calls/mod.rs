@@ -182,12 +182,11 @@ impl CallStep {
 
     fn why(&self, nodes: &Nodes, world: &World, quorum: bool) -> (Invariant, String) {
         if !quorum {
-            let because = match self.is_done(world) {
-                true => {
-                    "no majority is reachable, so the call is rejected, is indeterminate, or is reported as \
+            let because = if self.is_done(world) {
+                "no majority is reachable, so the call is rejected, is indeterminate, or is reported as \
                      already done"
-                }
-                false => "no majority is reachable, so the call is rejected or indeterminate",
+            } else {
+                "no majority is reachable, so the call is rejected or indeterminate"
             };
             return (Invariant::RolGate, because.to_owned());
         }

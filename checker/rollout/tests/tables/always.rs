@@ -36,9 +36,10 @@ fn any_member_restarts_at_any_point_and_serves() {
 fn a_later_release_starts_where_an_earlier_one_stopped() {
     let mut run = Run::new(&[Setup::bare(Release::R5D); 3]);
     for release in &Release::ALL[1..] {
-        let setup = match *release < Release::R6B {
-            true => Setup::bare(*release),
-            false => Setup::full(*release),
+        let setup = if *release < Release::R6B {
+            Setup::bare(*release)
+        } else {
+            Setup::full(*release)
         };
         for node in 0..3 {
             let expected = run.expect(&start(node, setup));

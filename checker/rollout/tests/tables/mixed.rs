@@ -104,9 +104,10 @@ fn member_without_flag_or_kek_blocks_both_cutovers() {
             KekFile::Absent => vec![(2, halts(KEK_NOT_CONFIGURED))],
             _ => Vec::new(),
         };
-        let name = match gone.is_empty() {
-            true => "member-not-capable",
-            false => "member-unreachable",
+        let name = if gone.is_empty() {
+            "member-not-capable"
+        } else {
+            "member-unreachable"
         };
         run.assert_outcomes(&call(Call::Bootstrap), Outcome::Accepted, &gone);
         for cutover in [Call::EnableStorageEnvelope, Call::EnableRaftEnvelope] {

@@ -132,9 +132,10 @@ impl Watcher for Full {
             Action::Write(_) | Action::Reserve => place.needs_space(),
             _ => false,
         };
-        match is_refused {
-            true => DiskResponse::Fail(libc::ENOSPC),
-            false => DiskResponse::Do,
+        if is_refused {
+            DiskResponse::Fail(libc::ENOSPC)
+        } else {
+            DiskResponse::Do
         }
     }
 }

@@ -50,9 +50,10 @@ impl ScheduleBuilder<'_> {
         if one && !(calm && all_up(&self.model)) {
             return false;
         }
-        let leader = match one {
-            true => self.dice.one_of(&mut call_targets.clone()),
-            false => call_targets.first().copied(),
+        let leader = if one {
+            self.dice.one_of(&mut call_targets.clone())
+        } else {
+            call_targets.first().copied()
         };
         let Some(leader) = leader else { return false };
         let step = self.with_random_epoch(to(&leader));
@@ -62,9 +63,10 @@ impl ScheduleBuilder<'_> {
         if one && !self.transfer_to(leader) {
             return false;
         }
-        let target = match one {
-            true => Target::Nodes(vec![leader]),
-            false => Target::Leader,
+        let target = if one {
+            Target::Nodes(vec![leader])
+        } else {
+            Target::Leader
         };
         if let [away, ..] = away {
             return self.call_during_fault(&step, target, end, *away);
@@ -117,9 +119,10 @@ impl ScheduleBuilder<'_> {
         if self.at + CALL > self.end {
             return false;
         }
-        let deadline = match short {
-            true => self.dice.one_of(&mut DEADLINES.to_vec()),
-            false => None,
+        let deadline = if short {
+            self.dice.one_of(&mut DEADLINES.to_vec())
+        } else {
+            None
         };
         let next = match deadline {
             Some(_) => self.lost(step),

@@ -95,9 +95,10 @@ pub(super) fn step(at: u64, model: &Model, step: &Step) -> Option<PlannedFault> 
             setup,
             ..
         } => {
-            let roll = match change.adds() {
-                true => newcomer(*change, setup),
-                false => Roll::default(),
+            let roll = if change.adds() {
+                newcomer(*change, setup)
+            } else {
+                Roll::default()
             };
             let change = *change;
             planned(at, &MEMBER, one(node), &Member { change, roll })
@@ -108,9 +109,10 @@ pub(super) fn step(at: u64, model: &Model, step: &Step) -> Option<PlannedFault> 
 
 /// Returns the complete release and flags of a joining node.
 fn newcomer(change: MemberChange, setup: &Setup) -> Roll {
-    let encryption = match setup.enabled {
-        true => Switch::On,
-        false => Switch::Off,
+    let encryption = if setup.enabled {
+        Switch::On
+    } else {
+        Switch::Off
     };
     // Only a former member can still have `rotate-on-startup` set.
     let rotates = change == MemberChange::Replace && setup.release >= Release::R6F;
@@ -127,10 +129,7 @@ fn newcomer(change: MemberChange, setup: &Setup) -> Roll {
 
 /// Returns the flag changes between two setups, using the `encryption` shorthand where possible.
 pub(super) fn change(before: &Setup, after: &Setup) -> FlagChange {
-    let switch = |on| match on {
-        true => Switch::On,
-        false => Switch::Off,
-    };
+    let switch = |on| if on { Switch::On } else { Switch::Off };
     let parts = |setup: &Setup| (setup.enabled, setup.kek, setup.sidecar);
     let rotate_on_startup = (before.rotate_on_startup != after.rotate_on_startup)
         .then(|| switch(after.rotate_on_startup));

@@ -252,9 +252,12 @@ impl ScheduleBuilder<'_> {
         }
         // Choose the kind before the step, because there are many more ways to start a node than to create keys.
         while !kinds.is_empty() {
-            let weights = WEIGHTS.map(|(kind, weight)| match kinds.contains(&kind) {
-                true => weight * self.urgency(kind),
-                false => 0,
+            let weights = WEIGHTS.map(|(kind, weight)| {
+                if kinds.contains(&kind) {
+                    weight * self.urgency(kind)
+                } else {
+                    0
+                }
             });
             let Some((kind, _)) = self.dice.weighted(&weights).map(|at| WEIGHTS[at]) else {
                 return false;

@@ -70,11 +70,12 @@ pub(super) fn check(
         MemberChange::Replace => adds_voter && members.has(MemberChange::Remove),
         _ => members.has(change),
     };
-    match is_known {
-        true => Ok(()),
-        false => Err(format!(
+    if is_known {
+        Ok(())
+    } else {
+        Err(format!(
             "the store file does not define `{change}`; add its requests to [members]"
-        )),
+        ))
     }
 }
 

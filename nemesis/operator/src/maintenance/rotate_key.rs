@@ -34,12 +34,13 @@ pub static ROTATE_KEY: FaultKind = FaultKind {
 
 /// Rejects the step if the store has no keys.
 pub(super) fn check(maintenance: &dyn Maintenance) -> Result<(), String> {
-    match maintenance.has_keys() {
-        true => Ok(()),
-        false => Err(
+    if maintenance.has_keys() {
+        Ok(())
+    } else {
+        Err(
             "this store has no key to rotate: its store file has no [encryption] section"
                 .to_owned(),
-        ),
+        )
     }
 }
 
@@ -168,9 +169,10 @@ impl Fault for RotateKey<'_> {
     async fn heal(&mut self, context: &Context<'_>) -> Result<String, String> {
         let mut seen = Vec::new();
         for node in &self.nodes {
-            seen.push(match self.lost.contains(node) {
-                true => Ok(format!("{} does not serve", context.cluster.id(*node))),
-                false => bring_up(context, *node).await,
+            seen.push(if self.lost.contains(node) {
+                Ok(format!("{} does not serve", context.cluster.id(*node)))
+            } else {
+                bring_up(context, *node).await
             });
         }
         join(seen).map(|seen| format!("nothing to undo: {seen}"))

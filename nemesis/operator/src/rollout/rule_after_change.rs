@@ -28,9 +28,10 @@ impl Rollout {
         else {
             return None;
         };
-        match named {
-            true => *leads |= leader == Some(*at),
-            false => *at = leader.unwrap_or(*at),
+        if named {
+            *leads |= leader == Some(*at)
+        } else {
+            *at = leader.unwrap_or(*at)
         }
         let before = std::mem::replace(unreachable, away(*at));
         // The plan's expectation assumes its faults. If one was healed during the call, only the model applies.

@@ -136,12 +136,11 @@ impl AdminStep<'_> {
         let mut answer = self.call(context).await;
         let may = rule.consequences(&Outcome::Indeterminate).0;
         let halted = context.detect_halt(&mut answer, &may, &ends).await;
-        let later = match rule.allows(&answer.outcome) {
-            true => None,
-            false => {
-                self.rule_after_change(context, step, reachability, &answer.outcome)
-                    .await
-            }
+        let later = if rule.allows(&answer.outcome) {
+            None
+        } else {
+            self.rule_after_change(context, step, reachability, &answer.outcome)
+                .await
         };
         let (rule, step) = later.as_ref().map_or((rule, step), |(m, s)| (m, s));
         let about = OutcomeSubject {

@@ -62,9 +62,10 @@ impl StepContext<'_> {
             return None;
         }
         let applied = self.operator.progress(node).await.ok()?.applied;
-        let outcome = match applied < index {
-            true => Outcome::Unchanged,
-            false => Outcome::Changed,
+        let outcome = if applied < index {
+            Outcome::Unchanged
+        } else {
+            Outcome::Changed
         };
         let name = self.run.cluster.id(node);
         let evidence =

@@ -264,9 +264,10 @@ impl Fault for MemberStep<'_> {
         context.record_exits();
         let later = context.rollout.rule(&step, &self.expect);
         let is_explained = |rule: &StepRule| rule.allows(&answer.outcome);
-        let rule = match rule.as_ref().is_none_or(is_explained) {
-            true => rule,
-            false => later.filter(is_explained).or(rule),
+        let rule = if rule.as_ref().is_none_or(is_explained) {
+            rule
+        } else {
+            later.filter(is_explained).or(rule)
         };
         let mut texts = vec![answer.evidence.clone()];
         let mut seen = Default::default();

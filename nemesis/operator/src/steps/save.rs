@@ -95,9 +95,10 @@ impl Fault for SaveStep<'_> {
         let context = &self.supervision.at(context);
         let mut seen = Vec::new();
         for &node in &self.nodes {
-            seen.push(match self.live {
-                true => self.copy(context, node).await?,
-                false => self.save(context, node).await?,
+            seen.push(if self.live {
+                self.copy(context, node).await?
+            } else {
+                self.save(context, node).await?
             });
         }
         Ok(seen.join("; "))

@@ -116,9 +116,10 @@ impl Start<'_> {
         let pid = started
             .map_err(|error| format!("failed to restart {name} (previously {was}): {error}"))?;
         let done: String = done.iter().map(|did| format!("; {did}")).collect();
-        let how = match self.step {
-            true => format!("{name} (previously {was}{done}) was restarted as pid {pid}"),
-            false => format!("{name} was restarted (pid {pid})"),
+        let how = if self.step {
+            format!("{name} (previously {was}{done}) was restarted as pid {pid}")
+        } else {
+            format!("{name} was restarted (pid {pid})")
         };
         let StartResult {
             outcome,

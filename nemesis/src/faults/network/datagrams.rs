@@ -82,9 +82,12 @@ pub(super) fn end_names(links: &[(u16, u16)], clients: u16) -> String {
 }
 
 pub(super) fn link_name((from, to): (u16, u16), clients: u16) -> String {
-    let name = |end| match end == clients {
-        true => "clients".to_owned(),
-        false => node_name(end),
+    let name = |end| {
+        if end == clients {
+            "clients".to_owned()
+        } else {
+            node_name(end)
+        }
     };
     format!("{}→{}", name(from), name(to))
 }

@@ -75,11 +75,10 @@ pub(super) async fn verify_released(
         }
     }
     let late: Vec<_> = links.iter().map(|link| probes.late(*link)).collect();
-    match late.iter().all(|numbers| numbers.is_sorted()) {
-        true => {
-            let all: usize = late.iter().map(Vec::len).sum();
-            Ok(format!("all held datagrams ({all}) arrived in order"))
-        }
-        false => Err("the held datagrams arrived out of order".to_owned()),
+    if late.iter().all(|numbers| numbers.is_sorted()) {
+        let all: usize = late.iter().map(Vec::len).sum();
+        Ok(format!("all held datagrams ({all}) arrived in order"))
+    } else {
+        Err("the held datagrams arrived out of order".to_owned())
     }
 }

@@ -121,9 +121,10 @@ impl Proof<'_> {
             let late = if self.impairment.hold { flap } else { delay } / 2;
             // Packets pass normally between the impaired phases.
             let has_rest = figures.arrived > 0 && (late.is_zero() || figures.fastest < late);
-            let has_phase = match self.loses_all() && !self.impairment.hold {
-                true => figures.lost > 0,
-                false => figures.slowest >= late,
+            let has_phase = if self.loses_all() && !self.impairment.hold {
+                figures.lost > 0
+            } else {
+                figures.slowest >= late
             };
             return match (has_rest, has_phase) {
                 (false, _) => not_yet("should intermittently deliver packets without delay"),
@@ -150,9 +151,10 @@ impl Proof<'_> {
         let (count, bytes) = self.burst();
         let least = self.burst_time(count, bytes).mul_f64(0.8);
         if figures.slowest < least {
-            return match figures.arrived < figures.sent {
-                true => not_yet("should have a lower bandwidth"),
-                false => refuted("should have a lower bandwidth"),
+            return if figures.arrived < figures.sent {
+                not_yet("should have a lower bandwidth")
+            } else {
+                refuted("should have a lower bandwidth")
             };
         }
         None
@@ -185,9 +187,10 @@ impl Proof<'_> {
         .find(|(share, seen, ..)| *share > 0.0 && *seen == 0)
         .map(|(share, _, decided, what)| {
             let text = format!("some datagrams should be {what}");
-            match f64::from(decided) * share > TRIES && self.impairment.flap.is_none() {
-                true => Unconfirmed::Refuted(text),
-                false => Unconfirmed::NotYet(text),
+            if f64::from(decided) * share > TRIES && self.impairment.flap.is_none() {
+                Unconfirmed::Refuted(text)
+            } else {
+                Unconfirmed::NotYet(text)
             }
         })
     }

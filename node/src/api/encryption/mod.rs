@@ -216,9 +216,10 @@ impl EncryptionAdmin for EncryptionService {
     ) -> Result<Response<SidecarStateReport>, Status> {
         let sidecar = self.read_sidecar()?;
         let status = self.node.status();
-        let registry = match status.is_leader() {
-            true => self.last_seen(self.encryption.full_node_id())?,
-            false => Vec::new(),
+        let registry = if status.is_leader() {
+            self.last_seen(self.encryption.full_node_id())?
+        } else {
+            Vec::new()
         };
         let mut wrapped_deks_by_id = sidecar.wrapped();
         if bugs::acts(Bug::DekInAnswer) {

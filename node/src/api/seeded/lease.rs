@@ -17,9 +17,10 @@ impl Executor {
         if !bugs::on(Bug::LeaseByWallClock) {
             return confirmed.await;
         }
-        match self.has_lease() {
-            true => Ok(()),
-            false => self.lease.renew(self.node.status().term, confirmed).await,
+        if self.has_lease() {
+            Ok(())
+        } else {
+            self.lease.renew(self.node.status().term, confirmed).await
         }
     }
 }

@@ -65,13 +65,15 @@ impl Executor {
                 if bugs::on(Bug::ReadsInSteps) || bugs::on(Bug::ExecInSteps) =>
             {
                 let singles: Vec<_> = batch.steps.iter().cloned().map(single).collect();
-                let bug = match singles.iter().all(command::is_read) {
-                    true => Bug::ReadsInSteps,
-                    false => Bug::ExecInSteps,
+                let bug = if singles.iter().all(command::is_read) {
+                    Bug::ReadsInSteps
+                } else {
+                    Bug::ExecInSteps
                 };
-                match bugs::acts(bug) {
-                    true => self.execute_in_steps(command, singles).await.map(Some),
-                    false => Ok(None),
+                if bugs::acts(bug) {
+                    self.execute_in_steps(command, singles).await.map(Some)
+                } else {
+                    Ok(None)
                 }
             }
             _ => Ok(None),

@@ -181,9 +181,10 @@ impl Driver {
         let mut next_tick = Instant::now() + TICK;
         loop {
             let idle = self.idle_ticks();
-            let wait = match self.has_more_to_apply {
-                true => Duration::ZERO,
-                false => (next_tick + TICK * idle).saturating_duration_since(Instant::now()),
+            let wait = if self.has_more_to_apply {
+                Duration::ZERO
+            } else {
+                (next_tick + TICK * idle).saturating_duration_since(Instant::now())
             };
             let input = self.inbox.recv_timeout(wait);
             let now = Instant::now();
@@ -233,13 +234,14 @@ impl Driver {
         }
         let raft = &self.node.raft;
         let election = |timeout: usize| timeout.saturating_sub(raft.election_elapsed);
-        let next = match self.is_leader() {
+        let next = if self.is_leader() {
             // A leader also checks its quorum once per election timeout.
-            true => (raft.heartbeat_timeout() - raft.heartbeat_elapsed())
-                .min(election(raft.election_timeout())),
+            (raft.heartbeat_timeout() - raft.heartbeat_elapsed())
+                .min(election(raft.election_timeout()))
+        } else {
             // Sleep for at most one heartbeat interval, so that a process that was stopped in the meantime hears from
             // its peers before it starts an election.
-            false => election(raft.randomized_election_timeout()).min(HEARTBEAT_TICKS),
+            election(raft.randomized_election_timeout()).min(HEARTBEAT_TICKS)
         };
         next.saturating_sub(1) as u32
     }

@@ -59,9 +59,12 @@ impl Driver {
             // Sync the state too, because after a restart it must be at or past the snapshot.
             let outcome = fsm
                 .write_snapshot(&moment, metadata.index)
-                .and_then(|()| match bugs::acts(Bug::SnapshotNotSynced) {
-                    true => Ok(()),
-                    false => fsm.sync(),
+                .and_then(|()| {
+                    if bugs::acts(Bug::SnapshotNotSynced) {
+                        Ok(())
+                    } else {
+                        fsm.sync()
+                    }
                 })
                 .map(|()| metadata);
             // A closed inbox means that the node is shutting down. The leftover file is harmless.

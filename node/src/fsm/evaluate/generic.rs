@@ -59,9 +59,10 @@ pub(super) fn ttl(view: &View<'_>, ttl: &wire::Ttl) -> StepResult {
         Some(0) => integer(-1),
         Some(at) => {
             let left_ms = at.saturating_sub(view.now());
-            count(match ttl.in_ms {
-                true => left_ms,
-                false => left_ms.saturating_add(500) / 1_000,
+            count(if ttl.in_ms {
+                left_ms
+            } else {
+                left_ms.saturating_add(500) / 1_000
             })
         }
     })

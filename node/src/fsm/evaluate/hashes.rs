@@ -12,10 +12,7 @@ pub(super) fn hset(view: &mut View<'_>, set: &wire::HSet) -> StepResult {
     for field in &set.fields {
         new += u64::from(hash.insert(view, &field.name, field.value.to_vec())?);
     }
-    Ok(match set.answers_ok {
-        true => ok(),
-        false => count(new),
-    })
+    Ok(if set.answers_ok { ok() } else { count(new) })
 }
 
 pub(super) fn hget(view: &View<'_>, get: &wire::HGet) -> StepResult {
@@ -24,9 +21,10 @@ pub(super) fn hget(view: &View<'_>, get: &wire::HGet) -> StepResult {
     for field in &get.fields {
         values.push(bulk_or_nil(hash.get(view, field)?));
     }
-    match get.answers_array {
-        true => Ok(array(values)),
-        false => values.pop().ok_or(StepError::Refused(super::INVALID)),
+    if get.answers_array {
+        Ok(array(values))
+    } else {
+        values.pop().ok_or(StepError::Refused(super::INVALID))
     }
 }
 

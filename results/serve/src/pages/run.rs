@@ -118,9 +118,10 @@ fn timeline(
         .flat_map(|one| one.findings.iter().take(FINDINGS));
     let moments: Vec<u64> = findings.filter_map(|one| moment(open, one)).collect();
     let is_linked = medium == Medium::Server;
-    let window = match is_linked {
-        true => Window::of_query(query, recording.collected.end_ns),
-        false => Window::whole(recording.collected.end_ns),
+    let window = if is_linked {
+        Window::of_query(query, recording.collected.end_ns)
+    } else {
+        Window::whole(recording.collected.end_ns)
     };
     html! {
         h2 id="time" { "Over time" }

@@ -146,22 +146,24 @@ fn plan_with_duration(
         plan.cluster.collide = variety::collides(seed, plan.cluster.spares);
     }
     let may_lose_power = enabled.iter().any(|kind| kind.needs_power);
-    let longest = match operator {
-        true => Some(variety::LONGEST_COPIED),
-        false => may_lose_power.then_some(variety::LONGEST_SYNCED),
+    let longest = if operator {
+        Some(variety::LONGEST_COPIED)
+    } else {
+        may_lose_power.then_some(variety::LONGEST_SYNCED)
     };
     if let Some(longest) = longest {
         let large = plan.workloads.iter_mut().filter(|one| one.large_values);
         large.for_each(|one| one.longest_value = longest);
     }
-    let initial_cluster = match walks_rollout {
-        true => Some(operator::initial_cluster(
+    let initial_cluster = if walks_rollout {
+        Some(operator::initial_cluster(
             &plan.cluster,
             programs,
             without.clone(),
             tried,
-        )?),
-        false => None,
+        )?)
+    } else {
+        None
     };
     let has_long_fault = !operator && variety::has_long_fault(seed);
     // Candidates differ only in the upper half of the seed. Choices that must cycle across seeds use the lower half.
@@ -300,9 +302,10 @@ fn workloads(
     let store = keyquake_systems::system(shape.cluster.system);
     let protocol = shape.protocol.as_deref().map(str::parse).transpose()?;
     let named = list("--workload", &shape.workload)?;
-    let chosen = match named.is_empty() {
-        true => variety::workloads(seed, time, &*store, protocol),
-        false => named
+    let chosen = if named.is_empty() {
+        variety::workloads(seed, time, &*store, protocol)
+    } else {
+        named
             .iter()
             .map(|word| {
                 let name = word.parse();
@@ -311,7 +314,7 @@ fn workloads(
                 options.protocol = protocol.unwrap_or(options.protocol);
                 Ok(options)
             })
-            .collect::<anyhow::Result<_>>()?,
+            .collect::<anyhow::Result<_>>()?
     };
     ensure!(
         !chosen.is_empty(),

@@ -100,9 +100,10 @@ impl MaintenanceSteps {
         };
         let mut steps = Vec::new();
         if let Some(spare) = self.spare {
-            let change = match is_added {
-                true => MemberChange::Remove,
-                false => MemberChange::AddVoter,
+            let change = if is_added {
+                MemberChange::Remove
+            } else {
+                MemberChange::AddVoter
             };
             steps.push(member(spare, change));
         }

@@ -57,9 +57,10 @@ pub fn collides(seed: u64, spares: u16) -> bool {
 /// Returns how many of this workload's connections disconnect without waiting for a response.
 pub fn quitters(seed: u64, options: &WorkloadOptions) -> u32 {
     let is_turn = (seed / 2).is_multiple_of(2);
-    match options.name == &APPEND && is_turn {
-        true => QUITTERS,
-        false => 0,
+    if options.name == &APPEND && is_turn {
+        QUITTERS
+    } else {
+        0
     }
 }
 

@@ -78,9 +78,10 @@ async fn page(
     by_scan: bool,
     select: &str,
 ) -> Result<Json, RequestError> {
-    let (operation, expression) = match by_scan {
-        true => ("Scan", "FilterExpression"),
-        false => ("Query", "KeyConditionExpression"),
+    let (operation, expression) = if by_scan {
+        ("Scan", "FilterExpression")
+    } else {
+        ("Query", "KeyConditionExpression")
     };
     let body = json!({
         "TableName": LISTINGS,

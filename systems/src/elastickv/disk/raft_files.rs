@@ -29,9 +29,10 @@ impl RaftFiles {
         let mut files = BTreeMap::new();
         for path in paths(data)? {
             let bytes = read(&path)?;
-            let length = match is_segment(&path) {
-                true => complete_records_len(&bytes),
-                false => bytes.len(),
+            let length = if is_segment(&path) {
+                complete_records_len(&bytes)
+            } else {
+                bytes.len()
             };
             files.insert(path, (length, digest(&bytes[..length])));
         }

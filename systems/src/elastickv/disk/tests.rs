@@ -128,9 +128,10 @@ fn undo_restores_data_only_if_log_is_unchanged() {
             fs::write(&segment, &others).unwrap();
         }
         let done = disk.tamper(&[Tamper::Undone], None).unwrap();
-        let (log, said) = match goes_on {
-            true => (others, "did not restore the data"),
-            false => (newer, "restored the data"),
+        let (log, said) = if goes_on {
+            (others, "did not restore the data")
+        } else {
+            (newer, "restored the data")
         };
         assert!(done[0].contains(said), "{done:?}");
         assert_eq!(fs::read(&segment).unwrap(), log);

@@ -87,11 +87,12 @@ impl Operator for StoreOperator {
         let name = |&node: &u16| Some(self.nodes.get(usize::from(node))?.id.as_str());
         let names: Vec<_> = applied.iter().filter_map(name).collect();
         let (count, of, names) = (names.len(), of.len(), names.join(", "));
-        match count * 2 > of {
-            true => Ok(format!("the keys on {names} are at index {index} or later")),
-            false => Err(format!(
+        if count * 2 > of {
+            Ok(format!("the keys on {names} are at index {index} or later"))
+        } else {
+            Err(format!(
                 "only {count} of {of} nodes have applied the change to their keys [{names}]"
-            )),
+            ))
         }
     }
 

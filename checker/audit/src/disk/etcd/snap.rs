@@ -65,22 +65,21 @@ pub(crate) fn parse(file: &[u8]) -> Read<Pointer> {
         .map_err(|error| format!("failed to decode the snapshot metadata: {error}"))?;
     let Metadata { index, term } = snapshot.metadata.unwrap_or_default();
     let data = snapshot.data;
-    let state = match data.len() == POINTER_BYTES && data.starts_with(MAGIC) {
-        false => State::Inline(data),
-        true => {
-            let mut cursor = Cursor::new(&data[MAGIC.len()..]);
-            let (version, of) = (cursor.byte()?, cursor.u64_big()?);
-            if version != VERSION {
-                return Err(format!("unknown snapshot pointer version {version}"));
-            }
-            if of != index {
-                return Err(format!(
-                    "the pointer for index {index} refers to the snapshot at index {of}"
-                ));
-            }
-            let crc = cursor.u32_big()?;
-            State::External { crc }
+    let state = if data.len() == POINTER_BYTES && data.starts_with(MAGIC) {
+        let mut cursor = Cursor::new(&data[MAGIC.len()..]);
+        let (version, of) = (cursor.byte()?, cursor.u64_big()?);
+        if version != VERSION {
+            return Err(format!("unknown snapshot pointer version {version}"));
         }
+        if of != index {
+            return Err(format!(
+                "the pointer for index {index} refers to the snapshot at index {of}"
+            ));
+        }
+        let crc = cursor.u32_big()?;
+        State::External { crc }
+    } else {
+        State::Inline(data)
     };
     Ok(Pointer { term, index, state })
 }

@@ -63,11 +63,12 @@ pub(super) fn parse(record: &[u8]) -> Read<Batch> {
             }
         }
     }
-    match written == count {
-        true => Ok(batch),
-        false => Err(format!(
+    if written == count {
+        Ok(batch)
+    } else {
+        Err(format!(
             "the batch's write count is {count}, but it contains {written}"
-        )),
+        ))
     }
 }
 

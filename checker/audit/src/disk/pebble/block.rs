@@ -126,12 +126,13 @@ pub(super) fn open(
 
 fn bounded(length: usize, compressed: &[u8]) -> Read<usize> {
     let most = compressed.len().saturating_mul(EXPANSION_MAX);
-    match length <= most.min(DECOMPRESSED_BYTES_MAX) {
-        true => Ok(length),
-        false => Err(format!(
+    if length <= most.min(DECOMPRESSED_BYTES_MAX) {
+        Ok(length)
+    } else {
+        Err(format!(
             "a {}-byte block has an implausible decompressed size of {length} bytes",
             compressed.len()
-        )),
+        ))
     }
 }
 
@@ -149,12 +150,13 @@ fn zstandard(bytes: &[u8]) -> Read<Vec<u8>> {
     let length = bounded(cursor.length()?, bytes)?;
     let opened = zstd::bulk::decompress(cursor.rest(), length)
         .map_err(|error| format!("Zstandard decompression failed: {error}"))?;
-    match opened.len() == length {
-        true => Ok(opened),
-        false => Err(format!(
+    if opened.len() == length {
+        Ok(opened)
+    } else {
+        Err(format!(
             "the decompressed length is {}, expected {length}",
             opened.len()
-        )),
+        ))
     }
 }
 

@@ -33,9 +33,10 @@ pub(super) fn read(folder: &Path, is_state: bool, found: &mut DiskContents) {
         folder: folder.to_owned(),
         ..EngineState::default()
     };
-    let live = match is_state {
-        true => live(&paths, &mut engine_state, found),
-        false => Some(Live::none()),
+    let live = if is_state {
+        live(&paths, &mut engine_state, found)
+    } else {
+        Some(Live::none())
     };
     let is_live = |number: Option<u64>, of: fn(&Live, u64) -> bool| match (&live, number) {
         (Some(live), Some(number)) => of(live, number),

@@ -240,9 +240,10 @@ impl<'a> Reader<'a> {
             let [kind, ..] = *trailer;
             let seq = u64::from_le_bytes(*trailer) >> 8;
             // A value in a compressed block has no file offset of its own.
-            let offset = match block.was_compressed() {
-                true => handle.offset,
-                false => handle.offset + value.start,
+            let offset = if block.was_compressed() {
+                handle.offset
+            } else {
+                handle.offset + value.start
             };
             let behind_mark = offset + usize::from(!block.was_compressed());
             let bytes = &block.bytes[value];

@@ -24,9 +24,10 @@ fn replica(node: &str, log: &[Write], applied: usize, skips: Option<usize>) -> R
         }
         let (key, index) = (vec![write.key], at as u64 + 1);
         let digest = Some(index);
-        match write.deletes {
-            true => rows.remove(&key),
-            false => rows.insert(key, Version { index, digest }),
+        if write.deletes {
+            rows.remove(&key)
+        } else {
+            rows.insert(key, Version { index, digest })
         };
     }
     Replica {
@@ -185,9 +186,10 @@ fn ignores_unlogged_rows() {
             .keys()
             .map(|key| key.escape_ascii().to_string())
             .collect();
-        let expected: &[&str] = match unlogged {
-            true => &["!redis|str|k"],
-            false => &["!own|1", "!redis|str|k"],
+        let expected: &[&str] = if unlogged {
+            &["!redis|str|k"]
+        } else {
+            &["!own|1", "!redis|str|k"]
         };
         assert_eq!(users, expected);
         // A state without an applied index cannot be compared.

@@ -76,12 +76,11 @@ impl<R: Read> Lines<R> {
             let value_at = head.value_at.unwrap_or(length);
             let value = &line[value_at..];
             if !closes(value) {
-                return Err(match is_ended {
-                    true => {
-                        let value = String::from_utf8_lossy(value);
-                        format!("the value {value} is not terminated on its line").into()
-                    }
-                    false => SyntaxError::Ends,
+                return Err(if is_ended {
+                    let value = String::from_utf8_lossy(value);
+                    format!("the value {value} is not terminated on its line").into()
+                } else {
+                    SyntaxError::Ends
                 });
             }
             fields.process = Some(process(head.process, symbols)?);

@@ -154,13 +154,12 @@ fn judge_by_index<T, E: From<ReadError>>(
     };
     match suspect {
         Ok(mut suspect) => {
-            let verdict = match suspect.has_index && suspect.watch.index_back.is_some() {
-                true => {
-                    suspect.order = suspect.loaded.by_index();
-                    let replay = Replay::new(&suspect.loaded, &suspect.order);
-                    judge(Reader::replay(replay))
-                }
-                false => verdict,
+            let verdict = if suspect.has_index && suspect.watch.index_back.is_some() {
+                suspect.order = suspect.loaded.by_index();
+                let replay = Replay::new(&suspect.loaded, &suspect.order);
+                judge(Reader::replay(replay))
+            } else {
+                verdict
             };
             let begun_before = suspect.loaded.begun_before(&suspect.order);
             let Some(begun_before) = begun_before.filter(|_| verdict.is_err()) else {

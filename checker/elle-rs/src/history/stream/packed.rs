@@ -119,9 +119,10 @@ impl<R: Read> Utf16<R> {
             .read_to_end(&mut self.bytes)?;
         let pairs = self.bytes.chunks_exact(2).map(|pair| {
             let pair = [pair[0], pair[1]];
-            match self.big_endian {
-                true => u16::from_be_bytes(pair),
-                false => u16::from_le_bytes(pair),
+            if self.big_endian {
+                u16::from_be_bytes(pair)
+            } else {
+                u16::from_le_bytes(pair)
             }
         });
         let mut units: Vec<u16> = pairs.collect();

@@ -88,9 +88,10 @@ impl Reader {
             Some(buffered) => Reader::from_buffered(buffered.clone(), &origin.path, origin.format),
             None => Reader::open(&origin.path, origin.format),
         }?;
-        Ok(match origin.compares_as_text {
-            true => reader.compare_as_text(),
-            false => reader,
+        Ok(if origin.compares_as_text {
+            reader.compare_as_text()
+        } else {
+            reader
         })
     }
 
@@ -226,9 +227,10 @@ impl Reader {
 
     /// Returns the next entry, or `None` at the end of the history.
     pub fn next_entry(&mut self) -> Result<Option<Entry<'_>>, ReadError> {
-        match self.advance()? {
-            true => Ok(Some(self.entry()?)),
-            false => Ok(None),
+        if self.advance()? {
+            Ok(Some(self.entry()?))
+        } else {
+            Ok(None)
         }
     }
 

@@ -99,9 +99,10 @@ impl<'a> Queue<'a> {
             let what = if put == gone { PUT } else { PUT_LATER };
             placed.push(((put, what, place), item.put));
             if item.take != NONE {
-                let moment = match self.greatest_first {
-                    true => cover.free_from(gone),
-                    false => gone,
+                let moment = if self.greatest_first {
+                    cover.free_from(gone)
+                } else {
+                    gone
                 };
                 if moment > item.take_finish {
                     let greater = &items.items[..place as usize];

@@ -108,9 +108,10 @@ fn narrowed(
             return Err(broken("thin-air", "thin-air", [id], explanation));
         };
         let entry = &mut narrowed.entries[add as usize];
-        match is_there {
-            true => entry.finish = entry.finish.min(look.finish),
-            false => entry.start = entry.start.max(look.start),
+        if is_there {
+            entry.finish = entry.finish.min(look.finish)
+        } else {
+            entry.start = entry.start.max(look.start)
         }
         if entry.finish < entry.start {
             return Err(out_of_order(part, &narrowed, &[add], describe));

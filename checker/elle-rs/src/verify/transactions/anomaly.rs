@@ -92,11 +92,12 @@ pub(super) fn refute(
             ));
         }
     };
-    match is_there {
-        true => Ok(format!(
+    if is_there {
+        Ok(format!(
             "{anomaly}: the reads and writes match the certificate"
-        )),
-        false => Err(format!("the listed operations do not exhibit {anomaly:?}")),
+        ))
+    } else {
+        Err(format!("the listed operations do not exhibit {anomaly:?}"))
     }
 }
 

@@ -154,8 +154,9 @@ fn broken(
         ("negative-balance", [one]) => one.least < 0 && !certificate.overdrafts,
         _ => false,
     };
-    match is_there {
-        true => Ok(format!("{anomaly}: the balances match the certificate")),
-        false => Err(format!("the listed reads do not exhibit {anomaly:?}")),
+    if is_there {
+        Ok(format!("{anomaly}: the balances match the certificate"))
+    } else {
+        Err(format!("the listed reads do not exhibit {anomaly:?}"))
     }
 }

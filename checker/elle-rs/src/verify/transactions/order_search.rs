@@ -191,9 +191,12 @@ impl OrderSearch<'_> {
                         self.known_part(step.key, &own),
                     );
                     let seen = list.strip_prefix(there);
-                    seen.is_some_and(|seen| match self.forgets {
-                        true => own.starts_with(seen),
-                        false => own == seen,
+                    seen.is_some_and(|seen| {
+                        if self.forgets {
+                            own.starts_with(seen)
+                        } else {
+                            own == seen
+                        }
                     })
                 }
                 Access::Value(Some(value))

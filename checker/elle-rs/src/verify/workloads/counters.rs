@@ -176,9 +176,12 @@ fn is_in(read: &Read, [low, high]: [i128; 2]) -> bool {
 
 impl Definition for Counter {
     fn holds(&self) -> Result<bool, String> {
-        let wrong = self.reads.iter().find(|read| match self.is_eventual {
-            true => !is_in(read, read.any),
-            false => !is_in(read, read.exact),
+        let wrong = self.reads.iter().find(|read| {
+            if self.is_eventual {
+                !is_in(read, read.any)
+            } else {
+                !is_in(read, read.exact)
+            }
         });
         if let Some(read) = wrong {
             return Err(format!(

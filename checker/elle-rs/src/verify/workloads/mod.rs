@@ -139,13 +139,14 @@ fn holds(certificate: &Certificate, subjects: &[ObjectOperations<'_>]) -> Result
         .iter()
         .map(|subject| subject.operations.len())
         .sum();
-    match is_informative {
-        true => Ok(format!(
+    if is_informative {
+        Ok(format!(
             "rechecked {} against the definition of {}",
             plural(operations, "operation"),
             certificate.model
-        )),
-        false => Err("no response in the history could have been wrong".to_owned()),
+        ))
+    } else {
+        Err("no response in the history could have been wrong".to_owned())
     }
 }
 

@@ -234,9 +234,10 @@ impl<'r, 'a> Logs<'r, '_, 'a> {
             let Some(before) = before.filter(|before| before.offset >= Some(offset)) else {
                 continue;
             };
-            let name = match before.by == send.by {
-                true => "int-nonmonotonic-send",
-                false => "nonmonotonic-send",
+            let name = if before.by == send.by {
+                "int-nonmonotonic-send"
+            } else {
+                "nonmonotonic-send"
             };
             let offset_before = before.offset.unwrap_or_default();
             self.add(name, send.message, &[before.by, send.by], |value, names| {
