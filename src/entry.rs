@@ -7,7 +7,7 @@
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use keyquake_runner::OtherNamespace;
+use keyquake_runner::RunBackend;
 use keyquake_trials::clock;
 use nix::sys::signal::{SigHandler, Signal, signal};
 
@@ -19,7 +19,7 @@ pub use keyquake_trials::clock::Clock;
 ///
 /// # Panics
 /// If it is called twice in one process.
-pub fn main_with(runner: Arc<dyn OtherNamespace>, clock: Arc<dyn Clock>) -> ExitCode {
+pub fn main_with(runner: Arc<dyn RunBackend>, clock: Arc<dyn Clock>) -> ExitCode {
     keyquake_trials::runner::install(runner);
     clock::install(clock);
     main()

@@ -156,7 +156,7 @@ impl Links for ContainerLinks {
         self.switch.as_ref()
     }
 
-    async fn withhold_answers(
+    async fn withhold_responses(
         &self,
         index: u16,
         answers: Option<WithheldResponses>,
@@ -165,7 +165,7 @@ impl Links for ContainerLinks {
         withheld.map_err(withholding)
     }
 
-    async fn answer_counts(&self, index: u16) -> Result<ResponseCounts, NetworkError> {
+    async fn response_counts(&self, index: u16) -> Result<ResponseCounts, NetworkError> {
         self.agent(index)?.withheld().await.map_err(withholding)
     }
 

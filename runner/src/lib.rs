@@ -50,7 +50,7 @@ use keyquake_plan::Programs;
 use keyquake_plan::{Plan, RuntimeName};
 
 /// Makes runs somewhere else than on this machine.
-pub trait Elsewhere: Send + Sync {
+pub trait RunBackend: Send + Sync {
     /// As [`run`], and with the same errors.
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<JudgedRun, RunError>;
 }
@@ -68,7 +68,7 @@ pub struct RunOptions {
     /// loopback, unless it is set.
     pub network: NetworkKind,
     /// What makes the run in place of this machine.
-    pub elsewhere: Option<Arc<dyn Elsewhere>>,
+    pub elsewhere: Option<Arc<dyn RunBackend>>,
     /// Ends the run before its time.
     pub stop: StopToken,
     /// Learns how the run goes on.

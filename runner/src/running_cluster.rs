@@ -210,7 +210,7 @@ impl FaultSink for RunningCluster {
         let now_ns = self.now_ns();
         match record.state {
             FaultStep::Armed => self.outages().begin(&record.nodes, now_ns),
-            _ => self.outages().resume(&record.nodes, now_ns),
+            _ => self.outages().extend(&record.nodes, now_ns),
         }
         let name = record.name.clone();
         let change = step_change(&record);

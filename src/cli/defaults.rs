@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use anyhow::{Context, anyhow};
 use keyquake_plan::RuntimeName;
 use keyquake_plan::names::unknown_in_file;
-use keyquake_systems::{SystemName, in_folder, text_file};
+use keyquake_systems::{SystemName, in_directory, text_file};
 use keyquake_trials::programs::split_release;
 use serde::Deserialize;
 
@@ -99,7 +99,7 @@ impl Defaults {
 
     fn parse(text: &str, base: &Path) -> anyhow::Result<Defaults> {
         let mut defaults: Defaults =
-            in_folder(base, || toml::from_str(text)).map_err(|error| unknown_in_file(&error))?;
+            in_directory(base, || toml::from_str(text)).map_err(|error| unknown_in_file(&error))?;
         let paths = [&mut defaults.results, &mut defaults.known];
         for path in paths.into_iter().flatten() {
             *path = base.join(&path);

@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 use described::DescribedSystem;
 
-pub use described::{Store, in_folder};
+pub use described::{Store, in_directory};
 pub use elastickv::encryption::{KeyFiles, colliding_id};
 pub use keyquake_formats::canary::Canary;
 pub use keyquake_formats::text_file;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
-use keyquake_nemesis::Dice;
+use keyquake_nemesis::SeededRng;
 use keyquake_operator::Leaders;
 use keyquake_plan::draw::{self, HostCapabilities, PlanOptions};
 use keyquake_plan::untried::OPERATOR;
@@ -40,7 +40,7 @@ pub struct Chooser<'a> {
     file: &'a CampaignFile,
     programs: &'a Programs,
     machine: HostCapabilities<'a>,
-    dice: Dice,
+    dice: SeededRng,
     shard: Shard,
     /// A counter over the trials of all shards, which selects the seeded bugs round-robin.
     turn: usize,
@@ -59,7 +59,7 @@ impl<'a> Chooser<'a> {
             file,
             programs,
             machine,
-            dice: Dice::new(*b"keyquake campaign ______ draw 01", shard.seed(seed)),
+            dice: SeededRng::new(*b"keyquake campaign ______ draw 01", shard.seed(seed)),
             shard,
             turn: shard.number() as usize - 1,
         }
@@ -228,12 +228,12 @@ fn triggered(plan: &Plan, when: &Table) -> anyhow::Result<Plan> {
     Plan::parse(&toml::to_string(&text)?)
 }
 
-fn pick<T: Clone>(dice: &mut Dice, all: &[T]) -> Option<T> {
+fn pick<T: Clone>(dice: &mut SeededRng, all: &[T]) -> Option<T> {
     all.get(dice.below(all.len() as u64) as usize).cloned()
 }
 
 /// Returns between one and `most` random elements.
-fn some(dice: &mut Dice, all: &[String], most: u64) -> Vec<String> {
+fn some(dice: &mut SeededRng, all: &[String], most: u64) -> Vec<String> {
     let mut taken = dice.shuffled(all);
     taken.truncate(1 + dice.below(most) as usize);
     taken

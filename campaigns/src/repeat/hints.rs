@@ -12,7 +12,7 @@ pub fn hints(subject: &Subject, side_by_side: u32, trials: u32) -> Vec<String> {
     let mut hints = Vec::new();
     if subject.side_by_side > 1 && subject.side_by_side != side_by_side {
         hints.push(format!(
-            "the original run was one of {} concurrent trials; use --side-by-side {} to recreate that load",
+            "the original run was one of {} concurrent trials; use --parallel {} to recreate that load",
             subject.side_by_side,
             subject.side_by_side
         ));

@@ -158,7 +158,7 @@ impl StillShown {
 
 #[cfg(test)]
 mod tests {
-    use keyquake_nemesis::Dice;
+    use keyquake_nemesis::SeededRng;
 
     use super::*;
 
@@ -179,7 +179,7 @@ mod tests {
     /// chance.
     #[test]
     fn sequential_test_meets_its_error_rate() {
-        let mut dice = Dice::new(*b"keyquake test of sequential test", 1);
+        let mut dice = SeededRng::new(*b"keyquake test of sequential test", 1);
         for percent in [95, 50, 20] {
             let before = Tally {
                 shown: percent,
@@ -209,7 +209,7 @@ mod tests {
     /// rare it is and however lucky the measurement was.
     #[test]
     fn replays_miss_a_known_bug_less_than_5_percent_of_the_time() {
-        let mut dice = Dice::new(*b"keyquake test of missed findings", 1);
+        let mut dice = SeededRng::new(*b"keyquake test of missed findings", 1);
         let mut shows = |rate: f64, trials: u32| {
             let come = (0..trials).filter(|_| (dice.below(1 << 20) as f64) < rate * 1_048_576.0);
             come.count() as u32

@@ -191,7 +191,7 @@ impl Shrinking<'_> {
 #[cfg(test)]
 mod tests {
     use super::super::trials::NeedsMore;
-    use keyquake_nemesis::Dice;
+    use keyquake_nemesis::SeededRng;
 
     use super::*;
 
@@ -199,7 +199,7 @@ mod tests {
     struct Simulated {
         needs: Vec<Duration>,
         percent: u64,
-        dice: Dice,
+        dice: SeededRng,
         done: u32,
     }
 
@@ -239,7 +239,7 @@ mod tests {
             let mut store = Simulated {
                 needs: Vec::new(),
                 percent: 100,
-                dice: Dice::new(*b"keyquake test of the small plans", 1),
+                dice: SeededRng::new(*b"keyquake test of the small plans", 1),
                 done: 0,
             };
             let mut shrinking = Shrinking {
@@ -278,7 +278,7 @@ mod tests {
             let mut store = Simulated {
                 needs: needs.clone(),
                 percent,
-                dice: Dice::new(*b"keyquake test of the small plans", seed),
+                dice: SeededRng::new(*b"keyquake test of the small plans", seed),
                 done: 0,
             };
             let mut shrinking = Shrinking {

@@ -319,7 +319,7 @@ fn triple_at([low, high, highest]: [FeatureIndex; 3]) -> usize {
 #[cfg(test)]
 mod tests {
     use keyquake_judge::Verdict;
-    use keyquake_nemesis::Dice;
+    use keyquake_nemesis::SeededRng;
 
     use super::*;
 
@@ -353,7 +353,7 @@ mod tests {
     const PAIRS: usize = 780;
 
     /// Returns a plan that always has the first three features. Higher-numbered features are increasingly rare.
-    fn plan(dice: &mut Dice) -> Features {
+    fn plan(dice: &mut SeededRng) -> Features {
         let is_in = |feature: &u64| *feature < 3 || dice.below(2 * FEATURES) < FEATURES - feature;
         let features = (0..FEATURES).filter(is_in);
         features.map(|feature| feature.to_string()).collect()
@@ -364,7 +364,7 @@ mod tests {
         let mut all = Coverage::default();
         for (at, shard) in shards.iter().enumerate() {
             let mut own = Coverage::of_shard(*shard);
-            let mut dice = Dice::new([1; 32], at as u64);
+            let mut dice = SeededRng::new([1; 32], at as u64);
             (0..100).for_each(|_| own.is_possible(&plan(&mut dice)));
             for _ in 0..trials {
                 let drawn = (0..20).map(|_| plan(&mut dice));

@@ -112,12 +112,12 @@ impl Calms {
                     self.end(event.time_ns(), Disturbance::Fault(fault.fault));
                     match fault.step {
                         FaultStep::Armed => self.outages.begin(&fault.nodes, event.time_ns()),
-                        _ => self.outages.go_on(&fault.nodes, event.time_ns()),
+                        _ => self.outages.extend(&fault.nodes, event.time_ns()),
                     }
                 }
                 FaultStep::Ineffective => {}
                 FaultStep::Healed => {
-                    self.outages.go_on(&fault.nodes, event.time_ns());
+                    self.outages.extend(&fault.nodes, event.time_ns());
                     if self.active.remove(&Disturbance::Fault(fault.fault))
                         && self.active.is_empty()
                     {

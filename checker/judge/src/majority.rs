@@ -222,7 +222,7 @@ impl Majorities {
             Transition::Up(node) => {
                 self.down.remove(&node);
                 self.ended.remove(&node);
-                self.outages.go_on(&[node], now_ns);
+                self.outages.extend(&[node], now_ns);
             }
             Transition::Recovered(fault) => {
                 self.active.remove(&fault);
@@ -233,7 +233,7 @@ impl Majorities {
     fn fault(&mut self, fault: &FaultEvent) {
         match fault.step {
             FaultStep::Armed => self.outages.begin(&fault.nodes, fault.time_ns),
-            _ => self.outages.go_on(&fault.nodes, fault.time_ns),
+            _ => self.outages.extend(&fault.nodes, fault.time_ns),
         }
         let FaultFacts { kind, cuts, .. } = self.facts.of_fault(fault);
         let effect = self.effects.get(&*kind);

@@ -42,7 +42,7 @@ impl NodeOutages {
     }
 
     /// Notes that a fault on these nodes went on until now.
-    pub fn go_on(&mut self, nodes: &[u16], now_ns: u64) {
+    pub fn extend(&mut self, nodes: &[u16], now_ns: u64) {
         for node in nodes {
             if let Some(outage) = self.by_node.get_mut(node) {
                 outage.until_ns = now_ns;
@@ -74,20 +74,20 @@ mod tests {
         let mut outages = NodeOutages::new(100);
         assert_eq!(outages.reconnected_ns(), 0);
         outages.begin(&[1, 2], 10);
-        outages.go_on(&[1, 2], 30);
+        outages.extend(&[1, 2], 30);
         assert_eq!(outages.reconnected_ns(), 50);
         // Node 1 fails again before the others must have connected to it, node 2 after that.
         outages.begin(&[1], 45);
-        outages.go_on(&[1], 60);
+        outages.extend(&[1], 60);
         assert_eq!(outages.reconnected_ns(), 110);
         outages.begin(&[2], 60);
-        outages.go_on(&[2], 65);
+        outages.extend(&[2], 65);
         assert_eq!(outages.reconnected_ns(), 110);
-        outages.go_on(&[1], 500);
+        outages.extend(&[1], 500);
         assert_eq!(outages.reconnected_ns(), 600, "the limit");
         let mut at_once = NodeOutages::new(0);
         at_once.begin(&[1], 10);
-        at_once.go_on(&[1], 30);
+        at_once.extend(&[1], 30);
         assert_eq!(at_once.reconnected_ns(), 30);
     }
 }

@@ -22,7 +22,7 @@ use keyquake_results::{ExactRun, ExactSeed, digest};
 use self::machines::{Machines, programs};
 use self::order::Program;
 use crate::observer::RunState;
-use crate::{Elsewhere, RunError, RunOptions};
+use crate::{RunBackend, RunError, RunOptions};
 
 /// A run has ended this long after its workloads, on its own clock.
 const AFTERWARDS: Duration = Duration::from_secs(300);
@@ -80,7 +80,7 @@ impl ExactRuns {
     }
 }
 
-impl Elsewhere for ExactRuns {
+impl RunBackend for ExactRuns {
     /// Runs the plan with the next seed.
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<JudgedRun, RunError> {
         plan.check().map_err(RunError::plan)?;

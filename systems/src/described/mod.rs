@@ -40,7 +40,7 @@ use crate::system::{NODES, System, SystemError, SystemOptions, absolute, own_pro
 use crate::{addresses, aws, errors, etcd, nats, resp};
 
 pub(crate) use store::named;
-pub use store::{Store, in_folder};
+pub use store::{Store, in_directory};
 
 /// The release name if the run does not specify one. The binary may be of any release.
 const UNNAMED: &str = "unnamed";

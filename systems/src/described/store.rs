@@ -128,7 +128,7 @@ thread_local! {
 }
 
 /// Runs `read` with store paths resolved relative to `folder`, the directory of the file being read.
-pub fn in_folder<T>(folder: &Path, read: impl FnOnce() -> T) -> T {
+pub fn in_directory<T>(folder: &Path, read: impl FnOnce() -> T) -> T {
     let before = FOLDER.replace(folder.to_owned());
     let read = read();
     FOLDER.replace(before);

@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::anyhow;
 use jiff::Timestamp;
 use keyquake::entry::Clock;
-use keyquake::{JudgedRun, OtherNamespace, Plan, RunError, RunErrorKind, RunOptions};
+use keyquake::{JudgedRun, Plan, RunBackend, RunError, RunErrorKind, RunOptions};
 use keyquake_results::{Runs, repeat_command};
 use keyquake_test_support::{recorded, run_folders};
 
@@ -105,7 +105,7 @@ impl FakeRunner {
     }
 }
 
-impl OtherNamespace for FakeRunner {
+impl RunBackend for FakeRunner {
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<JudgedRun, RunError> {
         let is_pause = |next: &mut Outcome| matches!(next, Outcome::Pause);
         let pause = self.script.lock().expect("no panic").pop_front_if(is_pause);

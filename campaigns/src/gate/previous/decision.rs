@@ -164,7 +164,7 @@ fn median(sorted: &[u64]) -> u64 {
 #[cfg(test)]
 mod tests {
     use keyquake_findings::Circumstance;
-    use keyquake_nemesis::Dice;
+    use keyquake_nemesis::SeededRng;
 
     use super::ComparisonResult::{PreExisting, Regression, Undecided};
     use super::*;
@@ -266,7 +266,7 @@ mod tests {
 
     /// Returns how many of 500 simulated comparisons with up to 25 trials per build report a regression.
     fn regressions(candidate_percent: u64, previous_percent: u64) -> usize {
-        let mut dice = Dice::new(*b"keyquake test of two-build gates", 1);
+        let mut dice = SeededRng::new(*b"keyquake test of two-build gates", 1);
         let mut draw = |percent: u64| {
             sample(
                 if dice.below(100) < percent {

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use keyquake_cluster::{AnswerCounts, Cluster, WithheldResponses};
+use keyquake_cluster::{Cluster, ResponseCounts, WithheldResponses};
 
 use super::datagrams::end_names;
 use super::fields::Settings;
@@ -40,10 +40,10 @@ impl DelayedResponses {
     }
 
     /// Returns the counts of responses that this fault has withheld so far, over all links.
-    async fn counts(&self, cluster: &Cluster) -> Result<AnswerCounts, String> {
-        let mut sum = AnswerCounts {
+    async fn counts(&self, cluster: &Cluster) -> Result<ResponseCounts, String> {
+        let mut sum = ResponseCounts {
             goes_on: true,
-            ..AnswerCounts::default()
+            ..ResponseCounts::default()
         };
         for &(node, before) in &self.made {
             let counts = cluster.response_counts(node).await;
@@ -100,7 +100,7 @@ impl Fault for DelayedResponses {
         let deadline = Instant::now() + HIT_WITHIN;
         loop {
             let counts = self.counts(context.cluster).await?;
-            let AnswerCounts {
+            let ResponseCounts {
                 withheld, goes_on, ..
             } = counts;
             if !goes_on {
@@ -131,7 +131,7 @@ impl Fault for DelayedResponses {
         let deadline = Instant::now() + DELIVERED_WITHIN;
         loop {
             let counts = self.counts(context.cluster).await?;
-            let AnswerCounts {
+            let ResponseCounts {
                 withheld, waiting, ..
             } = counts;
             match waiting {

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use keyquake_nemesis::draw::{CALM, last_heal};
-use keyquake_nemesis::{Dice, PlannedFault, Target};
+use keyquake_nemesis::draw::{FAULT_GAP, last_heal};
+use keyquake_nemesis::{PlannedFault, SeededRng, Target};
 use keyquake_operator::{ADMIN, Call, CallRequest, SPLIT, TRANSFER, planned};
 use keyquake_systems::{SLOTS, slot_prefix};
 use toml::Table;
@@ -15,13 +15,13 @@ const KEY: [u8; 32] = *b"faults and steps of raft groups ";
 /// How long before a fault a step is placed, so that the fault hits while the step's effects are fresh.
 const BEFORE_FAULT: Duration = Duration::from_millis(300);
 /// The interval between steps in a run without faults.
-const STEP_EVERY: Duration = Duration::from_millis(2 * CALM.1);
+const STEP_EVERY: Duration = Duration::from_millis(2 * FAULT_GAP.1);
 /// The characters at which ranges are split. They are the ones that occur in key names.
 const KINDS: &str = "abcdehlrstz";
 
 /// Retargets each fault on the leader of group 1 to the leader of a random group.
 pub fn aim_at_groups(faults: &mut [PlannedFault], groups: u16, seed: u64) {
-    let mut dice = Dice::new(KEY, seed);
+    let mut dice = SeededRng::new(KEY, seed);
     for fault in faults.iter_mut().filter(|one| one.target == Target::Leader) {
         match dice.below(groups.into()) as u16 + 1 {
             1 => {}
@@ -37,7 +37,7 @@ pub fn with_steps(
     without: &[Call],
     (seed, time): (u64, Duration),
 ) -> Vec<PlannedFault> {
-    let mut dice = Dice::new(KEY, !seed);
+    let mut dice = SeededRng::new(KEY, !seed);
     let mut times = Vec::from_iter(faults.iter().map(|fault| fault.at - BEFORE_FAULT));
     if faults.is_empty() {
         let end = Duration::from_millis(last_heal(time));

@@ -7,7 +7,7 @@ use keyquake_nemesis::draw::last_heal;
 use keyquake_nemesis::{PlannedFault, Target};
 
 const HOLD: Duration = Duration::from_secs(9);
-const CALM: Duration = Duration::from_secs(1);
+const FAULT_GAP: Duration = Duration::from_secs(1);
 
 /// Extends the first fault that isolates a single node to [`HOLD`], and drops the faults that would overlap it.
 /// Returns `None` if there is not enough time.
@@ -24,7 +24,7 @@ pub fn with_long_fault(faults: &[PlannedFault], time: Duration) -> Option<Vec<Pl
     let position = faults.iter().position(may_last)?;
     let mut faults = faults.to_vec();
     faults[position].hold = HOLD;
-    let over = faults[position].at + HOLD + CALM;
+    let over = faults[position].at + HOLD + FAULT_GAP;
     let later = faults.split_off(position + 1).into_iter();
     faults.extend(later.filter(|planned| planned.at >= over));
     Some(faults)

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use keyquake_nemesis::{Dice, PlannedFault, Target};
+use keyquake_nemesis::{PlannedFault, SeededRng, Target};
 use keyquake_operator::{
     MEMBER, Maintenance, Member, MemberChange, ROTATE_KEY, Roll, TASK, planned,
 };
@@ -18,7 +18,7 @@ const FIRST: Duration = Duration::from_secs(2);
 /// The time reserved for a step. It is enough to replace a member on an idle host.
 const TAKES: Duration = Duration::from_secs(7);
 /// The gap between a fault and the next step.
-const CALM: Duration = Duration::from_secs(2);
+const FAULT_GAP: Duration = Duration::from_secs(2);
 const KEY: [u8; 32] = *b"upkeep of a store by its file   ";
 
 /// The steps that a cluster's store supports.
@@ -71,7 +71,7 @@ impl MaintenanceSteps {
         time: Duration,
         seed: u64,
     ) -> Vec<PlannedFault> {
-        let mut dice = Dice::new(KEY, seed);
+        let mut dice = SeededRng::new(KEY, seed);
         let mut faults = faults.into_iter();
         let (mut schedule, mut at, mut is_added) = (Vec::new(), FIRST, false);
         while at + TAKES <= time {
@@ -83,12 +83,12 @@ impl MaintenanceSteps {
             };
             let hold = fault.hold;
             schedule.push(PlannedFault { at, ..fault });
-            at += hold + CALM;
+            at += hold + FAULT_GAP;
         }
         schedule
     }
 
-    fn step(&self, dice: &mut Dice, is_added: &mut bool) -> PlannedFault {
+    fn step(&self, dice: &mut SeededRng, is_added: &mut bool) -> PlannedFault {
         let member = |node, change| {
             let roll = Roll::default();
             planned(
