@@ -140,7 +140,7 @@ def get(address: str) -> tuple[float, str]:
 def measure_pages(address: str) -> None:
     """Prints the response time of each page."""
     began = time.monotonic()
-    while "being read" in (text := get(address)[1]) or "are missing until then" in text:
+    while "are loading" in (text := get(address)[1]) or "still loading" in text.lower():
         time.sleep(0.2)
     print(f"loaded all trials in {time.monotonic() - began:.1f} s")
     found = re.search(r"findings/[^\"]*", text)
