@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-PAGE = Path("docs/checker-speed.md")
+PAGE = Path("docs/measurements.md")
 EXAMPLES = Path("target/release/examples")
 DRAWN = Path("target/peers")
 CERTIFICATE = DRAWN / "certificate"

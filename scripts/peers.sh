@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Compares the verdicts, time and memory of `keyquake check` with other checkers, and updates docs/checker-speed.md.
+# Compares the verdicts, time and memory of `keyquake check` with other checkers, and updates docs/measurements.md.
 #
 #   scripts/peers.sh [PART...]       corpora single transactions fit same (the default), or exhaustive
 #
