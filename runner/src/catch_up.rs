@@ -1,5 +1,5 @@
-//! Waits for the replicas to catch up after the last write, and records how far each came by its
-//! own answers, and whether it serves. Their states are compared on the disks.
+//! Waits for the replicas to catch up after the last write, and records the applied index that each one reports and
+//! whether it serves clients. The audit later compares their states on disk.
 
 use std::time::{Duration, Instant as StdInstant};
 
@@ -11,21 +11,22 @@ use super::running_cluster::RunningCluster;
 use super::service::services;
 
 /// The time between two queries.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A member with the applied index of its first and its last answer.
+/// A member with the first and the last applied index that it reported.
 #[derive(Clone)]
 struct Replica {
     index: u16,
-    /// Why it need neither catch up nor serve.
-    may_stand: Option<String>,
+    /// Why the member is not required to catch up or serve clients.
+    exemption: Option<String>,
     first: Option<u64>,
     last: Option<u64>,
 }
 
-/// Waits until all members have applied what one of them had applied at the start of this call, and serve their
-/// clients, for at most the store's recovery bound from when they must have connected to each other again. Gives the
-/// evidence that only the end of a run has.
+/// Waits until all members serve clients and reach the highest index that any of them had applied at the start of
+/// this call. Returns the evidence that is only available at the end of a run.
+///
+/// The timeout is the store's recovery bound, counted from the time by which the members must have reconnected.
 pub async fn wait_for_catch_up(running: &RunningCluster) -> EvidenceIndex {
     let RunningCluster {
         cluster, recorder, ..
@@ -35,13 +36,13 @@ pub async fn wait_for_catch_up(running: &RunningCluster) -> EvidenceIndex {
         if !running.rollout.is_outside(spec.index) {
             nodes.push(Replica {
                 index: spec.index,
-                may_stand: may_stand(running, spec.index).await,
+                exemption: exemption(running, spec.index).await,
                 first: None,
                 last: None,
             });
         }
     }
-    let due = nodes.iter().filter(|node| node.may_stand.is_none());
+    let due = nodes.iter().filter(|node| node.exemption.is_none());
     let mut due: Vec<u16> = due.map(|node| node.index).collect();
     if due.len() * 2 <= nodes.len() {
         // Without a majority no member can serve.
@@ -77,7 +78,7 @@ pub async fn wait_for_catch_up(running: &RunningCluster) -> EvidenceIndex {
     }
 }
 
-/// Waits for the replicas of a Raft group. Gives the index that they have to reach, and how far each came.
+/// Waits for the replicas of a Raft group to catch up. Returns the target index and the progress of each replica.
 async fn progress(
     running: &RunningCluster,
     group: u16,
@@ -88,14 +89,14 @@ async fn progress(
     let goal = nodes.iter().filter_map(|node| node.last).max();
     let goal = goal.unwrap_or_default();
     let excused = |node: &Replica| match &running.operator {
-        None => Some("this store does not say how far its nodes are".to_owned()),
+        None => Some("this store does not report the progress of its nodes".to_owned()),
         Some(_) if !running.cluster.status(node.index).is_up() => Some("it was down".to_owned()),
-        Some(_) => node.may_stand.clone(),
+        Some(_) => node.exemption.clone(),
     };
     let is_due =
         |node: &Replica| excused(node).is_none() && node.last.is_none_or(|applied| applied < goal);
     while nodes.iter().any(is_due) && Instant::now() < until {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         query(running, group, &mut nodes).await;
     }
     let progress = |node: &Replica| ReplicaProgress {
@@ -108,7 +109,7 @@ async fn progress(
     (goal, nodes.iter().map(progress).collect())
 }
 
-/// Queries all nodes at once. If one does not answer, its last answer stays.
+/// Queries the applied index of all nodes concurrently. A node that does not respond keeps its previous value.
 async fn query(running: &RunningCluster, group: u16, nodes: &mut [Replica]) {
     let Some(operator) = &running.operator else {
         return;
@@ -130,11 +131,11 @@ async fn query(running: &RunningCluster, group: u16, nodes: &mut [Replica]) {
     }
 }
 
-/// Why a member may be down or stand still. Whether that is legal is judged by other invariants.
-async fn may_stand(running: &RunningCluster, node: u16) -> Option<String> {
+/// Returns why a member is allowed to be down or stalled. Other invariants check whether that state is legal.
+async fn exemption(running: &RunningCluster, node: u16) -> Option<String> {
     let spec = running.cluster.spec(node).await.ok()?;
     let setup = running.operator.as_ref()?.setup(&spec).ok();
     let can_serve = setup.is_none_or(|setup| running.rollout.would_serve(node, setup));
     (!can_serve || running.rollout.explains(node))
-        .then(|| "by the tables of the rollout it can't go on".to_owned())
+        .then(|| "the rollout rules predict that it cannot continue".to_owned())
 }

@@ -1,11 +1,11 @@
-//! The recorded steps of the nodes on their disks, for plans with triggers on them.
+//! Stores the disk operations that the nodes performed, for plans that use them as triggers.
 
 use keyquake_cluster::Cluster;
 use keyquake_results::{DISK_STEPS_FORMAT, DiskSteps, RecordedStep};
 
 use super::environment::Environment;
 
-/// Writes the steps into the run's folder, if any were recorded.
+/// Writes the disk operations to the run directory, if any were recorded.
 pub fn write_disk_steps(environment: &Environment, cluster: &Cluster) {
     let elapsed = environment.recorder.elapsed();
     let of_node = |node: u16| {

@@ -1,4 +1,4 @@
-//! Disks of their own for the nodes of a run, if its plan needs them.
+//! Creates a dedicated disk for each node, if the plan requires it.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,10 +8,10 @@ use keyquake_cluster::journal::Journal;
 use keyquake_cluster::{DiskKind, Disks, NodeDirs, NodeSpec};
 use keyquake_plan::{DiskSize, Plan};
 
-/// The extension of the folder with a node's sidecar.
+/// The extension of the directory that contains a node's sidecar.
 const KEYS: &str = "keys";
 
-/// Mounts the disks below the run's folder; `None` if the plan needs none.
+/// Mounts the disks under the run directory. Returns `None` if the plan does not need them.
 pub async fn make(
     plan: &Plan,
     folder: &Path,
@@ -32,16 +32,16 @@ pub async fn make(
     });
     let (nodes, folder, journal) = (nodes.collect(), folder.to_owned(), journal.clone());
     let made = tokio::task::spawn_blocking(move || Disks::make(&journal, &folder, nodes, kind));
-    let made = made.await.map_err(|_| anyhow!("the suite is ending"))?;
+    let made = made.await.map_err(|_| anyhow!("the suite is shutting down"))?;
     Ok(Some(Arc::new(made?)))
 }
 
-/// Copies the disks' contents into the run's folder, and removes the disks.
+/// Copies the contents of the disks to the run directory, and removes the disks.
 pub async fn clear(disks: &Arc<Disks>, journal: &Arc<Journal>) -> anyhow::Result<()> {
     let (disks, journal) = (disks.clone(), journal.clone());
     let cleared = tokio::task::spawn_blocking(move || disks.clear(&journal));
     cleared
         .await
-        .map_err(|_| anyhow!("the suite is ending"))??;
+        .map_err(|_| anyhow!("the suite is shutting down"))??;
     Ok(())
 }

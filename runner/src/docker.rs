@@ -1,4 +1,4 @@
-//! A run's containers: the engine, the images, and all that is made of them.
+//! Manages the container engine, images, containers and networks of a run.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -15,7 +15,7 @@ use keyquake_results::ImageInfo;
 
 use super::error::RunError;
 
-/// An engine that fits, and all images of the plan.
+/// A compatible container engine, and all images that the plan needs.
 pub struct Docker {
     engine: Engine,
     images: Images,
@@ -24,22 +24,24 @@ pub struct Docker {
 }
 
 impl Docker {
-    /// Finds the engine and makes missing images.
+    /// Finds the container engine and prepares any missing images.
     pub async fn prepare(plan: &Plan, programs: &Programs) -> anyhow::Result<Docker> {
         let engine = Engine::find().await?;
         engine.check_fit(plan.needs_groups()).await?;
-        // Containers are traced by their agents, with the rights that this takes.
+        // In a container, the agent traces the node and has the required privileges, so only the CPU architecture
+        // matters here.
         if let Err(error @ ClockError::UnsupportedArch(_)) = check_clocks()
             && plan.needs_clocks()
         {
             let cause =
-                anyhow!("the plan changes clocks of nodes: {error}; leave the fault clock out");
+                anyhow!("clock faults are unavailable: {error}; remove the `clock` fault from the plan");
             return Err(RunError::plan(cause).into());
         }
         if (plan.cluster.disk.is_some() || plan.needs_power()) && engine.holds_suite().await? {
             let cause = anyhow!(
-                "disks of the nodes must be mounted where the engine sees them, and this suite runs in a container of it: \
-                 run it on the engine's machine, or leave `disk` and full-disk out of the plan"
+                "node disks must be mounted where the container engine can see them, but keyquake itself runs in a \
+                 container of that engine; run keyquake on the engine's host, or remove `disk` and full-disk from \
+                 the plan"
             );
             return Err(RunError::plan(cause).into());
         }
@@ -59,7 +61,7 @@ impl Docker {
         }
     }
 
-    /// The image of each release that a node is started as.
+    /// Returns the image for each release in `specs`.
     pub fn images_of(&self, specs: &[NodeSpec]) -> Result<Vec<ImageInfo>, DockerError> {
         let mut releases: Vec<_> = specs.iter().map(|spec| spec.release.as_str()).collect();
         releases.sort_unstable();
@@ -76,7 +78,7 @@ impl Docker {
         releases.into_iter().map(info).collect()
     }
 
-    /// Gives the containers the run's name. Nothing is made.
+    /// Associates the containers with the run's ID, without creating anything yet.
     pub fn begin(
         &mut self,
         id: &str,
@@ -100,7 +102,7 @@ impl Docker {
 
     pub async fn make_network(&self) -> anyhow::Result<(Arc<dyn Runtime>, Arc<Network>)> {
         let named = self.run.as_ref();
-        let (run, containers) = named.ok_or_else(|| anyhow!("the run has no name"))?;
+        let (run, containers) = named.ok_or_else(|| anyhow!("the containers have not been assigned to a run"))?;
         let made = containers.start(self.images.clone(), run).await?;
         Ok((made.runtime, made.network))
     }

@@ -1,4 +1,4 @@
-//! The phases of a run on its cluster: workloads and nemesis at once, then everything is read back.
+//! Drives the phases of a run. The workloads and the nemesis run concurrently, and then all keys are read back.
 
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
@@ -9,6 +9,7 @@ use elle_rs::history::Phase;
 use keyquake_audit::{EvidenceIndex, MachineLoad};
 use keyquake_cluster::Cluster;
 use keyquake_operator::Leaders;
+use keyquake_results::counted;
 use keyquake_systems::Canary;
 use keyquake_workloads::{LeaderHint, RunSummary, Setup};
 use tokio::sync::watch;
@@ -24,24 +25,26 @@ use super::probe::probe;
 use super::running_cluster::RunningCluster;
 use crate::observer::RunState;
 
-/// How long all keys may take to be read back at the end.
-const FINAL_WITHIN: Duration = Duration::from_secs(15);
-/// The same without a majority: no read can succeed then, unless a node answers that must not.
-const LOST_FINAL_WITHIN: Duration = Duration::from_secs(2);
-/// Clients go on for the recovery bound and this time after the majority was lost, so that the outage shows.
+/// The timeout for reading back all keys at the end of the run.
+const FINAL_READS_TIMEOUT: Duration = Duration::from_secs(15);
+/// The timeout for the final reads after the majority was lost. No read can succeed then, unless a node responds when
+/// it must not.
+const LOST_FINAL_READS_TIMEOUT: Duration = Duration::from_secs(2);
+/// After the majority is lost, clients continue for the recovery bound plus this margin, so that the history shows
+/// the outage.
 const LOST_MARGIN: Duration = Duration::from_secs(1);
-/// How long nodes that are down at the end may take to come back.
-const REPAIR_WITHIN: Duration = Duration::from_secs(15);
-/// How often to look whether all faults are healed.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
-/// How often the observer learns where the run stands.
-const PROGRESS_EVERY: Duration = Duration::from_millis(200);
+/// The timeout for restarting the nodes that are down at the end of the run.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(15);
+/// The interval for polling whether all faults are healed.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The interval between progress reports to the observer.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Raises the cluster, runs the plan on it and reads every key back. The
-/// history is complete and closed on disk when this returns without an error.
+/// Starts the cluster, executes the plan and reads back every key. On success, the history on disk is complete and
+/// closed.
 pub async fn drive(environment: &mut Environment) -> anyhow::Result<()> {
     let (stop, stopped) = watch::channel(false);
-    // A clone, so that the channel stays open whatever becomes of the task.
+    // The task gets a clone of the sender, so that the channel stays open after the task finishes or is aborted.
     let (token, stop_run) = (environment.stop.clone(), stop.clone());
     let early = tokio::spawn(async move {
         let reason = token.stopped().await;
@@ -56,7 +59,7 @@ pub async fn drive(environment: &mut Environment) -> anyhow::Result<()> {
     result
 }
 
-/// The error of a run that was stopped before its workloads began.
+/// Returns the error for a run that was stopped before its workloads started.
 pub fn stopped_early() -> anyhow::Error {
     RunError::stopped().into()
 }
@@ -75,7 +78,7 @@ async fn phases(
     let delays = DelayWatch::start(running.clone());
     ensure!(
         running.place_leaders(running.plan.cluster.leaders).await,
-        "the leaders of the Raft groups could not be brought to their nodes; see the nodes' logs"
+        "failed to move the Raft group leaders to their assigned nodes; see the node logs"
     );
     let canary = Canary::of_seed(running.plan.seed);
     let setup = Setup {
@@ -97,19 +100,20 @@ async fn phases(
     let (summary, lost) = result?;
     environment.end_phase("main");
     let read_within = match lost {
-        Some(_) => LOST_FINAL_WITHIN,
-        None => FINAL_WITHIN,
+        Some(_) => LOST_FINAL_READS_TIMEOUT,
+        None => FINAL_READS_TIMEOUT,
     };
     environment.info.ended_early = lost;
     repair(environment, &running).await?;
-    // A store may refuse the last reads while its leaders are apart. They show it if a group has none.
+    // A store may reject the final reads while its groups have different leaders. The result is ignored, because the
+    // reads reveal a group that has no leader.
     running.place_leaders(Leaders::Together).await;
     running.recorder.phase(Phase::Final)?;
     let reads = keyquake_workloads::final_reads(&setup, &summary, read_within).await?;
     if !reads.keys_unread.is_empty() {
         running.observer.warn(&anyhow!(
-            "{} keys could not be read back at the end",
-            reads.keys_unread.len()
+            "failed to read back {} at the end of the run",
+            counted(reads.keys_unread.len() as u64, "key")
         ));
     }
     let settled = wait_for_catch_up(&running).await;
@@ -127,7 +131,7 @@ async fn phases(
     };
     write_disk_steps(environment, &running.cluster);
     if let Err(error) = finished {
-        // The index on disk is marked as incomplete, and the audit respects that.
+        // The index on disk stays marked as incomplete, which the audit takes into account.
         running.observer.warn(&error);
     }
     let closed = running.recorder.close().await;
@@ -136,7 +140,7 @@ async fn phases(
     Ok(())
 }
 
-/// Brings the cluster to where the workloads begin.
+/// Starts the cluster and prepares it for the workloads.
 async fn begin(environment: &mut Environment) -> anyhow::Result<(Arc<Cluster>, Option<Evidence>)> {
     let cluster = environment.start_cluster().await?;
     environment.end_phase("start");
@@ -148,8 +152,8 @@ async fn begin(environment: &mut Environment) -> anyhow::Result<(Arc<Cluster>, O
     Ok((cluster, evidence))
 }
 
-/// Workloads and nemesis side by side, for the plan's time or until stopped. If no majority can come back, gives the
-/// cause.
+/// Runs the workloads and the nemesis concurrently, for the plan's duration or until the run is stopped. Also returns
+/// the cause if the majority was permanently lost.
 async fn main_phase(
     running: &Arc<RunningCluster>,
     setup: &Setup,
@@ -164,7 +168,7 @@ async fn main_phase(
     let workloads = async {
         let summary = keyquake_workloads::run(setup, stopped.clone(), running.plan.time).await;
         if summary.is_err() {
-            // Faults without operations show nothing.
+            // Faults reveal nothing without client operations, so stop the run.
             stop.send_replace(true);
         }
         summary
@@ -172,7 +176,7 @@ async fn main_phase(
     let (end_faults, faults_ended) = watch::channel(false);
     let lost = OnceLock::new();
     let (summary, ()) = tokio::select! {
-        both = async { tokio::join!(workloads, running.disturb(faults_ended)) } => both,
+        both = async { tokio::join!(workloads, running.run_nemesis(faults_ended)) } => both,
         never = end_early(running, &end_faults, &lost, stop, stopped.clone()) => match never {},
     };
     for task in watches {
@@ -184,8 +188,8 @@ async fn main_phase(
     for workload in &summary.workloads {
         if let Some(bug) = &workload.first_client_bug {
             running.observer.warn(&anyhow!(
-                "{} operations of {} hit a bug of a client: {bug}",
-                workload.client_bugs,
+                "{} of the {} workload hit a client bug: {bug}",
+                counted(workload.client_bugs, "operation"),
                 workload.name
             ));
         }
@@ -193,8 +197,8 @@ async fn main_phase(
     Ok((summary, lost.into_inner()))
 }
 
-/// Ends the faults once the run is stopped, or once no majority can come back. Clients go on then until the outage
-/// shows.
+/// Stops the nemesis when the run is stopped or the majority is permanently lost. In the latter case, clients
+/// continue until the history shows the outage.
 async fn end_early(
     running: &RunningCluster,
     end_faults: &watch::Sender<bool>,
@@ -208,7 +212,7 @@ async fn end_early(
             let _ = lost.set(cause);
             end_faults.send_replace(true);
             while !running.active.now().is_empty() {
-                tokio::time::sleep(LOOK_AGAIN).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
             tokio::time::sleep(running.system.recovery_bound() + LOST_MARGIN).await;
             stop.send_replace(true);
@@ -217,12 +221,12 @@ async fn end_early(
     std::future::pending().await
 }
 
-/// Starts the nodes that are down: after the last fault all have to serve.
+/// Starts the nodes that are down, because all nodes must serve after the last fault.
 async fn repair(environment: &Environment, running: &RunningCluster) -> anyhow::Result<()> {
     let RunningCluster {
         cluster, rollout, ..
     } = running;
-    let deadline = tokio::time::Instant::now() + REPAIR_WITHIN;
+    let deadline = tokio::time::Instant::now() + REPAIR_TIMEOUT;
     for spec in &running.specs {
         if rollout.is_outside(spec.index) {
             continue;
@@ -232,13 +236,13 @@ async fn repair(environment: &Environment, running: &RunningCluster) -> anyhow::
             let operator = running.operator.as_ref();
             let setup = operator.and_then(|operator| operator.setup(&now).ok());
             if setup.is_some_and(|setup| !rollout.would_serve(spec.index, setup)) {
-                let text = format!("{} stays down: it would be refused, or halt again", spec.id);
+                let text = format!("not restarting {}, because it would refuse to start or halt again", spec.id);
                 running.observer.note(&text);
                 continue;
             }
             cluster.start(spec.index).await?;
         }
-        // A node that can't be repaired is seen by the final reads, and by AVAIL.
+        // A warning is enough, because the final reads and AVAIL detect a node that does not recover.
         if let Err(error) = environment.ready(cluster, spec, deadline).await {
             running.observer.warn(&error);
         }
@@ -258,12 +262,12 @@ fn report_starvation(running: &RunningCluster, machine: &MachineLoad) {
     }
 }
 
-/// Tells the observer where the run stands, until it is aborted.
+/// Reports the run's progress to the observer until the task is aborted.
 async fn report_progress(running: Arc<RunningCluster>) {
     let began = tokio::time::Instant::now();
     let name = |node: u16| running.cluster.id(node).to_owned();
     loop {
-        tokio::time::sleep(PROGRESS_EVERY).await;
+        tokio::time::sleep(PROGRESS_INTERVAL).await;
         let faults = running.active.now();
         let faults = faults.iter().map(|fault| {
             let nodes: Vec<_> = fault.nodes.iter().map(|node| name(*node)).collect();

@@ -1,4 +1,4 @@
-//! The surroundings of a run, made in the order in which they can be undone.
+//! Sets up the environment of a run, in an order that allows every step to be undone.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -24,12 +24,12 @@ use super::stop::StopToken;
 use super::{RunOptions, disks, host_support, journal_dir, keys};
 use crate::observer::Observer;
 
-/// Time in which a cluster has to serve.
-const START_WITHIN: Duration = Duration::from_secs(20);
-/// Time before a node that was asked to end is killed.
+/// The timeout for a new cluster to start serving.
+const START_TIMEOUT: Duration = Duration::from_secs(20);
+/// The grace period between asking a node to terminate and killing it.
 const GRACE: Duration = Duration::from_millis(500);
 
-/// A run that is set up: folder, journal, store. The cluster comes with [`Environment::start_cluster`].
+/// A prepared run, with its directory, heal journal and store. [`Environment::start_cluster`] starts the cluster.
 pub struct Environment {
     pub plan: Plan,
     pub folder: RunDir,
@@ -38,39 +38,39 @@ pub struct Environment {
     pub system: Arc<dyn System>,
     pub specs: Vec<NodeSpec>,
     pub recorder: Recorder,
-    /// `None` for a store without one.
+    /// `None` if the store has no operator.
     pub operator: Option<Arc<dyn Operator>>,
     pub observer: Arc<dyn Observer>,
     pub stop: StopToken,
     network: NetworkKind,
-    /// `None` on processes.
+    /// `None` if the nodes run as processes.
     docker: Option<Docker>,
     journal: Arc<Journal>,
     /// `None` if no fault needs control groups.
     groups: Option<Arc<Groups>>,
-    /// `None` if the nodes' data lies in the run's folder.
+    /// `None` if the nodes store their data directly in the run directory.
     disks: Option<Arc<Disks>>,
     cluster: Option<Arc<Cluster>>,
-    /// The node that led when the cluster began to serve.
+    /// The leader at the time when the cluster started serving.
     pub first_leader: Option<u16>,
-    /// Time zero of logs and history.
+    /// The time origin of the logs and the history.
     begun: Instant,
-    /// When the phase now under way began.
-    phase_began: Instant,
+    /// When the current phase started.
+    phase_started: Instant,
 }
 
-/// A run between the end of its cluster and its verdict.
+/// A run whose cluster has been torn down, and which has not been checked yet.
 pub struct EndedRun {
     pub folder: RunDir,
     pub info: RunInfo,
-    /// When its last phase ended.
+    /// When the last phase finished.
     pub since: Instant,
-    /// Until the run is judged.
+    /// Marks the run as in use until it has been checked.
     pub in_use: RunInUse,
 }
 
 impl Environment {
-    /// Makes the run's folder with plan, keys and `run.json`.
+    /// Creates the run directory and writes the plan, the keys and `run.json` to it.
     pub fn prepare(
         plan: &Plan,
         network: NetworkKind,
@@ -94,7 +94,8 @@ impl Environment {
         };
         let prepare =
             |folder: &Path| system.prepare(plan.cluster.nodes, folder, &network, &system_options);
-        // Prepared for another folder first, so that a refused plan leaves no run behind.
+        // Validate the plan against the results directory first, so that a rejected plan does not leave a run
+        // directory behind.
         let specs = prepare(results)?;
         let operator = system.operator(&specs);
         let all = rehearse(plan, operator.as_deref(), &specs).map_err(RunError::plan)?;
@@ -111,7 +112,7 @@ impl Environment {
         let path = folder
             .path()
             .canonicalize()
-            .context("failed to find the run folder that was just made")?;
+            .context("failed to resolve the path of the new run directory")?;
         let make = || -> anyhow::Result<Environment> {
             let specs = prepare(&path)?;
             folder.write_plan(&plan.to_toml()?)?;
@@ -159,7 +160,7 @@ impl Environment {
                 cluster: None,
                 first_leader: None,
                 begun,
-                phase_began: begun,
+                phase_started: begun,
             })
         };
         make().map_err(|error| RunError::of(&path, error).into())
@@ -178,7 +179,7 @@ impl Environment {
         let cluster = Arc::new(cluster);
         self.cluster = Some(cluster.clone());
         cluster.start_first(self.plan.cluster.nodes).await?;
-        let deadline = tokio::time::Instant::now() + START_WITHIN;
+        let deadline = tokio::time::Instant::now() + START_TIMEOUT;
         for spec in self.members() {
             self.ready(&cluster, spec, deadline).await?;
         }
@@ -186,7 +187,7 @@ impl Environment {
         Ok(cluster)
     }
 
-    /// The nodes that are members at first; the others are spares.
+    /// Returns the initial members. The remaining nodes are spares.
     pub fn members(&self) -> &[NodeSpec] {
         let count = usize::from(self.plan.cluster.nodes);
         self.specs.get(..count).unwrap_or(&self.specs)
@@ -213,7 +214,7 @@ impl Environment {
         Ok((Arc::new(runtime), network))
     }
 
-    /// Makes the plan's encryption steps that come before the workloads.
+    /// Performs the encryption steps that the plan requires before the workloads start.
     pub async fn encrypt(&mut self) -> anyhow::Result<()> {
         let changes = self.plan.cluster.encryption.changes();
         let (Some(operator), false) = (self.operator.clone(), changes.is_empty()) else {
@@ -224,7 +225,7 @@ impl Environment {
             if let Some(info) = &mut self.info.encryption {
                 info.steps.push(step);
             }
-            // Written after each step, so that a killed run has the indexes too.
+            // Write after each step, so that the indexes survive if the run is killed.
             self.folder.write_run(&self.info)?;
         }
         if let Some(info) = &self.info.encryption {
@@ -235,7 +236,7 @@ impl Environment {
         Ok(())
     }
 
-    /// Waits until a node serves; an error if it ends before.
+    /// Waits until a node serves. Returns an error if the node exits first.
     pub async fn ready(
         &self,
         cluster: &Cluster,
@@ -246,15 +247,15 @@ impl Environment {
             ready = self.system.ready(spec, deadline) => Ok(ready?),
             ending = cluster.wait_exit(spec.index) => {
                 let cause = anyhow!(
-                    "{} {} while it was started; its log ends:\n{}", spec.id, ending?, self.why_it_ended(spec)
+                    "{} {} during startup; its log ends with:\n{}", spec.id, ending?, self.exit_log_excerpt(spec)
                 );
                 Err(RunError::new(RunErrorKind::Start, cause).into())
             }
         }
     }
 
-    /// The line of a node's log that says why it ended, else the log's last lines.
-    fn why_it_ended(&self, node: &NodeSpec) -> String {
+    /// Returns the log line that explains why a node exited, or else the last lines of its log.
+    fn exit_log_excerpt(&self, node: &NodeSpec) -> String {
         let operator = self.operator.as_ref();
         if let Some(reason) = operator.and_then(|operator| operator.exit_reason(node, 0)) {
             return format!("  {}", reason.line);
@@ -265,21 +266,21 @@ impl Environment {
                 let lines: Vec<_> = text.lines().map(|line| format!("  {line}")).collect();
                 lines[lines.len().saturating_sub(5)..].join("\n")
             }
-            Err(error) => format!("  (its log {} can't be read: {error})", path.display()),
+            Err(error) => format!("  (failed to read the log {}: {error})", path.display()),
         }
     }
 
     pub fn end_phase(&mut self, name: &str) {
         let now = Instant::now();
-        let ms = now.duration_since(self.phase_began).as_millis() as u64;
+        let ms = now.duration_since(self.phase_started).as_millis() as u64;
         self.info.phases.push(PhaseTiming {
             name: name.to_owned(),
             ms,
         });
-        self.phase_began = now;
+        self.phase_started = now;
     }
 
-    /// Ends all nodes and closes the heal journal. Can be called at any time.
+    /// Stops all nodes and closes the heal journal. This can be called at any stage of the run.
     pub async fn tear_down(&mut self) -> anyhow::Result<()> {
         let stopped = match self.cluster.take() {
             Some(cluster) => cluster.shutdown(GRACE).await,
@@ -295,7 +296,7 @@ impl Environment {
         if let Some(disks) = &self.disks {
             disks::clear(disks, &self.journal).await?;
         }
-        // The caller closes it again to learn whether the history is whole.
+        // Ignore the result here. The caller closes the recorder again to find out whether the history is complete.
         let _ = self.recorder.close().await;
         self.journal.finish()?;
         Ok(())
@@ -305,7 +306,7 @@ impl Environment {
         EndedRun {
             folder: self.folder,
             info: self.info,
-            since: self.phase_began,
+            since: self.phase_started,
             in_use: self.in_use,
         }
     }

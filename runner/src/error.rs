@@ -1,4 +1,4 @@
-//! Why a run has no verdict.
+//! Errors that prevent a run from reaching a verdict.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -8,29 +8,29 @@ use keyquake_cluster::NetworkError;
 use keyquake_docker::DockerError;
 use keyquake_systems::SystemError;
 
-/// Why a run has no verdict.
+/// An error that prevented a run from reaching a verdict.
 #[derive(Debug)]
 pub struct RunError {
-    /// What kind of thing is wrong.
+    /// The category of the error.
     pub kind: RunErrorKind,
-    /// What is wrong.
+    /// The underlying error.
     pub cause: anyhow::Error,
-    /// The run's folder with the nodes' logs, if it was made by then.
+    /// The run directory, which contains the node logs, if it had already been created.
     pub folder: Option<PathBuf>,
 }
 
-/// What keeps a run from its verdict.
+/// The category of a [`RunError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunErrorKind {
-    /// The plan can't be run, or not with these programs: no machine would do.
+    /// The plan can't be run on any host, either at all or with these binaries.
     Plan,
-    /// The machine lacks or refuses something that the plan needs.
+    /// The host does not provide or permit something that the plan needs.
     HostCapabilities,
-    /// The cluster did not serve in time, though its nodes ran: a machine with less to do may help.
+    /// The nodes were running, but the cluster did not start serving in time. A less loaded host may help.
     TooSlow,
-    /// A node ended while the cluster was started.
+    /// A node exited while the cluster was starting.
     Start,
-    /// It was stopped before the cluster served.
+    /// The run was stopped before the cluster started serving.
     Stopped,
 }
 
@@ -43,7 +43,7 @@ impl RunError {
         }
     }
 
-    /// The error of a run with this folder.
+    /// Converts an error and attaches the run directory to it.
     pub(crate) fn of(folder: &Path, error: anyhow::Error) -> RunError {
         RunError {
             folder: Some(folder.to_owned()),
@@ -51,9 +51,9 @@ impl RunError {
         }
     }
 
-    /// The error of a run that was stopped too early.
+    /// Returns the error for a run that was stopped before the cluster started serving.
     pub(crate) fn stopped() -> RunError {
-        let cause = anyhow!("stopped before the cluster served: there is nothing to judge");
+        let cause = anyhow!("the run was stopped before the cluster was ready, so there is nothing to check");
         RunError::new(RunErrorKind::Stopped, cause)
     }
 
@@ -98,7 +98,7 @@ impl fmt::Display for RunError {
 
 impl std::error::Error for RunError {}
 
-/// An error with its causes in one line. Many name their cause themselves: that is not repeated.
+/// Formats an error and its causes on one line. A cause is omitted if an outer message already includes it.
 pub fn with_causes(error: &anyhow::Error) -> String {
     let mut text = String::new();
     for cause in error.chain().map(ToString::to_string) {
@@ -117,18 +117,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_cause_is_named_once() {
+    fn omits_repeated_causes() {
         let error = anyhow!("no space left")
             .context("failed to write notes: no space left")
-            .context("the run can't begin");
+            .context("failed to start the run");
         assert_eq!(
             with_causes(&error),
-            "the run can't begin: failed to write notes: no space left"
+            "failed to start the run: failed to write notes: no space left"
         );
     }
 
     #[test]
-    fn the_kind_of_an_error_is_found_below_its_context() {
+    fn classifies_errors_wrapped_in_context() {
         let kind = |error: anyhow::Error| RunError::from(error.context("more")).kind;
         let no_leader = || SystemError::NoLeader("none".to_owned());
         assert_eq!(kind(no_leader().into()), RunErrorKind::TooSlow);

@@ -1,4 +1,4 @@
-//! Nodes that end, or come to a standstill, though no fault explains it.
+//! Detects nodes that exit or stall when no fault explains it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,49 +12,49 @@ use tokio::time::{Instant, sleep};
 
 use super::running_cluster::RunningCluster;
 
-/// How often a node is looked at for a standstill.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How often a node that is down is looked at, and a call that is under way.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
-/// Time in which a process that has halted may end by itself.
-const ENDS_WITHIN: Duration = Duration::from_secs(3);
-/// Ports that stay closed for this long are not just being opened.
+/// The interval for checking whether a node has stalled.
+const STALL_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval for polling a node that is down, or a call that is in flight.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The time that a halted process is given to exit on its own.
+const EXIT_GRACE: Duration = Duration::from_secs(3);
+/// How long ports must stay closed to rule out that the node is about to open them.
 const CLOSED_FOR: Duration = Duration::from_secs(5);
-/// How long to wait for the answer to a call that may have ended nodes.
-const SETTLED_WITHIN: Duration = Duration::from_secs(60);
-/// The last lines of a process may reach its log this long after its end.
-const ARRIVE_WITHIN: Duration = Duration::from_millis(300);
+/// How long to wait for the response to a call that may have caused nodes to exit.
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long after a process exits its last lines may still reach the log.
+const LOG_DELAY: Duration = Duration::from_millis(300);
 
-/// A node that serves no more, though its process runs.
-struct Standstill {
-    /// In words, like the end of a process.
+/// A node that has stopped serving although its process is still running.
+struct NodeStall {
+    /// The description, which takes the place of an exit status. It is part of finding IDs, so never reword it.
     how: &'static str,
-    /// By the node's log.
+    /// The reason according to the node's log.
     reason: Option<ExitReason>,
 }
 
-/// Puts into the history every end of a node that no fault explains, and every standstill.
+/// Records every node exit and stall that no fault explains in the history.
 pub async fn watch_exits(running: Arc<RunningCluster>) {
     let nodes = 0..running.cluster.node_count();
     join_all(nodes.map(|node| running.watch_exits_of(node))).await;
 }
 
 impl RunningCluster {
-    /// Returns when the history is closed.
+    /// Watches one node. Returns when the history is closed.
     async fn watch_exits_of(&self, node: u16) {
         loop {
             // A spare may be started at any time.
             while !self.cluster.status(node).is_up() {
-                sleep(LOOK_AGAIN).await;
+                sleep(POLL_INTERVAL).await;
             }
             let ending = tokio::select! {
                 ending = self.cluster.wait_exit(node) => ending,
-                still = self.standstill(node) => {
-                    let is_explained = self.is_disturbed(node) || self.is_explained(node).await;
+                still = self.wait_for_stall(node) => {
+                    let is_explained = self.has_active_fault(node) || self.is_explained(node).await;
                     if !is_explained && !self.report_exit(node, still.how, None, still.reason) {
                         return;
                     }
-                    // The end of the process, at last, belongs to the same standstill.
+                    // If the process exits later, that is part of the same stall and is not reported again.
                     if self.cluster.wait_exit(node).await.is_err() {
                         return;
                     }
@@ -77,46 +77,46 @@ impl RunningCluster {
         }
     }
 
-    /// Whether a fault in force is aimed at the node.
-    fn is_disturbed(&self, node: u16) -> bool {
+    /// Returns whether an active fault targets the node.
+    fn has_active_fault(&self, node: u16) -> bool {
         let faults = self.active.now();
         faults.iter().any(|fault| fault.nodes.contains(&node))
     }
 
-    /// Waits until a node that has served does so no more, though its process runs. Only its log and closed ports show
-    /// that.
-    async fn standstill(&self, node: u16) -> Standstill {
+    /// Waits until a node that was serving stops doing so while its process keeps running. The only signs of this are
+    /// its log and closed ports.
+    async fn wait_for_stall(&self, node: u16) -> NodeStall {
         let operator = self.operator.as_deref();
         let mut log: Option<LogTail> = None;
         let (mut served, mut closed) = (false, None);
         loop {
             let Ok(spec) = self.cluster.spec(node).await else {
-                sleep(LOOK_EVERY).await;
+                sleep(STALL_POLL_INTERVAL).await;
                 continue;
             };
             let log = log.get_or_insert_with(|| LogTail::from_now(&spec.log_dir, &spec.id));
-            sleep(LOOK_EVERY).await;
+            sleep(STALL_POLL_INTERVAL).await;
             let lines = log.lines().unwrap_or_default();
             let reason = operator.and_then(|operator| operator.reason_in(&lines));
             if let Some(reason) = reason.filter(|reason| reason.halted) {
-                sleep(ENDS_WITHIN).await;
-                return Standstill {
+                sleep(EXIT_GRACE).await;
+                return NodeStall {
                     how: "has halted, and its process stays up",
                     reason: Some(reason),
                 };
             }
             let runs = matches!(self.cluster.status(node), NodeStatus::Running { .. });
-            if !runs || self.is_disturbed(node) {
+            if !runs || self.has_active_fault(node) {
                 closed = None;
                 continue;
             }
             match self.system.ready(&spec, Instant::now()).await {
                 Ok(()) => (served, closed) = (true, None),
-                // A closed port refuses at once; a slow node does not answer.
+                // A closed port refuses the connection immediately, whereas a slow node does not respond.
                 Err(error) if served && error.is_port_closed() => {
                     let since: &mut Instant = closed.get_or_insert_with(Instant::now);
                     if since.elapsed() >= CLOSED_FOR {
-                        return Standstill {
+                        return NodeStall {
                             how: "has closed its ports, and its process stays up",
                             reason: operator.and_then(|operator| operator.exit_reason(&spec, 0)),
                         };
@@ -127,20 +127,21 @@ impl RunningCluster {
         }
     }
 
-    /// Whether a step explains the end of a node. Waits for a call under way, which may be the cause.
+    /// Returns whether an operator step explains a node's exit. Waits for a call in flight first, because it may be
+    /// the cause.
     async fn is_explained(&self, node: u16) -> bool {
-        let until = Instant::now() + SETTLED_WITHIN;
+        let until = Instant::now() + CALL_TIMEOUT;
         while !self.rollout.explains(node) && self.rollout.has_open_call() && Instant::now() < until
         {
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
         self.rollout.explains(node)
     }
 
-    /// Returns why a process of a node ended in this way, according to its log.
+    /// Returns the reason for this exit according to the node's log.
     async fn exit_reason(&self, node: u16, ending: Ending) -> Option<ExitReason> {
         let spec = self.cluster.spec(node).await.ok()?;
-        sleep(ARRIVE_WITHIN).await;
+        sleep(LOG_DELAY).await;
         let log = log_until(&spec, ending)?;
         match &self.operator {
             Some(operator) => operator.reason_in(&Vec::from_iter(log.lines().map(str::to_owned))),
@@ -155,7 +156,7 @@ impl RunningCluster {
         }
     }
 
-    /// Puts an end into the history, with the line that says why; false if the history is closed.
+    /// Records an exit in the history, with the log line that explains it. Returns `false` if the history is closed.
     fn report_exit(
         &self,
         node: u16,
@@ -171,7 +172,7 @@ impl RunningCluster {
             self.rollout.halted_by_itself(node, index);
         }
         match &reason {
-            // Without an operator it is not noticed when the node serves again.
+            // Without an operator, nothing would detect that the node serves again, so don't mark it as lost.
             _ if self.operator.is_none() => {}
             Some(reason) if reason.halted => self.rollout.lose(node, None, &reason.line),
             Some(reason) => self.rollout.crashed(node, &reason.line),

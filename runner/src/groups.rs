@@ -1,4 +1,4 @@
-//! Keeps the leaders of a run's Raft groups where the plan wants them.
+//! Keeps the Raft group leaders on the nodes that the plan assigns them to.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use tokio::time::{Instant, sleep};
 
 use super::running_cluster::RunningCluster;
 
-const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// How long the leaders may take to come to their nodes before and after the workloads.
-const PLACE_WITHIN: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The timeout for moving the leaders to their nodes before and after the workloads.
+const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(15);
 
 impl RunningCluster {
-    /// `None` for a cluster of one group.
+    /// Returns the store's interface to its Raft groups, or `None` if the cluster has only one group.
     pub fn several_groups(&self) -> Option<&dyn RaftGroups> {
         let groups = self.operator.as_ref()?.groups();
         groups.filter(|_| self.plan.cluster.groups > 1)
@@ -25,9 +25,9 @@ impl RunningCluster {
         Some(self.keeper.place(store, groups, wanted).await)
     }
 
-    /// Waits until the leaders are where they are wanted; `false` if the time is up before.
+    /// Waits until the leaders are on the wanted nodes. Returns `false` on timeout.
     pub async fn place_leaders(&self, wanted: Leaders) -> bool {
-        let until = Instant::now() + PLACE_WITHIN;
+        let until = Instant::now() + PLACEMENT_TIMEOUT;
         while self
             .place_once(wanted)
             .await
@@ -36,13 +36,14 @@ impl RunningCluster {
             if Instant::now() >= until {
                 return false;
             }
-            sleep(LOOK_EVERY / 10).await;
+            sleep(POLL_INTERVAL / 10).await;
         }
         true
     }
 }
 
-/// Places the leaders again and again until it is aborted, and notes when they are apart.
+/// Keeps moving the leaders to their nodes until the task is aborted, and records the periods in which the groups
+/// have different leaders.
 pub async fn keep_leaders(running: Arc<RunningCluster>) {
     let now_ns = || running.recorder.elapsed().as_nanos() as u64;
     let (mut from_ns, mut was_apart) = (now_ns(), false);
@@ -57,6 +58,6 @@ pub async fn keep_leaders(running: Arc<RunningCluster>) {
             }
         }
         (from_ns, was_apart) = (until_ns, seen.is_apart);
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

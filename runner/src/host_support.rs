@@ -1,4 +1,4 @@
-//! Whether this host can inject the faults of a plan that runs on processes.
+//! Checks whether this host can inject the faults of a plan whose nodes run as processes.
 
 use anyhow::anyhow;
 use keyquake_cluster::{Groups, check_clocks, check_devices};
@@ -8,19 +8,21 @@ use keyquake_plan::Plan;
 pub fn check(plan: &Plan) -> anyhow::Result<()> {
     if plan.needs_switch() {
         check_devices().map_err(|error| anyhow!(
-            "the plan impairs links, which needs a packet switch: {error}; run as root, or let this user read and write \
-             the device (`modprobe tun` makes it), or leave network-degraded and network-hold out"
+            "the plan degrades network links, which requires a packet switch: {error}; run as root, give this user \
+             read and write access to the device (`modprobe tun` creates it), or remove network-degraded and \
+             network-hold from the plan"
         ))?;
     }
     if plan.needs_groups() {
         Groups::possible().map_err(|error| anyhow!(
-            "the plan limits processor time or memory of nodes, which needs control groups: {error}; run as root \
-             where /sys/fs/cgroup can be written to, or in containers (--runtime docker), or leave slow-cpu and memory-limit out"
+            "the plan limits the CPU time or memory of nodes, which requires control groups: {error}; run as root \
+             with a writable /sys/fs/cgroup, use containers (--runtime docker), or remove slow-cpu and \
+             memory-limit from the plan"
         ))?;
     }
     if plan.needs_clocks() {
         check_clocks().map_err(|error| {
-            anyhow!("the plan changes clocks of nodes: {error}; leave the fault clock out")
+            anyhow!("clock faults are unavailable: {error}; remove the `clock` fault from the plan")
         })?;
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! What `run.json` says about a run before it begins.
+//! Builds the initial contents of `run.json`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -13,7 +13,7 @@ use keyquake_results::{
     shell_quote,
 };
 
-/// Everything but programs and images.
+/// Returns the run's metadata, except for its binaries and images.
 pub fn run_info(
     plan: &Plan,
     folder: &RunDir,
@@ -58,7 +58,7 @@ pub fn run_info(
     }
 }
 
-/// The digest of each release's program or image, as `run.json` has them.
+/// Returns the digest of each release's binary or image, as recorded in `run.json`.
 pub fn known_releases(info: &RunInfo) -> BTreeMap<String, String> {
     let programs = info.binaries.iter().flat_map(|binary| {
         let releases = binary.releases.iter();
@@ -69,7 +69,7 @@ pub fn known_releases(info: &RunInfo) -> BTreeMap<String, String> {
     programs.chain(images).collect()
 }
 
-/// Every program of the plan, with the releases that it is.
+/// Returns every binary that the plan uses, with the releases that it provides.
 pub fn binaries(
     plan: &Plan,
     all: &[NodeSpec],
@@ -82,7 +82,7 @@ pub fn binaries(
     for spec in all {
         let path = match given.of(&spec.release) {
             _ if !in_image => &spec.launch.program,
-            // The program that an image was made of.
+            // The image was built from this binary.
             Some(ImageSource::Program(path)) => path,
             _ => continue,
         };
@@ -99,16 +99,16 @@ pub fn binaries(
     programs.into_iter().map(info).collect()
 }
 
-/// The plan as executed and the programs are the whole input of a run.
+/// Returns the command that repeats the run. The executed plan and the binaries are the run's only inputs.
 fn repeat_command(folder: &RunDir, programs: &Programs) -> String {
-    keyquake_results::repeat_command(&folder.plan(), &program_words(programs))
+    keyquake_results::repeat_command(&folder.plan(), &program_args(programs))
 }
 
-/// The options that name these programs and images.
-pub fn program_words(programs: &Programs) -> String {
+/// Returns the command-line options that select these binaries and images.
+pub fn program_args(programs: &Programs) -> String {
     let words = programs.all().map(|(release, source)| {
         let (option, mut word) = match source {
-            // An absolute path works from every folder.
+            // Use an absolute path, so that the command works from any directory.
             ImageSource::Program(path) => {
                 let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());
                 ("--binary", path.into_os_string())
@@ -126,7 +126,7 @@ pub fn program_words(programs: &Programs) -> String {
     words.join(" ")
 }
 
-/// Facts of this machine; `unknown` for those that can't be read.
+/// Returns information about this host. Values that can't be read are reported as `unknown`.
 pub fn host() -> HostInfo {
     let uid = nix::unistd::geteuid();
     HostInfo {
@@ -144,7 +144,7 @@ pub fn host() -> HostInfo {
     }
 }
 
-/// The model of the first processor, or the implementer and part of one that has no name.
+/// Returns the model name of the first CPU, or its implementer and part number if it has no name.
 fn processor() -> Option<String> {
     let text = std::fs::read_to_string("/proc/cpuinfo").ok()?;
     let value = |name: &str| {

@@ -1,4 +1,4 @@
-//! The keys of a run: made by the store's operator, and noted in `run.json`.
+//! Creates a run's encryption keys through the store's operator, and describes them for `run.json`.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use keyquake_operator::{Call, CallRequest, InFlight, Operator, Outcome};
 use keyquake_plan::Encryption;
 use keyquake_results::{EncryptionInfo, KeyStep};
 
-/// Makes the key files of a run in its folder.
+/// Creates the key files in the run directory.
 pub fn make(
     operator: &dyn Operator,
     run: &Path,
@@ -14,8 +14,8 @@ pub fn make(
 ) -> anyhow::Result<EncryptionInfo> {
     let made = operator.make_keys();
     let files =
-        made.map_err(|error| anyhow::anyhow!("failed to make the run's key files: {error}"))?;
-    // Relative paths stay true when the folder is moved.
+        made.map_err(|error| anyhow::anyhow!("failed to create the run's key files: {error}"))?;
+    // Relative paths remain valid if the run directory is moved.
     let shown = |path: &Path| path.strip_prefix(run).unwrap_or(path).display().to_string();
     Ok(EncryptionInfo {
         level: level.to_string(),
@@ -25,7 +25,7 @@ pub fn make(
     })
 }
 
-/// Makes a change before the workloads, for `run.json`.
+/// Performs a key change before the workloads start, and returns its entry for `run.json`.
 pub async fn step(operator: &dyn Operator, change: Call) -> anyhow::Result<KeyStep> {
     let request = CallRequest::once(change);
     let answer = operator.call(&request, None, &InFlight::default()).await;
@@ -35,13 +35,13 @@ pub async fn step(operator: &dyn Operator, change: Call) -> anyhow::Result<KeySt
             applied_index,
         }),
         _ => anyhow::bail!(
-            "the cluster could not be prepared: {change} failed; see the nodes' logs: {}",
+            "the cluster could not be prepared: {change} failed; see the node logs: {}",
             answer.evidence
         ),
     }
 }
 
-/// The steps of a start in one line: `keys bootstrapped at index 5, storage cutover at 6`.
+/// Summarizes the initial key changes on one line, such as `keys bootstrapped at index 5, storage cutover at 6`.
 pub fn summary(steps: &[KeyStep]) -> String {
     let words = [
         "keys bootstrapped at index",
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_start_is_told_in_one_line() {
+    fn summarizes_key_changes_on_one_line() {
         let step = |(change, applied_index): (&str, u64)| KeyStep {
             change: change.to_owned(),
             applied_index,

@@ -1,7 +1,7 @@
-//! A run from its start to its verdict.
+//! Executes a run from cluster startup to the verdict.
 //!
-//! `environment` creates what a run needs, and `drive` runs the workloads and the nemesis on it. The history is on
-//! disk before [`keyquake_check`] reads it, so that a broken checker never costs a run.
+//! `environment` creates what a run needs, and `drive` runs the workloads and the nemesis on it. The history is
+//! written to disk before [`keyquake_check`] reads it, so that a bug in a checker never loses a run.
 
 mod catch_up;
 mod disk_steps;
@@ -42,48 +42,49 @@ use self::environment::Environment;
 pub use self::error::{RunError, RunErrorKind, with_causes};
 pub use self::exact::ExactRuns;
 pub use self::info::host;
-pub(crate) use self::info::program_words;
+pub(crate) use self::info::program_args;
 pub use self::observer::{Observer, RunState, StepChange, StepEvent};
 pub use self::stop::StopToken;
 use keyquake_check::{JudgedRun, StoredRun};
 use keyquake_plan::Programs;
 use keyquake_plan::{Plan, RuntimeName};
 
-/// Makes runs somewhere else than on this machine.
+/// Executes runs somewhere other than directly on this host.
 pub trait RunBackend: Send + Sync {
-    /// As [`run`], and with the same errors.
+    /// Executes a run like [`run`], and returns the same errors.
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<JudgedRun, RunError>;
 }
 
-/// What a run needs beside its plan.
+/// The inputs of a run other than its plan.
 #[derive(Clone)]
 pub struct RunOptions {
-    /// Where the run's folder is made. Runs of one process share it, so that no two have the same id.
+    /// The directory in which the run directory is created. All runs of a process share it, which keeps their IDs
+    /// unique.
     pub results: PathBuf,
-    /// Added to the run's id, where several machines share their results.
+    /// A tag that is added to the run's ID when several hosts share their results.
     pub mark: Option<String>,
-    /// What the nodes run, if the store is not built in.
+    /// The binaries or images that the nodes run, if the store is not built in.
     pub programs: Programs,
-    /// The network that processes can have, from [`allow_own_networks`](keyquake_cluster::allow_own_networks);
-    /// loopback, unless it is set.
+    /// The network that is available to nodes that run as processes, as returned by
+    /// [`allow_own_networks`](keyquake_cluster::allow_own_networks). Defaults to loopback.
     pub network: NetworkKind,
-    /// What makes the run in place of this machine.
+    /// A backend that executes the run instead of this host.
     pub elsewhere: Option<Arc<dyn RunBackend>>,
-    /// Ends the run before its time.
+    /// Stops the run early.
     pub stop: StopToken,
-    /// Learns how the run goes on.
+    /// Receives progress updates and warnings.
     pub observer: Arc<dyn Observer>,
 }
 
 impl RunOptions {
-    /// Those of a run that is stored below this folder.
+    /// Returns the default options for a run that is stored under this directory.
     pub fn new(results: impl Into<PathBuf>) -> RunOptions {
         RunOptions {
             results: results.into(),
             mark: None,
             programs: Programs::default(),
             network: NetworkKind::Loopback {
-                why: "the program that makes the run did not allow namespaces".to_owned(),
+                why: "the calling program did not enable network namespaces".to_owned(),
             },
             elsewhere: None,
             stop: StopToken::default(),
@@ -92,14 +93,14 @@ impl RunOptions {
     }
 }
 
-/// Runs a plan: starts the cluster, drives clients and nemesis, collects evidence, judges, and writes the
-/// run's folder.
+/// Runs a plan. This starts the cluster, drives the clients and the nemesis, collects evidence, checks the result and
+/// writes the run directory.
 ///
-/// Takes as long as the plan says, and some seconds more. For full disks on processes the caller needs
-/// [`enter_own_mounts`](keyquake_cluster::enter_own_mounts).
+/// The call takes a few seconds longer than the plan's duration. To inject full-disk faults into nodes that run as
+/// processes, call [`enter_own_mounts`](keyquake_cluster::enter_own_mounts) first.
 ///
 /// # Errors
-/// When there is no verdict. A store that breaks an invariant is no error, nor is an inconclusive run.
+/// Returns an error if the run does not reach a verdict. A violated invariant or an inconclusive run is not an error.
 pub fn run(plan: &Plan, options: &RunOptions) -> Result<JudgedRun, RunError> {
     if let Some(elsewhere) = &options.elsewhere {
         return elsewhere.run(plan, options);
@@ -110,9 +111,9 @@ pub fn run(plan: &Plan, options: &RunOptions) -> Result<JudgedRun, RunError> {
     judge(plan, ended).map_err(|error| RunError::of(&path, error))
 }
 
-/// A run without its verdict.
+/// Executes a run without checking it.
 pub(crate) fn record(plan: &Plan, options: &RunOptions) -> Result<EndedRun, RunError> {
-    // A network namespace belongs to a thread and the threads that it starts.
+    // Use a dedicated thread, because a network namespace applies to a thread and to the threads that it starts.
     let ended = thread::scope(|scope| {
         let thread = thread::Builder::new().name("run".to_owned());
         let thread = thread.spawn_scoped(scope, || on_own_thread(plan, options));
@@ -123,24 +124,24 @@ pub(crate) fn record(plan: &Plan, options: &RunOptions) -> Result<EndedRun, RunE
 }
 
 fn judge(plan: &Plan, ended: EndedRun) -> anyhow::Result<JudgedRun> {
-    // Stores fill their logs with zeros before they write them. What can't be made smaller stays as it is.
+    // Stores preallocate their logs with zeros. Reclaiming that space is optional, so errors are ignored.
     let _ = keyquake_audit::punch_holes(&ended.folder.nodes());
     let _in_use = ended.in_use;
     StoredRun::new(ended.folder, plan.clone())?.judge_and_store(ended.info, Some(ended.since))
 }
 
-/// Undoes what dead runs below this results folder left behind. Comes before
-/// [`allow_own_networks`](keyquake_cluster::allow_own_networks), after which other processes may be hidden.
+/// Cleans up what crashed or killed runs under this results directory left behind. Call this before
+/// [`allow_own_networks`](keyquake_cluster::allow_own_networks), which may hide other processes.
 ///
 /// # Errors
-/// When the journals can't be read.
+/// Returns an error if the heal journals can't be read.
 pub fn heal(results: &Path) -> anyhow::Result<HealReport> {
     let journals = journal_dir(results);
     keyquake_cluster::heal(&journals, &[&ContainerUndoer])
         .with_context(|| format!("failed to read the heal journals in {}", journals.display()))
 }
 
-/// Where the heal journals of runs below this results folder are.
+/// Returns the directory that holds the heal journals for the runs under this results directory.
 pub fn journal_dir(results: &Path) -> PathBuf {
     results.join(".journal")
 }
@@ -157,40 +158,42 @@ fn on_own_thread(plan: &Plan, options: &RunOptions) -> anyhow::Result<EndedRun> 
     }
     let runtime = tokio::runtime::Runtime::new().context("failed to start the async runtime")?;
     let ended = runtime.block_on(session(plan, network, options, begun));
-    // Clients of nodes that are gone may still wait for an answer.
+    // Don't wait for the tasks, because clients of stopped nodes may still be waiting for a response.
     runtime.shutdown_background();
     ended
 }
 
-/// The network of a plan on processes; an error if the plan needs namespaces and there are none.
+/// Selects the network for nodes that run as processes. Returns an error if the plan requires network namespaces and
+/// they are unavailable.
 fn network(plan: &Plan, options: &RunOptions) -> anyhow::Result<NetworkKind> {
     let network = match plan.cluster.network {
         NetworkMode::Loopback => NetworkKind::Loopback {
-            why: "it was asked for".to_owned(),
+            why: "loopback was requested".to_owned(),
         },
         NetworkMode::Auto | NetworkMode::Namespace => options.network.clone(),
     };
     if let Some(why) = network.capabilities().why_not {
         ensure!(
             !plan.needs_links(),
-            "the plan has faults of links, which needs network namespaces, and there are none: {why}; \
-             or leave them out (--faults kill,pause)"
+            "the plan has network faults, but network namespaces are unavailable: {why}; alternatively, select \
+             other faults (--faults kill,pause)"
         );
         ensure!(
             plan.cluster.network != NetworkMode::Namespace,
-            "the plan asks for network namespaces, and there are none: {why}"
+            "the plan requires network namespaces, but they are unavailable: {why}"
         );
         let text = format!("network: loopback, so no partitions ({why})");
         options.observer.note(&text);
     }
     let mut given = options.programs.all();
     if given.any(|(_, source)| matches!(source, ImageSource::Named(_))) {
-        return Err(RunError::plan(anyhow!("--image is for --runtime docker")).into());
+        return Err(RunError::plan(anyhow!("--image requires --runtime docker")).into());
     }
     Ok(network)
 }
 
-/// Everything that needs the cluster. `network` is `None` for containers: their engine makes it.
+/// Performs the part of a run that needs the cluster. `network` is `None` for containers, because the container
+/// engine creates their network.
 async fn session(
     plan: &Plan,
     network: Option<NetworkKind>,
@@ -209,13 +212,13 @@ async fn session(
     };
     let mut environment = Environment::prepare(plan, network, docker, options, begun)?;
     let driven = drive::drive(&mut environment).await;
-    // The cluster is removed also after an error.
+    // Tear down the cluster even after an error.
     let cleared = environment.tear_down().await;
     let ended = match driven {
-        // The written part of the history can be judged.
+        // If writing the history failed, the part that was written can still be checked.
         Err(error) if environment.recorder.close().await.is_err() => {
             options.observer.warn(&error);
-            let reason = "the history could not be written any more".to_owned();
+            let reason = "writing the history failed".to_owned();
             environment.info.ended_early = Some(reason);
             cleared
         }

@@ -1,5 +1,5 @@
-//! Notices that no majority of the voters can come back. The rest of the plan would be tried in vain then, and each of
-//! its steps would wait for a leader that can't come.
+//! Detects that the majority of voters is permanently lost. Continuing with the plan would be pointless, because each
+//! remaining step would wait for a leader that can never be elected.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -10,18 +10,19 @@ use keyquake_workloads::LeaderHint;
 
 use super::running_cluster::RunningCluster;
 
-/// How often the nodes are looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// How much longer than the recovery bound there may be no leader.
+/// The interval for polling the nodes.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long the cluster may be without a leader beyond the recovery bound.
 const LEADER_MARGIN: Duration = Duration::from_secs(5);
 
 impl RunningCluster {
-    /// Waits until the majority is lost; gives the cause, and the number of faults and steps that were not tried.
+    /// Waits until the majority is lost. Returns a message with the cause and the number of faults and steps that
+    /// were never started.
     pub async fn lost_majority(&self) -> String {
         let nodes = 0..self.cluster.node_count();
         let mut led = Instant::now();
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let is_disturbed = self.active.now().iter().any(|fault| !fault.kind.step);
             if is_disturbed || self.leader.leader().is_some() {
                 led = Instant::now();
@@ -42,7 +43,7 @@ impl RunningCluster {
         }
     }
 
-    /// The nodes that the plan will start as another release, with other flags, or with other files.
+    /// Returns the nodes that the plan will restart with a different release, different flags or modified files.
     async fn changed(&self, members: &[u16]) -> Vec<u16> {
         let mut changed = Vec::new();
         for &node in members {
@@ -51,7 +52,7 @@ impl RunningCluster {
                     let rolled = operator.rolled(&now, &roll);
                     !roll.tampers.is_empty() || rolled.is_ok_and(|then| then.launch != now.launch)
                 };
-                if self.rolls_to_come(node).any(is_other) {
+                if self.pending_rolls(node).any(is_other) {
                     changed.push(node);
                 }
             }
@@ -59,8 +60,9 @@ impl RunningCluster {
         changed
     }
 
-    /// The rolls of a node that are not over. One that is under way may still have the node before it.
-    fn rolls_to_come(&self, node: u16) -> impl Iterator<Item = Roll> {
+    /// Returns the unfinished rolls of a node. This includes a roll in progress, which may not have reached the node
+    /// yet.
+    fn pending_rolls(&self, node: u16) -> impl Iterator<Item = Roll> {
         let active = self.active.now();
         let steps = (0..).zip(&self.plan.faults);
         let to_come = steps.filter(move |(number, planned)| {
@@ -77,7 +79,7 @@ impl RunningCluster {
         let untried =
             (0..self.plan.faults.len() as u32).filter(|fault| !self.active.has_started(*fault));
         format!(
-            "no majority can come back: {}; {} of {} faults and steps were not tried",
+            "the majority is permanently lost: {}; skipped {} of {} faults and steps",
             causes(lost, &self.plan.faults, |node| self
                 .cluster
                 .id(node)
@@ -88,7 +90,7 @@ impl RunningCluster {
     }
 }
 
-/// The cause by which each node was lost. Those that the plan has not asked for come first.
+/// Describes why each node was lost. Nodes whose loss the plan did not cause are listed first.
 fn causes(
     lost: &BTreeMap<u16, LostNode>,
     plan: &[PlannedFault],
@@ -111,9 +113,9 @@ fn causes(
         match (how.fault, planned) {
             (Some(number), Some(planned)) => {
                 let (title, begins) = (planned.title(), planned.begins());
-                format!("{nodes} since step {number} of the plan (`{title}` {begins}): {line}")
+                format!("{nodes} lost at step {number} of the plan (`{title}` {begins}): {line}")
             }
-            _ => format!("{nodes} ended, and nothing in the plan asked for it: {line}"),
+            _ => format!("{nodes} went down unexpectedly: {line}"),
         }
     });
     causes.collect::<Vec<_>>().join("; ")
@@ -127,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_ended_by_itself_is_named_before_those_that_the_plan_put_down() {
+    fn lists_unexpected_exits_before_planned_ones() {
         let lost = |fault, line: &str| LostNode {
             fault,
             line: line.to_owned(),
@@ -145,11 +147,11 @@ mod tests {
         ];
         let told = causes(&nodes.into(), &plan, |node| format!("n{}", node + 1));
         let (first, rest) = told.split_once("; ").unwrap();
-        assert!(first.starts_with("n2 ended, and") && first.ends_with("panic: one"));
+        assert!(first.starts_with("n2 went down") && first.ends_with("panic: one"));
         let (second, last) = rest.split_once("; ").unwrap();
-        assert!(second.starts_with("n3 ended, and"), "{second}");
+        assert!(second.starts_with("n3 went down"), "{second}");
         assert!(
-            last.starts_with("n1 since step 0 of the plan (`roll"),
+            last.starts_with("n1 lost at step 0 of the plan (`roll"),
             "{last}"
         );
     }

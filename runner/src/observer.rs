@@ -1,32 +1,33 @@
-//! Notes, warnings and progress of a run for the program that makes it.
+//! Reports notes, warnings and progress to the caller of a run.
 
 use std::time::Duration;
 
 use keyquake_operator::Outcome;
 use keyquake_workloads::Live;
 
-/// Learns of a run while it goes on; `()` ignores it all. Called by the run's threads, which wait
-/// until it returns.
+/// Receives updates while a run is in progress. The implementation for `()` ignores them.
+///
+/// The methods are called on the run's threads, which block until they return.
 pub trait Observer: Send + Sync {
-    /// Something worth a line.
+    /// Receives a one-line informational message.
     fn note(&self, _text: &str) {}
 
-    /// Something went wrong, and the run goes on.
+    /// Receives an error that does not stop the run.
     fn warn(&self, _error: &anyhow::Error) {}
 
-    /// Where the run stands, several times a second; `None` when the workloads have ended.
+    /// Receives the state of the run several times per second, and `None` when the workloads have finished.
     fn progress(&self, _state: Option<&RunState>) {}
 
-    /// A fault or step of the plan has made progress.
+    /// Called when a fault or step of the plan changes state.
     fn step(&self, _event: &StepEvent) {}
 
-    /// The cluster is gone, and the run is being judged.
+    /// Called after the cluster has been torn down, when checking starts.
     fn judging(&self) {}
 }
 
 impl Observer for () {}
 
-/// An event in the life of a fault or step.
+/// A state change of a fault or step.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct StepEvent {
@@ -49,16 +50,16 @@ pub enum StepChange {
         /// The time from the trigger to the start of the injection, if there was a trigger.
         after_trigger: Option<Duration>,
     },
-    /// It did not take effect, or lost its effect.
+    /// The fault or step did not take effect, or lost its effect.
     Ineffective {
-        /// The evidence, for a person.
+        /// The evidence, for display.
         reason: String,
     },
     /// The fault was undone. This also follows a step or an ineffective fault, where there is nothing to undo.
     Healed,
-    /// It could not be undone.
+    /// The fault could not be undone.
     HealFailed {
-        /// The evidence, for a person.
+        /// The evidence, for display.
         reason: String,
     },
     /// The store responded to a step, or a node reacted to it.
@@ -72,21 +73,21 @@ pub enum StepChange {
     },
 }
 
-/// The state of a run at one moment.
+/// A snapshot of a run's progress.
 #[derive(Clone, Debug)]
 pub struct RunState {
-    /// Time since the workloads began.
+    /// The time since the workloads started.
     pub elapsed: Duration,
     /// The workloads' counters.
     pub live: Live,
-    /// The faults in force, if any.
+    /// The active faults, if any.
     pub fault: Option<String>,
     /// The leader's name, if one is known.
     pub leader: Option<String>,
 }
 
 impl RunState {
-    /// A run of which only the time is known.
+    /// Returns a state in which only the elapsed time is known.
     pub fn at(elapsed: Duration) -> RunState {
         RunState {
             elapsed,

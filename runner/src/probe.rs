@@ -1,4 +1,4 @@
-//! The availability probe: writes and reads a key of its own on every node, independently of the workloads.
+//! The availability probe, which writes and reads a dedicated key on every node, independently of the workloads.
 //!
 //! Workloads can miss an outage: their clients may all wait at a dead leader, or may have stopped while operator steps
 //! continue. The probe starts its requests on a timer, so a request that hangs does not delay the next one.
@@ -30,7 +30,7 @@ const OPERATIONS: [ProbeOperation; 2] = [ProbeOperation::Write, ProbeOperation::
 
 /// Probes all nodes until `stop` is true. Returns `None` if the plan turns the probe off or the store has no registers.
 pub async fn probe(running: &RunningCluster, stop: watch::Receiver<bool>) -> Option<ProbeLog> {
-    // The audit must not take these values for those of the history, so they get a different canary.
+    // Use a different canary, so that the audit does not confuse these values with those in the history.
     let canary = Canary::of_seed(!running.plan.seed);
     let connect = running.system.connect(&running.specs, canary);
     if !running.plan.probe || !connect.capabilities(Protocol::Resp).registers {

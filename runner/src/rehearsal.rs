@@ -1,5 +1,5 @@
-//! Applies the plan's rolls to the specs of the nodes before anything is made, so that an impossible roll is an error
-//! at the start and not in the middle of a run.
+//! Performs a dry run of the plan's rolls on the node specs, so that an impossible roll is rejected before anything
+//! is created instead of in the middle of a run.
 
 use anyhow::{Context, anyhow, ensure};
 use keyquake_cluster::NodeSpec;
@@ -8,7 +8,7 @@ use keyquake_operator::Operator;
 use keyquake_plan::Plan;
 use keyquake_plan::checks::{place, rolls};
 
-/// All specs that nodes are started with in the course of the plan.
+/// Returns every spec that a node is started with during the plan.
 pub fn rehearse(
     plan: &Plan,
     operator: Option<&dyn Operator>,
@@ -28,7 +28,7 @@ pub fn rehearse(
     for (number, step, roll) in rolls(plan) {
         let named = step.target.named();
         for node in &mut now {
-            // The node of a role is unknown here, so the roll is applied to all nodes.
+            // A role only resolves to a node at run time, so apply such a roll to all nodes.
             if !named.is_empty() && !named.contains(&node.index) {
                 continue;
             }
@@ -36,7 +36,7 @@ pub fn rehearse(
             *node = rolled.with_context(|| place(number, step))?;
             let to_other = roll.release.is_some() && !operator.names_release();
             if to_other && plan.cluster.runtime.is_process() {
-                check_is_program(node).with_context(|| place(number, step))?;
+                reject_script(node).with_context(|| place(number, step))?;
             }
             all.push(node.clone());
         }
@@ -44,17 +44,17 @@ pub fn rehearse(
     Ok(all)
 }
 
-/// A roll is proved by the program that the kernel shows; for a script that is the interpreter.
-fn check_is_program(node: &NodeSpec) -> anyhow::Result<()> {
+/// Rejects scripts. A roll is verified through the executable that the kernel reports, which for a script is the
+/// interpreter.
+fn reject_script(node: &NodeSpec) -> anyhow::Result<()> {
     let path = &node.launch.program;
     let mut start = [0; 2];
     let read = std::fs::File::open(path)
         .and_then(|mut file| std::io::Read::read_exact(&mut file, &mut start));
-    read.with_context(|| format!("failed to read the program {}", path.display()))?;
+    read.with_context(|| format!("failed to read the binary {}", path.display()))?;
     ensure!(
         start != *b"#!",
-        "{} is a script, and so it could not be seen whether {} runs release {}; give the program \
-         that it starts",
+        "{} is a script, so keyquake cannot verify that {} runs release {}; pass the binary that the script starts",
         path.display(),
         node.id,
         node.release

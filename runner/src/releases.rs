@@ -1,4 +1,4 @@
-//! The release that a node really runs, as the kernel or the container engine shows it.
+//! Verifies the release that a node actually runs, as reported by the kernel or the container engine.
 
 use std::path::PathBuf;
 
@@ -14,26 +14,26 @@ impl Releases for RunningCluster {
     async fn check(&self, node: &NodeSpec) -> Result<String, String> {
         let release = &node.release;
         let Some(expected) = self.releases.get(release) else {
-            return Err(format!("it was not noted what release {release} is"));
+            return Err(format!("no digest was recorded for release {release}"));
         };
         let unseen =
-            |error: &dyn std::fmt::Display| format!("what {} runs can't be seen: {error}", node.id);
+            |error: &dyn std::fmt::Display| format!("failed to determine what {} is running: {error}", node.id);
         let running = self.cluster.running(node.index).await;
         let (what, digest) = match running.map_err(|error| unseen(&error))? {
-            Running::Program(path) => ("program", digest(path).await.map_err(|e| unseen(&e))?),
+            Running::Program(path) => ("binary", digest(path).await.map_err(|e| unseen(&e))?),
             Running::Image(id) => ("image", id),
         };
         if digest == *expected {
             Ok(format!("it runs the {what} {digest}"))
         } else {
             Err(format!(
-                "it runs the {what} {digest}, and release {release} is {expected}"
+                "it runs the {what} {digest}, but release {release} is {expected}"
             ))
         }
     }
 }
 
-/// Programs are big: they are read away from the async threads.
+/// Hashes a binary on a blocking thread, because binaries are large.
 async fn digest(path: PathBuf) -> Result<String, String> {
     let read = tokio::task::spawn_blocking(move || digest_file(&path));
     let read = read.await.map_err(|error| error.to_string())?;

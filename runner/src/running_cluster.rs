@@ -1,4 +1,4 @@
-//! The cluster of a run while workloads and nemesis use it. The nemesis asks it, and records with it.
+//! The cluster while the workloads and the nemesis run. The nemesis uses it to query nodes and to record events.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -24,22 +24,22 @@ use super::evidence::Requests;
 use super::info::known_releases;
 use crate::observer::{Observer, StepChange, StepEvent};
 
-/// Everything that watches or changes the cluster works with this.
+/// The state that is shared by all tasks that observe or modify the cluster.
 pub struct RunningCluster {
     pub plan: Plan,
     pub specs: Vec<NodeSpec>,
     pub cluster: Arc<Cluster>,
     pub system: Arc<dyn System>,
-    /// `None` for a store without one: its nodes answer nothing.
+    /// `None` if the store has no operator, in which case its nodes can't be queried.
     pub operator: Option<Arc<dyn Operator>>,
     pub recorder: Recorder,
     pub observer: Arc<dyn Observer>,
     pub leader: Arc<LeaderWatch>,
     pub rollout: Rollout,
     pub active: ActiveFaults,
-    /// `None` where no evidence is collected.
+    /// `None` if the run does not collect evidence.
     pub requests: Option<Requests>,
-    /// Digests of programs or images by release.
+    /// The digest of each release's binary or image.
     pub releases: BTreeMap<String, String>,
     pub keeper: LeaderKeeper,
     times_apart: Mutex<Vec<TimeApart>>,
@@ -77,8 +77,8 @@ impl RunningCluster {
         }
     }
 
-    /// Carries out the plan's faults and steps, until `ended` turns true.
-    pub async fn disturb(&self, ended: watch::Receiver<bool>) {
+    /// Executes the plan's faults and steps until `ended` becomes true.
+    pub async fn run_nemesis(&self, ended: watch::Receiver<bool>) {
         let operator = self.operator.as_deref();
         let supervision = operator.map(|operator| Supervision {
             operator,
@@ -113,12 +113,12 @@ impl RunningCluster {
         self.recorder.elapsed().as_nanos() as u64
     }
 
-    /// When all members must have connected to each other again, on the history's clock.
+    /// Returns the time on the history's clock by which all members must have reconnected.
     pub fn reconnected_ns(&self) -> u64 {
         self.outages().reconnected_ns()
     }
 
-    /// When different nodes led the Raft groups.
+    /// Returns the periods in which the Raft groups had different leaders.
     pub fn times_apart(&self) -> MutexGuard<'_, Vec<TimeApart>> {
         let times = self.times_apart.lock();
         times.unwrap_or_else(PoisonError::into_inner)
@@ -137,14 +137,14 @@ impl RunningCluster {
         });
     }
 
-    fn ask(&self) -> Result<&dyn Operator, String> {
+    fn require_operator(&self) -> Result<&dyn Operator, String> {
         let operator = self.operator.as_deref();
-        operator.ok_or_else(|| "this store has no operator that could ask".to_owned())
+        operator.ok_or_else(|| "this store has no operator, so its nodes cannot be queried".to_owned())
     }
 }
 
-/// The rollout when the workloads begin. A store with its own names for releases has no model: then only what the plan
-/// says of a step is expected.
+/// Returns the rollout state at the start of the workloads. A store with its own release names has no model, so only
+/// the outcomes that the plan specifies for a step are expected.
 fn rollout(environment: &Environment) -> Rollout {
     let setup = |spec| environment.operator.as_ref()?.setup(spec).ok();
     let setups: Option<Vec<_>> = environment.members().iter().map(setup).collect();
@@ -178,7 +178,7 @@ impl Health for RunningCluster {
         let Some(spec) = self.specs.get(usize::from(node)) else {
             return Err(format!("there is no node at position {node}"));
         };
-        // Of a store that a file describes, a learner answers no clients.
+        // In a store that is described by a store file, learners don't serve clients.
         let is_learner = self.operator.is_none() && self.rollout.is_outside(node);
         if is_learner && self.cluster.status(node).is_up() {
             return Ok(());
@@ -195,16 +195,16 @@ impl Watcher for RunningCluster {
     }
 
     async fn answer(&self, node: u16, question: &str) -> Result<String, String> {
-        self.ask()?.answer(node, question).await
+        self.require_operator()?.answer(node, question).await
     }
 
     async fn progress(&self, node: u16) -> Result<Progress, String> {
-        self.ask()?.progress(node).await
+        self.require_operator()?.progress(node).await
     }
 }
 
-/// Puts faults and steps into the history, and requests evidence after each fault and each unexpected outcome. A
-/// recorder that can't write has stopped the run already.
+/// Records faults and steps in the history, and requests evidence after each fault and each unexpected outcome. Write
+/// errors are ignored, because a recorder that can't write has already stopped the run.
 impl FaultSink for RunningCluster {
     fn record(&self, record: FaultRecord) {
         let now_ns = self.now_ns();

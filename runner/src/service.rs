@@ -1,4 +1,4 @@
-//! Asks the members at the end of a run whether they serve clients, over every protocol.
+//! Checks at the end of a run whether the members serve clients over every protocol.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,17 +14,17 @@ use tokio::time::{Instant, timeout};
 
 use super::running_cluster::RunningCluster;
 
-/// How long one read may take.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
-/// The time between two reads.
-const AGAIN_AFTER: Duration = Duration::from_millis(100);
-/// The key need not have been written.
+/// The timeout for one read.
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
+/// The delay before a failed read is retried.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The read that is sent. The key does not need to exist.
 const READ: Action = Action::Read {
     key: 0,
     value: None,
 };
 
-/// Whether members serve their clients, by name. Each may take until `until` to answer.
+/// Returns whether each member serves clients, keyed by node name. Reads are retried until the deadline `until`.
 pub async fn services(
     running: &RunningCluster,
     members: &[u16],
@@ -38,14 +38,15 @@ pub async fn services(
             let ended = match running.cluster.status(member) {
                 NodeStatus::Running { .. } => None,
                 NodeStatus::Exited(ending) => Some(ending.to_string()),
-                // A fault that could not be healed holds the node.
+                // A fault that could not be healed is still blocking the node.
                 NodeStatus::Paused { .. } | NodeStatus::NeverStarted => return None,
             };
             let mut protocols = match ended {
                 None => protocols(connect, &running.plan, member, until).await,
                 Some(_) => BTreeMap::new(),
             };
-            // Other nodes may answer for one that a file describes, while it says itself that it can't serve.
+            // In a store that is described by a store file, other nodes may respond on behalf of a node that reports
+            // itself as not ready.
             if running.operator.is_none()
                 && ended.is_none()
                 && protocols.values().all(Option::is_none)
@@ -59,7 +60,7 @@ pub async fn services(
                 said: if serves {
                     None
                 } else {
-                    last_words(running, member).await
+                    failure_log_line(running, member).await
                 },
                 ended,
                 protocols,
@@ -70,7 +71,7 @@ pub async fn services(
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// Why a read was not answered, by protocol; `None` if it was.
+/// Returns the error for each protocol, or `None` where a read succeeded.
 async fn protocols(
     connect: &dyn Connect,
     plan: &Plan,
@@ -78,20 +79,21 @@ async fn protocols(
     until: Instant,
 ) -> BTreeMap<String, Option<String>> {
     let is_used = |protocol| plan.workloads.iter().any(|one| one.protocol == protocol);
-    // Tables and buckets are made by the workloads that use them.
+    // Tables and buckets only exist if a workload created them, so skip the protocols that need them unless the plan
+    // uses them.
     let asked = Protocol::ALL.iter().copied().filter(|&protocol| {
         connect.capabilities(protocol).registers
             && (matches!(protocol, Protocol::Grpc | Protocol::Resp) || is_used(protocol))
     });
     let answers = asked.map(|protocol| async move {
-        let answer = unanswered(connect, protocol, node, until).await;
+        let answer = read_error(connect, protocol, node, until).await;
         (protocol.to_string(), answer)
     });
     join_all(answers).await.into_iter().collect()
 }
 
-/// Reads until there is an answer; gives the last error when the time is up.
-async fn unanswered(
+/// Retries a read until it succeeds. Returns the last error if the deadline passes first.
+async fn read_error(
     connect: &dyn Connect,
     protocol: Protocol,
     node: u16,
@@ -99,20 +101,20 @@ async fn unanswered(
 ) -> Option<String> {
     loop {
         let mut client = connect.connect(protocol, node);
-        let why = match timeout(ANSWERS_WITHIN, client.invoke(&READ)).await {
+        let why = match timeout(READ_TIMEOUT, client.invoke(&READ)).await {
             Ok(Completion::Ok(_) | Completion::Corrupt { .. }) => return None,
             Ok(Completion::Fail(why) | Completion::Info(why)) => why.to_string(),
-            Err(_) => format!("no answer within {} s", ANSWERS_WITHIN.as_secs()),
+            Err(_) => format!("no response within {} s", READ_TIMEOUT.as_secs()),
         };
         if Instant::now() >= until {
             return Some(why);
         }
-        tokio::time::sleep(AGAIN_AFTER).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
-/// The line of a node's log that says why it does not serve.
-async fn last_words(running: &RunningCluster, node: u16) -> Option<String> {
+/// Returns the log line that explains why a node does not serve.
+async fn failure_log_line(running: &RunningCluster, node: u16) -> Option<String> {
     let spec = running.cluster.spec(node).await.ok()?;
     match &running.operator {
         Some(operator) => Some(operator.exit_reason(&spec, 0)?.line),

@@ -1,23 +1,24 @@
-//! Ends runs before their time.
+//! Stops runs early.
 
 use tokio::sync::watch;
 
-/// Ends the runs that have it in their options; they are judged as far as they came. All clones are one token.
+/// Stops all runs that have this token in their options. They are checked up to the point where they stopped. Clones
+/// share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct StopToken(watch::Sender<Option<String>>);
 
 impl StopToken {
-    /// Ends the runs. `reason` is stored with each of them.
+    /// Stops the runs. `reason` is stored with each of them.
     pub fn stop(&self, reason: &str) {
         self.0.send_replace(Some(reason.to_owned()));
     }
 
-    /// Whether [`StopToken::stop`] was called.
+    /// Returns whether [`StopToken::stop`] was called.
     pub fn is_stopped(&self) -> bool {
         self.0.borrow().is_some()
     }
 
-    /// Waits until the token is stopped, and gives the reason.
+    /// Waits until the token is stopped, and returns the reason.
     pub(super) async fn stopped(&self) -> String {
         let mut reasons = self.0.subscribe();
         let reason = reasons.wait_for(Option::is_some).await;

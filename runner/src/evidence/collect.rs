@@ -1,4 +1,4 @@
-//! Copies the files of nodes, which are stopped meanwhile, and records what nodes answer.
+//! Copies the files of each node while it is paused, and records the nodes' responses to queries.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,10 +13,10 @@ use super::Shared;
 use super::copy::Copier;
 use super::requests::Reason;
 
-/// Limits for a run.
+/// The limits on the evidence of one run.
 const BYTES_MAX: u64 = 1 << 30;
 const COLLECTIONS_MAX: usize = 300;
-/// Collections because of findings: the first few are enough.
+/// The maximum number of collections that findings can trigger. The first few are sufficient.
 const FINDINGS_MAX: u32 = 8;
 
 pub struct Collector {
@@ -27,21 +27,21 @@ pub struct Collector {
     full: bool,
 }
 
-/// One collection to make.
+/// A pending collection.
 #[derive(Default)]
 struct CollectionJob {
     why: Vec<String>,
     nodes: Vec<u16>,
-    /// Whether all nodes are stopped before the first is copied.
-    at_once: bool,
-    /// Whether nodes are also queried.
-    asks: bool,
+    /// Whether all nodes are paused before the first one is copied.
+    simultaneous: bool,
+    /// Whether the nodes are also queried.
+    queries_nodes: bool,
     last: bool,
 }
 
 impl Collector {
     pub fn new(shared: Shared) -> anyhow::Result<Collector> {
-        super::make_folder(&shared.run)?;
+        super::create_evidence_dir(&shared.run)?;
         Ok(Collector {
             shared,
             copier: Arc::default(),
@@ -50,8 +50,8 @@ impl Collector {
         })
     }
 
-    /// Makes collections until the one at the end of the run. Requests that are waiting together
-    /// become one collection.
+    /// Processes requests until the final collection of the run is done. Requests that are queued at the same time
+    /// are merged into one collection.
     pub async fn work(mut self, mut requests: UnboundedReceiver<Reason>) {
         while let Some(first) = requests.recv().await {
             let mut all = vec![first];
@@ -76,7 +76,7 @@ impl Collector {
             let is_down = matches!(reason, Reason::Down(_));
             job.why.extend(match reason {
                 Reason::AfterFault(fault, name) => Some(format!("after fault {fault} ({name})")),
-                // If the node is up again, its files no longer show how its last process ended.
+                // If the node has restarted, its files no longer show the state that the previous process left.
                 Reason::Down(node) if cluster.status(node).is_up() => None,
                 Reason::Down(node) => {
                     job.nodes.push(node);
@@ -85,17 +85,18 @@ impl Collector {
                 Reason::Finding(_) if self.findings >= FINDINGS_MAX => None,
                 Reason::Finding(what) => {
                     self.findings += 1;
-                    job.at_once = true;
+                    job.simultaneous = true;
                     Some(format!("finding: {what}"))
                 }
                 Reason::End => {
+                    // The reason becomes part of the collection's directory name.
                     job.last = true;
                     Some("the end".to_owned())
                 }
             });
             if !is_down && !job.why.is_empty() {
                 job.nodes.extend(every.clone());
-                job.asks = true;
+                job.queries_nodes = true;
             }
         }
         job.nodes.sort_unstable();
@@ -112,13 +113,13 @@ impl Collector {
         let folder = self.shared.run.join("evidence").join(name);
         let time_ns = self.shared.now_ns();
         let operations = self.shared.recorder.completed();
-        let answers = if job.asks {
-            self.ask(job, &folder).await
+        let answers = if job.queries_nodes {
+            self.query_nodes(job, &folder).await
         } else {
             Vec::new()
         };
-        let nodes = if job.at_once {
-            self.all_at_once(job, &folder).await
+        let nodes = if job.simultaneous {
+            self.copy_simultaneously(job, &folder).await
         } else {
             self.one_by_one(job, &folder).await
         };
@@ -141,14 +142,15 @@ impl Collector {
         self.copier.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the limit is reached; reports it once.
+    /// Returns whether a limit has been reached, and reports it the first time.
     fn is_full(&mut self) -> bool {
         let (bytes, count) = (self.copier().bytes, self.shared.index().collections.len());
         let full = bytes >= BYTES_MAX || count >= COLLECTIONS_MAX;
         if full && !self.full {
             self.full = true;
             self.shared.lost(format!(
-                "what came after {count} collections of {bytes} bytes: no more is kept of a run"
+                "everything after the first {count} collections ({bytes} bytes), because the run reached its \
+                 evidence limit"
             ));
         }
         full
@@ -160,9 +162,9 @@ impl Collector {
             let Some((frozen, begun)) = self.freeze(node).await else {
                 continue;
             };
-            // Started again since it went down: its process need not have opened the files yet, and may
-            // go on from an earlier snapshot.
-            if !job.asks && frozen.found().0.is_up() {
+            // Skip a node that has restarted since it went down. The new process may not have opened its files yet,
+            // and may resume from an earlier snapshot.
+            if !job.queries_nodes && frozen.found().0.is_up() {
                 self.shared.or_lost(self.shared.cluster.thaw(frozen).await);
                 continue;
             }
@@ -171,7 +173,7 @@ impl Collector {
         copies
     }
 
-    async fn all_at_once(&self, job: &CollectionJob, folder: &Path) -> Vec<NodeCopy> {
+    async fn copy_simultaneously(&self, job: &CollectionJob, folder: &Path) -> Vec<NodeCopy> {
         let frozen = join_all(job.nodes.iter().map(|&node| self.freeze(node))).await;
         let copies = job.nodes.iter().zip(frozen);
         let copies = copies.filter_map(|(&node, frozen)| Some(self.copy(node, frozen?, folder)));
@@ -184,7 +186,7 @@ impl Collector {
         Some((self.shared.or_lost(frozen)?, begun))
     }
 
-    /// Copies the files of a stopped node, and lets it go on.
+    /// Copies the files of a paused node, and then resumes the node.
     async fn copy(
         &self,
         node: u16,
@@ -240,7 +242,7 @@ impl Collector {
             Ok(())
         };
         let done = tokio::task::spawn_blocking(work).await;
-        done.unwrap_or_else(|_| Err("the copy was cut off".to_owned()))
+        done.unwrap_or_else(|_| Err("the copy was interrupted".to_owned()))
     }
 
     fn last_pid(&self, node: &str) -> Option<u32> {
@@ -249,8 +251,8 @@ impl Collector {
         Some(load.pid)
     }
 
-    /// Queries the nodes that run, all at once.
-    async fn ask(&self, job: &CollectionJob, folder: &Path) -> Vec<NodeResponse> {
+    /// Queries all running nodes concurrently.
+    async fn query_nodes(&self, job: &CollectionJob, folder: &Path) -> Vec<NodeResponse> {
         let status = |node: &u16| self.shared.cluster.status(*node);
         let running = job.nodes.iter();
         let running = running.filter(|node| matches!(status(node), NodeStatus::Running { .. }));
@@ -278,7 +280,7 @@ impl Collector {
     }
 }
 
-/// The name of a data directory, which is the node's id in its Raft group.
+/// Returns the name of a data directory, which is the node's Raft ID.
 fn raft_id(data: &Path) -> String {
     let name = data.file_name().unwrap_or_default();
     name.to_string_lossy().into_owned()

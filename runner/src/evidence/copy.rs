@@ -1,5 +1,5 @@
-//! Copies files into the evidence, each version once: a file that has not changed since its last
-//! copy becomes a hard link to that copy, and holes are left out.
+//! Copies files into the evidence directory, storing each version only once. A file that has not changed since its
+//! last copy becomes a hard link to that copy. Holes in sparse files are skipped.
 
 use std::collections::HashMap;
 use std::fs::{self, Metadata};
@@ -7,15 +7,15 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// Copies files, and remembers each copy.
+/// Copies files and tracks the latest copy of each, by device and inode.
 #[derive(Default)]
 pub struct Copier {
     known: HashMap<(u64, u64), (Version, PathBuf)>,
-    /// Bytes that the copies take.
+    /// The total size of the copies in bytes.
     pub bytes: u64,
 }
 
-/// The attributes of a file that change whenever its bytes do.
+/// The file attributes that change whenever the contents do.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Version {
     length: u64,
@@ -34,7 +34,7 @@ impl Version {
 }
 
 impl Copier {
-    /// Copies a folder and everything below it. A file that disappears meanwhile is left out.
+    /// Copies a directory recursively. Files that disappear during the copy are skipped.
     pub fn folder(&mut self, from: &Path, to: &Path) -> Result<(), String> {
         let failed = |path: &Path| {
             let path = path.display().to_string();
@@ -83,8 +83,8 @@ impl Copier {
         Ok(())
     }
 
-    /// Copies the deleted files below a folder that a process still holds open. Gives 0 if the
-    /// process can't be inspected (another user's).
+    /// Copies the deleted files under a directory that a process still has open. Returns their number, or 0 if the
+    /// process can't be inspected, for example because it belongs to another user.
     pub fn deleted(&mut self, pid: u32, below: &Path, to: &Path) -> Result<u32, String> {
         const MARK: &str = " (deleted)";
         let Ok(links) = fs::read_dir(format!("/proc/{pid}/fd")) else {
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_has_not_changed_is_kept_once_and_what_has_is_copied_again() {
+    fn links_unchanged_files_and_copies_changed_ones() {
         let dir = tempfile::tempdir().unwrap();
         let (from, to) = (dir.path().join("from"), dir.path().join("to"));
         fs::create_dir_all(from.join("below")).unwrap();
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn files_that_were_deleted_and_are_still_open_are_found() {
+    fn copies_deleted_files_that_are_still_open() {
         let dir = tempfile::tempdir().unwrap();
         let gone = dir.path().join("table");
         let mut file = fs::File::create(&gone).unwrap();

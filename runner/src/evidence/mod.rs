@@ -1,10 +1,11 @@
-//! Collects evidence during a run: what the nodes have on disk, and what they answer.
+//! Collects evidence during a run, in the form of the nodes' files and their responses to queries.
 //!
-//! [`Evidence`] is the handle for the run. [`watch`] looks at sidecars and processes every few
-//! milliseconds. [`collect`] copies the files of the nodes on request: after every fault, when a
-//! node went down, on a finding, and at the end. A node is stopped while its files are copied, so
-//! that they are what a kill at that moment would leave. The amount is limited; if something is
-//! lost because of that, it is recorded, and the invariants over time are inconclusive.
+//! [`Evidence`] is the handle that the run holds. [`watch`] polls the sidecars and processes every few milliseconds.
+//! [`collect`] copies the nodes' files after every fault, when a node goes down, on a finding, and at the end of the
+//! run. A node is paused during the copy, so the files are exactly what a kill at that time would leave behind.
+//!
+//! The amount of evidence is limited. Anything that is dropped because of a limit is recorded, and makes the
+//! invariants that are checked over time inconclusive.
 
 mod collect;
 mod copy;
@@ -36,12 +37,12 @@ use crate::observer::Observer;
 struct Shared {
     cluster: Arc<Cluster>,
     operator: Arc<dyn Operator>,
-    /// Each node's key file, from the run's folder.
+    /// The key file of each node, relative to the run directory.
     key_files: Vec<PathBuf>,
     specs: Vec<NodeSpec>,
     recorder: Recorder,
     folder: RunDir,
-    /// The run's folder with its full path, as the nodes have it.
+    /// The absolute path of the run directory, as the nodes see it.
     run: PathBuf,
     index: Arc<Mutex<EvidenceIndex>>,
     observer: Arc<dyn Observer>,
@@ -57,27 +58,27 @@ impl Shared {
         self.run.join(file.cloned().unwrap_or_default())
     }
 
-    /// Now, on the history's clock.
+    /// Returns the current time on the history's clock.
     fn now_ns(&self) -> u64 {
         self.recorder.elapsed().as_nanos() as u64
     }
 
-    /// A path as it is written in the index.
+    /// Returns a path relative to the run directory, as the index stores it.
     fn relative(&self, path: &std::path::Path) -> String {
         let below = path.strip_prefix(&self.run).unwrap_or(path);
         below.display().to_string()
     }
 
-    /// Records evidence that could not be collected, up to a number.
+    /// Records that some evidence could not be collected. The number of such messages is capped.
     fn lost(&self, what: String) {
-        const TOLD_MAX: usize = 50;
+        const MESSAGES_MAX: usize = 50;
         let mut index = self.index();
-        if index.lost.len() < TOLD_MAX && !index.lost.contains(&what) {
+        if index.lost.len() < MESSAGES_MAX && !index.lost.contains(&what) {
             index.lost.push(what);
         }
     }
 
-    /// The value; an error is recorded as lost evidence.
+    /// Returns the value, or records the error as lost evidence and returns `None`.
     fn or_lost<T>(&self, result: Result<T, impl Display>) -> Option<T> {
         result.map_err(|error| self.lost(error.to_string())).ok()
     }
@@ -91,7 +92,7 @@ impl Shared {
     }
 }
 
-/// Collects evidence until it is finished.
+/// Collects evidence in the background until [`Evidence::finish`] is called.
 pub struct Evidence {
     requests: Requests,
     shared: Shared,
@@ -100,14 +101,14 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    /// Begins to collect from a cluster that has just been started.
+    /// Starts collecting evidence from a cluster that has just been started.
     pub fn begin(environment: &Environment, cluster: &Arc<Cluster>) -> anyhow::Result<Evidence> {
         let keys = environment.info.encryption.iter();
         let key_files = keys.flat_map(|keys| &keys.sidecars);
         let operator = environment.operator.clone();
         let shared = Shared {
             cluster: cluster.clone(),
-            operator: operator.context("keys need an operator")?,
+            operator: operator.context("encryption keys require a store with an operator")?,
             key_files: key_files.map(PathBuf::from).collect(),
             specs: environment.specs.clone(),
             recorder: environment.recorder.clone(),
@@ -134,7 +135,7 @@ impl Evidence {
         self.requests.clone()
     }
 
-    /// Collects once more, and ends. `known` is the evidence from the end of the run.
+    /// Performs the final collection and writes the index. `known` is the evidence from the end of the run.
     pub async fn finish(self, known: EvidenceIndex) -> anyhow::Result<()> {
         self.requests.end();
         let collected = self.collector.await;
@@ -142,7 +143,7 @@ impl Evidence {
         let _ = self.watcher.await;
         if collected.is_err() {
             self.shared
-                .lost("the collector failed, see the terminal".to_owned());
+                .lost("the evidence collector failed; see the terminal output".to_owned());
         }
         let mut index = self.shared.index().clone();
         index.complete = true;
@@ -156,14 +157,14 @@ impl Evidence {
     }
 }
 
-fn make_folder(run: &Path) -> anyhow::Result<()> {
+fn create_evidence_dir(run: &Path) -> anyhow::Result<()> {
     let folder = run.join("evidence");
-    std::fs::create_dir_all(&folder).with_context(|| format!("failed to make {}", folder.display()))
+    std::fs::create_dir_all(&folder).with_context(|| format!("failed to create {}", folder.display()))
 }
 
-/// Writes the evidence of a run without keys: only its end has some.
+/// Writes the evidence of a run without encryption keys, which only has evidence from the end of the run.
 pub fn without_keys(folder: &RunDir, known: EvidenceIndex) -> anyhow::Result<()> {
-    make_folder(folder.path())?;
+    create_evidence_dir(folder.path())?;
     folder.write_evidence(&EvidenceIndex {
         format: EVIDENCE_FORMAT,
         complete: true,

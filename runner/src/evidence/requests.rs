@@ -1,40 +1,41 @@
-//! Requests for collections, and their reasons.
+//! Requests to collect evidence.
 
 use tokio::sync::mpsc::UnboundedSender;
 
 /// The reason for a collection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
-    /// A fault, by its number and name, is over.
+    /// The fault with this number and name is over.
     AfterFault(u32, String),
-    /// A node went down, for whatever reason.
+    /// A node went down for any reason.
     Down(u16),
-    /// An invariant or an expectation seems to be broken.
+    /// An invariant or an expectation appears to be violated.
     Finding(String),
     /// The run is over.
     End,
 }
 
-/// Requests collections. Never blocks, and never fails: a collector that has ended was reported.
+/// A handle for requesting collections. Requests never block or fail, because a failure of the collector is reported
+/// separately.
 #[derive(Clone)]
 pub struct Requests(pub(super) UnboundedSender<Reason>);
 
 impl Requests {
-    /// Asks for copies because of a finding.
+    /// Requests a collection because of a finding.
     pub fn finding(&self, what: String) {
-        self.ask(Reason::Finding(what));
+        self.send(Reason::Finding(what));
     }
 
-    /// Asks for copies because a fault, by its number and name, is over.
+    /// Requests a collection because the fault with this number and name is over.
     pub fn after_fault(&self, fault: u32, name: String) {
-        self.ask(Reason::AfterFault(fault, name));
+        self.send(Reason::AfterFault(fault, name));
     }
 
     pub(super) fn end(&self) {
-        self.ask(Reason::End);
+        self.send(Reason::End);
     }
 
-    pub(super) fn ask(&self, why: Reason) {
+    pub(super) fn send(&self, why: Reason) {
         let _ = self.0.send(why);
     }
 }

@@ -1,7 +1,8 @@
 //! Measures how long the nodes wait for a CPU, to determine when the store can't be blamed for being slow.
 //!
-//! The load of the host would excuse too much: a node that sleeps or is deadlocked waits for no CPU, however busy the
-//! host is. The kernel reports the scheduling delay of each thread in `/proc/PID/task/TID/schedstat`.
+//! The host's overall load would excuse too much, because a node that is sleeping or deadlocked does not wait for a
+//! CPU no matter how busy the host is. The kernel reports each thread's scheduling delay in
+//! `/proc/PID/task/TID/schedstat`.
 
 use std::collections::HashMap;
 use std::fs;
@@ -20,7 +21,7 @@ const SOURCE: &str = "/proc/PID/task/TID/schedstat";
 const WINDOW: Duration = Duration::from_secs(1);
 /// A node is starved if one of its threads waits for a CPU for more than this percentage of a window.
 const STARVED_ABOVE: u64 = 80;
-/// Above this percentage, latencies are not compared with those of other times.
+/// Above this percentage, latencies are not compared with those of other periods.
 const BUSY_ABOVE: u64 = 35;
 /// The delay counters don't advance while a VM is paused or a control group is throttled. A window that lasts this long
 /// shows that the suite itself was stopped.
@@ -70,7 +71,7 @@ async fn sample(running: Arc<RunningCluster>, windows: Arc<Mutex<DelayWindows>>)
     }
 }
 
-/// The total scheduling delay of threads in nanoseconds, by their directory in `/proc`.
+/// The total scheduling delay of each thread in nanoseconds, keyed by its directory in `/proc`.
 type Delays = HashMap<PathBuf, u64>;
 
 fn node_delays(running: &RunningCluster) -> Delays {
@@ -88,7 +89,8 @@ fn node_delays(running: &RunningCluster) -> Delays {
     delays
 }
 
-/// Adds the threads of a process and of its descendants. Those that have exited or can't be read are skipped.
+/// Adds the delays of all threads of a process and its descendants. Threads that have exited or can't be read are
+/// skipped.
 fn read_delays(pid: u32, delays: &mut Delays) {
     let threads = fs::read_dir(format!("/proc/{pid}/task"))
         .into_iter()
@@ -105,8 +107,8 @@ fn read_delays(pid: u32, delays: &mut Delays) {
     }
 }
 
-/// Returns the longest time that one thread waited between two samples. The sum over all threads would exceed the window
-/// on a host that has enough CPU time, because threads also wait for each other.
+/// Returns the longest time that any one thread waited between two samples. The sum over all threads would exceed the
+/// window even on a host with enough CPU time, because threads also wait for each other.
 fn longest_wait(before: &Delays, now: &Delays) -> u64 {
     let wait = |(thread, total_ns): (&PathBuf, &u64)| total_ns.checked_sub(*before.get(thread)?);
     now.iter().filter_map(wait).max().unwrap_or(0)

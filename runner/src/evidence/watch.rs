@@ -1,5 +1,5 @@
-//! Records changes of the sidecars and of the nodes' processes. They are checked every few
-//! milliseconds, which costs a `stat` per file.
+//! Records changes to the sidecars and to the nodes' processes. Both are polled every few milliseconds, at the cost
+//! of one `stat` per file.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -12,23 +12,23 @@ use keyquake_operator::Setup;
 use super::Shared;
 use super::requests::{Reason, Requests};
 
-const LOOK_EVERY: Duration = Duration::from_millis(25);
-/// The limits for a run: states of sidecars, and processes.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// The maximum numbers of sidecar states and of processes that are recorded per run.
 const STATES_MAX: usize = 4000;
 const LOADS_MAX: usize = 2000;
 
-/// A node at the last check.
+/// The state of a node at the last poll.
 struct WatchedNode {
     id: String,
     sidecar: PathBuf,
-    /// Attributes that differ between versions of the file; an inner `None` for no file.
+    /// The attributes that distinguish versions of the sidecar. The inner `None` means that the file does not exist.
     version: Option<Option<(u64, i64, i64, u64)>>,
-    looked_ns: u64,
+    polled_ns: u64,
     pid: Option<u32>,
     count: usize,
 }
 
-/// Watches until it is aborted.
+/// Polls all nodes until the task is aborted.
 pub async fn watch(shared: Shared, requests: Requests) {
     let mut nodes: Vec<WatchedNode> = shared
         .specs
@@ -37,12 +37,12 @@ pub async fn watch(shared: Shared, requests: Requests) {
             id: spec.id.clone(),
             sidecar: shared.key_file(spec.index),
             version: None,
-            looked_ns: 0,
+            polled_ns: 0,
             pid: None,
             count: 0,
         })
         .collect();
-    let mut looks = tokio::time::interval(LOOK_EVERY);
+    let mut looks = tokio::time::interval(POLL_INTERVAL);
     looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         looks.tick().await;
@@ -71,7 +71,7 @@ async fn process(shared: &Shared, requests: &Requests, position: u16, node: &mut
             };
         }
         drop(index);
-        requests.ask(Reason::Down(position));
+        requests.send(Reason::Down(position));
     }
     node.pid = pid;
     if let Some(pid) = pid {
@@ -123,25 +123,25 @@ fn flags(setup: &Setup) -> String {
 }
 
 fn sidecar(shared: &Shared, position: u16, node: &mut WatchedNode) {
-    // The time is read before the file, so that the version is of this time or later.
+    // Read the time before the file, so that the observed version is no older than the timestamp.
     let now = shared.now_ns();
     let about = std::fs::metadata(&node.sidecar).ok();
     let mode = about.as_ref().map(|about| about.mode() & 0o7777);
     let version = about.map(|about| (about.ino(), about.mtime(), about.mtime_nsec(), about.len()));
-    // While a node is down, its disk may be away because of a power loss.
+    // While a node is down, its disk may be unavailable because of a simulated power loss.
     let is_up = || shared.cluster.status(position).is_up();
     if version.is_none() && !is_up() {
         return;
     }
     if node.version == Some(version) || (node.version.is_none() && version.is_none()) {
-        node.looked_ns = now;
+        node.polled_ns = now;
         return;
     }
-    let not_yet_ns = node.looked_ns;
+    let not_yet_ns = node.polled_ns;
     node.version = Some(version);
-    node.looked_ns = now;
+    node.polled_ns = now;
     if shared.index().sidecars.len() >= STATES_MAX {
-        return shared.lost(format!("states of sidecars after the first {STATES_MAX}"));
+        return shared.lost(format!("sidecar states after the first {STATES_MAX}"));
     }
     let copy = format!("evidence/sidecars/{}/{:04}.json", node.id, node.count);
     let copy = shared.run.join(copy);
@@ -166,7 +166,7 @@ fn sidecar(shared: &Shared, position: u16, node: &mut WatchedNode) {
     });
 }
 
-/// Copies a sidecar; `None` if it has disappeared.
+/// Copies a sidecar. Returns `None` if it has disappeared.
 fn keep(sidecar: &Path, copy: &Path) -> Option<PathBuf> {
     let bytes = std::fs::read(sidecar).ok()?;
     std::fs::create_dir_all(copy.parent()?).ok()?;

@@ -1,4 +1,4 @@
-//! keyquake in the emulated machine.
+//! The part of keyquake that runs inside the VM.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -13,10 +13,11 @@ use super::order::ExactJob;
 use super::packets;
 use crate::RunOptions;
 
-/// Where the run's folder is made.
+/// The directory in which the run directory is created.
 const RESULTS: &str = "/cluster/runs";
 
-/// The first process of the machine, the one that makes the run, or a command of the shell.
+/// Runs the VM's init process, the process that executes the run, or a debug shell command, depending on the
+/// arguments.
 pub fn main(mut words: impl Iterator<Item = OsString>) -> ExitCode {
     let done = match words.next() {
         None => return guest::first_process(),
@@ -50,7 +51,7 @@ fn record(machine: &mut GuestJob) -> anyhow::Result<RunDir> {
     let plan = Plan::parse(&job.plan)?;
     let mut options = RunOptions::new(RESULTS);
     for (number, program) in job.programs.iter().enumerate() {
-        // Reading whole programs takes seconds here.
+        // Hashing a binary takes seconds under emulation, so reuse the digest from the host.
         cache_digest(&program.inside, &program.digest)?;
         if number > 0 {
             let source = ImageSource::Program(program.inside.clone());
@@ -64,7 +65,7 @@ fn record(machine: &mut GuestJob) -> anyhow::Result<RunDir> {
     machine.begin()?;
     let ended = crate::record(&plan, &options)?;
     ended.folder.write_run(&ended.info)?;
-    // Stores fill their logs with zeros, which need not be copied.
+    // Stores preallocate their logs with zeros, which don't need to be copied.
     let _ = keyquake_audit::punch_holes(&ended.folder.nodes());
     Ok(ended.folder)
 }

@@ -1,4 +1,4 @@
-//! The emulated machines of a process: each is booted once for the same programs.
+//! A per-process cache of VMs, so that each set of binaries is booted only once.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,14 +15,14 @@ use super::order::Program;
 use crate::RunOptions;
 
 pub struct Machines {
-    /// The folder in which they are kept.
+    /// The directory in which the VMs are cached.
     cache: PathBuf,
-    /// By the programs in the machine.
+    /// The booted VMs, keyed by the binaries that they contain.
     booted: Mutex<BTreeMap<Vec<Program>, Arc<Snapshot>>>,
     later: Mutex<BTreeMap<LaterKey, Arc<Snapshot>>>,
 }
 
-/// Machine, seed, job and time.
+/// The VM's key, the seed, the digest of the job, and the time.
 type LaterKey = (String, u64, String, Duration);
 
 impl Machines {
@@ -31,7 +31,7 @@ impl Machines {
         let home = || set("HOME").map(|home| PathBuf::from(home).join(".cache"));
         let cache = set("XDG_CACHE_HOME").map(PathBuf::from).or_else(home);
         let cache = cache
-            .context("emulated machines are kept in XDG_CACHE_HOME or HOME: set one of them")?;
+            .context("failed to locate the cache directory for VMs; set XDG_CACHE_HOME or HOME")?;
         Ok(Machines {
             cache: std::path::absolute(cache.join("keyquake"))?,
             booted: Mutex::default(),
@@ -39,13 +39,13 @@ impl Machines {
         })
     }
 
-    /// The machine with these programs, ready for its job.
+    /// Returns a snapshot of a VM that contains these binaries and is ready to receive a job.
     pub fn open(
         &self,
         programs: &[Program],
         options: &RunOptions,
     ) -> anyhow::Result<Arc<Snapshot>> {
-        // Trials that need the same machine wait until the first one has booted it.
+        // Hold the lock while booting, so that trials that need the same VM wait instead of booting it again.
         let mut booted = self.booted.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(machine) = booted.get(programs) {
             return Ok(machine.clone());
@@ -59,7 +59,7 @@ impl Machines {
         Ok(machine)
     }
 
-    /// The machine after this time of its job.
+    /// Returns a snapshot of the VM after it has executed its job up to the time `at`.
     pub fn later(
         &self,
         machine: &Snapshot,
@@ -78,16 +78,16 @@ impl Machines {
     }
 }
 
-/// This program, and those of the store.
+/// Returns the current executable, followed by the store's binaries.
 pub fn programs(plan: &Plan, options: &RunOptions) -> anyhow::Result<Vec<Program>> {
     ensure!(
         plan.cluster.runtime == RuntimeName::Process,
-        "an emulated machine runs nodes as processes only, and this plan wants containers"
+        "exact mode runs nodes as processes only, but this plan uses containers"
     );
     let system = plan.cluster.system;
     ensure!(
         !system.has_adapter(),
-        "an emulated machine has only the store's program, and {system} also needs that of its adapter"
+        "the VM of an exact run contains only the store's binary, but {system} also needs an adapter"
     );
     let program =
         |release: Option<&str>, path: &Path, inside: PathBuf| -> anyhow::Result<Program> {
@@ -99,9 +99,9 @@ pub fn programs(plan: &Plan, options: &RunOptions) -> anyhow::Result<Vec<Program
                 inside,
             })
         };
-    let own = std::env::current_exe().context("failed to find the program of this process")?;
+    let own = std::env::current_exe().context("failed to locate the current executable")?;
     let mut programs = vec![program(None, &own, PROGRAM.into())?];
-    // The same program makes the same run, whether it was given with the name of its release or without.
+    // A binary must produce the same run whether or not it was passed with a release name.
     let given: Vec<_> = match only_release(plan).and_then(|one| options.programs.of(one)) {
         Some(source) => vec![(None, source)],
         None => options.programs.all().collect(),
@@ -116,16 +116,16 @@ pub fn programs(plan: &Plan, options: &RunOptions) -> anyhow::Result<Vec<Program
         .chain(on_path.iter().map(|one| (None, one)));
     for (number, (release, source)) in all.enumerate() {
         let ImageSource::Program(path) = source else {
-            bail!("an emulated machine has no images: give the store's program (--binary)");
+            bail!("exact runs do not support container images; pass the store's binary with --binary");
         };
-        let name = path.file_name().context("a program is a file")?;
+        let name = path.file_name().context("the path of a binary must end in a file name")?;
         let inside = PathBuf::from(format!("/store/{number}")).join(name);
         programs.push(program(release, path, inside)?);
     }
     Ok(programs)
 }
 
-/// The release of all nodes; `None` if the plan names others.
+/// Returns the release that all nodes run, or `None` if the plan names other releases too.
 fn only_release(plan: &Plan) -> Option<&str> {
     let names_others = !plan.cluster.releases.is_empty()
         || (plan.faults.iter()).any(|step| step.details.contains_key("release"));
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_makes_the_same_run_with_and_without_the_name_of_its_release() {
+    fn ignores_the_release_name_of_the_only_release() {
         let plan = |faults: &str| {
             let text = format!(
                 "format = 1\nseed = 1\ntime = \"9s\"\nfaults = [{faults}]\n[cluster]\nsystem = \"elastickv\"\n\
@@ -157,13 +157,13 @@ mod tests {
         };
         let one = plan("");
         assert_eq!(releases(&one, Some("6a")), releases(&one, None));
-        // The other release has no program then.
+        // The name is kept here, so the other release has no binary.
         let two = plan("{ at = \"1s\", fault = \"roll\", target = \"n1\", release = \"6b\" }");
         assert_eq!(releases(&two, Some("6a")), [None, Some("6a".to_owned())]);
     }
 
     #[test]
-    fn the_program_on_the_path_comes_along_and_an_adapter_does_not() {
+    fn includes_the_binary_from_path_and_rejects_adapters() {
         let programs = |clients: &str| {
             let text = format!(
                 "format = 1\nseed = 1\ntime = \"9s\"\n[[workloads]]\nname = \"register\"\n[cluster]\nnodes = 1\n\
@@ -177,7 +177,7 @@ mod tests {
         let adapter = "command = [\"python3\"], can = [\"read\", \"write\"]";
         let error = programs(adapter).unwrap_err().to_string();
         assert!(
-            error.contains("sleeper also needs that of its adapter"),
+            error.contains("sleeper also needs an adapter"),
             "{error}"
         );
     }

@@ -1,11 +1,11 @@
-//! Says in a few words what the bytes of a connection are: commands of Redis' protocol, or the frames of HTTP/2 with the
-//! Raft messages in them.
+//! Summarizes the bytes on a connection as Redis commands, or as HTTP/2 frames and the Raft messages that they
+//! contain.
 
-/// Messages that are described, and characters of a word.
+/// The maximum number of messages in a summary, and of characters per argument.
 const SHOWN: usize = 4;
 const LONGEST: usize = 40;
 
-/// Names of HTTP/2's frames, by their numbers.
+/// The names of the HTTP/2 frame types, indexed by type code.
 const FRAMES: [&str; 10] = [
     "DATA",
     "HEADERS",
@@ -19,10 +19,10 @@ const FRAMES: [&str; 10] = [
     "CONTINUATION",
 ];
 const FRAME_HEAD: usize = 9;
-/// Before each message of gRPC: whether it is compressed, and its length.
+/// The size of the gRPC message prefix, which holds the compression flag and the length.
 const GRPC_HEAD: usize = 5;
 
-/// The types of Raft messages that nodes send, as etcd numbers them.
+/// The types of Raft messages that nodes send, with etcd's type codes.
 const RAFT: [(u64, &str); 11] = [
     (3, "append"),
     (4, "append response"),
@@ -43,13 +43,13 @@ pub fn describe(bytes: &[u8]) -> String {
         _ => http2(bytes),
     };
     match &messages[..] {
-        [] => "of an unknown protocol".to_owned(),
+        [] => "unknown protocol".to_owned(),
         few if few.len() <= SHOWN => few.join(", "),
         many => format!("{}, …", many[..SHOWN].join(", ")),
     }
 }
 
-/// The command, or the first line of an answer.
+/// Returns the command, or the first line of a response.
 fn redis(bytes: &[u8]) -> Vec<String> {
     let text = String::from_utf8_lossy(bytes);
     let is_length = |line: &&str| !line.starts_with(['*', '$']) && !line.is_empty();
@@ -75,7 +75,7 @@ fn http2(mut bytes: &[u8]) -> Vec<String> {
     messages
 }
 
-/// A Raft message within a message of gRPC; `None` if it is another one.
+/// Describes the Raft message inside a gRPC message. Returns `None` for any other payload.
 fn raft(content: &[u8]) -> Option<String> {
     let outer = fields(content.get(GRPC_HEAD..)?)?;
     let [(1, ProtobufField::Bytes(message))] = outer[..] else {
@@ -90,10 +90,13 @@ fn raft(content: &[u8]) -> Option<String> {
     };
     let kind = number(1)?;
     let (_, name) = RAFT.iter().find(|(number, _)| *number == kind)?;
+    // In etcd's `raftpb.Message`, field 1 is the type, 4 the term, 6 the index and 7 an entry.
     let entries = inner.iter().filter(|(number, _)| *number == 7).count();
     let mut text = format!("{name} of term {}", number(4)?);
     if entries > 0 {
-        text += &format!(" with {entries} entries after {}", number(6).unwrap_or(0));
+        let noun = if entries == 1 { "entry" } else { "entries" };
+        let index = number(6).unwrap_or(0);
+        text += &format!(" with {entries} {noun} after index {index}");
     }
     Some(text)
 }
@@ -103,7 +106,7 @@ enum ProtobufField<'a> {
     Bytes(&'a [u8]),
 }
 
-/// The fields of a protobuf message with their numbers; `None` if it is none.
+/// Parses the fields of a protobuf message, with their field numbers. Returns `None` if the bytes can't be parsed.
 fn fields(mut bytes: &[u8]) -> Option<Vec<(u64, ProtobufField<'_>)>> {
     let mut fields = Vec::new();
     while !bytes.is_empty() {
@@ -141,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_and_raft_messages_are_named() {
+    fn describes_redis_commands_and_raft_messages() {
         let get = b"*2\r\n$3\r\nGET\r\n$6\r\nkq-r-2\r\n";
         assert_eq!(describe(get), "GET kq-r-2");
         assert_eq!(describe(b"+OK\r\n"), "+OK");
@@ -153,8 +156,8 @@ mod tests {
         let frame = [&[0, 0, grpc.len() as u8, 0, 0, 0, 0, 0, 1][..], &grpc].concat();
         assert_eq!(
             describe(&[&frame[..], &ping].concat()),
-            "append of term 3 with 2 entries after 41, PING"
+            "append of term 3 with 2 entries after index 41, PING"
         );
-        assert_eq!(describe(&[0xff; 20]), "of an unknown protocol");
+        assert_eq!(describe(&[0xff; 20]), "unknown protocol");
     }
 }

@@ -1,6 +1,6 @@
-//! Exact runs: in an emulated machine, where a seed repeats them byte for byte.
+//! Exact runs, which execute in an emulated VM so that a seed reproduces them byte for byte.
 //!
-//! The machine makes the run ([`inside`]). Its folder comes out, and is judged here as any other.
+//! The VM executes the run (see [`inside`]). The run directory is then copied to the host and checked like any other.
 
 pub mod inside;
 mod machines;
@@ -24,19 +24,21 @@ use self::order::Program;
 use crate::observer::RunState;
 use crate::{RunBackend, RunError, RunOptions};
 
-/// A run has ended this long after its workloads, on its own clock.
-const AFTERWARDS: Duration = Duration::from_secs(300);
+/// The time that a run may take in addition to the plan's duration, measured on the VM's clock.
+const EXTRA_TIME: Duration = Duration::from_secs(300);
 
-/// Makes runs in emulated machines.
+/// Executes runs in emulated VMs.
 pub struct ExactRuns {
     machines: Machines,
-    /// Each run takes the next one.
+    /// The seeds to use, one per run.
     seeds: Mutex<Box<dyn Iterator<Item = ExactSeed> + Send>>,
 }
 
 impl ExactRuns {
+    /// Creates a backend that uses one of these seeds for each run.
+    ///
     /// # Errors
-    /// Without a folder for the machines.
+    /// Returns an error if the cache directory for VMs can't be determined.
     pub fn new(
         seeds: impl Iterator<Item = ExactSeed> + Send + 'static,
     ) -> anyhow::Result<ExactRuns> {
@@ -46,11 +48,11 @@ impl ExactRuns {
         })
     }
 
-    /// Makes a run again up to a moment, and opens a shell there on this process's terminal. `before` are commands for
-    /// the beginning of the shell.
+    /// Replays a run up to the time `at` and opens a debug shell on this process's terminal. `before` contains
+    /// commands that the shell executes at startup.
     ///
     /// # Errors
-    /// If this machine can't make the run, or it ended before that moment.
+    /// Returns an error if this host can't execute the run, or if the run finishes before that time.
     pub fn look(
         plan: &Plan,
         run: &ExactRun,
@@ -63,8 +65,8 @@ impl ExactRuns {
         let machine = machines.open(&programs, options)?;
         if machine.key() != run.machine {
             options.observer.warn(&anyhow!(
-                "keyquake, the store, their libraries, the kernel or QEMU are not those that made the run, so this is \
-                 another one"
+                "keyquake, the store, their libraries, the kernel or QEMU changed since the run was recorded, so \
+                 this replay will differ from it"
             ));
         }
         let tools = tools::pack(before)?;
@@ -86,14 +88,14 @@ impl RunBackend for ExactRuns {
         plan.check().map_err(RunError::plan)?;
         let programs = programs(plan, options).map_err(RunError::plan)?;
         let mut seeds = self.seeds.lock().unwrap_or_else(PoisonError::into_inner);
-        let seed = seeds.next().context("there is no further seed")?;
+        let seed = seeds.next().context("there are no seeds left for another exact run")?;
         drop(seeds);
         self.make(seed, plan, &programs, options)
     }
 }
 
 impl ExactRuns {
-    /// Makes and judges a run.
+    /// Executes a run and checks it.
     fn make(
         &self,
         seed: ExactSeed,
@@ -108,7 +110,7 @@ impl ExactRuns {
             job: &job,
             halt: None,
         };
-        let (mut last, limit) = (Duration::ZERO, plan.time + AFTERWARDS);
+        let (mut last, limit) = (Duration::ZERO, plan.time + EXTRA_TIME);
         let mut watch = |elapsed: Duration| {
             if std::mem::replace(&mut last, elapsed) != elapsed {
                 options.observer.progress(Some(&RunState::at(elapsed)));
@@ -127,7 +129,7 @@ impl ExactRuns {
             Err(_) if options.stop.is_stopped() => return Err(RunError::stopped()),
             Err(_) if last > limit => {
                 let seconds = limit.as_secs();
-                return Err(anyhow!("the run in the emulated machine did not finish within {seconds} s of its own time").into());
+                return Err(anyhow!("the exact run did not finish within {seconds} s of virtual time").into());
             }
             ended => ended?,
         };

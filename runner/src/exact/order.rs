@@ -1,4 +1,4 @@
-//! The order that an emulated machine gets: a plan, and the programs to run it with.
+//! The job that is sent to a VM, which consists of a plan and the binaries to run it with.
 
 use std::path::PathBuf;
 
@@ -7,34 +7,34 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize)]
 pub struct ExactJob {
-    /// As in `plan.toml`.
+    /// The contents of `plan.toml`.
     pub plan: String,
-    /// The first one is keyquake itself.
+    /// The binaries, starting with keyquake itself.
     pub programs: Vec<Program>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Program {
-    /// `None` for all releases without an own one.
+    /// `None` if the binary is used for all releases that have no binary of their own.
     pub release: Option<String>,
     pub digest: String,
-    /// Where it lies in the emulated machine.
+    /// The path inside the VM.
     pub inside: PathBuf,
-    /// Where it lies on this machine. Not in the order, so that a moved program makes the same run.
+    /// The path on the host. It is not sent to the VM, so that moving a binary does not change the run.
     #[serde(skip)]
     pub path: PathBuf,
 }
 
 impl Program {
-    /// As [`Image::new`](keyquake_emulator::Image::new) takes it.
+    /// Returns the binary in the form that [`Image::new`](keyquake_emulator::Image::new) expects.
     pub fn packed(&self) -> (PathBuf, PathBuf, String) {
         (self.inside.clone(), self.path.clone(), self.digest.clone())
     }
 }
 
-/// The order as the emulated machine reads it.
+/// Serializes the job for the VM.
 pub fn text(plan: &Plan, programs: Vec<Program>) -> anyhow::Result<Vec<u8>> {
-    // What a plan must show makes no difference to its runs.
+    // Drop the plan's `must` section, so that editing it does not change the run.
     let plan = Plan {
         must: None,
         ..plan.clone()

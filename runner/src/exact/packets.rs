@@ -1,4 +1,4 @@
-//! `packets` in the shell of `keyquake look`: what is under way between the nodes.
+//! The `packets` command of the `keyquake look` shell, which shows the data in flight between the nodes.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,16 +12,16 @@ use super::messages::describe;
 /// The name of the process that runs the workloads.
 const CLIENTS: &str = "clients";
 
-/// Prints a line for each connection in which something waits.
+/// Prints a line for each connection that has unread or unacknowledged data.
 pub fn print() -> anyhow::Result<()> {
     let mut names: BTreeMap<SocketAddrV4, String> = BTreeMap::new();
     let mut all = Vec::new();
-    for entry in fs::read_dir("/proc").context("failed to read the processes")? {
+    for entry in fs::read_dir("/proc").context("failed to list the processes in /proc")? {
         let process = entry?.file_name().to_string_lossy().parse();
         let Ok(process) = process else {
             continue;
         };
-        // A process that has just ended has neither.
+        // A process that has just exited has no command line, and is skipped.
         let command = fs::read_to_string(format!("/proc/{process}/cmdline")).unwrap_or_default();
         let Some(name) = name_of(&command) else {
             continue;
@@ -33,13 +33,13 @@ pub fn print() -> anyhow::Result<()> {
     let mut lines: Vec<String> = all.iter().flat_map(|one| lines_of(one, &names)).collect();
     lines.sort();
     if lines.is_empty() {
-        println!("nothing is under way: `go 0.001` lets all processes run for 1 ms");
+        println!("no data is in flight; use `go 0.001` to resume all processes for 1 ms");
     }
     lines.iter().for_each(|line| println!("{line}"));
     Ok(())
 }
 
-/// The node that a process is, by its command line; `None` for one without a part in the cluster.
+/// Derives a node name from a command line. Returns `None` if the process has no role in the cluster.
 fn name_of(command: &str) -> Option<String> {
     let words = [keyquake_emulator::WORD, "job"].join("\0");
     if command.contains(&words) {
@@ -51,7 +51,7 @@ fn name_of(command: &str) -> Option<String> {
     Some(name.to_owned())
 }
 
-/// What waits at this end, and what has not arrived at the other.
+/// Describes the data that this endpoint has not read yet, and the data that its peer has not acknowledged.
 fn lines_of(connection: &GuestConnection, names: &BTreeMap<SocketAddrV4, String>) -> Vec<String> {
     let name = |address: &SocketAddrV4| match names.get(address) {
         Some(name) => format!("{name}:{}", address.port()),
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_directions_of_a_connection_have_the_names_of_their_nodes() {
+    fn labels_both_directions_with_node_names() {
         let command = "/bin/keyquake\0node\0--raftId=n2\0--address=10.77.0.2:20051\0";
         assert_eq!(name_of(command).as_deref(), Some("n2"));
         let other = "redis-server\0/cluster/runs/a/nodes/n1/redis.conf\0";

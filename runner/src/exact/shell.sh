@@ -29,14 +29,14 @@ fi
 
 cat <<'TEXT'
 
-All processes stand still. This is a copy of the machine: whatever you do here, the run stays as it is.
+All processes are paused. This is a copy of the VM, so nothing you do here changes the recorded run.
 
-  nodes           the process of each node
-  ls nodes logs   their disks and logs
-  packets         what is under way between them: bytes that were not read or acknowledged yet
-  nsenter -t PROCESS -n ss -tanp    the sockets of one node
-  gdb -p PROCESS  a debugger
-  go 0.01         let all processes run for 10 ms
-  exit            end the machine
+  nodes                       list the process of each node
+  ls nodes logs               list the nodes' disks and logs
+  packets                     show the data in flight (unread or unacknowledged bytes)
+  nsenter -t PID -n ss -tanp  list the sockets of one node
+  gdb -p PID                  attach a debugger
+  go 0.01                     resume all processes for 10 ms
+  exit                        shut down the VM
 
 TEXT

@@ -1,4 +1,4 @@
-//! Takes the folder of a run out of the emulated machine.
+//! Extracts a run directory from the VM.
 
 use std::path::Path;
 
@@ -8,9 +8,10 @@ use keyquake_plan::Plan;
 use keyquake_results::{ExactRun, RunDir, RunInfo, Runs, repeat_command};
 
 use super::order::Program;
-use crate::{RunOptions, program_words};
+use crate::{RunOptions, program_args};
 
-/// Unpacks a run into the results, under an id of its own: the machine's clock begins with the same second each time.
+/// Unpacks a run into the results directory. The run gets a new ID, because the VM's clock starts at the same time on
+/// every boot.
 pub fn take(
     archive: &[u8],
     plan: &Plan,
@@ -25,7 +26,7 @@ pub fn take(
     let mut info = folder.read_run()?;
     info.id = folder.id().to_owned();
     info.started = Timestamp::now();
-    let words = program_words(&options.programs);
+    let words = program_args(&options.programs);
     let words = format!("{words} --exact {}", exact.seed);
     info.command = repeat_command(&folder.plan(), words.trim_start());
     for binary in &mut info.binaries {

@@ -1,4 +1,5 @@
-//! The programs for a shell in the emulated machine: those of this machine, as far as it has them.
+//! Packs the tools for the debug shell in the VM. They are taken from the host, and skipped if they are not
+//! installed.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,20 +8,20 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use keyquake_emulator::libraries_of;
 
-/// A debugger first, as its libraries are the largest.
+/// The debugger comes first, because it has the largest libraries.
 const PROGRAMS: [&str; 46] = [
     "gdb", "strace", "tcpdump", "perf", "dlv", "bash", "sh", "ls", "cat", "cp", "cut", "less",
     "head", "tail", "grep", "sed", "awk", "sort", "wc", "find", "stat", "du", "df", "hexdump",
     "xxd", "od", "strings", "ps", "top", "ss", "ip", "lsof", "nsenter", "sleep", "date", "tty",
     "stty", "clear", "mkdir", "rm", "mv", "diff", "vi", "nano", "tar", "tr",
 ];
-/// Files that the debugger and terminal programs read.
-const FOLDERS: [&str; 2] = ["/usr/share/gdb", "/lib/terminfo"];
-/// Functions and greeting of the shell.
+/// Directories with files that the debugger and terminal applications read.
+const DATA_DIRS: [&str; 2] = ["/usr/share/gdb", "/lib/terminfo"];
+/// The shell's startup script, with its helper functions and banner.
 const START: &str = include_str!("shell.sh");
 
-/// An archive of programs and libraries, and of the file that the shell begins with. `before` are commands for its
-/// beginning.
+/// Returns a tar archive of the tools, their libraries and the shell's startup script. `before` contains commands to
+/// prepend to that script.
 pub fn pack(before: &str) -> anyhow::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(Vec::new());
     let mut files: BTreeSet<PathBuf> = BTreeSet::new();
@@ -36,7 +37,8 @@ pub fn pack(before: &str) -> anyhow::Result<Vec<u8>> {
         files.extend(libraries_of(&program)?);
         archive.append_path_with_name(&program, Path::new("bin").join(name))?;
     }
-    // The debugger needs it to see threads, and loads it by its name.
+    // The debugger needs `libthread_db` to inspect threads. It loads the library at run time, so it is not among the
+    // linked libraries.
     let libc = files
         .iter()
         .find(|path| path.file_name().is_some_and(|name| name == "libc.so.6"));
@@ -46,9 +48,9 @@ pub fn pack(before: &str) -> anyhow::Result<Vec<u8>> {
     for file in &files {
         archive.append_path_with_name(file, relative(file))?;
     }
-    for folder in FOLDERS.map(PathBuf::from).into_iter().chain(python) {
+    for folder in DATA_DIRS.map(PathBuf::from).into_iter().chain(python) {
         if folder.is_dir() {
-            add_folder(&mut archive, &folder)?;
+            add_dir(&mut archive, &folder)?;
         }
     }
     let text = format!("{before}\n{START}");
@@ -59,18 +61,18 @@ pub fn pack(before: &str) -> anyhow::Result<Vec<u8>> {
     archive.append_data(&mut header, start, text.as_bytes())?;
     archive
         .into_inner()
-        .context("failed to pack the programs for the shell")
+        .context("failed to pack the tools for the debug shell")
 }
 
-/// The modules of the Python that a debugger is linked with.
+/// Returns the directory of the standard library if `library` is the Python runtime, which a debugger may link to.
 fn python_of(library: &Path) -> Option<PathBuf> {
     let name = library.file_name()?.to_str()?;
     let version = name.strip_prefix("libpython")?.split(".so").next()?;
     Some(PathBuf::from(format!("/usr/lib/python{version}")))
 }
 
-/// Adds the files of a folder, but for those of its folders that only tests and development need.
-fn add_folder(archive: &mut tar::Builder<Vec<u8>>, folder: &Path) -> anyhow::Result<()> {
+/// Adds a directory recursively, except for subdirectories that are only needed for tests and development.
+fn add_dir(archive: &mut tar::Builder<Vec<u8>>, folder: &Path) -> anyhow::Result<()> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -85,7 +87,7 @@ fn add_folder(archive: &mut tar::Builder<Vec<u8>>, folder: &Path) -> anyhow::Res
         .contains(&&*name)
             && !name.starts_with("config-");
         if path.is_dir() && is_needed {
-            add_folder(archive, &path)?;
+            add_dir(archive, &path)?;
         } else if path.is_file() {
             archive.append_path_with_name(&path, relative(&path))?;
         }
