@@ -1,4 +1,4 @@
-//! The details of faults, step outcomes and node exits as data, and the file that stores them.
+//! Structured details of faults, step outcomes and node exits, and the file that stores them.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::subject::StepSubject;
 
-/// The facts of a fault event.
+/// The structured details of a fault event.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FaultFacts {
@@ -27,20 +27,20 @@ pub struct FaultFacts {
     pub recovery: Option<String>,
 }
 
-/// The facts of the outcome of an operator step.
+/// The structured details of an operator step's outcome.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutcomeFacts {
     pub subject: StepSubject,
-    /// The line of the store's log that explains why a node exited or halted.
+    /// The line from the store's log that explains why a node exited or halted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_line: Option<String>,
-    /// The index in the Raft log that the response to a call names.
+    /// The Raft log index that the response to a call reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_index: Option<u64>,
 }
 
 impl OutcomeFacts {
-    /// The facts of an outcome without a log index.
+    /// Creates the facts of an outcome that has no log index.
     pub fn of(subject: StepSubject, log_line: Option<String>) -> Self {
         Self {
             subject,
@@ -50,14 +50,14 @@ impl OutcomeFacts {
     }
 }
 
-/// The facts of a node that exited, or stopped serving, without a fault that explains it.
+/// The structured details of a node that exited or stopped serving when no fault explains it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExitFacts {
     /// What happened to the process, for display: `exited with code 1`.
     pub description: String,
-    /// Whether the exit status is unknown, so that another program may have stopped the node.
+    /// Whether the exit status is unknown, in which case another process may have stopped the node.
     pub status_lost: bool,
-    /// The line of the store's log that explains it.
+    /// The line from the store's log that explains the exit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_line: Option<String>,
 }
@@ -77,22 +77,22 @@ struct FactsLine {
     facts: EventFacts,
 }
 
-/// The stored facts of a history, by the index of their events. Histories of released versions have none.
+/// The stored facts of a history, keyed by event index. Histories written by released versions have none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Facts(pub(crate) BTreeMap<u64, EventFacts>);
 
-/// Returns the path of the file with the facts of a history: `history.facts.jsonl` for `history.kqh`.
+/// Returns the path of a history's facts file, such as `history.facts.jsonl` for `history.kqh`.
 pub fn facts_path(history: &Path) -> PathBuf {
     history.with_extension("facts.jsonl")
 }
 
-/// Returns the line of that file for one event, including the line break.
+/// Serializes the facts of one event as a line of the facts file, including the newline.
 pub fn facts_line(index: u64, facts: EventFacts) -> serde_json::Result<String> {
     Ok(serde_json::to_string(&FactsLine { index, facts })? + "\n")
 }
 
 impl Facts {
-    /// Reads a file of facts. A missing file has none.
+    /// Reads a facts file. A missing file is treated as empty.
     pub(crate) fn read(path: &Path) -> io::Result<Facts> {
         match fs::read(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Facts::default()),

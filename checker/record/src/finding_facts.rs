@@ -1,4 +1,4 @@
-//! The circumstances of a finding as data.
+//! Structured data about the circumstances of a finding.
 
 use keyquake_rollout::Outcome;
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,7 @@ pub enum FindingFacts {
     /// A node returned a value that had been overwritten.
     StaleRead {
         role: ReaderRole,
-        /// Whether a fault was active at that time or shortly before.
+        /// Whether a fault was active during the read or shortly before it.
         during_fault: bool,
     },
 }

@@ -1,10 +1,11 @@
 //! The typed model of a finished run.
 //!
-//! A [`RecordedRun`] offers the operations of both history formats, and a [`Timeline`] of faults, operator steps and
-//! node exits. Checkers, findings and pages read a run through these types and never interpret its messages.
+//! A [`RecordedRun`] provides the operations of both history formats, and a [`Timeline`] of faults, operator steps
+//! and node exits. Checkers, findings and report pages read a run through these types and never parse its messages.
 //!
-//! The events of `history.kqh` belong to the `elle-rs` API, and their details are sentences. A run therefore stores the
-//! same details as [`Facts`] in a second file. For runs of released versions, [`legacy`] recovers them from the text.
+//! The events in `history.kqh` are part of the `elle-rs` API, and their details are free text. A run therefore also
+//! stores these details as [`Facts`] in a second file. For runs of released versions, [`legacy`] recovers them from
+//! the text.
 
 mod facts;
 mod finding_facts;

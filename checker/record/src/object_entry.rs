@@ -1,4 +1,4 @@
-//! Reads the histories of objects as a run records them: a JSON object on each line.
+//! Reads the object histories that a run records, which have one JSON object per line.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
@@ -8,36 +8,37 @@ use elle_rs::history::{Key, Kind};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-/// An invocation or a completion in such a history.
+/// An invocation or a completion in an object history.
 #[derive(Clone, Debug, Deserialize)]
 pub struct ObjectEntry {
-    /// Its position in the file, from 0. Findings name an operation by that of its invocation.
+    /// The zero-based line number in the file. Findings identify an operation by the index of its invocation.
     #[serde(skip)]
     pub index: u64,
-    /// Nanoseconds since the run began.
+    /// Nanoseconds since the start of the run.
     #[serde(default, rename = "time")]
     pub time_ns: u64,
     pub process: u32,
-    /// Whether it begins or ends an operation, and how.
+    /// Whether the entry is an invocation or a completion, and the outcome of a completion.
     #[serde(rename = "type", deserialize_with = "kind")]
     pub kind: Kind,
     /// The operation: `read`, `add`, `txn`, …
     #[serde(rename = "f")]
     pub function: String,
-    /// The object, where operations have a single one.
+    /// The key of the object, if the operation accesses a single object.
     pub key: Option<Key>,
-    /// The node that was asked; `None` for what a model assumes and no client did, as that something expires.
+    /// The node that received the request. `None` for an operation that the model assumes but no client performed,
+    /// such as an expiry.
     pub node: Option<String>,
-    /// The store's name for what it was asked.
+    /// The store's own name for the request.
     pub command: Option<String>,
-    /// Why it failed, or what is wrong with the answer.
+    /// Why the operation failed, or what is wrong with the response.
     pub error: Option<String>,
     #[serde(skip)]
     line: String,
 }
 
 impl ObjectEntry {
-    /// The argument or the answer. It is parsed only here, since it can be long.
+    /// Returns the argument or the result. The value can be large, so it is only parsed on demand.
     pub fn value(&self) -> Value {
         let line: Value = serde_json::from_str(&self.line).unwrap_or_default();
         line.get("value").cloned().unwrap_or_default()
@@ -53,7 +54,7 @@ fn kind<'de, D: Deserializer<'de>>(word: D) -> Result<Kind, D::Error> {
     })
 }
 
-/// The entries of a history of objects. A line that was cut off is passed over: the checker tells of it.
+/// Returns the entries of an object history. Truncated lines are skipped, because the checker reports them.
 pub fn object_entries(path: &Path) -> io::Result<impl Iterator<Item = io::Result<ObjectEntry>>> {
     let lines = BufReader::new(File::open(path)?).lines();
     Ok((0..).zip(lines).filter_map(|(index, line)| {

@@ -1,4 +1,4 @@
-//! What a run observed outside of its histories: the leaders, the sidecars, and the load of the host.
+//! Observations that are not part of a run's histories, such as leaders, sidecars and host load.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -14,13 +14,13 @@ use crate::probes::ProbeLog;
 pub struct Observations {
     pub leaders: Vec<Leadership>,
     pub leaders_apart: Vec<TimeApart>,
-    /// The positions of the nodes that ran without a sidecar while the cluster had keys, and never wrote one.
+    /// The indexes of the nodes that ran without a sidecar while the cluster had keys, and never wrote one.
     pub without_keys: Vec<u16>,
     /// The processes that exited with an error code. Only stores with a rollout record them.
     pub failed_processes: Vec<FailedProcess>,
-    /// When the host had almost no CPU time for the store.
+    /// The periods in which the host had almost no CPU time for the store.
     pub starved: Vec<StarvedTime>,
-    /// When it had less than the store needed. This includes the starved times.
+    /// The periods in which the host had less CPU time than the store needed. They include the starved periods.
     pub busy: Vec<StarvedTime>,
     pub probes: Option<ProbeLog>,
 }
@@ -34,10 +34,10 @@ pub struct FailedProcess {
     pub code: i32,
 }
 
-/// The period in which one node was the leader. It lasts until the next one starts.
+/// A period in which one node was the leader. It lasts until the next period starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Leadership {
-    /// When the nodes first reported it, in nanoseconds since the start of the run.
+    /// When the nodes first reported this leader, in nanoseconds since the start of the run.
     pub since_ns: u64,
     pub node: u16,
 }
@@ -68,14 +68,14 @@ struct Stored {
     loads: Vec<StoredProcess>,
 }
 
-/// A state of a node's sidecar.
+/// A recorded state of a node's sidecar.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct StoredSidecar {
     node: String,
     /// `None` if the node had no sidecar.
     file: Option<String>,
-    /// The node's process at that time.
+    /// The PID of the node's process at that time.
     pid: Option<u32>,
 }
 
@@ -83,7 +83,7 @@ struct StoredSidecar {
 #[serde(default)]
 struct StoredProcess {
     node: String,
-    /// Whether its release and flags support encryption.
+    /// Whether the release and flags of the process support encryption.
     capable: bool,
     begun_ns: u64,
     ended_ns: Option<u64>,
@@ -92,7 +92,7 @@ struct StoredProcess {
 
 impl StoredProcess {
     fn failed(&self) -> Option<FailedProcess> {
-        // The format has only this text for the exit status.
+        // The file format stores the exit status only as text.
         let code = self
             .ending
             .as_ref()?
@@ -115,7 +115,8 @@ impl Stored {
         }
         let is_without = |node: &&str| {
             let states = Vec::from_iter(self.sidecars.iter().filter(|state| state.node == *node));
-            // A sidecar that appears while the node is down was restored by a step, and not written by the node.
+            // A sidecar that appears while the node is down was restored by an operator step, not written by the
+            // node.
             let was_restored =
                 |pair: &[&StoredSidecar]| pair[0].file.is_none() && pair[1].pid.is_none();
             states.last().is_none_or(|last| last.file.is_none())
@@ -148,7 +149,7 @@ struct StoredLoad {
 }
 
 impl Observations {
-    /// Reads them from a run directory. An unreadable file is left to the audit, which reports it.
+    /// Reads the observations from a run directory. An unreadable file is ignored here, because the audit reports it.
     pub(crate) fn read(run: &Path) -> Observations {
         let bytes = fs::read(run.join("evidence/evidence.json")).unwrap_or_default();
         let stored: Stored = serde_json::from_slice(&bytes).unwrap_or_default();

@@ -9,31 +9,31 @@ use crate::object_entry::ObjectEntry;
 /// An operation of either history format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordedOperation {
-    /// The index of its invocation in its history.
+    /// The index of the invocation in its history.
     pub index: u64,
     pub invoked_ns: u64,
-    /// `None` if it never completed.
+    /// The time of the completion, or `None` if the operation never completed.
     pub completed_ns: Option<u64>,
-    /// [`Kind::Invoke`] if it never completed.
+    /// The outcome, or [`Kind::Invoke`] if the operation never completed.
     pub outcome: Kind,
-    /// The position of the node that received the request.
+    /// The index of the node that received the request.
     pub node: Option<u16>,
-    /// Whether it may write.
+    /// Whether the operation may write.
     pub changes: bool,
-    /// The keys that it accesses. Empty for an operation of an object history.
+    /// The keys that the operation accesses. Empty for an operation of an object history.
     pub keys: Vec<Key>,
-    /// The class and the text of its error.
+    /// The error class and message.
     pub error: Option<String>,
 }
 
 impl RecordedOperation {
-    /// Returns the time of its last event.
+    /// Returns the time of the operation's last event.
     pub fn last_ns(&self) -> u64 {
         self.completed_ns.unwrap_or(self.invoked_ns)
     }
 }
 
-/// The operations that are not complete yet, by process.
+/// The pending operation of each process.
 pub(crate) struct OpenOperations<F> {
     open: FxHashMap<u32, RecordedOperation>,
     visit: F,
@@ -107,7 +107,7 @@ impl<F: FnMut(RecordedOperation)> OpenOperations<F> {
     }
 }
 
-/// Whether an action may write.
+/// Returns whether an action may write.
 pub fn changes(action: &Action) -> bool {
     match action {
         Action::Read { .. } => false,
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_operation_is_visited_once_with_its_completion() {
+    fn visits_each_operation_once_with_its_completion() {
         use Kind::{Info, Invoke, Ok};
         let mut seen = Vec::new();
         let mut open = OpenOperations::new(|one: RecordedOperation| {

@@ -1,4 +1,4 @@
-//! The results of the availability probe, which writes and reads a key of its own on every node.
+//! The results of the availability probe, which writes and reads a dedicated key on every node.
 
 use serde::{Deserialize, Serialize};
 

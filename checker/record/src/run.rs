@@ -12,15 +12,15 @@ use crate::observations::Observations;
 use crate::operations::{OpenOperations, RecordedOperation};
 use crate::timeline::Timeline;
 
-/// The estimated size of the events that are held in memory at a time. The checkers need as much again.
+/// The limit on the estimated size of the events held in memory. The checkers need the same amount again.
 pub const EVENT_BYTES_MAX: u64 = 1 << 30;
 
-/// Everything that a run recorded. The operations of a long run are read from the disk again when they are needed.
+/// Everything that a run recorded. The operations of a long run are reread from disk on demand.
 #[derive(Default)]
 pub struct RecordedRun {
     /// The path of `history.kqh`.
     pub path: PathBuf,
-    /// The events of that file, without the operations unless `is_whole` is set.
+    /// The events in that file. Operations are only included if `is_whole` is set.
     pub events: Vec<Event>,
     /// Whether `events` includes the operations.
     pub is_whole: bool,
@@ -40,12 +40,12 @@ pub enum ReadRunError {
 }
 
 impl RecordedRun {
-    /// Reads the run that this history belongs to. A history without a run directory has no observations.
+    /// Reads the run that this history belongs to. A history outside of a run directory has no observations.
     pub fn read(history: &Path) -> Result<RecordedRun, ReadRunError> {
         Self::read_within(history, EVENT_BYTES_MAX)
     }
 
-    /// Like [`RecordedRun::read`], but keeps no operation in memory.
+    /// Like [`RecordedRun::read`], but does not keep operations in memory.
     pub fn read_timeline(history: &Path) -> Result<RecordedRun, ReadRunError> {
         Self::read_within(history, 0)
     }
@@ -68,7 +68,8 @@ impl RecordedRun {
                 events.push(event);
             }
         }
-        // Read after the history, so that every event of a run in progress has its facts.
+        // Facts are written before their event. Reading them last ensures that every event has its facts, even if the
+        // run is still in progress.
         let path = facts_path(history);
         let facts = Facts::read(&path).map_err(|error| ReadRunError::File { path, error })?;
         let timeline = Timeline::of(&events, &facts);

@@ -1,4 +1,4 @@
-//! What the outcome of an operator step refers to.
+//! Identifies what the outcome of an operator step refers to.
 //!
 //! The keys in this file are part of finding IDs. Never reword them.
 
@@ -18,7 +18,7 @@ pub struct StepSubject {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum SubjectKind {
-    /// The response to a request, with the name of the call in a plan.
+    /// The response to a request. `call` is the name of the call in a plan.
     Call { call: String },
     /// The start of a node.
     Start,
@@ -27,7 +27,7 @@ pub enum SubjectKind {
 }
 
 impl StepSubject {
-    /// A request, with the node that it was sent to if the plan names one.
+    /// Returns the subject for a request. `node` is the recipient, if the plan names one.
     pub fn call(call: impl Display, request: impl Display, node: Option<&str>) -> Self {
         let key = match node {
             Some(node) => format!("{request} at {node}"),
@@ -47,7 +47,7 @@ impl StepSubject {
         Self::start(&format!("{node} with the next key"))
     }
 
-    /// The keys of the cluster after a request that must not change them.
+    /// Returns the subject for the cluster's keys after a request that must not change them.
     pub fn keys_after(request: impl Display, is_repeated: bool) -> Self {
         let outcome = if is_repeated {
             "accepted again"
@@ -57,17 +57,17 @@ impl StepSubject {
         Self::other(format!("keys, after {request} was {outcome}"))
     }
 
-    /// The files of a node after a rejected start.
+    /// Returns the subject for a node's files after it refused to start.
     pub fn disk_after_start(node: &str) -> Self {
         Self::other(format!("disk of {node}, at the refused start"))
     }
 
-    /// The process of a member after a step that may halt it.
+    /// Returns the subject for a member's process after a step that may halt it.
     pub fn affected_member(node: &str) -> Self {
         Self::other(format!("{node}, because of it"))
     }
 
-    /// The applied index of a halted node.
+    /// Returns the subject for the applied index of a halted node.
     pub fn halt_index(node: &str) -> Self {
         Self::other(format!("where {node} halts"))
     }

@@ -19,7 +19,7 @@ pub struct Timeline {
     pub final_ns: Option<u64>,
     /// When the final reads were complete.
     pub read_back_ns: Option<u64>,
-    /// Faults and operator steps, by their position in the plan.
+    /// The faults and operator steps, keyed by their position in the plan.
     pub faults: BTreeMap<u32, FaultInterval>,
     pub outcomes: Vec<StepOutcome>,
     /// Node exits that no fault or step explains.
@@ -31,26 +31,26 @@ pub struct Timeline {
 /// A fault or an operator step, from its first event to its last.
 #[derive(Clone, Debug)]
 pub struct FaultInterval {
-    /// Its position in the plan, from 0.
+    /// The zero-based position in the plan.
     pub position: u32,
-    /// Its kind and options, for display.
+    /// The kind and options, for display.
     pub title: String,
-    /// The facts of all its events.
+    /// The merged facts of all its events.
     pub facts: FaultFacts,
-    /// The positions of the target nodes.
+    /// The indexes of the target nodes.
     pub nodes: Vec<u16>,
-    /// Never empty.
+    /// The events in history order. Never empty.
     pub events: Vec<FaultEvent>,
 }
 
-/// The observed outcome of an operator step, with the allowed ones.
+/// The observed and the allowed outcomes of an operator step.
 #[derive(Clone, Debug)]
 pub struct StepOutcome {
     pub event: OutcomeEvent,
     pub facts: OutcomeFacts,
-    /// The allowed outcomes; `None` if this version does not know all of them.
+    /// The allowed outcomes, or `None` if this version does not recognize all of them.
     pub expected: Option<Vec<Outcome>>,
-    /// The observed outcome; `None` if this version does not know it.
+    /// The observed outcome, or `None` if this version does not recognize it.
     pub observed: Option<Outcome>,
 }
 
@@ -121,33 +121,33 @@ impl Timeline {
 }
 
 impl FaultInterval {
-    /// Returns the event with which it reached this step.
+    /// Returns the first event in which the fault reached this stage.
     pub fn at(&self, step: FaultStep) -> Option<&FaultEvent> {
         self.events.iter().find(|event| event.step == step)
     }
 
-    /// Returns when it reached this step.
+    /// Returns when the fault reached this stage.
     pub fn time_of(&self, step: FaultStep) -> Option<u64> {
         self.at(step).map(|event| event.time_ns)
     }
 
-    /// Returns the time of its first event.
+    /// Returns the time of the fault's first event.
     pub fn start_ns(&self) -> u64 {
         self.events.first().map_or(0, |event| event.time_ns)
     }
 
-    /// Returns when it was healed, or when healing failed.
+    /// Returns when the fault was healed, or when healing failed.
     pub fn end_ns(&self) -> Option<u64> {
         self.time_of(FaultStep::Healed)
             .or_else(|| self.time_of(FaultStep::HealFailed))
     }
 
-    /// Whether it took effect, and kept its effect while it was held.
+    /// Returns whether the fault took effect and stayed effective while it was held.
     pub fn was_effective(&self) -> bool {
         self.at(FaultStep::Effective).is_some() && self.at(FaultStep::Ineffective).is_none()
     }
 
-    /// Whether it was effective, and was healed.
+    /// Returns whether the fault was effective and was healed.
     pub fn is_proven(&self) -> bool {
         self.was_effective()
             && self.at(FaultStep::Healed).is_some()
@@ -156,7 +156,7 @@ impl FaultInterval {
 }
 
 impl StepOutcome {
-    /// Whether the observed outcome is allowed; `None` if that can't be determined.
+    /// Returns whether the observed outcome is allowed, or `None` if that can't be determined.
     pub fn is_allowed(&self) -> Option<bool> {
         let (expected, observed) = (self.expected.as_ref()?, self.observed.as_ref()?);
         if *observed != Outcome::Unknown && expected.iter().any(|one| one.allows(observed)) {
@@ -172,7 +172,7 @@ impl StepOutcome {
         self.is_allowed() == Some(false)
     }
 
-    /// Whether a node halted, or a start or call was rejected.
+    /// Returns whether a node halted, or a start or call was rejected.
     pub fn is_halt_or_rejection(&self) -> bool {
         matches!(self.observed, Some(Outcome::Halts(_) | Outcome::Refused(_)))
     }
@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_has_the_times_of_its_steps() {
+    fn records_the_time_of_each_fault_stage() {
         use FaultStep::{Armed, Effective, HealFailed, Healed};
         let steps = [
             (0, Armed),
