@@ -1,8 +1,7 @@
-//! Audits the disks of a run, and prepares the result for the checker.
+//! Audits the disks of a run and converts the result for the checker.
 //!
-//! In a run with keys everything is audited: the disks as they are at its end, and the evidence
-//! that was collected during the run. In a run without keys the replicas are compared, and the scan
-//! for canaries is shown to work.
+//! A run with encryption keys gets a full audit of the final disks and of the evidence collected during the run. For
+//! a run without keys, the audit compares the replicas and verifies that the canary scan works.
 
 use std::collections::BTreeSet;
 use std::iter;
@@ -27,7 +26,8 @@ pub fn audit(run: &StoredRun) -> (DiskResults, Option<Audit>) {
 }
 
 fn results(StoredRun { folder, plan, .. }: &StoredRun, audit: &Audit) -> DiskResults {
-    // Without registers and lists no value is known to be on the disks. Only keys need that.
+    // Without a register or list workload, no value is known to be on the disks. Only runs with encryption keys
+    // require such values.
     let has_values = plan.workloads.iter().any(|one| one.name.model.is_none());
     let may_be_empty = !plan.needs_keys() && !has_values;
     let prefix = format!("{}/", folder.path().display());
@@ -37,7 +37,8 @@ fn results(StoredRun { folder, plan, .. }: &StoredRun, audit: &Audit) -> DiskRes
         findings: Vec::from_iter(one.findings.iter().map(|found| in_run(found, &prefix))),
         ..one.clone()
     });
-    // The store may have removed versions from before the time since which it keeps all.
+    // Values can only count as never stored if the store has retained all versions since before the run started. It
+    // may have removed older versions.
     let started = folder.read_run().map(|info| info.started.as_millisecond());
     let started_ms = started.ok().and_then(|ms| u64::try_from(ms).ok());
     let never_stored = audit.never_stored.as_ref();
@@ -66,7 +67,8 @@ fn unreadable(StoredRun { plan, .. }: &StoredRun, reason: &str) -> DiskResults {
     }
 }
 
-/// A finding of the audit, as the run's verdict has it: with its places in words, and paths from the run's folder.
+/// Converts an audit finding for the run's verdict. Appends the locations to the explanation, and makes paths
+/// relative to the run directory.
 fn in_run(found: &Finding, run: &str) -> Finding {
     let relative = |location: &Location| {
         let file = location.file.as_deref();
@@ -94,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_finding_keeps_its_places_as_data() {
+    fn converted_finding_keeps_its_locations() {
         use std::path::Path;
 
         use keyquake_judge::Place;
@@ -109,7 +111,7 @@ mod tests {
         let mut found = Finding {
             anomaly: "clear-value".to_owned(),
             location: written(9, 3),
-            explanation: "it is in the clear".to_owned(),
+            explanation: "the value is in plaintext".to_owned(),
             places: Some(7),
             also: vec![written(4, 3), written(9, 3)],
             ..Finding::default()
@@ -122,6 +124,6 @@ mod tests {
             serde_json::json!({"node": "n2", "file": "nodes/n2/fsm.db", "log_index": 75});
         assert_eq!(place, expected);
         found.also.push(written(4, 8));
-        assert_eq!(in_run(&found, "/runs/a/").key, None, "it is not one key's");
+        assert_eq!(in_run(&found, "/runs/a/").key, None, "the locations have different keys");
     }
 }

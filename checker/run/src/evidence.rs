@@ -1,5 +1,5 @@
-//! The evidence of a run for the auditor: what was collected, and what plan and history say of changes of
-//! keys and of tampering.
+//! Builds the evidence for the audit from what a run collected, and from the key changes and tampering in its plan
+//! and history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use keyquake_plan::Plan;
 use keyquake_record::{FaultInterval, Timeline};
 use keyquake_results::{RunDir, RunInfo};
 
-/// The evidence of a run. `raft_id` gives a node's id in its Raft group by its name.
+/// Returns the evidence of a run. `raft_id` maps a node's name to its ID in the Raft group.
 pub fn of_run(
     run: &RunDir,
     mut index: EvidenceIndex,
@@ -28,7 +28,7 @@ pub fn of_run(
         replicas.for_each(|replica| replica.service = None);
     }
     if !index.complete {
-        let cut_off = "the run was cut off while it collected";
+        let cut_off = "the run was interrupted while it was collecting evidence";
         index.lost.push(cut_off.to_owned());
     }
     let info = run.read_run().ok();
@@ -42,13 +42,14 @@ pub fn of_run(
     }
 }
 
-/// Whether members may still be unable to serve at the end: a fault could not be healed, or an outage is by design.
+/// Returns whether members may be unable to serve at the end of the run, because a fault could not be healed or an
+/// outage is by design.
 fn may_not_serve(timeline: &Timeline) -> bool {
     let mut faults = timeline.faults.values();
     timeline.ends_in_outage || faults.any(|fault| fault.at(FaultStep::HealFailed).is_some())
 }
 
-/// Returns the entries of the plan that started, in the order in which they did.
+/// Returns the plan entries that started, sorted by start time.
 pub fn started<'a>(
     plan: &'a Plan,
     timeline: &'a Timeline,
@@ -61,7 +62,7 @@ pub fn started<'a>(
     entries
 }
 
-/// The nodes that a plan tampers with, and since when.
+/// Returns the nodes that the plan tampers with, each with the time of the first tampering.
 fn tampered(
     plan: &Plan,
     timeline: &Timeline,
@@ -74,7 +75,7 @@ fn tampered(
         if change == Some(MemberChange::Remove) {
             removed.extend(&fault.nodes);
         }
-        // A member that is replaced, or was removed and is added again, gets an empty disk.
+        // A member gets an empty disk when it is replaced, or when it is added again after a removal.
         let was_removed = fault.nodes.iter().any(|node| removed.contains(node));
         let wipes = |change: MemberChange| {
             change == MemberChange::Replace || (change.adds() && was_removed)
@@ -91,7 +92,7 @@ fn tampered(
     since
 }
 
-/// When each node lost its power.
+/// Returns the time ranges within which each node lost power.
 fn power_losses(
     plan: &Plan,
     timeline: &Timeline,
@@ -112,7 +113,7 @@ fn power_losses(
     losses
 }
 
-/// The changes of keys that a run made before its workloads.
+/// Returns the key changes that the run made before its workloads started.
 fn before_the_workloads(info: &RunInfo) -> Vec<KeyCall> {
     let steps = info.encryption.iter().flat_map(|about| &about.steps);
     let made = steps.filter_map(|step| {

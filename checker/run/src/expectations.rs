@@ -1,4 +1,4 @@
-//! Derives from a plan what the checker needs to know about its run.
+//! Derives the checker's expectations from a plan.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use keyquake_record::{RecordedRun, Timeline};
 use keyquake_results::RunDir;
 use keyquake_workloads::{HISTORIES, OPENING_BALANCE, object_history};
 
-/// What any history has to amount to.
+/// Returns the expectations that apply to every history, regardless of the plan.
 pub fn general_expectations() -> Expectations {
     let mut ending = EndingFaults::default();
     for kind in FAULTS.iter().filter(|kind| kind.may_terminate_nodes()) {
@@ -46,7 +46,7 @@ fn effect(kind: &FaultKind) -> FaultEffect {
     }
 }
 
-/// What the plan's steps do to the membership, by their position.
+/// Returns the plan's membership changes, keyed by the position of the step.
 fn member_changes(plan: &Plan) -> BTreeMap<u32, MemberChange> {
     let steps = (0..).zip(&plan.faults);
     let changes = steps.filter_map(|(step, planned)| {
@@ -103,7 +103,7 @@ fn wrong_clocks(plan: &Plan, timeline: &Timeline) -> Vec<WrongClock> {
     faults.collect()
 }
 
-/// The histories of a run's workloads that have their own.
+/// Returns the object histories of the workloads that record a separate history.
 pub fn object_histories(folder: &RunDir, plan: &Plan) -> Vec<ObjectHistory> {
     let workloads = (0..).zip(&plan.workloads);
     let of_objects = workloads.filter_map(|(position, options)| {

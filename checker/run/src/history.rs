@@ -14,7 +14,7 @@ impl History {
         Ok(History(RecordedRun::read(path)?))
     }
 
-    /// Checks its registers, lists, faults and steps.
+    /// Checks the registers, lists, faults and operator steps in the history.
     pub fn judge(&self, expectations: &Expectations) -> anyhow::Result<Judged> {
         let expectations = Expectations {
             facts: self.facts.clone(),

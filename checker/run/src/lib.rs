@@ -1,8 +1,8 @@
-//! From what a run left on the disk to its verdict and report.
+//! Checks a stored run and writes its verdict and report.
 
 #![allow(
     missing_docs,
-    reason = "internal: a comment says more than a name, or is left out"
+    reason = "internal crate: items are only documented where the name is not enough"
 )]
 
 mod audit;
@@ -29,39 +29,39 @@ pub use self::history::History;
 pub use self::subject::canaries;
 use keyquake_plan::Plan;
 
-/// A run as it lies on the disk, with what it is judged by.
+/// A run on disk, with the inputs that are needed to check it.
 pub struct StoredRun {
     pub folder: RunDir,
     pub plan: Plan,
-    /// What its clients and the nemesis did.
+    /// The operations of the clients and the events of the nemesis.
     pub history: History,
 }
 
-/// A run that was judged, with the verdict in its folder.
+/// A run that has been checked, with the verdict stored in its directory.
 pub struct JudgedRun {
     pub folder: RunDir,
-    /// What it was made of, as in `run.json`.
+    /// The run's metadata from `run.json`.
     pub info: RunInfo,
-    /// The verdict, and that on each invariant.
+    /// The overall verdict and the verdict for each invariant.
     pub judgement: Judgement,
-    /// The verdict in a few lines; `None` if there is no report.
+    /// A short summary of the verdict, or `None` if there is no report.
     pub summary: Option<Summary>,
-    /// The report; `None` if it could not be written.
+    /// The path of the HTML report, or `None` if it could not be written.
     pub page: Option<PathBuf>,
     /// Whether `verdict.json` could be written.
     pub is_stored: bool,
-    /// Why something else is missing in the folder: a full disk costs files, never the verdict.
+    /// The errors for files that could not be written. A full disk can lose files, but the verdict is still returned.
     pub unwritten: Vec<anyhow::Error>,
-    /// Verdicts that have no certificate, and why.
+    /// A message for each verdict that has no certificate, with the reason.
     pub uncertified: Vec<String>,
 }
 
 impl StoredRun {
-    /// Reads plan and history from a run's folder.
+    /// Reads the plan and the history from a run directory.
     pub fn read(folder: RunDir) -> anyhow::Result<StoredRun> {
         folder.require_data()?;
         let plan = Plan::parse(&folder.read_plan()?)
-            .with_context(|| format!("the plan {} can't be used", folder.plan().display()))?;
+            .with_context(|| format!("the plan {} is invalid", folder.plan().display()))?;
         StoredRun::new(folder, plan)
     }
 
@@ -74,7 +74,7 @@ impl StoredRun {
         })
     }
 
-    /// Judges history and disks. Writes nothing.
+    /// Checks the history and audits the disks, without writing any files.
     pub fn judge(&self) -> anyhow::Result<(Judged, Option<Audit>)> {
         let (disks, audit) = audit::audit(self);
         let objects = object_histories(&self.folder, &self.plan);
@@ -91,8 +91,10 @@ impl StoredRun {
         Ok((judged, audit))
     }
 
-    /// Judges the run, and writes verdict, report and certificates into its folder; the verdict comes first,
-    /// as the rest may take long. `ended` is when the cluster of a new run was gone.
+    /// Checks the run and writes the verdict, report and certificates to its directory. The verdict is written first,
+    /// because the rest can be slow.
+    ///
+    /// For a new run, `ended` is the time at which its cluster was torn down.
     pub fn judge_and_store(
         self,
         mut info: RunInfo,
@@ -141,7 +143,7 @@ impl StoredRun {
     }
 }
 
-/// The value, or `None` after its error was added to the others.
+/// Returns the value, or appends the error to `unwritten` and returns `None`.
 fn written<T>(
     result: Result<T, impl Into<anyhow::Error>>,
     unwritten: &mut Vec<anyhow::Error>,
@@ -149,8 +151,8 @@ fn written<T>(
     result.map_err(|error| unwritten.push(error.into())).ok()
 }
 
-/// Writes what shows the verdicts of the checkers into the run's folder. Gives those that were decided
-/// and have nothing to show, with the reason.
+/// Writes the certificates to the run directory. Returns a message for each conclusive verdict that has no
+/// certificate, with the reason.
 fn write_certificates(folder: &RunDir, judged: &Judged) -> anyhow::Result<Vec<String>> {
     let mut uncertified = Vec::new();
     for certified in &judged.certified {
@@ -164,7 +166,7 @@ fn write_certificates(folder: &RunDir, judged: &Judged) -> anyhow::Result<Vec<St
         let decided = decided.filter(|one| one.verdict != Verdict::Inconclusive);
         if let (Err(reason), Some(one)) = (&text, decided) {
             uncertified.push(format!(
-                "{id} is {}, without a certificate: {reason}",
+                "{id} is {}, but has no certificate: {reason}",
                 one.verdict
             ));
         }
@@ -173,7 +175,8 @@ fn write_certificates(folder: &RunDir, judged: &Judged) -> anyhow::Result<Vec<St
     Ok(uncertified)
 }
 
-/// A counterexample that took a long search may be beyond what the verifier searches.
+/// Verifies the certificate of a violation. A counterexample that took a long search to find may exceed the
+/// verifier's search limit.
 fn check_counterexample(folder: &RunDir, certificate: &Certificate) -> Result<(), String> {
     if certificate.verdict == Verdict::Violated.as_str() {
         let reader = stream::Reader::open(&folder.history(), None);

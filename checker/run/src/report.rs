@@ -1,4 +1,4 @@
-//! A run's report: from its histories and its verdict, which may be stored already.
+//! Builds a run's report from its histories and its verdict, which may already be stored.
 
 use std::fs;
 use std::path::Path;
@@ -12,15 +12,15 @@ use keyquake_results::{Report, RunDir, RunInfo, Summary};
 
 use super::{History, JudgedRun, StoredRun, object_histories, written};
 
-/// The invariants with certificates of their verdicts.
+/// The invariants whose verdicts have certificates.
 const CERTIFIED: [Invariant; 2] = [Invariant::Lin, Invariant::Sser];
 
 impl JudgedRun {
-    /// Reads a run with its verdict, and writes its report again. It is judged only where the verdict or its
-    /// certificates are missing. What can't be written costs nothing that can be read.
+    /// Reads a run and its stored verdict, and regenerates the report. The run is only checked again if the verdict
+    /// or its certificates are missing. A failure to write a file does not prevent the result from being returned.
     ///
     /// # Errors
-    /// When there is neither a verdict nor all that it takes to judge the run.
+    /// Returns an error if there is no verdict and the data that is needed to check the run is incomplete.
     pub fn stored(folder: RunDir) -> anyhow::Result<JudgedRun> {
         let info = folder.read_run()?;
         let verdict = folder.read_verdict();
@@ -59,7 +59,7 @@ impl JudgedRun {
         })
     }
 
-    /// A run with its stored verdict, and with the report that is there.
+    /// Creates a `JudgedRun` from a stored verdict and the existing report, if there is one.
     fn shown(folder: RunDir, info: RunInfo, judgement: Judgement, summary: Summary) -> JudgedRun {
         let page = Some(folder.report_html()).filter(|page| page.is_file());
         let summary = match &page {
@@ -79,12 +79,12 @@ impl JudgedRun {
     }
 }
 
-/// Whether this is what the file holds, so that it need not be written.
+/// Returns whether the file already contains exactly `text`, so that the write can be skipped.
 fn holds(path: &Path, text: &str) -> bool {
     fs::read(path).is_ok_and(|bytes| bytes == text.as_bytes())
 }
 
-/// Builds a run's report from what is on disk.
+/// Builds a run's report from its files on disk.
 pub fn build(
     folder: &RunDir,
     info: &RunInfo,
@@ -92,8 +92,8 @@ pub fn build(
     objects: &[ObjectHistory],
     judgement: &Judgement,
 ) -> anyhow::Result<Report> {
-    let plan = folder.read_plan().context("the report shows the plan")?;
-    // Without keys there is nothing of them to show.
+    let plan = folder.read_plan().context("failed to read the plan for the report")?;
+    // Only runs with encryption keys record processes. Other runs have no key evidence to show.
     let evidence = folder.read_evidence()?;
     let evidence = evidence.filter(|evidence| !evidence.loads.is_empty());
     let build = |events: &mut dyn Iterator<Item = Event>| {

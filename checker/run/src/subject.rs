@@ -1,4 +1,4 @@
-//! Prepares a run for the auditor of disks.
+//! Prepares a run for the disk audit.
 
 use elle_rs::history::{FaultStep, Op};
 use keyquake_audit::{Answered, Canaries, Canary, ClearAllowed, EvidenceIndex, NodePaths, Subject};
@@ -13,7 +13,8 @@ use keyquake_systems::{KeyFiles, colliding_id};
 use super::{History, StoredRun, evidence};
 
 impl StoredRun {
-    /// The run's disks, and every value that it may have written.
+    /// Returns the input for the audit, which consists of the run's disks and every value that the run may have
+    /// written.
     pub fn subject(&self) -> anyhow::Result<Subject> {
         let StoredRun {
             folder: run,
@@ -21,13 +22,13 @@ impl StoredRun {
             history,
         } = self;
         let files = KeyFiles::of_run(run.path());
-        // The suite makes the keys of a store that it can read.
+        // The suite only generates the keys for a store whose encryption format it can read.
         let has_known_keys = plan.needs_keys() && run.read_run()?.encryption.is_some();
         let encrypts_itself = plan.needs_keys() && !has_known_keys;
         let cluster = &plan.cluster;
         let node = |index: u16| {
             let id = node_name(index);
-            // Data directories and nonces use the id in the Raft group.
+            // Data directories and nonces use the node's Raft ID, which can differ from its name.
             let name = if cluster.collide && index == cluster.nodes {
                 colliding_id(&node_name(0), &id)
             } else {
@@ -48,7 +49,7 @@ impl StoredRun {
             lost: Vec::from_iter(is_missing.then(|| {
                 let folder = run.path().join("evidence");
                 format!(
-                    "what was collected on the way: {} has no evidence.json",
+                    "evidence collected during the run ({} has no evidence.json)",
                     folder.display()
                 )
             })),
@@ -83,7 +84,7 @@ impl StoredRun {
     }
 }
 
-/// The indexes that the store answered for cutovers before the workloads.
+/// Returns the indexes that the store reported for the cutovers made before the workloads started.
 fn answered(run: &RunDir) -> anyhow::Result<Answered> {
     let encryption = run.read_run()?.encryption;
     let index = |change: Call| {
@@ -97,13 +98,13 @@ fn answered(run: &RunDir) -> anyhow::Result<Answered> {
     })
 }
 
-/// The values in a run's history, and where they may lie in the clear.
+/// Returns the values in a run's history, and where each may appear in plaintext.
 fn planted(canary: Canary, history: &History, plan: &Plan) -> anyhow::Result<Canaries> {
     let timeline = &history.timeline;
     let cutover = |call| {
         let entries = evidence::started(plan, timeline).into_iter();
         let effective = entries.filter_map(|(number, planned, fault)| {
-            // A rejection may be the expected outcome, and then the step was effective too.
+            // A step also counts as effective if it was rejected as expected, so check the response.
             let response = timeline.response(number);
             let is_accepted = response.is_none_or(|one| one.observed == Some(Outcome::Accepted));
             // A call that a fault hit in flight may not have taken effect.
@@ -119,8 +120,11 @@ fn planted(canary: Canary, history: &History, plan: &Plan) -> anyhow::Result<Can
     canaries(canary, history, plan.cluster.encryption, (storage, raft))
 }
 
-/// The values of a history. Those that were requested once a place was encrypted are not allowed there in the
-/// clear: by the `level` at the beginning, or since the cutovers for rows and log at these indexes.
+/// Returns the values in a history, and where each may appear in plaintext.
+///
+/// A value must not appear in plaintext in a location that was already encrypted when the value was written. `level`
+/// is the encryption level at the start of the run. `rows` and `log` are the history indexes of the storage cutover
+/// and the Raft log cutover.
 pub fn canaries(
     canary: Canary,
     history: &History,
@@ -133,7 +137,7 @@ pub fn canaries(
         match (sealed_rows, sealed_log) {
             (true, true) => ClearAllowed::Nowhere,
             (true, false) => ClearAllowed::InLog,
-            // Phase 2 may come before phase 1, and then values are in the tables.
+            // Phase 2 may precede phase 1, in which case the tables still contain plaintext values.
             (false, _) => ClearAllowed::Anywhere,
         }
     };
