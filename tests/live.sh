@@ -104,7 +104,7 @@ chmod 1777 "$TMPDIR"
 has cargo-nextest || install_nextest
 need etcd etcd-server 'test(etcd)'
 need nats-server nats-server 'test(nats::)'
-need redis-server redis-server 'test(redis_)'
+need redis-server redis-server 'test(/^stores::.*redis_/)'
 need python3 python3 'test(python) | test(your-store.md)'
 need qemu-system-x86_64 qemu-system-x86 'test(/^exact::/)'
 need mkfs.ext4 e2fsprogs 'test(ext4)'

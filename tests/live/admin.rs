@@ -4,7 +4,7 @@ use keyquake_test_support::{CommandOutput, LoopbackSubnet, Scene, binary};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Nodes of the reference store on loopback; they end with the test.
+/// Reference store nodes on loopback addresses. They are killed when this value is dropped.
 struct Nodes {
     processes: Vec<Child>,
     endpoints: Vec<String>,
@@ -48,7 +48,7 @@ impl Nodes {
         nodes
     }
 
-    /// `--endpoint` for every node.
+    /// Returns an `--endpoint` option for every node.
     fn words(&self) -> Vec<&str> {
         let words = self.endpoints.iter();
         words.flat_map(|at| ["--endpoint", at.as_str()]).collect()
@@ -72,7 +72,7 @@ impl Nodes {
         }
     }
 
-    /// The highest commit index that a node knows.
+    /// Returns the highest commit index that any node reports.
     fn commit_index(&self, scene: &Scene) -> u64 {
         let nodes = self.admin(scene, &["status", "--json"]).json();
         let nodes = nodes.as_array().expect("a list").iter();
@@ -95,7 +95,7 @@ impl Drop for Nodes {
 }
 
 #[test]
-fn a_cluster_of_5d_refuses_every_change_by_name() {
+fn release_5d_rejects_every_mutation_with_a_named_error() {
     let scene = Scene::new();
     let nodes = Nodes::start(&scene, 3);
     let kek = scene.dir.path().join("kek");
@@ -125,7 +125,7 @@ fn a_cluster_of_5d_refuses_every_change_by_name() {
             "{words:?}"
         );
     }
-    // Only now: to refuse by this name the leader had to commit the entry of its election.
+    // Read the index only now. To return this error, the leader must have committed the first entry of its term.
     let before = nodes.commit_index(&scene);
     for words in changes {
         let said = nodes.admin(&scene, &[words, &["--json"]].concat());
@@ -152,7 +152,7 @@ fn a_cluster_of_5d_refuses_every_change_by_name() {
 }
 
 #[test]
-fn a_key_is_not_rotated_before_there_is_one() {
+fn rotation_before_bootstrap_is_rejected() {
     let scene = Scene::new();
     let path = |name: &str| scene.dir.path().join(name).display().to_string();
     let (kek, sidecar) = (path("kek"), path("sidecar.json"));
@@ -168,7 +168,7 @@ fn a_key_is_not_rotated_before_there_is_one() {
 }
 
 #[test]
-fn a_follower_names_the_leader_and_a_cluster_without_an_answer_is_a_failure() {
+fn follower_names_the_leader_and_unreachable_cluster_fails() {
     let scene = Scene::new();
     let mut nodes = Nodes::start(&scene, 3);
     let status = nodes.admin(&scene, &["status", "--json"]).json();
@@ -188,7 +188,7 @@ fn a_follower_names_the_leader_and_a_cluster_without_an_answer_is_a_failure() {
     }
     for process in &mut nodes.processes {
         process.kill().expect("a kill");
-        process.wait().expect("an end");
+        process.wait().expect("the node exits");
     }
     let gone = scene.say(&words);
     assert_eq!(gone.code, 4);

@@ -29,7 +29,7 @@ fn the_repeat_command_works_after_the_results_were_moved() {
         .stdout
         .lines()
         .find_map(|line| line.strip_prefix("repeat  "));
-    let repeat = repeat.expect("the report says how to repeat the run");
+    let repeat = repeat.expect("the report has a command that repeats the run");
     let program = binary().to_str().expect("UTF-8");
     let repeat = repeat.replacen("keyquake", program, 1);
     let root = scene.dir.path().join("again");
@@ -49,14 +49,14 @@ mod slow {
     use super::*;
 
     #[test]
-    fn the_plan_of_a_run_is_run_again_by_its_name() {
+    fn reruns_the_plan_of_a_named_run() {
         let scene = Scene::new();
         let first = ["run", "--seed", "8", "--time", "2s", "--faults", "none"];
         scene.say(&first);
         let run = scene.run_folder();
         let id = run.file_name().and_then(|id| id.to_str()).expect("an id");
         scene.say(&["run", "--seed", "9", "--time", "1s", "--faults", "none"]);
-        // Each of several runs can be named.
+        // With several stored runs, a run can be selected by its ID, by its directory or as `latest`.
         let folder = run.to_str().expect("UTF-8");
         for name in [id, folder, "latest"] {
             let said = scene.say(&["run", "--plan", name]);

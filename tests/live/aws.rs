@@ -1,5 +1,5 @@
-//! The clients of S3, SQS and DynamoDB with their models, on moto: no finding while it tells the truth, and one when a
-//! proxy falsifies its answers. Needs `moto_server`.
+//! Tests the S3, SQS and DynamoDB clients and their models against moto. Correct responses must yield no finding, and
+//! responses that a proxy falsifies must yield one. Needs `moto_server`.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 use keyquake_test_support::{ATTEMPTS, Scene, require_program, retry, verdict_of};
 
 /// Runs these workloads on moto and returns the verdict.
-fn judged(speaks: &str, workloads: &[&str], lie: &str) -> Value {
+fn run_on_moto(speaks: &str, workloads: &[&str], lie: &str) -> Value {
     let python = require_program("moto_server").with_file_name("python3");
     let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/live/moto_server.py");
     let scene = Scene::new();
@@ -33,7 +33,7 @@ fn assert_valid(speaks: &str, workloads: &[&str], invariants: &[&str]) {
 
 fn assert_valid_despite(fault: &str, speaks: &str, workloads: &[&str], invariants: &[&str]) {
     let judgement = retry(ATTEMPTS, || {
-        let judgement = judged(speaks, workloads, fault);
+        let judgement = run_on_moto(speaks, workloads, fault);
         assert_ne!(judgement["verdict"], "violated");
         match invariants
             .iter()
@@ -55,7 +55,7 @@ fn assert_valid_despite(fault: &str, speaks: &str, workloads: &[&str], invariant
 
 fn assert_violated(speaks: &str, workload: &str, lie: &str, invariant: &str) {
     retry(ATTEMPTS, || {
-        match verdict_of(&judged(speaks, &[workload], lie), invariant) {
+        match verdict_of(&run_on_moto(speaks, &[workload], lie), invariant) {
             "violated" => Ok(()),
             verdict => Err(format!("{invariant} is {verdict} despite {lie}")),
         }
@@ -109,7 +109,7 @@ mod slow {
 
     /// A busy host can delay a response beyond the visibility timeout of its messages.
     #[test]
-    fn fifo_batches_that_expire_are_no_violation() {
+    fn expired_fifo_batches_are_not_a_violation() {
         assert_valid_despite("late-batches", "sqs", &[QUEUE], &["OBJ"]);
     }
 

@@ -195,7 +195,7 @@ fn the_exported_list_filters_and_compares_runs() {
         document.getElementById('compare').click();"
     );
     let page = render(&scene, &["site/runs.html"], &script).remove(0);
-    for text in ["1 of 7 runs", "a second, median"] {
+    for text in ["1 of 7 runs", " op/s, p50 "] {
         assert!(page.text.contains(text), "{text}: {page:?}");
     }
 }
@@ -212,7 +212,9 @@ fn reports_render_and_fit_a_phone() {
     });
     let pages = render(&scene, &[&valid, &violated], "");
     assert!(
-        pages[0].text.contains("All 9 invariants"),
+        pages[0]
+            .text
+            .contains("Checked 9 invariants with enough data, and found no violations"),
         "{}",
         pages[0].text
     );

@@ -1,12 +1,12 @@
-//! Runs that end before their time: Ctrl-C, and a `kill -9` of the suite.
+//! Runs that are terminated early, by Ctrl-C or by a `kill -9` of keyquake.
 
 use keyquake_test_support::{CommandOutput, Scene, leftovers, signal};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-/// Starts a long run and waits until its clients are at work.
-fn under_way(scene: &Scene) -> Child {
+/// Starts a long run and waits until its clients are sending operations.
+fn start_long_run(scene: &Scene) -> Child {
     let mut command = scene.keyquake(&["run", "--seed", "4", "--time", "60s"]);
     let mut child = command
         .stdout(Stdio::piped())
@@ -20,18 +20,18 @@ fn under_way(scene: &Scene) -> Child {
 }
 
 #[test]
-fn ctrl_c_judges_what_there_is() {
+fn ctrl_c_checks_the_partial_history() {
     let scene = Scene::new();
-    let mut child = under_way(&scene);
+    let mut child = start_long_run(&scene);
     signal(&child, "-INT");
-    // Its stderr was partly read already; the rest must not block it.
+    // Drain the rest of stderr, so that a full pipe cannot block the process.
     let rest = child
         .stderr
         .take()
         .map(|stderr| std::thread::spawn(move || BufReader::new(stderr).lines().count()));
-    let said = CommandOutput::of(child.wait_with_output().expect("it ends"));
+    let said = CommandOutput::of(child.wait_with_output().expect("keyquake exits"));
     drop(rest);
-    // Faults of the plan never came, so this is no pass.
+    // Some faults of the plan were never injected, so the run is inconclusive.
     assert_eq!(said.code, 3, "{}", said.stdout);
     assert!(said.stdout.contains("INCONCLUSIVE"), "{}", said.stdout);
     let folder = scene.run_folder();
@@ -42,14 +42,14 @@ fn ctrl_c_judges_what_there_is() {
 }
 
 #[test]
-fn a_killed_suite_leaves_nothing_and_its_history_can_be_checked() {
+fn a_killed_run_leaves_no_processes_and_can_be_checked() {
     let scene = Scene::new();
-    let mut child = under_way(&scene);
+    let mut child = start_long_run(&scene);
     let nodes = leftovers(scene.dir.path());
     assert!(nodes.len() >= 3, "the nodes are up: {nodes:?}");
     signal(&child, "-KILL");
-    child.wait().expect("it is gone");
-    // The kernel ends the nodes, within a moment.
+    child.wait().expect("keyquake exits");
+    // The kernel kills the nodes shortly after their parent dies.
     let deadline = Instant::now() + Duration::from_secs(10);
     while !leftovers(scene.dir.path()).is_empty() && Instant::now() < deadline {
         std::thread::yield_now();
@@ -59,12 +59,12 @@ fn a_killed_suite_leaves_nothing_and_its_history_can_be_checked() {
     let healed = scene.say(&["heal"]);
     assert_eq!(healed.code, 0);
     let journals = std::fs::read_dir(scene.dir.path().join("runs/.journal"))
-        .expect("the journal's folder")
+        .expect("the journal directory")
         .count();
     assert_eq!(journals, 0, "heal closes the dead run's journal");
 
     let checked = scene.say(&["check", "latest", "--json"]);
-    assert_eq!(checked.code, 3, "a torn history is never valid");
+    assert_eq!(checked.code, 3, "a truncated history is never valid");
     assert!(checked.json()["stats"].is_object());
     assert_eq!(scene.say(&["report", "latest"]).code, 3);
     assert!(scene.run_folder().join("report.html").exists());

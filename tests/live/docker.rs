@@ -4,7 +4,7 @@ use keyquake_test_support::{Scene, leftovers, run_folders};
 use std::path::Path;
 
 #[test]
-fn a_run_in_containers_is_valid_and_leaves_nothing() {
+fn a_run_in_containers_is_valid_and_cleans_up() {
     let scene = Scene::new();
     let words = ["run", "--runtime", "docker", "--seed", "7", "--time", "8s"];
     let said = scene.conclusive(&words);
@@ -24,7 +24,7 @@ fn a_run_in_containers_is_valid_and_leaves_nothing() {
     assert!(!folder.join("agents").exists());
 }
 
-/// A node saved, a member added, triggers, and a loss of power.
+/// Saves a node's files, adds a member, and triggers a pause and a power loss.
 const STEPS_AND_TRIGGERS: &str = r#"
 format = 1
 seed = 1
@@ -63,7 +63,7 @@ fn members_are_added_triggers_fire_and_fuse_disks_lose_power_in_containers() {
     assert!(folder.join("saved/n2/kept/keys/sidecar.json").exists());
 }
 
-/// The second fault of single answers names a method that no node calls.
+/// The second `network-hold` fault names a method that no node calls.
 const LINKS_AND_CLOCKS: &str = r#"
 format = 1
 seed = 1
@@ -84,7 +84,7 @@ rate = 50.0
 "#;
 
 #[test]
-fn a_release_without_an_image_is_refused_before_the_run() {
+fn a_release_without_an_image_is_rejected_before_the_run() {
     let scene = Scene::new();
     let first = scene.say(&[
         "run",
@@ -98,7 +98,7 @@ fn a_release_without_an_image_is_refused_before_the_run() {
     assert!([0, 3].contains(&first.code), "{}", first.stderr);
     let info = std::fs::read_to_string(scene.run_folder().join("run.json")).expect("run.json");
     let info: serde_json::Value = serde_json::from_str(&info).expect("JSON");
-    // An image that the engine has; nothing is started in it.
+    // Any image that Docker already has will do, because no container is started from it.
     let image = format!("6a={}", info["images"][0]["name"].as_str().expect("a name"));
     let plan = scene.file(
         "plan.toml",
@@ -128,7 +128,8 @@ fn a_release_without_an_image_is_refused_before_the_run() {
     let said = scene.say(&[&run[..], &["--binary", &program]].concat());
     assert_eq!(said.code, 2, "{}", said.stderr);
     assert!(
-        said.stderr.contains("both say what runs release 6a"),
+        said.stderr
+            .contains("another option already applies to release 6a"),
         "{}",
         said.stderr
     );
@@ -139,7 +140,7 @@ mod slow {
     use super::*;
 
     #[test]
-    fn a_cluster_in_containers_is_rolled_and_gets_its_keys_under_kills() {
+    fn upgrade_and_bootstrap_under_kills_are_valid_in_containers() {
         let scene = Scene::new();
         let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/plans/roll-6a-to-6b.toml");
         let plan = plan.to_str().expect("UTF-8");
@@ -154,13 +155,13 @@ mod slow {
     }
 
     #[test]
-    fn answers_are_withheld_and_a_miss_is_noticed_in_containers() {
+    fn withholds_responses_and_detects_an_ineffective_hold_in_containers() {
         let scene = Scene::new();
         let plan = scene.file("plan.toml", LINKS_AND_CLOCKS);
         let said = scene.say(&["run", "--json", "--plan", &plan]);
         assert_eq!(said.code, 3, "{}", said.stderr);
         assert_eq!(said.json()["stats"]["faults"]["effective"], 3);
-        let missed = "no node answered /keyquake.node.Forward/Unknown there";
+        let missed = "no node responded to /keyquake.node.Forward/Unknown on these links";
         let report = std::fs::read_to_string(scene.run_folder().join("report.html"));
         assert!(report.expect("a report").contains(missed));
     }

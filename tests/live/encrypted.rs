@@ -1,4 +1,5 @@
-//! Runs on clusters with keys, which are made before the workloads or by the steps of a plan.
+//! Runs on encrypted clusters. The keys are created either before the workloads start or by the plan's operator
+//! steps.
 
 use keyquake_test_support::{Scene, anomalies_of, binary, leftovers, retry, verdict_of};
 use serde_json::Value;
@@ -10,7 +11,7 @@ fn json(path: &Path) -> Value {
     serde_json::from_slice(&text).expect("JSON")
 }
 
-/// The indexes of the steps that `run.json` names, in order.
+/// Returns the applied index of each encryption step in `run.json`, in order.
 fn indexes(info: &Value) -> Vec<u64> {
     let steps = info["encryption"]["steps"].as_array().expect("steps");
     let index = |step: &Value| step["applied_index"].as_u64().expect("an index");
@@ -18,9 +19,9 @@ fn indexes(info: &Value) -> Vec<u64> {
 }
 
 #[test]
-fn a_cluster_that_refuses_its_keys_ends_the_run() {
+fn a_rejected_bootstrap_aborts_the_run() {
     let scene = Scene::new();
-    // A store that is never told to encrypt.
+    // This wrapper drops `--encryption-enabled` from the store's arguments.
     let script = format!(
         "#!/bin/sh\nfor word; do shift; [ \"$word\" = --encryption-enabled ] || set -- \"$@\" \"$word\"; \
          done\nexec {} node \"$@\"\n",
@@ -51,7 +52,7 @@ fn a_cluster_that_refuses_its_keys_ends_the_run() {
     assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
 }
 
-/// A plan of one workload on three nodes, with these words in `[cluster]` and these faults.
+/// Returns a plan with one workload on three nodes, the extra `[cluster]` settings `cluster`, and `faults`.
 fn plan(cluster: &str, faults: &str) -> String {
     format!(
         "format = 1\nseed = 1\ntime = \"6s\"\n[cluster]\nsystem = \"reference\"\nnodes = 3\n\
@@ -60,10 +61,10 @@ fn plan(cluster: &str, faults: &str) -> String {
 }
 
 #[test]
-fn a_step_s_outcome_is_compared_with_the_expected_one() {
+fn compares_the_outcome_of_a_step_with_the_expected_one() {
     let scene = Scene::new();
     let step = "[[faults]]\nat = \"1s\"\nfault = \"admin\"\ncall = \"bootstrap\"\n";
-    // A second bootstrap may be refused, by the rules.
+    // The rollout rules allow the store to reject a second bootstrap.
     let file = scene.file("plan.toml", plan("encryption = \"keys\"", step));
     let said = scene.conclusive(&["run", "--json", "--plan", &file]);
     assert_eq!(said.code, 0);
@@ -77,7 +78,7 @@ fn a_step_s_outcome_is_compared_with_the_expected_one() {
     ] {
         assert!(report.contains(piece), "{piece}");
     }
-    // A plan that expects something else overrides the rules.
+    // An explicit `expect` in the plan overrides the rules.
     let step = format!("{step}expect = \"accepted\"\n");
     let file = scene.file("plan.toml", plan("encryption = \"keys\"", &step));
     let said = scene.conclusive(&["run", "--json", "--plan", &file]);
@@ -92,7 +93,7 @@ fn a_step_s_outcome_is_compared_with_the_expected_one() {
 }
 
 #[test]
-fn flags_are_rolled_on_and_off_a_node() {
+fn rolling_restarts_turn_encryption_flags_on_and_off() {
     let scene = Scene::new();
     let roll = |at: &str, flags: &str| {
         format!(
@@ -100,7 +101,7 @@ fn flags_are_rolled_on_and_off_a_node() {
              encryption = \"{flags}\"\n"
         )
     };
-    // Without keys nothing holds a node to its flags.
+    // As long as the cluster has no keys, a node may start with or without the flags.
     let faults = [roll("1s", "on"), roll("3s", "off")].concat();
     let file = scene.file("plan.toml", plan("release = \"6b\"", &faults));
     assert_eq!(scene.conclusive(&["run", "--plan", &file]).code, 0);
@@ -111,7 +112,7 @@ fn flags_are_rolled_on_and_off_a_node() {
     }
 }
 
-/// Runs a plan that begins on 5d in the clear and ends on 6f with both envelopes on.
+/// Runs a plan that starts unencrypted on 5d and finishes on 6f with both envelopes enabled.
 fn live(plan: &str, words: &[&str]) {
     let scene = Scene::new();
     let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join(plan);
@@ -136,7 +137,7 @@ fn live(plan: &str, words: &[&str]) {
         json(&folder.join(path.expect("a path")))
     };
     let first = sidecar(0);
-    // Two keys at the bootstrap, one more by each rotation, unless a rotation that lost its answer failed.
+    // The bootstrap creates two keys, and each rotation adds one. A rotation whose response was lost may have failed.
     let keys = first["keys"].as_object().map_or(0, serde_json::Map::len);
     assert!((4..=6).contains(&keys), "{keys} keys");
     assert_eq!(first["storage_envelope_active"], true);
@@ -159,14 +160,14 @@ fn live(plan: &str, words: &[&str]) {
     }
 }
 
-/// The evidence that a run's report gives for each fault of a kind.
+/// Returns the text that follows each occurrence of `name` in the run's report.
 fn evidence(folder: &Path, name: &str) -> Vec<String> {
     let text = std::fs::read_to_string(folder.join("report.html")).expect("a report");
     let marks = text.split(name).skip(1);
     marks.map(str::to_owned).collect()
 }
 
-/// A kill 20 ms after a rotation was asked for, and a bug that shows only for 50 ms from then.
+/// Kills the leader 20 ms after a rotation is requested. The seeded bug is exposed only during a window of 50 ms.
 const IN_THE_WINDOW: &str = r#"
 format = 1
 seed = 1
@@ -189,7 +190,7 @@ mod slow {
     use super::*;
 
     #[test]
-    fn a_cluster_begins_at_the_level_asked_for_and_keeps_its_flags_over_kills() {
+    fn starts_at_the_requested_encryption_level_and_survives_kills() {
         let levels = [
             ("keys", "none", "4s", 1),
             ("storage", "none", "4s", 2),
@@ -227,7 +228,7 @@ mod slow {
         }
     }
 
-    /// With kills between the steps and while calls are in flight, so it covers the plan without kills too.
+    /// Kills nodes between the steps and while calls are in flight, so it also covers the plan without kills.
     #[test]
     fn a_rollout_from_5d_to_6f_under_kills_is_valid() {
         live("docs/plans/whole-life-with-kills.toml", &[]);
@@ -247,7 +248,7 @@ mod slow {
     }
 
     #[test]
-    fn faults_hit_changes_of_keys_in_flight() {
+    fn faults_hit_key_changes_in_flight() {
         let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/plans/kill-mid-rotation.toml");
         let scene = Scene::new();
         let said = scene.conclusive(&["run", "--json", "--plan", plan.to_str().expect("UTF-8")]);
@@ -258,13 +259,13 @@ mod slow {
         }
         assert_eq!(judgement["stats"]["faults"]["effective"], 8);
         let folder = scene.run_folder();
-        let hits = evidence(&folder, " was sent, before its answer: ");
-        assert_eq!(hits.len(), 4, "each says when it hit its call");
+        let hits = evidence(&folder, " was sent, before its response: ");
+        assert_eq!(hits.len(), 4, "each fault reports when it hit its call");
     }
 
     #[test]
-    fn a_trigger_finds_a_bug_that_shows_for_fifty_milliseconds() {
-        // On a busy machine the window opens later, and not always at the same time.
+    fn a_trigger_finds_a_bug_with_a_50_ms_window() {
+        // On a busy host the window opens later, and its position varies.
         let mut delays = ["20ms", "40ms", "30ms", "60ms", "20ms", "40ms"].into_iter();
         retry(delays.len(), || {
             let delay = delays.next().expect("a delay for each attempt");
@@ -278,7 +279,8 @@ mod slow {
             Ok(())
         });
         let scene = Scene::new();
-        // Without the bug the answer is there long before, and a trigger that was missed is no pass.
+        // Without the bug, the response arrives long before the delay expires. A missed trigger makes the run
+        // inconclusive.
         let clean = IN_THE_WINDOW
             .replace("bugs = [\"state-before-sidecar\"]", "")
             .replace("after = \"20ms\"", "after = \"900ms\"");

@@ -1,4 +1,4 @@
-//! Evidence collected while a run goes on, and judged with it.
+//! Evidence that is collected during a run and checked together with its history.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ fn evidence(folder: &Path) -> Value {
     serde_json::from_slice(&text).expect("JSON")
 }
 
-/// The storage key is rotated twice, the raft key once.
+/// Rotates the storage key twice and the Raft key once.
 const ROTATIONS: &str = r#"
 format = 1
 seed = 1
@@ -60,7 +60,7 @@ fn a_clean_run_is_valid_and_keeps_its_evidence() {
         (&index["complete"], &index["lost"]),
         (&true.into(), &Value::Array(vec![]))
     );
-    // After each of three faults, and at the end.
+    // There is one collection after each of the three faults, and one at the end.
     let collections = index["collections"].as_array().expect("collections");
     assert!(collections.len() >= 4, "{index}");
     for collection in collections {
@@ -76,22 +76,22 @@ fn a_clean_run_is_valid_and_keeps_its_evidence() {
         }
         assert_eq!(collection["answers"].as_array().map(Vec::len), Some(6));
     }
-    // Three changes of keys are three more states of each sidecar.
+    // Each of the three rotations adds a state to each sidecar.
     let states = index["sidecars"].as_array().map_or(0, Vec::len);
     assert!(states >= 3 * 4, "{states} states");
     let page = std::fs::read_to_string(folder.join("report.html")).expect("a report");
     assert!(page.contains("Keys over time") && page.contains("ENC-REGISTRY"));
-    // What collecting evidence cost the nodes stands beside what the faults did.
+    // The report lists the pauses for evidence collection alongside the faults.
     assert!(page.contains("while its files were copied (after fault"));
     let junit = std::fs::read_to_string(folder.join("junit.xml")).expect("a JUnit file");
     assert!(junit.contains("ENC-RETIRE"));
     assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
 }
 
-/// Phase 2 is accepted before phase 1. Then values are in the clear in the tables, as they may be, and not in
-/// the log. A request that is sent again later is accepted, and changes nothing.
+/// The store accepts phase 2 before phase 1. Values may then be plaintext in the tables, but not in the log. A
+/// request that is resent later is accepted and has no effect.
 #[test]
-fn phase_2_alone_leaves_values_in_the_tables() {
+fn phase_2_alone_leaves_plaintext_in_the_tables() {
     const PLAN: &str = r#"
 format = 1
 seed = 5
@@ -144,7 +144,7 @@ rate = 40.0
 "#;
 
     #[test]
-    fn epochs_that_are_used_again_are_found_by_what_a_kill_left() {
+    fn detects_epoch_reuse_in_the_files_of_a_killed_node() {
         let scene = retry(ATTEMPTS, || {
             let scene = Scene::new();
             let plan = scene.file("plan.toml", RESTARTS);
@@ -173,7 +173,7 @@ rate = 40.0
         assert_eq!(
             down.count(),
             3,
-            "one for each time that a node was down: {index}"
+            "expected one snapshot for each time that a node was down: {index}"
         );
         let checked = scene.say(&["check", "latest", "--json"]);
         assert_eq!(checked.code, 1, "the same evidence gives the same verdict");

@@ -1,4 +1,5 @@
-//! Runs in an emulated machine: a seed reproduces them byte for byte, and a shell opens at any time. Needs QEMU.
+//! Exact runs in an emulated VM. A seed reproduces a run byte for byte, and a shell can be opened at any time in it.
+//! Needs QEMU.
 
 use keyquake_test_support::{CommandOutput, Scene};
 use serde_json::Value;
@@ -6,7 +7,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Followers drop writes in any case.
+/// With this bug, followers drop writes regardless of timing.
 const PLAN: &str = r#"
 format = 1
 seed = 1
@@ -24,7 +25,7 @@ name = "append"
 rate = 40.0
 "#;
 
-/// For the shell in the machine: one node alone stands still for a while, so that messages to it wait.
+/// Commands for the debug shell. They briefly resume all nodes but one, so that messages to that node queue up.
 const COMMANDS: &[u8] = b"nodes
 set -- $(nodes)
 kill -CONT -1; kill -STOP $1
@@ -34,7 +35,7 @@ packets
 ls nodes
 ";
 
-/// Machines are kept for the next test run: the kernel need not be fetched again.
+/// Returns a command whose VM cache outlives the test, so that later test runs need not download the kernel again.
 fn keyquake(scene: &Scene, words: &[&str]) -> Command {
     let mut command = scene.keyquake(words);
     let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("emulated");
@@ -46,7 +47,7 @@ fn say(scene: &Scene, words: &[&str]) -> CommandOutput {
     CommandOutput::heard(keyquake(scene, words))
 }
 
-/// What `run.json` says of the emulated machine.
+/// Returns the `exact` section of `run.json`.
 fn exact_run(folder: &Path) -> Value {
     let text = std::fs::read_to_string(folder.join("run.json")).expect("run.json");
     let run: Value = serde_json::from_str(&text).expect("JSON");
@@ -63,7 +64,7 @@ fn run(scene: &Scene, seed: &str) -> PathBuf {
         .find_map(|line| line.strip_prefix("report  "));
     let page = PathBuf::from(line.expect("a report").trim());
     page.parent()
-        .expect("it lies in the run's folder")
+        .expect("the report is in the run directory")
         .to_owned()
 }
 
@@ -78,7 +79,7 @@ mod slow {
     use super::*;
 
     #[test]
-    fn a_seed_repeats_a_run_in_an_emulated_machine() {
+    fn a_seed_reproduces_an_exact_run() {
         let scene = Scene::new();
         scene.file("plan.toml", PLAN);
         let (first, other) = (run(&scene, "1"), run(&scene, "2"));
@@ -86,10 +87,10 @@ mod slow {
         assert_eq!(one["seed"], "1", "{one}");
         assert_ne!(
             one["digest"], two["digest"],
-            "another seed makes another run"
+            "a different seed must produce a different run"
         );
 
-        // The machine is made again by the seed that the run names, and leaves the same.
+        // The replay uses the seed stored in the run, and must produce identical output.
         let name = first.file_name().expect("an id").to_str().expect("plain");
         let replayed = say(&scene, &["replay", name, "--exact", "--json"]);
         assert_eq!(replayed.code, 0, "{}", replayed.stderr);
@@ -98,17 +99,17 @@ mod slow {
             replayed["seed"] == "1" && replayed["trials"] == 2,
             "{replayed}"
         );
-        let again = replayed["run"].as_str().expect("a folder");
+        let again = replayed["run"].as_str().expect("a directory");
         assert_eq!(exact_run(Path::new(again)), one);
 
-        // All nodes are there at that moment, with their disks.
+        // The shell shows all nodes and their disks at the requested time.
         let mut look = keyquake(&scene, &["look", name, "--at", "2500ms"]);
         look.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut look = look.spawn().expect("keyquake starts");
         let mut commands = look.stdin.take().expect("it is piped");
         commands.write_all(COMMANDS).expect("it reads them");
         drop(commands);
-        let shown = CommandOutput::of(look.wait_with_output().expect("it ends"));
+        let shown = CommandOutput::of(look.wait_with_output().expect("keyquake exits"));
         assert_eq!(shown.code, 0);
         let processes = shown
             .stdout

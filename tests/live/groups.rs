@@ -5,7 +5,7 @@ use serde_json::Value;
 use std::path::Path;
 
 #[test]
-fn groups_are_split_led_apart_and_audited() {
+fn groups_are_split_led_by_different_nodes_and_audited() {
     let scene = Scene::new();
     let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/plans/matrix/groups-change.toml");
     let judgement = scene
@@ -28,7 +28,7 @@ fn groups_are_split_led_apart_and_audited() {
     let evidence: Value = serde_json::from_slice(&evidence).expect("JSON");
     assert_ne!(evidence["leaders_apart"][0], Value::Null, "{evidence}");
 
-    // A replica that lacks the last group's state is noticed.
+    // The audit must detect a replica that has the wrong state for the last group.
     let state = |node: &str, group: u8| run.join(format!("nodes/{node}/group-{group}/fsm.db"));
     std::fs::remove_dir_all(state("n2", 3)).expect("a state");
     std::fs::rename(state("n1", 2), state("n2", 3)).expect("another group's state");

@@ -7,13 +7,13 @@ use keyquake_test_support::{ATTEMPTS, Scene, binary, leftovers, retry};
 use std::process::Command;
 
 #[test]
-fn runs_of_one_process_have_networks_of_their_own() {
+fn concurrent_runs_have_separate_networks() {
     let scene = Scene::new();
     let mut options = RunOptions::new(scene.dir.path().join("runs"));
     options
         .programs
         .add(None, ImageSource::Program(binary().into()));
-    // Others can have namespaces only if the process asked for them before it had threads.
+    // An unprivileged process can get namespaces only while it is still single-threaded.
     let fault = if nix::unistd::geteuid().is_root() {
         options.network = NetworkKind::Namespace;
         "partition-one"
@@ -50,7 +50,7 @@ fn runs_of_one_process_have_networks_of_their_own() {
             let about = std::fs::metadata(run.folder.path().join(file)).expect(file);
             about.modified().expect("a time")
         };
-        // Certifying may take long, and must not cost the verdict.
+        // Writing certificates can be slow, so the verdict must be stored first.
         assert!(written("verdict.json") <= written("certificates/LIN.json"));
     }
     assert_ne!(runs[0].folder, runs[1].folder);

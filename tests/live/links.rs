@@ -7,7 +7,7 @@ mod slow {
     use super::*;
 
     #[test]
-    fn a_store_lives_with_packets_that_come_late_or_never() {
+    fn the_store_tolerates_delayed_and_lost_packets() {
         let scene = Scene::new();
         let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/plans/late-packets.toml");
         let said = scene.conclusive(&["run", "--json", "--plan", plan.to_str().expect("UTF-8")]);
@@ -19,9 +19,10 @@ mod slow {
         let report = scene.run_folder().join("report.html");
         let report = std::fs::read_to_string(report).expect("a report");
         for evidence in [
-            "that were held back arrived in order",
+            "all held datagrams (",
+            ") arrived in order",
             "→clients",
-            "a proxy withholds answers to /keyquake.node.Forward/Execute",
+            "a proxy withholds responses to /keyquake.node.Forward/Execute",
         ] {
             assert!(report.contains(evidence), "{evidence}");
         }

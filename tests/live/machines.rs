@@ -6,19 +6,19 @@ use std::os::unix::process::CommandExt;
 
 /// Some window managers ignore SIGCHLD, and all their children inherit that.
 #[test]
-fn kills_are_seen_below_a_parent_that_ignores_its_children() {
+fn kills_are_observed_when_sigchld_is_ignored() {
     let scene = Scene::new();
     let words = [
         "run", "--json", "--seed", "7", "--time", "8s", "--faults", "kill",
     ];
     let deafen = || {
-        // SAFETY: no handler runs.
+        // SAFETY: `SigIgn` installs no handler.
         unsafe { signal(Signal::SIGCHLD, SigHandler::SigIgn) }?;
         Ok(())
     };
     let said = scene.conclusive_with(|| {
         let mut command = scene.keyquake(&words);
-        // SAFETY: one system call.
+        // SAFETY: The closure only makes one system call.
         unsafe { command.pre_exec(deafen) };
         command
     });

@@ -5,17 +5,17 @@ use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-/// The cells that a matrix is running.
-fn under_way(scene: &Scene) -> Vec<PathBuf> {
+/// Returns the directories of the matrix cells that are currently running.
+fn running_cells(scene: &Scene) -> Vec<PathBuf> {
     let now = scene.dir.path().join("runs/.matrix/now");
-    let entries = std::fs::read_dir(now).expect("a matrix was here");
+    let entries = std::fs::read_dir(now).expect("the matrix has created its directory");
     entries
         .map(|entry| entry.expect("an entry").path())
         .collect()
 }
 
 #[test]
-fn a_bug_that_is_not_found_is_no_pass() {
+fn a_missed_bug_fails_the_matrix() {
     let scene = Scene::new();
     let calm = docs("plans/matrix/nothing-happens.toml");
     let table = docs("matrix.toml");
@@ -23,7 +23,7 @@ fn a_bug_that_is_not_found_is_no_pass() {
     let said = scene.say(&[&words[..], &["--bug", "6a-proposes"]].concat());
     assert_eq!(said.code, 1);
     assert!(said.stdout.contains("0 of 1 bugs found"), "{}", said.stdout);
-    // Folders of runs with an unexpected verdict are kept, to be looked at.
+    // The directory of a run with an unexpected verdict is kept for inspection.
     assert!(said.stderr.contains("kept in "), "{}", said.stderr);
 }
 
@@ -31,31 +31,34 @@ mod slow {
     use super::*;
 
     #[test]
-    fn bugs_are_found_and_a_second_call_goes_on() {
+    fn finds_bugs_and_resumes_after_an_interrupt() {
         let scene = Scene::new();
         let table = docs("matrix.toml");
         let mut words = vec!["matrix", "--table", &table, "--clean", "--json"];
-        // One after another: the second is under way when the first is done.
-        words.extend(["--side-by-side", "1", "--bug", "gate-two-of-three"]);
+        // Run the cells sequentially, so that the second has only just started when the first finishes.
+        words.extend(["--parallel", "1", "--bug", "gate-two-of-three"]);
         let mut first = scene.keyquake(&words);
         let first = first.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut first = first.spawn().expect("keyquake starts");
         let lines = BufReader::new(first.stderr.as_mut().expect("its stderr is a pipe")).lines();
         let lines = lines.map(|line| line.expect("a line"));
         let done = lines.into_iter().find(|line| line.contains(", run 1: "));
-        assert!(done.is_some(), "a cell is told when it is done");
+        assert!(done.is_some(), "each finished cell is reported");
         let pid = first.id().to_string();
         let ended = Command::new("kill").args(["-INT", &pid]).status();
         assert!(ended.expect("kill runs").success());
-        let ended = CommandOutput::of(first.wait_with_output().expect("it ends"));
+        let ended = CommandOutput::of(first.wait_with_output().expect("keyquake exits"));
         let stdout = &ended.stdout;
-        assert_eq!(ended.code, 3, "what is missing is not valid: {stdout}");
-        assert_eq!(under_way(&scene), [] as [PathBuf; 0]);
+        assert_eq!(
+            ended.code, 3,
+            "an incomplete matrix is inconclusive: {stdout}"
+        );
+        assert_eq!(running_cells(&scene), [] as [PathBuf; 0]);
         assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
 
         let whole = scene.say(&words);
         assert_eq!(whole.code, 0, "{}", whole.stdout);
-        assert!(whole.stderr.contains("1 of 2 runs are done already"));
+        assert!(whole.stderr.contains("1 of 2 runs already done"));
         let matrix = whole.json();
         assert_eq!(matrix["missing"], 0);
         for row in matrix["bugs"].as_array().expect("rows") {
@@ -68,7 +71,7 @@ mod slow {
         assert!(slowest > 0.0, "{slowest} s");
 
         let again = scene.say(&words);
-        assert!(again.stderr.contains("2 of 2 runs are done already"));
+        assert!(again.stderr.contains("2 of 2 runs already done"));
         assert_eq!(again.stdout, whole.stdout);
     }
 }

@@ -1,6 +1,6 @@
 //! NATS JetStream as the store under test. Needs `nats-server`.
 //!
-//! The store's file is one of a user, since old releases don't know all options of the one that comes with the suite.
+//! The tests use their own store file, because old NATS releases do not support all options of the built-in one.
 
 use keyquake_test_support::{Scene, anomalies_of, require_program, verdict_of};
 
@@ -37,7 +37,7 @@ names = { "/meta_cluster/leader" = "{id}" }
 speaks = "nats"
 "#;
 
-/// Without compare-and-set: before 2.11, two of them at once may both succeed.
+/// The plan has no compare-and-set, because two concurrent ones can both succeed before NATS 2.11.
 const PLAN: &str = r#"
 format = 1
 seed = 7
@@ -59,8 +59,8 @@ fault = "kill"
 target = "n2"
 "#;
 
-/// Runs three nodes with these lines for their encryption, kills one, and gives the exit code and the verdict.
-fn judged(encryption: &str) -> (i32, serde_json::Value) {
+/// Runs three nodes with the given encryption settings and kills one. Returns the exit code and the verdict.
+fn run_with_encryption(encryption: &str) -> (i32, serde_json::Value) {
     let scene = Scene::new();
     scene.file("nats.toml", STORE.replace("ENCRYPTION", encryption));
     let plan = scene.file("plan.toml", PLAN);
@@ -71,8 +71,8 @@ fn judged(encryption: &str) -> (i32, serde_json::Value) {
 }
 
 #[test]
-fn sealed_disks_are_valid() {
-    let (code, judgement) = judged(r#"cipher: chacha, key: "{key}""#);
+fn encrypted_disks_are_valid() {
+    let (code, judgement) = run_with_encryption(r#"cipher: chacha, key: "{key}""#);
     assert_eq!(code, 0, "{judgement}");
     for id in ["LIN", "SSER", "DUR", "ENC-PLAIN", "SELF-NONEMPTY"] {
         assert_eq!(verdict_of(&judgement, id), "valid", "{id}");
@@ -80,8 +80,8 @@ fn sealed_disks_are_valid() {
 }
 
 #[test]
-fn disks_in_the_clear_that_should_be_sealed_are_a_finding() {
-    let (code, judgement) = judged("# {key}");
+fn plaintext_on_an_encrypted_disk_is_a_violation() {
+    let (code, judgement) = run_with_encryption("# {key}");
     assert_eq!(code, 1, "{judgement}");
     assert_eq!(verdict_of(&judgement, "ENC-PLAIN"), "violated");
     let anomalies = anomalies_of(&judgement, "ENC-PLAIN");

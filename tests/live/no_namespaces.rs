@@ -5,7 +5,7 @@ use keyquake_test_support::{CommandOutput, Scene, binary};
 #[test]
 fn no_permission_for_namespaces() {
     let scene = Scene::new();
-    // A user namespace that allows no network namespaces stands for such a host.
+    // A user namespace with a limit of zero network namespaces simulates such a host.
     let denied = |words: &str| {
         let script = format!(
             "echo 0 > /proc/sys/user/max_net_namespaces && exec {} {words}",

@@ -1,4 +1,5 @@
-//! Random operator schedules: drawn from a seed, carried out, and judged by the expected outcome of each step.
+//! Random operator schedules. They are generated from a seed and executed, and each step is checked against its
+//! expected outcome.
 
 use keyquake_test_support::{Scene, leftovers, verdict_of};
 
@@ -17,7 +18,7 @@ mod slow {
     use super::*;
 
     #[test]
-    fn a_short_schedule_is_drawn_and_ends_valid() {
+    fn a_short_generated_schedule_is_valid() {
         let scene = Scene::new();
         let words = |before: &[&'static str]| [before, SCHEDULE.as_slice()].concat();
         let drawn = scene.conclusive(&words(&["plan"]));

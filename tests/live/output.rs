@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use keyquake_test_support::{CommandOutput, Scene, leftovers, signal};
 
-/// A device that is always full.
+/// Opens a device on which every write fails with `ENOSPC`.
 fn full() -> File {
     File::options()
         .write(true)
@@ -15,13 +15,13 @@ fn full() -> File {
         .expect("/dev/full")
 }
 
-/// The exit code of the verdict that the only run has stored. On a slow machine too little may
-/// happen for a valid one; a run that crashed has none.
+/// Returns the exit code for the verdict that the scene's only run has stored. On a slow host the verdict may be
+/// inconclusive. A run that crashed has no verdict.
 fn stored_code(scene: &Scene) -> i32 {
     let text = std::fs::read(scene.run_folder().join("verdict.json"));
     let judgement: serde_json::Value =
         serde_json::from_slice(&text.expect("a verdict is stored")).expect("JSON");
-    code_of(judgement["verdict"].as_str().expect("a word"))
+    code_of(judgement["verdict"].as_str().expect("a string"))
 }
 
 fn code_of(verdict: &str) -> i32 {
@@ -32,7 +32,7 @@ fn code_of(verdict: &str) -> i32 {
     }
 }
 
-/// Waits until the workloads of a run are under way.
+/// Waits until the workloads of a run have started.
 fn wait_for_progress(run: &mut Child) -> BufReader<std::process::ChildStderr> {
     let mut said = BufReader::new(run.stderr.take().expect("its stderr is a pipe"));
     let mut line = String::new();
@@ -60,21 +60,21 @@ const RUN: [&str; 9] = [
 ];
 
 #[test]
-fn a_run_outlives_its_reader_and_its_terminal() {
+fn a_run_survives_closed_pipes_and_sighup() {
     let scene = Scene::new();
     let mut run = scene.keyquake(&RUN);
     let run = run.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut run = run.spawn().expect("keyquake starts");
-    // What `head -1` does, and then the terminal's end.
+    // Close the pipes as `head -1` would, then simulate a terminal hangup.
     drop((wait_for_progress(&mut run), run.stdout.take()));
     signal(&run, "-HUP");
-    let code = run.wait().expect("it ends").code();
+    let code = run.wait().expect("keyquake exits").code();
     assert_eq!(code, Some(stored_code(&scene)));
     assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
 }
 
 #[test]
-fn a_run_outlives_a_full_disk_under_its_output() {
+fn a_run_survives_a_full_disk_for_its_output() {
     let scene = Scene::new();
     let run = scene.keyquake(&RUN).stdout(full()).stderr(full()).status();
     let code = run.expect("keyquake starts").code();
@@ -82,13 +82,13 @@ fn a_run_outlives_a_full_disk_under_its_output() {
 }
 
 #[test]
-fn a_run_outlives_a_full_disk_under_its_results() {
+fn a_run_survives_a_full_disk_for_its_results() {
     let scene = Scene::new();
     let mut run = scene.keyquake(&RUN);
     let run = run.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut run = run.spawn().expect("keyquake starts");
     let mut said = wait_for_progress(&mut run);
-    // From now on whole files can't be written; each is written beside its place first.
+    // Each of these files is first written to a temporary name, so the symlinks make those writes fail.
     for file in [
         "verdict.json",
         "run.json",
@@ -101,7 +101,7 @@ fn a_run_outlives_a_full_disk_under_its_results() {
     }
     let mut warnings = String::new();
     std::io::Read::read_to_string(&mut said, &mut warnings).expect("text");
-    let said = CommandOutput::of(run.wait_with_output().expect("it ends"));
+    let said = CommandOutput::of(run.wait_with_output().expect("keyquake exits"));
     let verdict = said.stdout.split(' ').next().unwrap_or_default();
     assert_eq!(said.code, code_of(verdict), "{warnings}");
     for file in ["verdict.json", "run.json", "junit.xml", "report.html"] {
@@ -113,7 +113,7 @@ fn a_run_outlives_a_full_disk_under_its_results() {
 }
 
 #[test]
-fn a_history_that_the_disk_cuts_short_is_judged() {
+fn a_history_truncated_by_a_write_error_is_checked() {
     let scene = Scene::new();
     let mut run = scene.keyquake(&["run", "--seed", "5", "--time", "60s"]);
     let run = run.stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -124,7 +124,7 @@ fn a_history_that_the_disk_cuts_short_is_judged() {
     assert!(limited.expect("prlimit (of util-linux) runs").success());
     let mut warnings = String::new();
     std::io::Read::read_to_string(&mut said, &mut warnings).expect("text");
-    let said = CommandOutput::of(run.wait_with_output().expect("it ends"));
+    let said = CommandOutput::of(run.wait_with_output().expect("keyquake exits"));
     assert_eq!(said.code, 3, "{}{warnings}", said.stdout);
     assert!(said.stdout.contains("INCONCLUSIVE"), "{}", said.stdout);
     assert!(

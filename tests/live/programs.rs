@@ -1,5 +1,5 @@
-//! Stores with a program for each release. The reference store stands in for one: a
-//! copy of keyquake called `keyquake-node-6b` is a node of that release.
+//! Stores with a separate binary for each release. The reference store simulates this, because a copy of keyquake
+//! named `keyquake-node-6b` runs as a node of release 6b.
 
 use keyquake_test_support::plans::{binary_for, write_roll_to};
 use keyquake_test_support::{CommandOutput, Scene, binary, run_folders, verdict_of};
@@ -8,15 +8,16 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// A program of a release: its bytes differ from those of any other.
+/// Creates the binary for a release. The release name is appended to it, so that each binary has a different digest.
 fn program(folder: &Path, release: &str) -> PathBuf {
     let path = folder.join(format!("keyquake-node-{release}"));
     std::fs::copy(binary(), &path).expect("a copy of keyquake");
     let mut file = std::fs::OpenOptions::new()
         .append(true)
         .open(&path)
-        .expect("the copy is ours");
-    file.write_all(release.as_bytes()).expect("some bytes more");
+        .expect("the copy is writable");
+    file.write_all(release.as_bytes())
+        .expect("the suffix is written");
     path
 }
 
@@ -26,7 +27,7 @@ fn run_json(scene: &Scene) -> Value {
 }
 
 #[test]
-fn a_node_is_rolled_from_one_program_to_another() {
+fn a_node_is_upgraded_to_another_binary() {
     let scene = Scene::new();
     let old = binary_for("6a", &program(scene.dir.path(), "6a"));
     let new = binary_for("6B", &program(scene.dir.path(), "6b"));
@@ -36,7 +37,7 @@ fn a_node_is_rolled_from_one_program_to_another() {
     assert_eq!(said.code, 0, "{}", said.stderr);
     assert_eq!(verdict_of(&said.json(), "SELF-NONEMPTY"), "valid");
     let info = run_json(&scene);
-    let binaries = info["binaries"].as_array().expect("programs");
+    let binaries = info["binaries"].as_array().expect("binaries");
     let releases: Vec<_> = binaries.iter().map(|binary| &binary["releases"]).collect();
     assert_eq!(
         releases,
@@ -51,7 +52,7 @@ fn a_node_is_rolled_from_one_program_to_another() {
 }
 
 #[test]
-fn a_node_that_runs_another_program_than_the_plan_names_is_noticed() {
+fn detects_a_binary_that_was_replaced_during_the_run() {
     let scene = Scene::new();
     let old = binary_for("6a", &program(scene.dir.path(), "6a"));
     let path = program(scene.dir.path(), "6b");
@@ -63,17 +64,17 @@ fn a_node_that_runs_another_program_than_the_plan_names_is_noticed() {
     let run = command.spawn().expect("keyquake starts");
     let deadline = Instant::now() + Duration::from_secs(20);
     while run_folders(&scene.dir.path().join("runs")).is_empty() {
-        assert!(Instant::now() < deadline, "the run began");
+        assert!(Instant::now() < deadline, "the run did not start");
         std::thread::sleep(Duration::from_millis(20));
     }
-    // Replaced while the run goes on, once its digest is noted.
+    // Replace the binary during the run, after its digest has been recorded.
     let other = program(scene.dir.path(), "6c");
-    std::fs::rename(other, &path).expect("another file at the path");
-    let said = CommandOutput::of(run.wait_with_output().expect("the run ends"));
+    std::fs::rename(other, &path).expect("the binary is replaced");
+    let said = CommandOutput::of(run.wait_with_output().expect("keyquake exits"));
     assert_eq!(said.code, 3, "{}", said.stdout);
     let report = scene.run_folder().join("report.html");
     let report = std::fs::read_to_string(report).expect("a report");
-    for told in ["it runs the program sha256:", "and release 6b is sha256:"] {
+    for told in ["it runs the binary sha256:", "but release 6b is sha256:"] {
         assert!(report.contains(told), "{told}");
     }
 }

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 const NONSENSE: &str = "lorem ipsum";
 
-/// The JSON fields that hold keyquake's own messages. `said` and `log_line` hold text of the store.
+/// The JSON fields that hold keyquake's own messages. `said` and `log_line` hold text from the store.
 const MESSAGES: [&str; 12] = [
     "description",
     "ended",
@@ -80,7 +80,7 @@ fn reword_json(path: &Path) {
     fs::write(path, reworded).expect("the file is writable");
 }
 
-/// Otherwise a busy host would make every outage inconclusive.
+/// Removes the host's load from the evidence. Otherwise a busy host would make every outage inconclusive.
 fn remove_host_load(path: &Path) {
     let mut evidence: Value =
         serde_json::from_slice(&fs::read(path).expect("evidence")).expect("JSON");

@@ -1,10 +1,10 @@
-//! Stores that a store file describes. The tests need etcd, Redis and Python.
+//! Stores that are described by a store file. The tests need etcd, Redis and Python.
 
 use keyquake_test_support::{CommandOutput, Scene, require_program, verdict_of};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Tries a store's file. The logs that stay after a mistake lie in the scene.
+/// Runs `keyquake store check`. The logs that it keeps after a failure are written to the scene.
 fn store_check(scene: &Scene, file: &str) -> CommandOutput {
     let mut command = scene.keyquake(&["store", "check", file]);
     command.env("TMPDIR", scene.dir.path());
@@ -16,7 +16,7 @@ fn adapters() -> PathBuf {
 }
 
 #[test]
-fn a_single_redis_keeps_what_it_acknowledged_over_a_kill() {
+fn a_single_redis_keeps_acknowledged_writes_after_a_kill() {
     let server = require_program("redis-server");
     let scene = Scene::new();
     let server = server.to_str().expect("UTF-8");
@@ -30,7 +30,7 @@ fn a_single_redis_keeps_what_it_acknowledged_over_a_kill() {
     }
 }
 
-/// The old values of its keys are removed, then it is killed, and a second member joins.
+/// Compacts etcd's old revisions, kills the node, and then adds a second member.
 const COMPACTED: &str = r#"
 format = 1
 seed = 1
@@ -74,7 +74,7 @@ target = "n2"
 "#;
 
 #[test]
-fn a_single_etcd_keeps_its_keys_and_tells_watchers_of_each_change() {
+fn a_single_etcd_keeps_its_keys_and_notifies_watchers() {
     let server = require_program("etcd");
     let scene = Scene::new();
     scene.file("plan.toml", COMPACTED);
@@ -93,12 +93,12 @@ fn a_redis_sentinel_names_the_primary() {
     assert_eq!(said.code, 0, "{}{}", said.stdout, said.stderr);
     assert!(
         said.stdout
-            .contains("n1 to n3 start together, and n1 leads")
+            .contains("n1 to n3 start together, and n1 is the leader")
     );
 }
 
 #[test]
-fn a_redis_task_that_fails_is_named() {
+fn a_failing_redis_task_is_reported() {
     require_program("redis-server");
     let scene = Scene::new();
     let store = "format = 1\nname = \"my-redis\"\nports = [\"resp\"]\nclients = { speaks = \"redis\" }\n\
@@ -118,7 +118,7 @@ fn check_adapter(file: &Path) {
     assert_eq!(said.code, 0, "{}{}", said.stdout, said.stderr);
     assert!(
         said.stdout
-            .contains("a kill during writes keeps the promise of each answer")
+            .contains("every response is consistent with the data after a kill during writes")
     );
 }
 
@@ -127,7 +127,7 @@ fn the_etcd_adapter_in_python_passes_the_store_check() {
     check_adapter(&adapters().join("etcd.toml"));
 }
 
-/// Redis, which can be told to say that it is not ready.
+/// A Redis node with a task that makes its readiness probe fail.
 const UNHEALTHY: &str = r#"
 format = 1
 seed = 1
@@ -160,7 +160,7 @@ name = "break"
 target = "n1"
 "#;
 
-/// An adapter that lies about its writes, for a store of one node that does nothing.
+/// An adapter that acknowledges writes without storing them. The store's single node does nothing.
 const LIAR: &str = r#"
 import json, sys
 for line in sys.stdin:
@@ -192,19 +192,20 @@ fn a_wrong_response_of_a_python_adapter_fails_the_check_and_the_run() {
     fs::write(folder.join("liar.toml"), STORE).expect("written");
     let said = store_check(&scene, "liar.toml");
     assert_eq!(said.code, 1, "{}{}", said.stdout, said.stderr);
-    let expected = "this is not so: a read finds the written value: expected value 1 was found, but nothing was found";
+    let expected = "check failed: a read returns the written value: \
+                    expected: value 1 was found; observed: nothing was found";
     assert!(said.stdout.contains(expected), "{}", said.stdout);
 
     let words = "run --system ./liar.toml --nodes 1 --faults none --time 4s --json";
     let said = scene.conclusive(&words.split(' ').collect::<Vec<_>>());
     assert_eq!(said.code, 1, "{}{}", said.stdout, said.stderr);
     assert_eq!(verdict_of(&said.json(), "DUR"), "violated");
-    // The run knows its store, also when the file is gone.
+    // The run directory holds the store's description, so the run can be checked after the file is deleted.
     fs::remove_file(folder.join("liar.toml")).expect("removed");
     assert_eq!(scene.say(&["check", "latest"]).code, 1);
 }
 
-/// An adapter that keeps its values itself, and does not answer a compare-and-set.
+/// An adapter that keeps values in its own memory and never responds to a compare-and-set.
 const SILENT: &str = r#"
 import json, sys
 held = {}
@@ -227,7 +228,7 @@ fn a_missing_response_of_a_python_adapter_fails_the_check() {
     fs::write(folder.join("liar.toml"), can).expect("written");
     let said = store_check(&scene, "liar.toml");
     assert_eq!(said.code, 1, "{}{}", said.stdout, said.stderr);
-    let expected = "expected it was not set, but there was no answer within 5s";
+    let expected = "expected: it was not set; observed: there was no response within 5s";
     assert!(said.stdout.contains(expected), "{}", said.stdout);
 }
 
@@ -235,7 +236,7 @@ mod slow {
     use super::*;
 
     #[test]
-    fn a_redis_node_that_stays_unhealthy_is_no_valid_end() {
+    fn a_redis_node_that_stays_unhealthy_is_not_valid() {
         require_program("redis-server");
         let scene = Scene::new();
         scene.file("plan.toml", UNHEALTHY);
@@ -252,7 +253,7 @@ mod slow {
     #[test]
     fn the_etcd_adapter_in_go_passes_the_store_check() {
         require_program("go");
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let text = fs::read_to_string(adapters().join("etcd.toml")).expect("the file");
         let text = text.replace("\"python3\", \"etcd.py\"", "\"./adapter\"");
         let text = text.replace(", \"txn\"", "");

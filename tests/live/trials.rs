@@ -128,7 +128,10 @@ faults = ["kill"]
         let trials = &summary["trials"];
         assert_eq!(trials["all"], trials["failed"]);
         assert!(trials["all"].as_u64().expect("a number") < 40, "{trials}");
-        assert_contains(string(&summary["lacks"][0]), "in a row could not be run");
+        assert_contains(
+            string(&summary["lacks"][0]),
+            "consecutive trials failed to run",
+        );
         // Unlike the fake runner's failures, these trials have run directories.
         let coverage = scene.run("campaign campaign.toml --coverage --json");
         assert_eq!(coverage.json()["pairs"], 0);
@@ -143,7 +146,7 @@ faults = ["kill"]
             &scene,
             "setsid sleep 300 > /dev/null 2>&1 &\necho $! > daemon",
         );
-        let campaign = scene.run("campaign campaign.toml --side-by-side 1 --seed 1 --until-found");
+        let campaign = scene.run("campaign campaign.toml --parallel 1 --seed 1 --until-found");
         assert_eq!(campaign.code, 1);
         assert!(scene.path("daemon").is_file());
         assert_eq!(processes_in(scene.dir.path()), 0);
@@ -155,7 +158,7 @@ faults = ["kill"]
         let scene = Scene::new();
         write_notifying_campaign(&scene, "echo no mail today\nexit 3");
         let line = format!(
-            "stty cols 200; {} campaign campaign.toml --side-by-side 1 --until-found",
+            "stty cols 200; {} campaign campaign.toml --parallel 1 --until-found",
             binary().display()
         );
         let mut terminal = Command::new(require_program("script"));
@@ -165,7 +168,7 @@ faults = ["kill"]
             .current_dir(scene.dir.path());
         let campaign = scene.output(terminal);
         assert_eq!(campaign.code, 1);
-        assert_contains(&campaign.stdout, "1 trial under way: no faults (0:0");
+        assert_contains(&campaign.stdout, "1 trial running: no faults (0:0");
         assert_contains(&campaign.stdout, "exit status: 3: no mail today");
     }
 }

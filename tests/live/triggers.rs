@@ -1,9 +1,9 @@
-//! Triggers: each kind fires on the reference store, and each can be missed.
+//! Triggers on the reference store. Each kind is tested both when it fires and when it is missed.
 
 use keyquake_test_support::{Scene, verdict_of};
 use std::path::Path;
 
-/// The text of a run's report.
+/// Returns the text of a run's HTML report.
 fn report(folder: &Path) -> String {
     std::fs::read_to_string(folder.join("report.html")).expect("a report")
 }
@@ -29,7 +29,7 @@ name = "register"
 "#;
 
 #[test]
-fn triggers_that_do_not_fire_are_no_pass() {
+fn missed_triggers_are_inconclusive() {
     let scene = Scene::new();
     let said = scene.say(&["run", "--json", "--plan", &scene.file("plan.toml", MISSED)]);
     assert_eq!(said.code, 3);
@@ -42,19 +42,19 @@ fn triggers_that_do_not_fire_are_no_pass() {
         assert_eq!(verdict_of(&judgement, id), verdict, "{id}");
     }
     let report = report(&scene.run_folder());
-    let missed = report.matches("the moment did not come: ").count();
+    let missed = report.matches("the trigger did not fire: ").count();
     assert_eq!(missed, 4);
     for why in [
-        "did not come: operation 10000000: only ",
-        " wrote in time contains it",
-        "did not come: another raft-cutover: n1 is still 0, n2 is still 0, n3 is still 0",
-        "did not come: bootstrap: ",
+        "did not fire: operation 10000000: only ",
+        " in a log: not found in the output of ",
+        "did not fire: a change of raft-cutover: n1 is still 0, n2 is still 0, n3 is still 0",
+        "did not fire: bootstrap: ",
     ] {
         assert!(report.contains(why), "{why}");
     }
 }
 
-/// A follower is paused while a key is rotated.
+/// Pauses a follower while a key is rotated.
 const AWAY: &str = r#"
 format = 1
 seed = 1
@@ -93,7 +93,7 @@ name = "register"
 "#;
 
 #[test]
-fn a_node_dies_exactly_at_a_step_on_its_fuse_disk() {
+fn a_node_crashes_at_an_exact_step_on_its_fuse_disk() {
     let scene = Scene::new();
     let said = scene.conclusive(&[
         "run",
@@ -106,8 +106,8 @@ fn a_node_dies_exactly_at_a_step_on_its_fuse_disk() {
     let folder = scene.run_folder();
     let report = report(&folder);
     for moment in [
-        "n1 was held at keys/sidecar.json renamed",
-        "n2 was held before keys was synced",
+        "n1 was blocked at keys/sidecar.json renamed",
+        "n2 was blocked before keys was synced",
     ] {
         assert_eq!(report.matches(moment).count(), 1, "{moment}");
     }
@@ -115,7 +115,7 @@ fn a_node_dies_exactly_at_a_step_on_its_fuse_disk() {
     let steps: serde_json::Value = serde_json::from_str(&steps).expect("JSON");
     let steps = steps["steps"].as_array().expect("steps");
     let of_n1: Vec<_> = steps.iter().filter(|step| step["node"] == "n1").collect();
-    // The rename was its last step before it died.
+    // The rename must be the node's last disk operation before the crash.
     let renamed = |step: &&serde_json::Value| step["event"] == "renamed";
     let at = of_n1.iter().position(renamed).expect("the rename");
     let next = of_n1[at + 1]["time_ns"].as_u64().expect("a time");
@@ -127,7 +127,7 @@ mod slow {
     use super::*;
 
     #[test]
-    fn faults_and_steps_begin_when_their_triggers_fire() {
+    fn faults_and_steps_start_when_their_triggers_fire() {
         let scene = Scene::new();
         let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/plans/moments.toml");
         let said = scene.conclusive(&["run", "--json", "--plan", plan.to_str().expect("UTF-8")]);
@@ -146,11 +146,11 @@ mod slow {
         assert_eq!(judgement["stats"]["faults"]["effective"], 8);
         let report = report(&scene.run_folder());
         for moment in [
-            " ms after operation 400 was done (4",
-            " ms after rotate-storage was shown by ",
-            ", and not yet by ",
+            " ms after operation 400 completed (4",
+            " ms after rotate-storage was applied by ",
+            ", but not yet by ",
             " ms after leader of ",
-            " ms after n1 wrote ",
+            " ms after n1 logged ",
         ] {
             assert_eq!(report.matches(moment).count(), 1, "{moment}");
         }
@@ -168,8 +168,8 @@ mod slow {
         let folder = scene.run_folder();
         let told = report(&folder);
         for evidence in [
-            " can have entries up to ",
-            " has caught up by a snapshot: its own is at ",
+            " has entries up to at most ",
+            " caught up from a snapshot at index ",
         ] {
             assert_eq!(told.matches(evidence).count(), 1, "{evidence}");
         }
@@ -186,24 +186,26 @@ mod slow {
     }
 
     #[test]
-    fn a_snapshot_that_is_never_taken_is_no_pass() {
+    fn a_snapshot_that_is_never_taken_is_inconclusive() {
         let scene = Scene::new();
         let text = AWAY.replace("snapshot-every = 100", "snapshot-every = 1_000_000");
         let text = text.replace("9s", "3s").replace("14s", "8s");
         let said = scene.say(&["run", "--json", "--plan", &scene.file("plan.toml", text)]);
         assert_eq!(said.code, 3);
         assert_eq!(verdict_of(&said.json(), "SELF-NONEMPTY"), "inconclusive");
-        assert!(report(&scene.run_folder()).contains("it was held for too short: "));
+        assert!(
+            report(&scene.run_folder()).contains("the fault was too short to force a snapshot: ")
+        );
     }
 
     #[test]
-    fn a_follower_catches_up_across_changes_of_keys() {
+    fn a_follower_catches_up_across_key_changes() {
         let scene = Scene::new();
         let plan =
             Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/plans/catch-up-by-snapshot.toml");
         let said = scene.conclusive(&["run", "--plan", plan.to_str().expect("UTF-8")]);
         assert_eq!(said.code, 0);
-        let caught_up = " has caught up by a snapshot: ";
+        let caught_up = " caught up from a snapshot at index ";
         assert_eq!(report(&scene.run_folder()).matches(caught_up).count(), 3);
     }
 }

@@ -1,15 +1,15 @@
-//! The store without bugs passes, and a run leaves the files that the manual names.
+//! The store without seeded bugs passes, and a run writes the files that the manual lists.
 
 use keyquake_test_support::{Scene, leftovers, verdict_of};
 
 #[test]
-fn the_main_job_ends_valid_and_leaves_a_whole_run_folder() {
+fn the_default_run_is_valid_and_writes_all_files() {
     let scene = Scene::new();
     let said = scene.conclusive(&["run", "--seed", "3", "--time", "12s", "--json"]);
     assert_eq!(said.code, 0);
     let judgement = said.json();
     assert_eq!(judgement["verdict"], "valid");
-    // ERR is judged only where an operation was answered with a definite error.
+    // ERR is omitted, because it is checked only if an operation failed with a definite error.
     for id in [
         "LIN",
         "SSER",
@@ -32,15 +32,15 @@ fn the_main_job_ends_valid_and_leaves_a_whole_run_folder() {
         "logs/n1.log",
     ] {
         let size = std::fs::metadata(folder.join(file))
-            .unwrap_or_else(|_| panic!("{file} is there"))
+            .unwrap_or_else(|_| panic!("{file} is missing"))
             .len();
-        assert!(size > 0, "{file} is not empty");
+        assert!(size > 0, "{file} is empty");
     }
     assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
     let journals = std::fs::read_dir(scene.dir.path().join("runs/.journal"))
-        .expect("the journal's folder")
+        .expect("the journal directory")
         .count();
-    assert_eq!(journals, 0, "a clean end leaves no heal journal");
+    assert_eq!(journals, 0, "a clean exit must leave no heal journal");
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn a_saved_plan_runs_again() {
     let again = scene.say(&["plan", "--seed", "5", "--time", "8s"]);
     assert_eq!(
         plan.stdout, again.stdout,
-        "a seed draws the same plan every time"
+        "a seed must always generate the same plan"
     );
     let file = scene.file("plan.toml", &plan.stdout);
     let said = scene.conclusive(&["run", "--plan", &file]);
@@ -61,7 +61,7 @@ fn a_saved_plan_runs_again() {
     assert_eq!(executed, plan.stdout);
 }
 
-/// The bit is in a number of the log's journal that no checksum covers.
+/// Flips a bit in a field of the Raft log's journal that no checksum covers.
 const WRONG_BIT: &str = r#"
 format = 1
 seed = 11
@@ -84,7 +84,7 @@ rate = 150.0
 "#;
 
 #[test]
-fn a_bit_that_was_read_wrong_once_does_not_stay_on_the_fuse_disk() {
+fn a_transient_bit_flip_does_not_persist_on_the_fuse_disk() {
     let scene = Scene::new();
     let plan = scene.file("plan.toml", WRONG_BIT);
     let said = scene.conclusive(&["run", "--plan", &plan]);

@@ -1,5 +1,5 @@
-//! Real clusters for the tests: one process per node, on loopback addresses no other
-//! test uses, gone when the test ends.
+//! Real clusters for the tests. Each node is a process on a loopback address that no other test uses, and is killed
+//! when the test finishes.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -21,31 +21,31 @@ use tokio::time::{Instant, sleep};
 use tonic::Status;
 use tonic::transport::Channel;
 
-/// Bound on anything that must happen at all.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+/// The timeout for anything that must happen eventually.
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 const GRPC: u16 = 20_051;
 const REDIS: u16 = 20_379;
 pub const HTTP: u16 = 20_080;
 
-/// Nodes `n1`, `n2`, … (unless named otherwise) and their processes. Indices count from 0.
+/// A cluster of node processes, named `n1`, `n2`, … by default. Node indexes start at 0.
 pub struct Cluster {
     dir: TempDir,
     subnet: LoopbackSubnet,
     pub members: usize,
     processes: Vec<Option<Child>>,
-    /// Other names than `n1`, `n2`, … by index.
+    /// Names that replace the default ones, by node index.
     pub names: BTreeMap<usize, String>,
-    /// More arguments for every node started from now on.
+    /// Extra arguments for every node that is started from now on.
     pub args: Vec<String>,
-    /// More environment for every node started from now on.
+    /// Extra environment variables for every node that is started from now on.
     pub env: Vec<(String, String)>,
 }
 
 impl Cluster {
-    /// A cluster of `members` voters, not started.
+    /// Creates a cluster of `members` voters without starting it.
     pub fn new(members: usize) -> Self {
         Self {
-            dir: tempfile::tempdir().expect("a temporary folder"),
+            dir: tempfile::tempdir().expect("a temporary directory"),
             subnet: LoopbackSubnet::reserve(),
             members,
             processes: Vec::new(),
@@ -55,7 +55,7 @@ impl Cluster {
         }
     }
 
-    /// A cluster of `members` voters, started, with a leader.
+    /// Starts a cluster of `members` voters and waits for a leader.
     pub async fn started(members: usize) -> Self {
         let mut cluster = Self::new(members);
         cluster.start_all();
@@ -82,13 +82,13 @@ impl Cluster {
         format!("redis://{}:{REDIS}", self.ip(node))
     }
 
-    /// The node's `--raftId`.
+    /// Returns the node's `--raftId`.
     pub fn name(&self, node: usize) -> String {
         let named = self.names.get(&node).cloned();
         named.unwrap_or_else(|| format!("n{}", node + 1))
     }
 
-    /// Everything of this cluster lies below.
+    /// Returns the directory that contains all files of this cluster.
     pub fn dir(&self) -> &Path {
         self.dir.path()
     }
@@ -108,13 +108,13 @@ impl Cluster {
         std::fs::read_to_string(path).unwrap_or_default()
     }
 
-    /// Starts a voter of the cluster (again).
+    /// Starts or restarts a voter.
     pub fn start(&mut self, node: usize) {
         let list = self.member_list(self.members);
         self.start_with(node, &["--raftBootstrapMembers", &list]);
     }
 
-    /// Starts a node with its addresses, the common arguments, and these.
+    /// Starts a node with its addresses, the common arguments, and the arguments in `more`.
     pub fn start_with(&mut self, node: usize, more: &[&str]) {
         let id = self.name(node);
         let log = File::options()
@@ -135,7 +135,7 @@ impl Cluster {
             .stdout(Stdio::null())
             .stderr(log)
             .spawn()
-            .expect("the node's program");
+            .expect("the node starts");
         while self.processes.len() <= node {
             self.processes.push(None);
         }
@@ -146,7 +146,7 @@ impl Cluster {
         kill(self.pid(node), signal).expect("a signal delivered");
     }
 
-    /// The process of a running node.
+    /// Returns the PID of a running node.
     pub fn pid(&self, node: usize) -> Pid {
         let child = self.processes[node].as_ref().expect("a running node");
         Pid::from_raw(i32::try_from(child.id()).expect("a pid"))
@@ -160,24 +160,24 @@ impl Cluster {
         self.signal(node, Signal::SIGCONT);
     }
 
-    /// SIGKILL.
+    /// Kills a node with SIGKILL and waits for it to exit.
     pub fn kill(&mut self, node: usize) {
         if let Some(mut child) = self.processes[node].take() {
             child.kill().expect("a kill");
-            child.wait().expect("an end");
+            child.wait().expect("the node exits");
         }
     }
 
-    /// Waits for a node to end by itself; its exit code.
+    /// Waits for a node to exit on its own, and returns its exit code.
     pub async fn exit_code(&mut self, node: usize) -> Option<i32> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let child = self.processes[node].as_mut().expect("a started node");
             if let Some(status) = child.try_wait().expect("a status") {
                 self.processes[node] = None;
                 return status.code();
             }
-            assert!(Instant::now() < deadline, "n{} did not end", node + 1);
+            assert!(Instant::now() < deadline, "n{} did not exit", node + 1);
             sleep(Duration::from_millis(20)).await;
         }
     }
@@ -197,15 +197,15 @@ impl Cluster {
     }
 
     pub async fn kv(&self, node: usize) -> RawKvClient<Channel> {
-        RawKvClient::new(self.patiently(node).await)
+        RawKvClient::new(self.connect_with_retry(node).await)
     }
 
     pub async fn admin(&self, node: usize) -> RaftAdminClient<Channel> {
-        RaftAdminClient::new(self.patiently(node).await)
+        RaftAdminClient::new(self.connect_with_retry(node).await)
     }
 
-    pub async fn patiently(&self, node: usize) -> Channel {
-        let deadline = Instant::now() + PATIENCE;
+    pub async fn connect_with_retry(&self, node: usize) -> Channel {
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             match self.channel(node).await {
                 Ok(channel) => return channel,
@@ -217,8 +217,8 @@ impl Cluster {
 
     pub async fn redis(&self, node: usize) -> MultiplexedConnection {
         let client = redis::Client::open(self.redis_url(node)).expect("an address");
-        let config = redis::AsyncConnectionConfig::new().set_response_timeout(Some(PATIENCE));
-        let deadline = Instant::now() + PATIENCE;
+        let config = redis::AsyncConnectionConfig::new().set_response_timeout(Some(TIMEOUT));
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             match client
                 .get_multiplexed_async_connection_with_config(&config)
@@ -240,14 +240,14 @@ impl Cluster {
             .into_inner())
     }
 
-    /// Waits until a node's status is as wanted.
+    /// Waits until a node's status satisfies `wanted`.
     pub async fn until(
         &self,
         node: usize,
         what: &str,
         wanted: impl Fn(&RaftAdminStatusResponse) -> bool,
     ) -> RaftAdminStatusResponse {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let status = self.status(node).await;
             if let Ok(status) = &status
@@ -257,16 +257,16 @@ impl Cluster {
             }
             assert!(
                 Instant::now() < deadline,
-                "n{}: no {what}; last: {status:?}",
+                "n{}: timed out waiting for {what}; last status: {status:?}",
                 node + 1
             );
             sleep(Duration::from_millis(20)).await;
         }
     }
 
-    /// Waits for a leader that a majority follows, and a write through it.
+    /// Waits for a leader that can commit a write, and returns its index.
     pub async fn leader(&self) -> usize {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             for node in 0..self.processes.len() {
                 if !self.is_running(node) {
@@ -304,9 +304,9 @@ impl Cluster {
         Ok(answer.exists.then_some(value))
     }
 
-    /// As [`Cluster::get`], asked again until it is answered.
-    pub async fn get_at_last(&self, node: usize, key: &str) -> Option<String> {
-        let deadline = Instant::now() + PATIENCE;
+    /// Retries [`Cluster::get`] until it succeeds.
+    pub async fn get_with_retry(&self, node: usize, key: &str) -> Option<String> {
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             match self.get(node, key).await {
                 Ok(value) => return value,

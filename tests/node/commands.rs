@@ -1,4 +1,4 @@
-//! Commands of clients and their answers, through every node and both protocols.
+//! Client commands and their responses, through every node and both protocols.
 
 use crate::cluster::Cluster;
 use redis::{RedisError, Value, cmd, pipe};
@@ -25,7 +25,7 @@ async fn every_node_serves_both_protocols() -> Result<(), Box<dyn std::error::Er
             assert_eq!(got, value);
         }
     }
-    // RawKV and Redis keys are different keys.
+    // RawKV and Redis have separate keyspaces.
     assert_eq!(cluster.get(0, "only-raw").await?, None);
     cluster.put(0, "only-raw", "").await?;
     assert_eq!(cluster.get(1, "only-raw").await?, Some(String::new()));
@@ -42,7 +42,7 @@ async fn every_node_serves_both_protocols() -> Result<(), Box<dyn std::error::Er
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn redis_commands_answer_as_redis_does() -> Result<(), Box<dyn std::error::Error>> {
+async fn redis_commands_behave_like_redis() -> Result<(), Box<dyn std::error::Error>> {
     let cluster = Cluster::started(3).await;
     let mut c = cluster.redis(0).await;
     let c = &mut c;
@@ -118,7 +118,7 @@ async fn redis_commands_answer_as_redis_does() -> Result<(), Box<dyn std::error:
         (redis!("GET", vec![b'k'; 70_000] => Value), "key too long"),
     ] {
         let text = text(outcome);
-        assert!(text.contains(wanted), "wanted '{wanted}', got '{text}'");
+        assert!(text.contains(wanted), "expected '{wanted}', got '{text}'");
     }
     Ok(())
 }
@@ -147,7 +147,7 @@ async fn a_transaction_is_all_or_nothing() -> Result<(), Box<dyn std::error::Err
     assert_eq!((n, before, len, gone), (1, None, 1, 1));
     assert_eq!(items, ["a"], "a transaction sees its own writes");
 
-    // Word by word: the client's pipelines hide the text of an EXEC that was refused.
+    // Send the commands one by one, because the client's pipelines hide the error text of a rejected EXEC.
     for (last, wanted) in [
         (cmd("RPUSH").arg("s").arg("x"), "wrong kind of value"),
         (&mut cmd("FLUSHALL"), "unsupported command 'FLUSHALL'"),
@@ -164,9 +164,9 @@ async fn a_transaction_is_all_or_nothing() -> Result<(), Box<dyn std::error::Err
         assert!(text.contains(wanted), "{text}");
     }
     let s: Option<String> = cmd("GET").arg("s").query_async(&mut c).await?;
-    assert_eq!(s, None, "nothing of a refused transaction stays");
+    assert_eq!(s, None, "a rejected transaction must have no effect");
 
-    // Two keys move together under concurrent transactions through all nodes.
+    // Two keys must stay equal under concurrent transactions through all nodes.
     let mut writers = tokio::task::JoinSet::new();
     for writer in 0..6 {
         let mut c = cluster.redis(writer % 3).await;
@@ -201,7 +201,7 @@ async fn a_transaction_is_all_or_nothing() -> Result<(), Box<dyn std::error::Err
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn multi_answers_as_redis_does() -> Result<(), Box<dyn std::error::Error>> {
+async fn multi_behaves_like_redis() -> Result<(), Box<dyn std::error::Error>> {
     let cluster = Cluster::started(1).await;
     let mut c = cluster.redis(0).await;
     let c = &mut c;
@@ -231,7 +231,7 @@ async fn compare_and_set_lets_exactly_one_win() -> Result<(), Box<dyn std::error
     assert_eq!(
         cas(0, 1).query_async::<i64>(&mut c).await?,
         0,
-        "a missing key equals nothing"
+        "a missing key matches no value"
     );
     let _: () = cmd("SET").arg("k").arg(0).query_async(&mut c).await?;
     for round in 0..20 {

@@ -1,4 +1,4 @@
-//! The encryption administration of a node that is not set up for encryption: it answers questions and refuses changes.
+//! The encryption admin API of a node that is not configured for encryption. It serves queries and rejects mutations.
 
 use elastickv_wire::encryption_admin_client::EncryptionAdminClient;
 use elastickv_wire::{Empty, ResyncSidecarRequest};
@@ -13,7 +13,7 @@ fn assert_precondition(status: &Status, text: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_without_a_majority_refuses_as_such() {
+async fn a_leader_without_a_majority_rejects_mutations() {
     let mut lab = Lab::started(3, Setup::bare("6f")).await;
     let calls = lab.every_mutator().await;
     let leader = lab.leader().await;
@@ -21,7 +21,7 @@ async fn a_leader_without_a_majority_refuses_as_such() {
     for node in (0..3).filter(|&node| node != leader) {
         lab.cluster.kill(node);
     }
-    // It may have noticed already that it is alone.
+    // The leader may already have stepped down.
     for call in calls {
         let status = call.make(&mut admin).await.expect_err("a refusal");
         assert_eq!(status.code(), Code::FailedPrecondition, "{status}");
@@ -34,9 +34,9 @@ async fn a_leader_without_a_majority_refuses_as_such() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn questions_without_a_sidecar_path() -> Result<(), Status> {
+async fn queries_without_a_sidecar_path() -> Result<(), Status> {
     let cluster = Cluster::started(1).await;
-    let mut admin = EncryptionAdminClient::new(cluster.patiently(0).await);
+    let mut admin = EncryptionAdminClient::new(cluster.connect_with_retry(0).await);
     let report = admin.get_capability(Empty {}).await?.into_inner();
     assert!(!report.encryption_capable && !report.sidecar_present);
     assert_eq!((report.full_node_id, report.local_epoch), (0, 0));
@@ -61,15 +61,15 @@ async fn questions_without_a_sidecar_path() -> Result<(), Status> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn questions_with_a_sidecar_path() -> Result<(), Status> {
-    let dir = tempfile::tempdir().expect("a temporary folder");
+async fn queries_with_a_sidecar_path() -> Result<(), Status> {
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let path = dir.path().join("keys.json");
     let mut cluster = Cluster::new(1);
     let word = path.to_str().expect("UTF-8").to_owned();
     cluster.args = vec!["--encryptionSidecarPath".to_owned(), word];
     cluster.start_all();
     cluster.leader().await;
-    let mut admin = EncryptionAdminClient::new(cluster.patiently(0).await);
+    let mut admin = EncryptionAdminClient::new(cluster.connect_with_retry(0).await);
     let report = admin.get_capability(Empty {}).await?.into_inner();
     assert!(!report.encryption_capable && !report.sidecar_present);
     assert_eq!(report.full_node_id, 0x08b3_7b07_b558_d4c0);

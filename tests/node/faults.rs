@@ -12,7 +12,7 @@ use elastickv_wire::raw_kv_client::RawKvClient;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-/// Clients that put numbered keys through all nodes until told to stop; what was acknowledged.
+/// Clients that write numbered keys through all nodes until they are stopped. Each returns its acknowledged keys.
 struct Load {
     stop: Arc<AtomicBool>,
     clients: JoinSet<Vec<String>>,
@@ -66,7 +66,7 @@ async fn assert_all_there(cluster: &Cluster, keys: &[String]) {
     let missing = {
         let mut missing = BTreeSet::new();
         for (i, key) in keys.iter().enumerate() {
-            if cluster.get_at_last(i % 3, key).await.as_ref() != Some(key) {
+            if cluster.get_with_retry(i % 3, key).await.as_ref() != Some(key) {
                 missing.insert(key);
             }
         }
@@ -80,7 +80,7 @@ async fn assert_all_there(cluster: &Cluster, keys: &[String]) {
     );
 }
 
-/// Reads only some of the acknowledged keys, so that a test stays quick.
+/// Returns a sample of the acknowledged keys, including the newest ones. Reading all of them would be too slow.
 fn sample(keys: &[String], count: usize) -> Vec<String> {
     let every = (keys.len() / count).max(1);
     let newest = keys.len().saturating_sub(50);
@@ -118,7 +118,7 @@ async fn killing_leaders_under_load_loses_nothing() -> Result<(), Box<dyn Error>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_killed_whole_comes_back_with_its_data() -> Result<(), Box<dyn Error>> {
+async fn data_survives_killing_all_nodes() -> Result<(), Box<dyn Error>> {
     let mut cluster = Cluster::new(3);
     cluster
         .env
@@ -190,10 +190,13 @@ async fn a_follower_far_behind_catches_up_by_snapshot() -> Result<(), Box<dyn Er
             s.applied_index >= ahead.commit_index
         })
         .await;
-    assert!(caught_up.last_snapshot_index >= 150, "it came by snapshot");
+    assert!(
+        caught_up.last_snapshot_index >= 150,
+        "the follower must have installed a snapshot"
+    );
     assert!(cluster.log(follower).contains("installing a snapshot"));
 
-    // Its own state is whole: it serves it as the leader.
+    // Make the follower the leader, so that the reads are served from its own state.
     let mut admin = cluster.admin(leader).await;
     admin
         .transfer_leadership(elastickv_wire::RaftAdminTransferLeadershipRequest {
@@ -216,7 +219,7 @@ async fn a_follower_far_behind_catches_up_by_snapshot() -> Result<(), Box<dyn Er
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_was_paused_serves_nothing_old() -> Result<(), Box<dyn Error>> {
+async fn a_resumed_leader_serves_no_stale_reads() -> Result<(), Box<dyn Error>> {
     let cluster = Cluster::started(3).await;
     for round in 0..3 {
         let leader = cluster.leader().await;
@@ -224,12 +227,12 @@ async fn a_leader_that_was_paused_serves_nothing_old() -> Result<(), Box<dyn Err
         cluster.put(leader, "k", &old).await?;
         cluster.pause(leader);
         let other = (leader + 1) % 3;
-        // The next leader's first writes are answered while the old one is paused.
-        let deadline = tokio::time::Instant::now() + crate::cluster::PATIENCE;
+        // The new leader acknowledges a write while the old one is paused.
+        let deadline = tokio::time::Instant::now() + crate::cluster::TIMEOUT;
         while cluster.put(other, "k", &new).await.is_err() {
             assert!(tokio::time::Instant::now() < deadline, "no new leader");
         }
-        // A read that waits in the old leader's socket when it goes on.
+        // These reads are already queued in the old leader's socket when it resumes.
         let mut waiting = JoinSet::new();
         for _ in 0..4 {
             let url = format!("http://{}", cluster.grpc(leader));
@@ -250,7 +253,7 @@ async fn a_leader_that_was_paused_serves_nothing_old() -> Result<(), Box<dyn Err
                 assert_eq!(value, new.as_bytes(), "a stale read");
             }
         }
-        assert_eq!(cluster.get_at_last(leader, "k").await, Some(new));
+        assert_eq!(cluster.get_with_retry(leader, "k").await, Some(new));
     }
     Ok(())
 }

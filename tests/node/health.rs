@@ -1,8 +1,8 @@
-//! What a node says about itself: HTTP and gRPC health, status, configuration.
+//! What a node reports about itself: HTTP and gRPC health, Raft status and configuration.
 
 use std::time::Duration;
 
-use crate::cluster::{Cluster, HTTP, PATIENCE};
+use crate::cluster::{Cluster, HTTP, TIMEOUT};
 use elastickv_wire::RaftAdminConfigurationRequest;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -11,7 +11,7 @@ use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
-/// The status and the body.
+/// Sends a GET request, and returns the status code and the body.
 async fn http(cluster: &Cluster, node: usize, path: &str) -> (u16, String) {
     let address = format!("{}:{HTTP}", cluster.ip(node));
     let mut stream = TcpStream::connect(address).await.unwrap();
@@ -25,7 +25,7 @@ async fn http(cluster: &Cluster, node: usize, path: &str) -> (u16, String) {
 }
 
 async fn serving(cluster: &Cluster, node: usize, service: &str) -> ServingStatus {
-    let mut health = HealthClient::new(cluster.patiently(node).await);
+    let mut health = HealthClient::new(cluster.connect_with_retry(node).await);
     let request = HealthCheckRequest {
         service: service.to_owned(),
     };
@@ -78,12 +78,12 @@ async fn only_the_leader_is_healthy_as_a_leader() -> Result<(), Box<dyn std::err
         assert_eq!(ids, [("n1", "voter"), ("n2", "voter"), ("n3", "voter")]);
     }
 
-    // A leader alone cannot verify itself and soon knows it does not lead.
+    // Without its followers, the leader cannot verify its leadership and soon steps down.
     for node in (0..3).filter(|&node| node != leader) {
         cluster.kill(node);
     }
     assert_eq!(http(&cluster, leader, "/healthz/leader").await.0, 503);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while serving(&cluster, leader, "").await == ServingStatus::Serving {
         assert!(Instant::now() < deadline, "still SERVING");
         sleep(Duration::from_millis(20)).await;

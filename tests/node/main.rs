@@ -1,4 +1,4 @@
-//! The reference store as its users meet it: real processes, over the wire.
+//! Black-box tests of the reference store, with real processes and network clients.
 
 mod cluster;
 mod commands;

@@ -1,4 +1,5 @@
-//! Members are added, promoted, made leader and removed; what cannot be done is refused by name.
+//! Adding, promoting and removing members, and transferring leadership. Invalid changes are rejected with a specific
+//! error.
 
 use std::error::Error;
 
@@ -40,7 +41,7 @@ async fn a_learner_is_added_promoted_and_removed() -> Result<(), Box<dyn Error>>
         .await?
         .into_inner()
         .index;
-    // Its public listeners open only once it has caught up, so this waits for that.
+    // The learner opens its public listeners only after it has caught up, so connecting waits for that.
     let mut redis = cluster.redis(3).await;
     let _: () = redis::cmd("SET")
         .arg("via")
@@ -52,7 +53,7 @@ async fn a_learner_is_added_promoted_and_removed() -> Result<(), Box<dyn Error>>
     let learner = cluster.status(3).await?;
     assert!(
         learner.last_snapshot_index >= added,
-        "newcomers come by snapshot"
+        "a joining node must receive a snapshot"
     );
     assert_eq!(learner.configuration_index, added);
 
@@ -84,7 +85,7 @@ async fn a_learner_is_added_promoted_and_removed() -> Result<(), Box<dyn Error>>
     let again = admin.promote_learner(promote(added, 0, false)).await;
     assert!(again.is_err_and(|s| s.message().contains("target is not a learner")));
 
-    // Two of four are no majority; with the newcomer voting, three are.
+    // With one follower down, a majority of the four voters needs the new voter.
     let follower = (0..3).find(|&n| n != leader).ok_or("a follower")?;
     cluster.kill(follower);
     cluster.put(leader, "three-of-four", "v").await?;
@@ -118,7 +119,7 @@ async fn a_leader_can_be_removed() -> Result<(), Box<dyn Error>> {
     cluster.kill(leader);
     let next = cluster.leader().await;
     assert_eq!(suffrages(&cluster, next).await?.len(), 2);
-    // It may come back under its name as a voter, with an empty disk.
+    // The removed node may rejoin as a voter with the same name and an empty disk.
     std::fs::remove_dir_all(cluster.data_dir(leader))?;
     let list = cluster.member_list(3);
     cluster.start_with(leader, &["--raftJoinMembers", &list]);
@@ -134,13 +135,16 @@ async fn a_leader_can_be_removed() -> Result<(), Box<dyn Error>> {
         .until(leader, "membership", |s| s.num_peers == 2 && s.state == 1)
         .await;
     assert_eq!(
-        cluster.get_at_last(leader, "leader-probe").await.as_deref(),
+        cluster
+            .get_with_retry(leader, "leader-probe")
+            .await
+            .as_deref(),
         Some("x")
     );
     Ok(())
 }
 
-/// What it is writing when its removal is committed must not end it.
+/// A leader must not crash because of writes that are in flight when its removal is committed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leaders_are_removed_while_they_write() -> Result<(), Box<dyn Error>> {
     let cluster = Cluster::started(5).await;
@@ -165,7 +169,7 @@ async fn leaders_are_removed_while_they_write() -> Result<(), Box<dyn Error>> {
             previous_index: 0,
         };
         admin.remove_server(request).await?;
-        // One that has ended gives no status.
+        // This fails if the node has crashed, because it then reports no status.
         cluster.until(leader, "step down", |s| s.state != 3).await;
         clients.abort_all();
     }

@@ -1,4 +1,4 @@
-//! Starting: refusals and their messages, and the log entry at which every release halts.
+//! Startup errors and their messages, and the log entry at which every release halts.
 
 use std::error::Error;
 
@@ -6,7 +6,7 @@ use crate::cluster::Cluster;
 use crate::kit::disk;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_wrong_command_line_is_refused_with_a_reason() {
+async fn invalid_arguments_are_rejected_with_a_reason() {
     for (args, code, wanted) in [
         (&["--raftId", ""][..], 1, "flag --raftId is required"),
         (&["--nope"], 2, "--nope"),
@@ -43,7 +43,7 @@ async fn a_wrong_command_line_is_refused_with_a_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_port_that_is_taken_is_one_clear_line() -> Result<(), Box<dyn Error>> {
+async fn a_port_in_use_is_reported_in_one_line() -> Result<(), Box<dyn Error>> {
     let mut cluster = Cluster::new(1);
     let taken = std::net::TcpListener::bind(cluster.grpc(0))?;
     cluster.start(0);
@@ -57,7 +57,7 @@ async fn a_port_that_is_taken_is_one_clear_line() -> Result<(), Box<dyn Error>> 
     );
     assert!(
         !cluster.data_dir(0).exists(),
-        "nothing is written before the port is had"
+        "nothing may be written before the port is bound"
     );
     drop(taken);
     cluster.start(0);
@@ -66,9 +66,9 @@ async fn a_port_that_is_taken_is_one_clear_line() -> Result<(), Box<dyn Error>> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_flag_of_elastickv_is_taken_and_every_release_starts() {
+async fn every_release_accepts_all_elastickv_flags() {
     use std::os::unix::fs::PermissionsExt;
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let kek = dir.path().join("kek");
     std::fs::write(&kek, [7; 32]).expect("a KEK");
     std::fs::set_permissions(&kek, PermissionsExt::from_mode(0o600)).expect("a mode");

@@ -1,6 +1,5 @@
-//! Strict serializability of appends, decided exactly: every transaction appends one
-//! unique item and reads the whole list, so the final list is the order, and every
-//! answer must fit it and real time.
+//! An exact check of strict serializability. Every transaction appends a unique item and reads the entire list, so
+//! the final list gives the serial order. Every response must be consistent with that order and with real time.
 
 use std::collections::HashMap;
 use std::error::Error;
@@ -8,15 +7,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::cluster::{Cluster, PATIENCE};
+use crate::cluster::{Cluster, TIMEOUT};
 use redis::aio::MultiplexedConnection;
 use redis::{cmd, pipe};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// One acknowledged operation: the list it saw, and when.
+/// An acknowledged operation, with the list that it read and its start and end times.
 struct Observation {
-    /// The item it appended; `None` for a plain read.
+    /// The appended item, or `None` for a plain read.
     item: Option<String>,
     list: Vec<String>,
     from: Instant,
@@ -85,24 +84,25 @@ async fn client(
     seen
 }
 
-/// Holds all answers against the final list.
+/// Checks all responses against the final list.
 fn check(mut seen: Vec<Observation>, end: &[String]) {
     let place: HashMap<&String, usize> = end.iter().zip(1..).collect();
-    assert_eq!(place.len(), end.len(), "an item is there twice");
+    assert_eq!(place.len(), end.len(), "an item appears twice");
     for one in &seen {
         assert!(
             end.starts_with(&one.list),
-            "an answer that is no prefix of the end"
+            "a response is not a prefix of the final list"
         );
         if let Some(item) = &one.item {
             assert_eq!(
                 one.list.last(),
                 Some(item),
-                "a transaction that does not see itself"
+                "a transaction does not see its own write"
             );
         }
     }
-    // In order of their ends, the longest list acknowledged before each beginning.
+    // Sweep over the operations by start time, tracking the longest list that was acknowledged before each one
+    // started.
     let mut by_end: Vec<(Instant, usize)> = seen.iter().map(|s| (s.to, s.list.len())).collect();
     by_end.sort_unstable();
     seen.sort_unstable_by_key(|s| s.from);
@@ -115,7 +115,7 @@ fn check(mut seen: Vec<Observation>, end: &[String]) {
         let least = longest + usize::from(one.item.is_some());
         assert!(
             one.list.len() >= least,
-            "a stale answer: {} items, {least} were acknowledged before; {:?}",
+            "stale read: {} items, expected at least {least}; {:?}",
             one.list.len(),
             one.item
         );
@@ -156,10 +156,10 @@ async fn appends_keep_one_order_under_kills_and_pauses() -> Result<(), Box<dyn E
         seen.extend(answers?);
     }
     let mut c = cluster.redis(cluster.leader().await).await;
-    let end = timeout(PATIENCE, operate(&mut c, None)).await??;
+    let end = timeout(TIMEOUT, operate(&mut c, None)).await??;
     assert!(
         seen.len() > 50,
-        "{} of {} answered",
+        "only {} of {} operations succeeded",
         seen.len(),
         tried.load(Ordering::Relaxed)
     );

@@ -15,21 +15,21 @@ use nix::sys::signal::Signal;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
-/// Something a process began to do.
+/// A system call that the process has entered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     Sync(PathBuf),
     Rename(PathBuf, PathBuf),
 }
 
-/// A thread that traces; only it may talk to the threads it traces.
+/// A tracing thread. ptrace only accepts requests from the thread that attached.
 pub struct Tracer {
     stop: Arc<AtomicBool>,
     thread: JoinHandle<Vec<Event>>,
 }
 
 impl Tracer {
-    /// Begins; what the process does from now on is noted.
+    /// Starts recording the system calls of a process.
     pub fn attach(pid: Pid) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let (asked, (ready, attached)) = (stop.clone(), std::sync::mpsc::channel());
@@ -43,10 +43,10 @@ impl Tracer {
         Self { stop, thread }
     }
 
-    /// Ends; everything that was noted, in order.
+    /// Stops tracing, and returns the recorded events in order.
     pub fn detach(self) -> Vec<Event> {
         self.stop.store(true, Ordering::SeqCst);
-        self.thread.join().expect("a tracer that ends well")
+        self.thread.join().expect("the tracer does not panic")
     }
 }
 
@@ -64,7 +64,7 @@ impl Traced {
             events: Vec::new(),
         };
         let options = Options::PTRACE_O_TRACESYSGOOD | Options::PTRACE_O_TRACECLONE;
-        // A thread begun in the meantime is there the next time.
+        // Repeat until no new threads appear, because the process may create threads in the meantime.
         loop {
             let tasks = fs::read_dir(format!("/proc/{pid}/task")).expect("its threads");
             let ids = tasks
@@ -78,7 +78,7 @@ impl Traced {
                 return traced;
             }
             for id in new {
-                // One that was cloned by a traced thread is traced already.
+                // This fails for a thread that a traced thread has cloned, because it is already traced.
                 let _ = ptrace::seize(id, options);
                 let _ = ptrace::interrupt(id);
                 traced.threads.insert(id);
@@ -86,7 +86,7 @@ impl Traced {
         }
     }
 
-    /// Lets the threads go on from stop to stop, until it is asked to end.
+    /// Resumes the traced threads after each stop, until `asked` is set.
     fn follow(&mut self, asked: &AtomicBool) {
         let flags = WaitPidFlag::__WALL | WaitPidFlag::__WNOTHREAD;
         let mut ending = false;
@@ -118,13 +118,13 @@ impl Traced {
                 self.threads.remove(&id);
             } else {
                 self.threads.insert(id);
-                // It may have been killed since.
+                // The thread may have been killed in the meantime.
                 let _ = ptrace::syscall(id, signal);
             }
         }
     }
 
-    /// Notes the call that a thread begins, if it is one of those looked for.
+    /// Records the system call that a thread is entering, if it is a sync or a rename.
     fn note(&mut self, id: Pid) {
         let Ok(info) = ptrace::syscall_info(id) else {
             return;
@@ -132,7 +132,7 @@ impl Traced {
         if info.op != libc::PTRACE_SYSCALL_INFO_ENTRY {
             return;
         }
-        // SAFETY: `op` says that this is the member of the union that was filled in.
+        // SAFETY: `op` shows that `entry` is the initialized member of the union.
         let entry = unsafe { info.u.entry };
         let arguments = entry.args;
         let event = match entry.nr as libc::c_long {
@@ -153,7 +153,7 @@ impl Traced {
         Some(Event::Rename(self.text(from)?, self.text(to)?))
     }
 
-    /// A path in the process' memory.
+    /// Reads a path from the memory of the process.
     fn text(&self, address: u64) -> Option<PathBuf> {
         let memory = File::open(format!("/proc/{}/mem", self.pid)).ok()?;
         let mut text = vec![0; 4_096];

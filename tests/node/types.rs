@@ -1,4 +1,4 @@
-//! Values of every type: what commands answer, when keys run out, and that every replica agrees.
+//! Every Redis data type: the responses to commands, key expiry, and agreement between replicas.
 
 use std::time::Duration;
 
@@ -8,8 +8,8 @@ use redis::aio::MultiplexedConnection;
 use redis::{Value, cmd};
 use tokio::time::{Instant, sleep};
 
-/// Commands and what Redis answers, in order. `!` stands before a part of an error's text.
-const ANSWERS: &str = "
+/// A sequence of commands, each with the response of Redis. A leading `!` marks a substring of an error message.
+const TRANSCRIPT: &str = "
 TYPE k -> none
 TTL k -> -2
 SETNX k 7 -> 1
@@ -130,7 +130,7 @@ HGETALL h -> [f w]
 DEL k l h x -> 3
 ";
 
-/// Commands on `K`, so that types, expiry and removal meet on few keys.
+/// Commands with the placeholder key `K`. Applied to a few keys, they mix types, expiry and deletion.
 const MIXED: [&str; 15] = [
     "SET K v PX 3",
     "SETNX K 1",
@@ -164,8 +164,8 @@ fn shown(value: &Value) -> String {
     }
 }
 
-/// The answer to a command in words without spaces.
-async fn answer(c: &mut MultiplexedConnection, command: &str) -> String {
+/// Sends a space-separated command, and returns the response as text.
+async fn send_command(c: &mut MultiplexedConnection, command: &str) -> String {
     let mut built = redis::Cmd::new();
     built.arg(command.split(' ').collect::<Vec<_>>());
     match built.query_async::<Value>(c).await {
@@ -174,48 +174,53 @@ async fn answer(c: &mut MultiplexedConnection, command: &str) -> String {
     }
 }
 
-/// Holds each line's answer against what stands behind the arrow.
-async fn talk(c: &mut MultiplexedConnection, lines: &str) {
+/// Sends the command on each line, and compares the response with the text after the arrow.
+async fn assert_responses(c: &mut MultiplexedConnection, lines: &str) {
     for line in lines.lines().filter(|line| !line.is_empty()) {
         let (command, wanted) = line.split_once(" -> ").expect("an arrow");
-        let got = answer(c, command).await;
+        let got = send_command(c, command).await;
         let fits = match wanted.strip_prefix('!') {
             Some(part) => got.starts_with('!') && got.contains(part),
             None => got == wanted,
         };
-        assert!(fits, "{command}: wanted {wanted}, got {got}");
+        assert!(fits, "{command}: expected {wanted}, got {got}");
     }
 }
 
-/// Waits until a key is gone, which must not be before its time.
-async fn runs_out(c: &mut MultiplexedConnection, key: &str, since: Instant, after: Duration) {
-    while answer(c, &format!("EXISTS {key}")).await == "1" {
-        assert!(since.elapsed() < after * 20, "{key} lives on");
+/// Waits until a key expires, and asserts that it did not expire early.
+async fn wait_for_expiry(
+    c: &mut MultiplexedConnection,
+    key: &str,
+    since: Instant,
+    after: Duration,
+) {
+    while send_command(c, &format!("EXISTS {key}")).await == "1" {
+        assert!(since.elapsed() < after * 20, "{key} did not expire");
         sleep(Duration::from_millis(10)).await;
     }
-    // The clock counts whole milliseconds.
+    // The clock has a resolution of one millisecond.
     assert!(since.elapsed() + Duration::from_millis(2) > after, "{key}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_type_answers_as_redis_does() {
+async fn every_type_behaves_like_redis() {
     let cluster = Cluster::started(1).await;
     let mut c = cluster.redis(0).await;
     let c = &mut c;
-    talk(c, ANSWERS).await;
+    assert_responses(c, TRANSCRIPT).await;
 
-    // What ran out leaves nothing to the next of its name, whatever that is.
+    // An expired key must leave no data behind for a new key of the same name, whatever its type.
     let (first, after) = (Instant::now(), Duration::from_millis(150));
-    talk(
+    assert_responses(
         c,
         "SADD s a b c -> 3\nRPUSH l a b -> 2\nSET k v PX 150 -> OK\n\
          PEXPIRE s 150 -> 1\nPEXPIRE l 150 -> 1\nSADD s d -> 1",
     )
     .await;
     for key in ["k", "s", "l"] {
-        runs_out(c, key, first, after).await;
+        wait_for_expiry(c, key, first, after).await;
     }
-    talk(
+    assert_responses(
         c,
         "GET k -> nil\nTYPE k -> none\nPTTL s -> -2\nSMEMBERS s -> []\nLRANGE l 0 -1 -> []\n\
          SADD s z -> 1\nSMEMBERS s -> [z]\nTTL s -> -1\nHSET l a 1 -> 1\nHGETALL l -> [a 1]\n\
@@ -223,7 +228,7 @@ async fn every_type_answers_as_redis_does() {
     )
     .await;
 
-    // One transaction over all types, and one that a wrong type undoes.
+    // Run one transaction over all types, and one that a type error rolls back.
     for (last, wanted) in [
         ("TYPE z -> QUEUED", "[1 1 2 1 1 1 [a 1] zset]"),
         ("SADD z a -> QUEUED", "!wrong kind of value"),
@@ -231,9 +236,9 @@ async fn every_type_answers_as_redis_does() {
         let steps = "MULTI -> OK\nINCR n -> QUEUED\nRPUSH l a -> QUEUED\nHSET h a 1 b 2 -> QUEUED\n\
                      SADD s a -> QUEUED\nZADD z 1 a -> QUEUED\nPEXPIRE s 60000 -> QUEUED\n\
                      ZRANGE z 0 -1 WITHSCORES -> QUEUED";
-        talk(c, &format!("{steps}\n{last}\nEXEC -> {wanted}")).await;
+        assert_responses(c, &format!("{steps}\n{last}\nEXEC -> {wanted}")).await;
     }
-    talk(c, "GET n -> 1\nLLEN l -> 1\nHLEN h -> 2\nTTL s -> 60").await;
+    assert_responses(c, "GET n -> 1\nLLEN l -> 1\nHLEN h -> 2\nTTL s -> 60").await;
 
     let transfer = "local from=tonumber(redis.call('GET',KEYS[1]) or ARGV[2]) local to=tonumber(redis.call('GET',KEYS[2]) or ARGV[2]) local amount=tonumber(ARGV[1]) if from<amount then return 0 end redis.call('SET',KEYS[1],string.format('%d',from-amount)) redis.call('SET',KEYS[2],string.format('%d',to+amount)) return 1";
     for (amount, wanted, balances) in [(30, 1, "[70 130]"), (71, 0, "[70 130]")] {
@@ -242,50 +247,50 @@ async fn every_type_answers_as_redis_does() {
         let moved: i64 = eval.arg(amount).arg(100).query_async(c).await.unwrap();
         assert_eq!(moved, wanted);
         let both = "MULTI -> OK\nGET from -> QUEUED\nGET to -> QUEUED\nEXEC -> ";
-        talk(c, &format!("{both}{balances}")).await;
+        assert_responses(c, &format!("{both}{balances}")).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn types_and_expiry_outlive_snapshots_and_leaders() {
+async fn types_and_expiry_survive_snapshots_and_leader_changes() {
     let mut lab = Lab::snapshotting(3, Setup::all("6f")).await;
     lab.enter_phase_1().await;
     lab.lead(0).await;
     lab.cluster.kill(2);
     let mut c = lab.cluster.redis(0).await;
     let (first, after) = (Instant::now(), Duration::from_secs(8));
-    talk(
+    assert_responses(
         &mut c,
         "SET k secret PX 8000 -> OK\nSADD s a b -> 2\nPEXPIRE s 8000 -> 1\nHSET h a secret -> 1\n\
          RPUSH l secret -> 1\nEXPIRE l 500 -> 1\nZADD z 1.5 a -> 1",
     )
     .await;
-    // n3 gets all this as part of a snapshot, and has to come to the same with what follows.
+    // n3 receives all of this in a snapshot, and must reach the same state after the entries that follow.
     for _ in 0..250 {
         let command = MIXED[rand::random_range(0..MIXED.len())];
         let key = ["k1", "k2", "k3"][rand::random_range(0..3)];
-        answer(&mut c, &command.replace('K', key)).await;
+        send_command(&mut c, &command.replace('K', key)).await;
     }
     lab.start(2);
     lab.settle().await;
-    assert!(lab.said(2).contains("installing a snapshot"));
+    assert!(lab.log_since_start(2).contains("installing a snapshot"));
     lab.lead(2).await;
     let mut c = lab.cluster.redis(2).await;
     if first.elapsed() < after {
-        talk(&mut c, "GET k -> secret\nSCARD s -> 2").await;
+        assert_responses(&mut c, "GET k -> secret\nSCARD s -> 2").await;
     }
-    talk(&mut c, "HGETALL h -> [a secret]\nZSCORE z a -> 1.5").await;
-    assert!(answer(&mut c, "TTL l").await.parse::<u64>().unwrap() > 400);
-    runs_out(&mut c, "k", first, after).await;
-    runs_out(&mut c, "s", first, after).await;
-    talk(&mut c, "SADD s c -> 1\nSMEMBERS s -> [c]").await;
+    assert_responses(&mut c, "HGETALL h -> [a secret]\nZSCORE z a -> 1.5").await;
+    assert!(send_command(&mut c, "TTL l").await.parse::<u64>().unwrap() > 400);
+    wait_for_expiry(&mut c, "k", first, after).await;
+    wait_for_expiry(&mut c, "s", first, after).await;
+    assert_responses(&mut c, "SADD s c -> 1\nSMEMBERS s -> [c]").await;
 
     lab.settle().await;
     lab.kill_all();
     let rows = [0, 1, 2].map(|node| {
         let (rows, deks) = (disk::values(&lab.data_dir(node)), lab.deks(node));
         let open = |row: disk::Row| {
-            let body = disk::open_value(&row, &deks).expect("a sealed value that opens");
+            let body = disk::open_value(&row, &deks).expect("the value decrypts");
             (row.key, row.value[..9].to_vec(), body)
         };
         let rows = rows.into_iter().filter(|row| row.value[0] != 0);

@@ -9,8 +9,8 @@ use libtest_mimic::Trial;
 
 use crate::plan_file;
 
-/// Bugs that depend on a narrow timing window or on the speed of the host. Many runs miss them, so only the slow tier
-/// has them.
+/// Bugs that depend on a narrow timing window or on the speed of the host. Many runs miss them, so they are only in
+/// the slow tier.
 const OFTEN_MISSED: [&str; 4] = [
     "back-off-grows",
     "connections-never-freed",
@@ -18,7 +18,7 @@ const OFTEN_MISSED: [&str; 4] = [
     "torn-entry-accepted",
 ];
 
-/// Bugs in the live tier in addition to one per invariant: they need a power loss or a failing disk.
+/// Bugs that need a power loss or a failing disk. The live tier runs them in addition to one bug per invariant.
 const DISK_BUGS: [&str; 2] = ["sidecar-not-synced", "failed-sync-ignored"];
 
 /// The bugs that the live tier also runs in containers: a startup guard, and a cutover that one member prevents.

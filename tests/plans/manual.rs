@@ -15,7 +15,8 @@ use keyquake_test_support::{
 };
 use libtest_mimic::Trial;
 
-/// Text in a command that reveals a prerequisite, and the word by which `./test` finds the tests to skip without it.
+/// Pairs of a command substring that implies a prerequisite, and a tag for the test name. `./test` uses the tag to
+/// skip the test if the prerequisite is missing.
 const PREREQUISITES: [(&str, &str); 3] = [
     ("--runtime docker", "in_containers"),
     ("etcd", "etcd"),
@@ -130,7 +131,7 @@ fi",
     script
 }
 
-/// The file name in a line such as `# plan.toml`.
+/// Returns the file name from a line such as `# plan.toml`.
 fn file_name(line: &str) -> Option<&str> {
     let name = line.trim_start_matches([';', '#']).strip_prefix(' ')?;
     let is_comment = line.starts_with([';', '#']);

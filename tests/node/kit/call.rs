@@ -1,5 +1,5 @@
-//! The mutators of EncryptionAdmin as values, so that one can be made again, late, and
-//! of any node.
+//! The mutating calls of `EncryptionAdmin` as values, so that a test can repeat a call, delay it or send it to any
+//! node.
 
 use elastickv_wire::encryption_admin_client::EncryptionAdminClient;
 use elastickv_wire::{
@@ -9,10 +9,10 @@ use elastickv_wire::{
 use tonic::Status;
 use tonic::transport::Channel;
 
-/// A client of EncryptionAdmin.
+/// A client of `EncryptionAdmin`.
 pub type Admin = EncryptionAdminClient<Channel>;
 
-/// A mutator with its arguments.
+/// A mutating call with its arguments.
 #[derive(Clone, Debug)]
 pub enum Call {
     Bootstrap(BootstrapEncryptionRequest),
@@ -22,13 +22,13 @@ pub enum Call {
     EnableRaft(EnableRaftEnvelopeRequest),
 }
 
-/// The answer to an accepted call.
+/// The response to an accepted call.
 #[derive(Clone, Copy, Debug)]
 pub struct Done {
     pub index: u64,
-    /// Whether the cutover was made before; false for other calls.
+    /// Whether the cutover had already happened. Always false for calls other than cutovers.
     pub was_already_active: bool,
-    /// Members in the capability summary.
+    /// The number of members in the capability summary.
     pub summary: usize,
 }
 
@@ -58,7 +58,7 @@ impl Call {
         })
     }
 
-    /// The same call with another epoch of its proposer (or writer, or first member).
+    /// Returns a copy of the call with a different epoch for its proposer, writer or first member.
     pub fn with_epoch(&self, epoch: u32) -> Self {
         let mut call = self.clone();
         match &mut call {
@@ -71,7 +71,7 @@ impl Call {
         call
     }
 
-    /// The same call in the name of another proposer (or writer).
+    /// Returns a copy of the call with a different node ID for its proposer, writer or first member.
     pub fn by(&self, full_node_id: u64) -> Self {
         let mut call = self.clone();
         match &mut call {
@@ -84,7 +84,7 @@ impl Call {
         call
     }
 
-    /// Makes the call.
+    /// Sends the call.
     pub async fn make(&self, admin: &mut Admin) -> Result<Done, Status> {
         let plain = |index| Done {
             index,

@@ -1,5 +1,5 @@
-//! The disk of a stopped node, read from a copy, as opening a database rewrites some of it; and entries put into its log
-//! by hand.
+//! Reads the disk of a stopped node, and appends crafted entries to its log. Reads use a copy, because opening a
+//! database modifies it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,12 +9,12 @@ use prost::Message as _;
 use raft::eraftpb::{Entry, EntryType};
 
 use super::keys::{self, ENVELOPE_HEADER, Key};
-use super::sidecar::copy_folder;
+use super::sidecar::copy_dir;
 
 /// A stored version of a user's key.
 #[derive(Clone, Debug)]
 pub struct Row {
-    /// User key and inverted timestamp.
+    /// The user key, followed by the inverted timestamp.
     pub key: Vec<u8>,
     pub value: Vec<u8>,
 }
@@ -37,8 +37,8 @@ fn open(path: &Path) -> (Database, Keyspace) {
 }
 
 fn all(path: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
-    let copy = tempfile::tempdir().expect("a temporary folder");
-    copy_folder(path, copy.path());
+    let copy = tempfile::tempdir().expect("a temporary directory");
+    copy_dir(path, copy.path());
     let (_database, rows) = open(copy.path());
     let pair = |item: fjall::Guard| {
         let (key, value) = item.into_inner().expect("a row");
@@ -53,14 +53,14 @@ fn newest_log(data_dir: &Path) -> PathBuf {
     paths.max().expect("a generation")
 }
 
-/// Values of users' keys; bookkeeping is left out.
+/// Returns the rows of user keys, without the store's metadata.
 pub fn values(data_dir: &Path) -> Vec<Row> {
     let rows = all(&data_dir.join("fsm.db")).into_iter();
     let users = rows.filter(|(key, _)| !key.starts_with(b"_meta_") && !key.starts_with(b"!enc"));
     users.map(|(key, value)| Row { key, value }).collect()
 }
 
-/// The writer registry: (dek id, 16-bit node id) → row.
+/// Returns the writer registry, keyed by DEK ID and 16-bit node ID.
 pub fn writers(data_dir: &Path) -> BTreeMap<(u32, u16), Writer> {
     let be = |bytes: &[u8]| bytes.iter().fold(0_u64, |n, b| n << 8 | u64::from(*b));
     let mut found = BTreeMap::new();
@@ -79,7 +79,7 @@ pub fn writers(data_dir: &Path) -> BTreeMap<(u32, u16), Writer> {
     found
 }
 
-/// The index the state was applied to, as its database says.
+/// Returns the applied index that the state database records.
 pub fn applied(data_dir: &Path) -> u64 {
     let rows = all(&data_dir.join("fsm.db"));
     let meta = rows.iter().find(|(key, _)| key == b"_meta_applied_index");
@@ -88,8 +88,8 @@ pub fn applied(data_dir: &Path) -> u64 {
     })
 }
 
-/// Index and payload (behind version and proposal id) of every entry of the log that
-/// carries one, oldest first.
+/// Returns the index and payload of every log entry that has a payload, oldest first. The payload is the data after
+/// the version and the proposal ID.
 pub fn payloads(data_dir: &Path) -> Vec<(u64, Vec<u8>)> {
     let mut found = Vec::new();
     for (key, value) in all(&newest_log(data_dir)) {
@@ -104,7 +104,7 @@ pub fn payloads(data_dir: &Path) -> Vec<(u64, Vec<u8>)> {
     found
 }
 
-/// Appends an entry with this payload to a stopped node's log; its index.
+/// Appends an entry with this payload to a stopped node's log, and returns its index.
 pub fn append(data_dir: &Path, payload: &[u8]) -> u64 {
     let (database, rows) = open(&newest_log(data_dir));
     let last = rows.range([b'e'].to_vec()..[b'f'].to_vec()).next_back();
@@ -120,7 +120,7 @@ pub fn append(data_dir: &Path, payload: &[u8]) -> u64 {
     entry.index
 }
 
-/// Opens an enveloped value: the AAD is envelope header, value header, whole row key.
+/// Decrypts a stored value. The AAD consists of the envelope header, the value header and the full row key.
 pub fn open_value(row: &Row, deks: &BTreeMap<u32, Key>) -> Option<Vec<u8>> {
     let (header, body) = row.value.split_at_checked(9)?;
     let key = deks.get(&keys::envelope_key(body)?)?;
@@ -128,21 +128,21 @@ pub fn open_value(row: &Row, deks: &BTreeMap<u32, Key>) -> Option<Vec<u8>> {
     keys::open(key, &body[ENVELOPE_HEADER..], &aad)
 }
 
-/// Opens an enveloped entry: the AAD is 'R', version, key id.
+/// Decrypts a log entry. The AAD consists of `R`, the version and the key ID.
 pub fn open_entry(payload: &[u8], deks: &BTreeMap<u32, Key>) -> Option<Vec<u8>> {
     let key = deks.get(&keys::envelope_key(payload)?)?;
     let aad = [&[0x52, payload[0]][..], &payload[2..ENVELOPE_HEADER]].concat();
     keys::open(key, &payload[ENVELOPE_HEADER..], &aad)
 }
 
-/// The key that a raft rotation (0x05, sub-tag 1, purpose 2) brings.
+/// Returns the ID of the new key if `content` is a Raft key rotation (0x05, sub-tag 1, purpose 2).
 pub fn raft_rotation(content: &[u8]) -> Option<u32> {
     let rest = content.strip_prefix(&[0x05, 0x01, 0x01])?;
     let (id, rest) = rest.split_first_chunk::<4>()?;
     (rest.first() == Some(&2)).then(|| u32::from_be_bytes(*id))
 }
 
-/// The payload of a registration (0x03).
+/// Builds the payload of a registration (0x03).
 pub fn registration(dek_id: u32, full_node_id: u64, epoch: u16) -> Vec<u8> {
     [
         &[0x03, 0x01][..],
@@ -153,7 +153,7 @@ pub fn registration(dek_id: u32, full_node_id: u64, epoch: u16) -> Vec<u8> {
     .concat()
 }
 
-/// The payload of a bootstrap (0x04) of one member.
+/// Builds the payload of a bootstrap (0x04) with one member.
 pub fn bootstrap(storage: (u32, &[u8]), raft: (u32, &[u8]), full_node_id: u64) -> Vec<u8> {
     let mut payload = vec![0x04, 0x01];
     for (id, wrapped) in [storage, raft] {
@@ -170,7 +170,7 @@ pub fn bootstrap(storage: (u32, &[u8]), raft: (u32, &[u8]), full_node_id: u64) -
     payload
 }
 
-/// The payload of a rotation (0x05, sub-tag 1) of the storage key.
+/// Builds the payload of a storage key rotation (0x05, sub-tag 1).
 pub fn rotation(dek_id: u32, wrapped: &[u8], full_node_id: u64) -> Vec<u8> {
     let mut payload = vec![0x05, 0x01, 0x01];
     payload.extend_from_slice(&dek_id.to_be_bytes());

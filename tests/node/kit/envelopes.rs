@@ -1,9 +1,11 @@
-//! Which entries of a stopped node's log are sealed, under which keys, and by which writers.
+//! Checks which entries of a stopped node's log are encrypted, with which keys, and by which writers.
 
 use super::{Lab, disk, keys};
 
-/// Entries above the cutover, and no others, are envelopes, each under the raft key that was active when it was proposed,
-/// by a registered writer. Returns the number of entries above; snapshots may have cut them all.
+/// Asserts that exactly the entries above the cutover are encrypted, each by a registered writer and with the Raft
+/// key that was active when it was proposed.
+///
+/// Returns the number of entries above the cutover, which is 0 if snapshots have compacted all of them.
 pub fn assert_entries(lab: &Lab, node: usize, cutover: u64) -> usize {
     let sidecar = lab.keys_of(node);
     let deks = lab.deks(node);
@@ -12,18 +14,21 @@ pub fn assert_entries(lab: &Lab, node: usize, cutover: u64) -> usize {
     for (index, payload) in disk::payloads(&lab.data_dir(node)) {
         let opened = disk::open_entry(&payload, &deks);
         if index <= cutover {
-            assert_eq!(opened, None, "{index} is sealed, at or below {cutover}");
+            assert_eq!(
+                opened, None,
+                "entry {index} is encrypted, but not above cutover {cutover}"
+            );
             continue;
         }
         let Some(content) = opened else {
-            panic!("{index} above {cutover} does not open: {payload:x?}");
+            panic!("cannot decrypt entry {index} above cutover {cutover}: {payload:x?}");
         };
         let used = keys::envelope_key(&payload).expect("a key id");
         assert_eq!(sidecar.keys[&used].purpose, "raft");
         let expected = *active.get_or_insert(used);
         assert_eq!(
             used, expected,
-            "{index} is sealed under a key that is not active"
+            "entry {index} is encrypted with an inactive key"
         );
         let (writer, epoch, count) = keys::nonce_parts(&payload);
         let row = writers.get(&(used, writer));

@@ -1,5 +1,5 @@
-//! Clients that write while something else happens: what was acknowledged must be there
-//! afterwards, what was definitely refused must not.
+//! Clients that write in the background. Acknowledged writes must be readable afterwards, and definitely rejected
+//! ones must not be.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,24 +13,24 @@ use tokio::time::sleep;
 
 use super::Lab;
 
-/// Refusals after which nothing was proposed.
+/// Errors which guarantee that nothing was proposed.
 const DEFINITE: [&str; 3] = [
     "envelope cutover in progress",
     "writer not yet registered",
     "leader not found",
 ];
-/// Puts in flight at each client at once.
+/// The number of clients per node. Each has one put in flight at a time.
 const CLIENTS_PER_NODE: usize = 2;
 
 /// The outcomes of the writes.
 #[derive(Default)]
 pub struct Outcome {
     pub acknowledged: BTreeMap<String, String>,
-    /// Refused for certain.
+    /// The keys whose writes were definitely rejected.
     pub refused: Vec<String>,
 }
 
-/// Running clients.
+/// A set of running clients.
 pub struct Load {
     stop: Arc<AtomicBool>,
     done: Arc<AtomicUsize>,
@@ -38,7 +38,7 @@ pub struct Load {
 }
 
 impl Load {
-    /// Two clients at each of the cluster's first `nodes` nodes. Keys start with `prefix`.
+    /// Starts two clients for each of the cluster's first `nodes` nodes. Their keys start with `prefix`.
     pub fn start(lab: &Lab, nodes: usize, prefix: &str) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let done = Arc::new(AtomicUsize::new(0));
@@ -55,7 +55,7 @@ impl Load {
         }
     }
 
-    /// Waits until this many more writes were acknowledged.
+    /// Waits until `count` more writes have been acknowledged.
     pub async fn more(&self, count: usize) {
         let goal = self.done.load(Ordering::Relaxed) + count;
         super::wait("more acknowledged writes", async || {
@@ -71,7 +71,7 @@ impl Load {
         self.stop.store(true, Ordering::Relaxed);
         let mut all = Outcome::default();
         while let Some(client) = self.clients.join_next().await {
-            let client = client.expect("a client that ends well");
+            let client = client.expect("the client does not panic");
             all.acknowledged.extend(client.acknowledged);
             all.refused.extend(client.refused);
         }
@@ -105,7 +105,7 @@ async fn run(url: String, name: String, stop: Arc<AtomicBool>, done: Arc<AtomicU
                 }
                 _ => break,
             }
-            // The disk under a test is slow enough without a queue on it.
+            // Limit the rate, so that requests do not queue up on a slow disk.
             sleep(Duration::from_millis(2)).await;
         }
     }

@@ -1,4 +1,4 @@
-//! Members come and go.
+//! Helpers that add and remove members.
 
 use elastickv_wire::{
     RaftAdminAddLearnerRequest, RaftAdminAddVoterRequest, RaftAdminConfigurationRequest,
@@ -8,7 +8,7 @@ use tonic::Status;
 
 use super::{Lab, Setup};
 
-/// The role that a newcomer gets.
+/// The role of a joining node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum As {
     Learner,
@@ -16,7 +16,7 @@ pub enum As {
 }
 
 impl Lab {
-    /// Name and suffrage of every member.
+    /// Returns the name and suffrage of every member.
     pub async fn members(&self, node: usize) -> Vec<(String, String)> {
         let mut raft = self.cluster.admin(node).await;
         let request = RaftAdminConfigurationRequest {};
@@ -25,8 +25,8 @@ impl Lab {
         servers.map(|s| (s.id, s.suffrage)).collect()
     }
 
-    /// Starts a newcomer that waits to be added.
-    pub fn start_newcomer(&mut self, node: usize, setup: Setup) {
+    /// Starts a node that waits to be added to the cluster.
+    pub fn start_joining_node(&mut self, node: usize, setup: Setup) {
         let list = self.cluster.member_list(node + 1);
         let flags = ["--raftJoinMembers", &list, "--raftJoinAsLearner"];
         self.joins.insert(node, flags.map(str::to_owned).to_vec());
@@ -34,7 +34,7 @@ impl Lab {
         self.start(node);
     }
 
-    /// Asks the leader to add a node; the index of the change.
+    /// Requests that the leader add a node, and returns the index of the configuration change.
     pub async fn add(&self, leader: usize, node: usize, role: As) -> Result<u64, Status> {
         let mut raft = self.cluster.admin(leader).await;
         let (id, address) = (self.cluster.name(node), self.cluster.grpc(node));
@@ -70,11 +70,11 @@ impl Lab {
         raft.remove_server(request).await.expect("a removal");
     }
 
-    /// Starts a newcomer, adds it, and waits until it is one of the cluster.
+    /// Starts a new node, adds it, and waits until it has applied its own membership.
     pub async fn join(&mut self, node: usize, setup: Setup, role: As) -> u64 {
-        self.start_newcomer(node, setup);
-        // It can be asked what it is capable of once its port is open.
-        self.cluster.patiently(node).await;
+        self.start_joining_node(node, setup);
+        // The leader can query the node's capabilities only once its port is open.
+        self.cluster.connect_with_retry(node).await;
         let leader = self.leader().await;
         let index = self.add(leader, node, role).await.expect("a new member");
         let applied = move |s: &elastickv_wire::RaftAdminStatusResponse| s.applied_index >= index;

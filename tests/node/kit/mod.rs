@@ -1,5 +1,5 @@
-//! A cluster with a release and encryption flags for each node, and what an
-//! operator can do to it: make keys and calls, read files, put entries into logs.
+//! A cluster with a release and encryption flags for each node, and helpers to operate it. They create keys, send
+//! admin calls, read files and append log entries.
 
 pub mod call;
 pub mod disk;
@@ -25,9 +25,9 @@ pub use self::call::{Admin, Call, Done};
 use self::keys::Key;
 pub use self::refusals::{HALT, Refused};
 pub use self::sidecar::Sidecar;
-use crate::cluster::{Cluster, PATIENCE};
+use crate::cluster::{Cluster, TIMEOUT};
 
-/// Entries between two snapshots, for tests that need short logs.
+/// The number of entries between two snapshots, for tests that need short logs.
 pub const SNAPSHOT_EVERY: &str = "50";
 
 /// Which KEK file a node gets.
@@ -50,7 +50,7 @@ pub struct Setup {
 }
 
 impl Setup {
-    /// Flag, KEK and sidecar path.
+    /// Returns a setup with the encryption flag, a KEK and a sidecar path.
     pub const fn all(release: &'static str) -> Self {
         Self {
             release,
@@ -61,12 +61,12 @@ impl Setup {
         }
     }
 
-    /// Whether the node takes an epoch at each start, and registers it.
-    pub fn seals(&self) -> bool {
+    /// Returns whether the node takes a new epoch at each start and registers it.
+    pub fn registers_epoch(&self) -> bool {
         self.enabled && !["5d", "6a", "6b", "6c"].contains(&self.release)
     }
 
-    /// No encryption flag.
+    /// Returns a setup without any encryption flags.
     pub const fn bare(release: &'static str) -> Self {
         Self {
             release,
@@ -78,36 +78,36 @@ impl Setup {
     }
 }
 
-/// Where a key is used, as the wire numbers it.
+/// The purpose of a key, numbered as in the wire protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     Storage = 1,
     Raft = 2,
 }
 
-/// A cluster, its keys, and what was written to it.
+/// A cluster with its keys and the data written to it.
 pub struct Lab {
     pub cluster: Cluster,
-    /// By node; [`Lab::start`] reads it.
+    /// The setup of each node, which [`Lab::start`] uses.
     pub setups: BTreeMap<usize, Setup>,
     pub kek: Key,
-    /// Acknowledged keys and values, which must be read back.
+    /// The acknowledged keys and values, which must remain readable.
     pub written: BTreeMap<String, String>,
-    /// The nonces seen so far on disks that were looked at.
+    /// The nonces found so far on inspected disks.
     pub nonces: secrets::Nonces,
-    /// Whether every node that is killed is looked at.
+    /// Whether to inspect the disk of every killed node for reused nonces.
     pub watch: bool,
-    /// Seeded bugs of every node started from now on.
+    /// The seeded bugs of every node that is started from now on.
     pub bugs: Vec<&'static str>,
-    /// Flags of nodes that join instead of bootstrapping.
+    /// The flags of nodes that join instead of bootstrapping.
     joins: BTreeMap<usize, Vec<String>>,
-    /// Bytes of log at each node's last start.
+    /// The length of each node's log file at its last start, in bytes.
     lives: BTreeMap<usize, usize>,
     next_dek: u32,
 }
 
 impl Lab {
-    /// Voters with one setup each, not started.
+    /// Creates a cluster with one voter per setup, without starting it.
     pub fn new(setups: &[Setup]) -> Self {
         let mut lab = Self {
             cluster: Cluster::new(setups.len()),
@@ -126,7 +126,7 @@ impl Lab {
         lab
     }
 
-    /// Voters with the same setup, started, with a leader.
+    /// Starts voters that all have the same setup, and waits for a leader.
     pub async fn started(nodes: usize, setup: Setup) -> Self {
         let mut lab = Self::new(&vec![setup; nodes]);
         lab.start_all();
@@ -134,7 +134,7 @@ impl Lab {
         lab
     }
 
-    /// As [`Lab::started`], with snapshots every fifty entries.
+    /// Like [`Lab::started`], but the nodes take a snapshot every 50 entries.
     pub async fn snapshotting(nodes: usize, setup: Setup) -> Self {
         let mut lab = Self::new(&vec![setup; nodes]);
         lab.snapshot_often();
@@ -143,13 +143,13 @@ impl Lab {
         lab
     }
 
-    /// Nodes started from now on write a snapshot every fifty entries.
+    /// Makes nodes that are started from now on take a snapshot every 50 entries.
     pub fn snapshot_often(&mut self) {
         let variable = "ELASTICKV_RAFT_SNAPSHOT_COUNT".to_owned();
         self.cluster.env.push((variable, SNAPSHOT_EVERY.to_owned()));
     }
 
-    /// The KEK file of a kind.
+    /// Returns the path of a KEK file.
     pub fn kek_path(&self, kek: Kek) -> PathBuf {
         self.cluster.dir().join(format!("{kek:?}.kek"))
     }
@@ -162,7 +162,7 @@ impl Lab {
         written.expect("a KEK file");
     }
 
-    /// The folder that holds a node's sidecar and nothing else.
+    /// Returns the directory that contains only the node's sidecar.
     pub fn sidecar_dir(&self, node: usize) -> PathBuf {
         self.cluster.dir().join(self.cluster.name(node) + "-keys")
     }
@@ -171,28 +171,28 @@ impl Lab {
         self.sidecar_dir(node).join("keys.json")
     }
 
-    /// A node's sidecar, if it has one.
+    /// Reads a node's sidecar, if it has one.
     pub fn sidecar(&self, node: usize) -> Option<Sidecar> {
         Sidecar::read(&self.sidecar_path(node))
     }
 
-    /// A node's sidecar, which must be there.
+    /// Reads a node's sidecar, and panics if it has none.
     pub fn keys_of(&self, node: usize) -> Sidecar {
         let sidecar = self.sidecar(node);
         sidecar.unwrap_or_else(|| panic!("n{} has no sidecar", node + 1))
     }
 
-    /// The keys of a node's sidecar, unwrapped.
+    /// Returns the unwrapped keys from a node's sidecar.
     pub fn deks(&self, node: usize) -> BTreeMap<u32, Key> {
         let keys = self.keys_of(node).keys.into_iter();
         keys.map(|(id, key)| {
             let dek = keys::unwrap(&self.kek, &key.wrapped());
-            (id, dek.unwrap_or_else(|| panic!("{id} does not unwrap")))
+            (id, dek.unwrap_or_else(|| panic!("cannot unwrap key {id}")))
         })
         .collect()
     }
 
-    /// Changes one text of a stopped node's sidecar.
+    /// Edits the JSON of a stopped node's sidecar.
     pub fn edit_sidecar(&self, node: usize, edit: impl FnOnce(&mut serde_json::Value)) {
         let path = self.sidecar_path(node);
         let text = fs::read_to_string(&path).expect("a sidecar");
@@ -221,7 +221,7 @@ impl Lab {
             flags.extend(["--kekFile".to_owned(), text(&self.kek_path(setup.kek))]);
         }
         if setup.sidecar {
-            fs::create_dir_all(self.sidecar_dir(node)).expect("a folder");
+            fs::create_dir_all(self.sidecar_dir(node)).expect("a directory");
             let path = text(&self.sidecar_path(node));
             flags.extend(["--encryptionSidecarPath".to_owned(), path]);
         }
@@ -233,7 +233,7 @@ impl Lab {
         flags
     }
 
-    /// Starts a node as its setup says.
+    /// Starts a node with its current setup.
     pub fn start(&mut self, node: usize) {
         self.cluster.args = self.flags(node);
         self.lives.insert(node, self.cluster.log(node).len());
@@ -246,7 +246,7 @@ impl Lab {
         }
     }
 
-    /// Starts every node that does not run.
+    /// Starts every node that is not running.
     pub fn start_all(&mut self) {
         for node in self.setups.keys().copied().collect::<Vec<_>>() {
             if !self.cluster.is_running(node) {
@@ -255,14 +255,14 @@ impl Lab {
         }
     }
 
-    /// SIGKILL to all.
+    /// Kills all nodes with SIGKILL.
     pub fn kill_all(&mut self) {
         for node in self.setups.keys().copied().collect::<Vec<_>>() {
             self.kill(node);
         }
     }
 
-    /// SIGKILL.
+    /// Kills a node with SIGKILL.
     pub fn kill(&mut self, node: usize) {
         self.cluster.kill(node);
         if self.watch {
@@ -270,26 +270,26 @@ impl Lab {
         }
     }
 
-    /// SIGKILL and start again, with this setup.
+    /// Kills a node and restarts it with a new setup.
     pub fn restart_as(&mut self, node: usize, setup: Setup) {
         self.kill(node);
         self.setups.insert(node, setup);
         self.start(node);
     }
 
-    /// SIGKILL and start again.
+    /// Kills a node and restarts it.
     pub fn restart(&mut self, node: usize) {
         self.restart_as(node, self.setups[&node]);
     }
 
-    /// Nodes that run.
+    /// Returns the running nodes.
     pub fn running(&self) -> Vec<usize> {
         let nodes = self.setups.keys().copied();
         nodes.filter(|&n| self.cluster.is_running(n)).collect()
     }
 
-    /// What a node has logged since its last start.
-    pub fn said(&self, node: usize) -> String {
+    /// Returns what a node has logged since its last start.
+    pub fn log_since_start(&self, node: usize) -> String {
         let from = self.lives.get(&node).copied().unwrap_or(0);
         self.cluster.log(node).split_off(from)
     }
@@ -304,18 +304,21 @@ pub fn scaled<T>(short: T, long: T) -> T {
     }
 }
 
-/// Runs clusters side by side: they mostly wait for elections.
+/// Runs futures concurrently. This saves time, because their clusters mostly wait for elections.
 pub async fn together<F: Future<Output = ()>>(all: impl IntoIterator<Item = F>) {
     futures_util::future::join_all(all).await;
 }
 
-/// Checks again until the condition holds; a failure names the last reason against it.
+/// Polls until the condition holds. On timeout, panics with the last error.
 pub async fn wait(what: &str, mut holds: impl AsyncFnMut() -> Result<(), String>) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match holds().await {
             Ok(()) => return,
-            Err(why) => assert!(Instant::now() < deadline, "no {what}: {why}"),
+            Err(why) => assert!(
+                Instant::now() < deadline,
+                "timed out waiting for {what}: {why}"
+            ),
         }
         sleep(Duration::from_millis(20)).await;
     }

@@ -1,5 +1,5 @@
-//! The operator's steps: bootstrap, cutovers, rotations, writes, reads, leadership; each
-//! goes to the leader and is done when it is acknowledged.
+//! Operator steps: bootstrap, cutovers, rotations, writes, reads and leadership transfers. Each is sent to the
+//! leader, and returns once it is acknowledged.
 
 use std::time::Duration;
 
@@ -14,13 +14,13 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::{Admin, Call, Done, Lab, Purpose, keys, wait};
-use crate::cluster::PATIENCE;
+use crate::cluster::TIMEOUT;
 
-/// Reads in flight at once when everything written is read back.
-const READS_AT_ONCE: usize = 16;
+/// The number of concurrent reads when all written keys are read back.
+const CONCURRENT_READS: usize = 16;
 
-/// Whether the same call may be made again: the leader moved, or its outcome is not known.
-fn passing(status: &Status) -> bool {
+/// Returns whether a call may be retried, because the leader changed or the outcome is unknown.
+fn is_transient(status: &Status) -> bool {
     const TEXTS: [&str; 6] = [
         "not leader",
         "VerifyLeader",
@@ -39,16 +39,16 @@ impl Lab {
     }
 
     pub async fn admin(&self, node: usize) -> Admin {
-        Admin::new(self.cluster.patiently(node).await)
+        Admin::new(self.cluster.connect_with_retry(node).await)
     }
 
-    /// A new DEK's id and its wrapped bytes.
+    /// Generates a DEK, and returns its ID and its wrapped bytes.
     pub fn new_dek(&mut self) -> (u32, bytes::Bytes) {
         self.next_dek += 1;
         (self.next_dek, keys::wrap(&self.kek, &rand::random()))
     }
 
-    /// A bootstrap with new keys and a row for every member.
+    /// Builds a bootstrap call with new keys and a registry row for every member.
     pub async fn bootstrap_call(&mut self) -> Call {
         let leader = self.leader().await;
         let members = self.members(leader).await;
@@ -66,7 +66,7 @@ impl Lab {
         })
     }
 
-    /// A member's registered epochs by DEK, as the leader knows them.
+    /// Queries the leader for a member's registered epoch under each DEK.
     pub async fn registered(&self, full_node_id: u64) -> Result<Vec<(u32, u32)>, Status> {
         let leader = self.leader().await;
         let request = ResyncSidecarRequest {
@@ -82,7 +82,7 @@ impl Lab {
         Ok(rows)
     }
 
-    /// The leader's id and its registered epoch for the active key of a purpose.
+    /// Returns the leader's node ID and its registered epoch for the active key of `purpose`.
     async fn proposer(&self, purpose: Purpose) -> (u64, u32) {
         let leader = self.leader().await;
         let active = self.keys_of(leader).active;
@@ -96,7 +96,7 @@ impl Lab {
         (id, epoch.map_or(0, |(_, epoch)| *epoch))
     }
 
-    /// A rotation to a new key, proposed by the leader.
+    /// Builds a rotation to a new key, with the leader as the proposer.
     pub async fn rotate_call(&mut self, purpose: Purpose) -> Call {
         let (proposer_node_id, proposer_local_epoch) = self.proposer(purpose).await;
         let (new_dek_id, wrapped_new_dek) = self.new_dek();
@@ -109,7 +109,7 @@ impl Lab {
         })
     }
 
-    /// The cutover of a purpose's envelope, proposed by the leader.
+    /// Builds the cutover call for the envelope of `purpose`, with the leader as the proposer.
     pub async fn enable_call(&self, purpose: Purpose) -> Call {
         let (id, epoch) = self.proposer(purpose).await;
         match purpose {
@@ -118,15 +118,15 @@ impl Lab {
         }
     }
 
-    /// Makes a call of the leader, again where it moved, until it is accepted.
+    /// Sends a call to the current leader, and retries after transient errors until it is accepted.
     pub async fn done(&self, call: &Call) -> Done {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let leader = self.leader().await;
             match call.make(&mut self.admin(leader).await).await {
                 Ok(done) => return done,
                 Err(status) => assert!(
-                    passing(&status) && Instant::now() < deadline,
+                    is_transient(&status) && Instant::now() < deadline,
                     "n{}: {call:?}: {status}",
                     leader + 1
                 ),
@@ -152,24 +152,27 @@ impl Lab {
         self.done(&call).await
     }
 
-    /// Bootstrap and the storage cutover.
+    /// Performs the bootstrap and the storage cutover.
     pub async fn enter_phase_1(&mut self) {
         self.bootstrap().await;
         self.enable(Purpose::Storage).await;
     }
 
-    /// Bootstrap and both cutovers; the cutover index.
+    /// Performs the bootstrap and both cutovers. Returns the index of the Raft cutover.
     pub async fn enter_phase_2(&mut self) -> u64 {
         self.enter_phase_1().await;
         self.enable(Purpose::Raft).await.index
     }
 
-    /// Waits until every running node has applied what the leader has committed by then, agrees
-    /// with it about the keys, and is registered with the epoch its sidecar says.
+    /// Waits until every running node has applied the leader's current commit index, has the same keys as the leader,
+    /// and is registered with the epoch in its sidecar.
     pub async fn settle(&self) {
-        // Under load a node is always a little behind: what comes later does not count.
+        // The target index is fixed by the first poll, because under load a node always lags a little.
         let mut commit = None;
-        wait("quiet cluster", async || self.settled(&mut commit).await).await;
+        wait("the cluster to settle", async || {
+            self.settled(&mut commit).await
+        })
+        .await;
     }
 
     async fn settled(&self, commit: &mut Option<u64>) -> Result<(), String> {
@@ -188,9 +191,9 @@ impl Lab {
             let Some(keys) = &keys else { continue };
             let own = self.sidecar(node);
             let Some(own) = own.filter(|own| own.shared() == keys.shared()) else {
-                return Err(format!("n{}: other keys than the leader's", node + 1));
+                return Err(format!("n{}: keys differ from the leader's", node + 1));
             };
-            if !self.setups[&node].seals() {
+            if !self.setups[&node].registers_epoch() {
                 continue;
             }
             let rows = self.registered(self.full_node_id(node)).await;
@@ -210,7 +213,8 @@ impl Lab {
         Ok(())
     }
 
-    /// Writes through the leader until acknowledged; remembers what must be read.
+    /// Writes `count` keys through the leader, retrying each until it is acknowledged. Records them for
+    /// [`Lab::check`].
     pub async fn write(&mut self, prefix: &str, count: usize) {
         let mut kv = self.kv().await;
         for number in 0..count {
@@ -220,9 +224,9 @@ impl Lab {
                 key: key.clone().into(),
                 value: value.clone().into(),
             };
-            let deadline = Instant::now() + PATIENCE;
+            let deadline = Instant::now() + TIMEOUT;
             while let Err(error) = kv.raw_put(put.clone()).await {
-                assert!(Instant::now() < deadline, "{key} is not taken: {error}");
+                assert!(Instant::now() < deadline, "failed to write {key}: {error}");
                 sleep(Duration::from_millis(20)).await;
                 kv = self.kv().await;
             }
@@ -234,12 +238,12 @@ impl Lab {
         self.cluster.kv(self.leader().await).await
     }
 
-    /// Reads everything written, through the leader.
+    /// Reads back all written keys through the leader.
     pub async fn check(&self) {
         let kv = self.kv().await;
         let reads = self.written.iter();
         let reads = reads.map(|(key, value)| self.check_one(kv.clone(), key, value));
-        let reads = stream::iter(reads).buffer_unordered(READS_AT_ONCE);
+        let reads = stream::iter(reads).buffer_unordered(CONCURRENT_READS);
         reads.collect::<()>().await;
     }
 
@@ -248,7 +252,7 @@ impl Lab {
             key: key.to_owned().into(),
             ..RawGetRequest::default()
         };
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let answer = loop {
             match kv.raw_get(get.clone()).await {
                 Ok(answer) => break answer.into_inner(),
@@ -261,7 +265,7 @@ impl Lab {
         assert_eq!(read, Some(value.as_bytes()), "{key}");
     }
 
-    /// Reads everything written from each running voter's own state: each leads in turn.
+    /// Reads back all written keys from the state of each running voter, by making each the leader in turn.
     pub async fn check_everywhere(&self) {
         let voters = self.members(self.leader().await).await;
         for node in self.running() {
@@ -273,7 +277,7 @@ impl Lab {
         }
     }
 
-    /// Reads everything written while this node leads.
+    /// Reads back all written keys while `node` is the leader.
     pub async fn check_on(&self, node: usize) {
         wait("reads under one leader", async || {
             self.lead(node).await;
@@ -282,7 +286,7 @@ impl Lab {
             if status.is_ok_and(|status| status.state == 3) {
                 Ok(())
             } else {
-                Err(format!("n{} led no longer", node + 1))
+                Err(format!("n{} is no longer the leader", node + 1))
             }
         })
         .await;
@@ -307,9 +311,9 @@ impl Lab {
         .await;
     }
 
-    /// Waits until a lone node leads, or has ended; `false` = it ended.
-    pub async fn leads_or_ends(&mut self, node: usize) -> bool {
-        let deadline = Instant::now() + PATIENCE;
+    /// Waits until a single node becomes the leader or exits. Returns `false` if it exited.
+    pub async fn leads_or_exits(&mut self, node: usize) -> bool {
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             if self.cluster.status(node).await.is_ok_and(|s| s.state == 3) {
                 return true;
@@ -323,7 +327,7 @@ impl Lab {
             }
             assert!(
                 Instant::now() < deadline,
-                "n{} neither leads nor ends",
+                "n{} neither became the leader nor exited",
                 node + 1
             );
         }

@@ -1,4 +1,5 @@
-//! Refusals: by the right code and name, and without a trace in the log or on the disk.
+//! Assertions for rejected calls and starts. A rejection must have the right code and error name, and must leave no
+//! trace in the log or on disk.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -8,18 +9,18 @@ use tonic::{Code, Status};
 use super::sidecar::bytes_of;
 use super::{Call, Lab};
 
-/// How a call must be refused.
+/// The expected rejection of a call.
 #[derive(Clone, Copy, Debug)]
 pub struct Refused {
     pub codes: &'static [Code],
-    /// Names of errors, of which the text must have one; none if empty.
+    /// Error names, one of which the message must contain. If this is empty, any message matches.
     pub names: &'static [&'static str],
-    /// The full node id of a member that must be named, decimal or hexadecimal.
+    /// The full node ID of a member that the message must contain, in decimal or hexadecimal.
     pub member: Option<u64>,
 }
 
 impl Refused {
-    /// `FailedPrecondition` and one of these names.
+    /// Expects `FailedPrecondition` with one of these error names.
     pub const fn precondition(names: &'static [&'static str]) -> Self {
         Self {
             codes: &[Code::FailedPrecondition],
@@ -28,7 +29,7 @@ impl Refused {
         }
     }
 
-    /// `FailedPrecondition` that names a member.
+    /// Expects a `FailedPrecondition` that names this member.
     pub const fn because_of(full_node_id: u64) -> Self {
         Self {
             member: Some(full_node_id),
@@ -36,7 +37,7 @@ impl Refused {
         }
     }
 
-    /// Arguments that make no sense.
+    /// Expects an error about invalid arguments.
     pub const fn argument(names: &'static [&'static str]) -> Self {
         Self {
             codes: &[Code::InvalidArgument, Code::FailedPrecondition],
@@ -53,14 +54,14 @@ impl Refused {
             .is_none_or(|id| text.contains(&format!("{id}")) || text.contains(&format!("{id:x}")));
         assert!(
             self.codes.contains(&status.code()) && named && blamed,
-            "{what}\n wants {self:?}\n got {status}"
+            "{what}\n expected {self:?}\n got {status}"
         );
     }
 }
 
 impl Lab {
-    /// The call is refused by the leader, and nothing of it is in the log: a write before
-    /// and one after have neighbouring indexes.
+    /// Asserts that the leader rejects the call and appends nothing to the log. The writes before and after the call
+    /// must have consecutive indexes.
     pub async fn refused(&self, call: &Call, how: &Refused) {
         self.refuses(&format!("{call:?}"), how, async |lab: &Lab, leader| {
             let answer = call.make(&mut lab.admin(leader).await).await;
@@ -69,7 +70,7 @@ impl Lab {
         .await;
     }
 
-    /// As [`Lab::refused`], for any request to the leader.
+    /// Like [`Lab::refused`], but for any request to the leader.
     pub async fn refuses(
         &self,
         what: &str,
@@ -92,28 +93,30 @@ impl Lab {
                 Ok(answer) => panic!("{what}\n was accepted: {answer}"),
                 Err(status) => status,
             };
-            println!("refused: {what}\n with: {status}");
+            println!("rejected: {what}\n with: {status}");
             how.check(what, &status);
             match after {
                 Ok(after) if after == before + 1 => return,
-                // A new leader's first entry, or a write that had to be asked for again.
+                // The extra entry may be a new leader's first entry, or a retried write.
                 _ if self.leader().await != leader => continue,
                 Err(_) => continue,
-                Ok(after) => panic!("{what}\n was refused, but the log has {before}..{after}"),
+                Ok(after) => {
+                    panic!("{what}\n was rejected, but the log grew from {before} to {after}")
+                }
             }
         }
-        panic!("{what}: no calm moment to ask");
+        panic!("{what}: leadership was unstable in all attempts");
     }
 
-    /// The node, stopped, refuses to start, says so in one line, and leaves the folder of
-    /// its sidecar as it was; twice.
+    /// Asserts twice that a stopped node refuses to start, logs the reason in one line, and leaves its sidecar
+    /// directory unchanged.
     pub async fn refuses_to_start(&mut self, node: usize, sentinel: &str, flag: &str) {
         let folder = self.sidecar_dir(node);
         let before = bytes_of(&folder);
         for _ in 0..2 {
             self.start(node);
             let code = self.cluster.exit_code(node).await;
-            let said = self.said(node);
+            let said = self.log_since_start(node);
             assert!(code.is_some_and(|code| code != 0), "{code:?}: {said}");
             let lines: Vec<_> = said.lines().filter(|l| l.contains(sentinel)).collect();
             assert_eq!(lines.len(), 1, "one line with {sentinel}: {said}");
@@ -126,7 +129,7 @@ impl Lab {
 
 fn assert_same(before: &BTreeMap<PathBuf, Vec<u8>>, after: &BTreeMap<PathBuf, Vec<u8>>) {
     let names = |all: &BTreeMap<PathBuf, Vec<u8>>| all.keys().cloned().collect::<Vec<_>>();
-    assert_eq!(names(before), names(after), "other files than before");
+    assert_eq!(names(before), names(after), "the set of files changed");
     for (path, bytes) in before {
         let (old, new) = (
             String::from_utf8_lossy(bytes),
@@ -136,11 +139,11 @@ fn assert_same(before: &BTreeMap<PathBuf, Vec<u8>>, after: &BTreeMap<PathBuf, Ve
     }
 }
 
-/// The halt every release must come to at an entry it cannot apply.
+/// The line that every release must log when it halts at an entry that it cannot apply.
 pub const HALT: &str = "encryption FSM apply requested halt; not advancing setApplied";
 
 impl Lab {
-    /// Every mutator, with arguments that would be right before bootstrap.
+    /// Returns every mutating call, with arguments that would be valid before the bootstrap.
     pub async fn every_mutator(&mut self) -> Vec<Call> {
         let leader = self.leader().await;
         let id = self.full_node_id(leader);
@@ -162,14 +165,14 @@ impl Lab {
         ]
     }
 
-    /// The node ends by itself, at this entry, for this reason, and keeps nothing of it.
+    /// Asserts that the node exits at the entry `index` with the error `why`, without applying that entry.
     pub async fn halts(&mut self, node: usize, index: u64, why: &str) {
         let code = self.cluster.exit_code(node).await;
-        let said = self.said(node);
+        let said = self.log_since_start(node);
         assert_eq!(code, Some(1), "{said}");
         let at = format!("entry_index={index}");
         let lines: Vec<_> = said.lines().filter(|l| l.contains(HALT)).collect();
-        assert_eq!(lines.len(), 1, "one halt: {said}");
+        assert_eq!(lines.len(), 1, "expected exactly one halt: {said}");
         println!("halted: {}", lines[0]);
         assert!(lines[0].contains(&at), "{at}: {said}");
         assert!(said.contains(why), "{why}: {said}");

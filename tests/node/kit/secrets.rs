@@ -1,10 +1,10 @@
-//! In everything that a cluster ever wrote, no nonce seals two things.
+//! Checks that a cluster never uses a nonce for two different ciphertexts.
 
 use std::collections::BTreeMap;
 
 use super::{Lab, disk, keys};
 
-/// The ciphertext under each key id and nonce.
+/// The ciphertext seen for each key ID and nonce.
 #[derive(Default)]
 pub struct Nonces {
     sealed: BTreeMap<(u32, Vec<u8>), Vec<u8>>,
@@ -18,7 +18,10 @@ impl Nonces {
         let (nonce, sealed) = envelope[keys::ENVELOPE_HEADER..].split_at(12);
         let slot = (key_id, nonce.to_vec());
         let first = self.sealed.entry(slot).or_insert_with(|| sealed.to_vec());
-        assert_eq!(*first, sealed, "nonce {nonce:x?} of key {key_id} twice");
+        assert_eq!(
+            *first, sealed,
+            "nonce {nonce:x?} of key {key_id} was reused"
+        );
     }
 
     pub fn len(&self) -> usize {
@@ -27,7 +30,7 @@ impl Nonces {
 }
 
 impl Lab {
-    /// Notes the nonces on a stopped node's disk.
+    /// Records the nonces on a stopped node's disk.
     pub fn note_nonces(&mut self, node: usize) {
         let dir = self.data_dir(node);
         if !dir.join("fsm.db").exists() {

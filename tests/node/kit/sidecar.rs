@@ -1,4 +1,4 @@
-//! Sidecar files as they lie on disk, and whole folders byte for byte.
+//! Reads sidecar files, and reads or copies entire directories.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,14 +16,14 @@ pub struct SidecarKey {
     pub local_epoch: u16,
 }
 
-/// The ids in use; 0 = none.
+/// The IDs of the active keys. An ID of 0 means that there is no key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 pub struct Active {
     pub storage: u32,
     pub raft: u32,
 }
 
-/// A sidecar.
+/// The contents of a sidecar file.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Sidecar {
     pub raft_applied_index: u64,
@@ -42,14 +42,14 @@ impl SidecarKey {
 }
 
 impl Sidecar {
-    /// Reads one; `None` when there is none. A torn one is a failure of the test.
+    /// Reads a sidecar. Returns `None` if there is none, and panics if it is torn.
     pub fn read(path: &Path) -> Option<Self> {
         let text = fs::read_to_string(path).ok()?;
         let parsed = serde_json::from_str(&text);
-        Some(parsed.unwrap_or_else(|error| panic!("a whole sidecar: {error} in {text}")))
+        Some(parsed.unwrap_or_else(|error| panic!("invalid sidecar: {error} in {text}")))
     }
 
-    /// The fields that are the same on all nodes: all but the epochs.
+    /// Returns a copy with the epochs set to 0. All other fields must be equal on all nodes.
     pub fn shared(&self) -> Self {
         let mut shared = self.clone();
         for key in shared.keys.values_mut() {
@@ -67,7 +67,7 @@ impl Sidecar {
     }
 }
 
-/// Every file below a folder with its bytes (folders have none).
+/// Returns the contents of every file under `dir`. Subdirectories are included with empty contents.
 pub fn bytes_of(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut all = BTreeMap::new();
     let mut open = vec![dir.to_owned()];
@@ -87,16 +87,16 @@ pub fn bytes_of(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     all
 }
 
-/// Copies a folder with all below; what was there before goes.
-pub fn copy_folder(from: &Path, to: &Path) {
+/// Copies a directory recursively, replacing `to`.
+pub fn copy_dir(from: &Path, to: &Path) {
     let _ = fs::remove_dir_all(to);
-    fs::create_dir_all(to).expect("a folder");
+    fs::create_dir_all(to).expect("a directory");
     for (path, bytes) in bytes_of(from) {
-        let target = to.join(path.strip_prefix(from).expect("a path below"));
+        let target = to.join(path.strip_prefix(from).expect("a path inside the source"));
         if path.is_dir() {
-            fs::create_dir_all(&target).expect("a folder");
+            fs::create_dir_all(&target).expect("a directory");
         } else {
-            fs::create_dir_all(target.parent().expect("a folder")).expect("a folder");
+            fs::create_dir_all(target.parent().expect("a parent")).expect("a directory");
             fs::write(&target, bytes).expect("a file");
         }
     }

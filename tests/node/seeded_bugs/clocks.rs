@@ -1,11 +1,11 @@
-//! The seeded bugs that only wrong clocks show.
+//! Seeded bugs that only clock faults expose.
 #![cfg(target_arch = "x86_64")]
 
 use std::time::Duration;
 
 use process_clock::ClockChange;
 
-use super::{BARE, last_answer, shows};
+use super::{BARE, last_response, shows};
 use crate::kit::Lab;
 
 /// Sets the wall clock of a node back by an hour.
@@ -21,9 +21,9 @@ fn set_back(lab: &Lab, node: usize) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_by_wall_clock_miss_later_writes() {
     shows("reads-by-wall-clock", &[BARE], async |lab| {
-        let _: redis::Value = last_answer(lab, &["SET k old"]).await;
+        let _: redis::Value = last_response(lab, &["SET k old"]).await;
         set_back(lab, 0);
-        let read: Option<String> = last_answer(lab, &["SET k new", "GET k"]).await;
+        let read: Option<String> = last_response(lab, &["SET k new", "GET k"]).await;
         read.as_deref() != Some("new")
     })
     .await;
@@ -34,8 +34,11 @@ async fn lease_by_wall_clock_outlives_the_majority() {
     shows("lease-by-wall-clock", &[BARE; 3], async |lab| {
         lab.write("k", 1).await;
         lab.lead(0).await;
-        // The lease of this read is there when the clock is set back.
-        lab.cluster.get(0, "k-0").await.expect("a leader's answer");
+        // This read acquires the lease that is still held when the clock is set back.
+        lab.cluster
+            .get(0, "k-0")
+            .await
+            .expect("the leader responds");
         set_back(lab, 0);
         lab.kill(1);
         lab.kill(2);

@@ -1,4 +1,4 @@
-//! A majority is there, and the cluster does not serve, or one node does not.
+//! Seeded bugs that make the cluster or one node unavailable although a majority is up.
 
 use std::time::Duration;
 
@@ -11,17 +11,17 @@ use tokio::time::{sleep, timeout};
 use super::{BARE, shows};
 use crate::kit::Lab;
 
-/// A cluster that serves takes a change within this time, on a busy machine too.
+/// An available cluster accepts a write within this time, even on a busy host.
 const SERVES_WITHIN: Duration = Duration::from_secs(4);
 
-/// Whether a node takes a change.
+/// Returns whether a node accepts a write.
 async fn serves(lab: &Lab, node: usize) -> bool {
     let put = timeout(SERVES_WITHIN, lab.cluster.put(node, "k", "v"));
     put.await.is_ok_and(|answer| answer.is_ok())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_removed_member_counts() {
+async fn a_removed_member_counts_toward_the_quorum() {
     shows("removed-member-counts", &[BARE; 4], async |lab| {
         lab.lead(0).await;
         lab.settle().await;
@@ -35,11 +35,11 @@ async fn a_removed_member_counts() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_is_down_stops_all_changes() {
+async fn a_member_that_is_down_blocks_all_writes() {
     shows("writes-wait-for-slowest", &[BARE; 3], async |lab| {
         lab.lead(0).await;
         lab.kill(2);
-        // A new leader learns first how far its members are.
+        // A new leader first has to learn the progress of its followers.
         sleep(Duration::from_secs(1)).await;
         let kv = lab.cluster.kv(0).await;
         let puts = (0..600).map(|number| {
@@ -53,7 +53,7 @@ async fn a_member_that_is_down_stops_all_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_asks_a_leader_that_is_gone() {
+async fn a_follower_forwards_to_a_dead_leader() {
     shows("forwards-to-old-leader", &[BARE; 3], async |lab| {
         lab.lead(0).await;
         assert!(serves(lab, 1).await && serves(lab, 2).await);
@@ -65,7 +65,7 @@ async fn a_follower_asks_a_leader_that_is_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn connections_that_clients_gave_up_are_never_freed() {
+async fn abandoned_connections_are_never_freed() {
     shows("connections-never-freed", &[BARE], async |lab| {
         assert!(serves(lab, 0).await);
         let address = lab.cluster.redis_url(0).replace("redis://", "");
@@ -76,7 +76,8 @@ async fn connections_that_clients_gave_up_are_never_freed() {
         };
         let set = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n";
         for _ in 0..5 {
-            // Each connection is closed before the node has seen its command. A listener queues no more than 128.
+            // Each connection is closed before the node reads its command. The listen backlog holds at most 128
+            // connections.
             lab.cluster.pause(0);
             for _ in 0..100 {
                 send(set).await;

@@ -1,5 +1,6 @@
-//! Seeded bugs, seen without the suite: a handful as a control of its findings, the two that only a power loss would
-//! show, and those that need their moment. The detection matrix (`docs/matrix.toml`) runs all of them.
+//! Tests of seeded bugs that do not use keyquake's checkers. They cover a few bugs as a cross-check of its findings,
+//! the two that only a power loss would expose, and those that depend on precise timing. The detection matrix
+//! (`docs/matrix.toml`) runs all bugs.
 
 mod clocks;
 mod deletions;
@@ -19,11 +20,11 @@ const WITHOUT_FLAG: Setup = Setup {
     enabled: false,
     ..ALL
 };
-/// The first byte of a stored value that is sealed.
-const SEALED: u8 = 0x02;
+/// The first byte of an encrypted stored value.
+const ENCRYPTED: u8 = 0x02;
 
-/// Takes the same steps on a store without the bug and on one with it: only the second may do wrong, and a node says
-/// that the bug took effect.
+/// Runs the same steps on a store without the bug and on a store with it. Asserts that only the second misbehaves,
+/// and that one of its nodes logs that the bug took effect.
 async fn shows(bug: &'static str, setups: &[Setup], does_wrong: impl AsyncFn(&mut Lab) -> bool) {
     let play = async |bug: Option<&'static str>| {
         let mut lab = Lab::new(setups);
@@ -32,20 +33,20 @@ async fn shows(bug: &'static str, setups: &[Setup], does_wrong: impl AsyncFn(&mu
         lab.start_all();
         lab.leader().await;
         let is_wrong = does_wrong(&mut lab).await;
-        (is_wrong, says_that_it_took_effect(&lab, bug))
+        (is_wrong, logged_bug_took_effect(&lab, bug))
     };
     let wrong = tokio::join!(play(None), play(Some(bug)));
     let expected = ((false, false), (true, true));
     assert_eq!(wrong, expected, "without {bug}, and with it");
 }
 
-fn says_that_it_took_effect(lab: &Lab, bug: Option<&str>) -> bool {
+fn logged_bug_took_effect(lab: &Lab, bug: Option<&str>) -> bool {
     let line = format!("seeded bug {} took effect", bug.unwrap_or_default());
     let mut nodes = lab.setups.keys();
     nodes.any(|&node| lab.cluster.log(node).contains(&line))
 }
 
-/// The command of these words.
+/// Parses a space-separated Redis command.
 fn words(text: &str) -> Cmd {
     let mut words = text.split(' ');
     let mut command = cmd(words.next().expect("a command"));
@@ -53,29 +54,29 @@ fn words(text: &str) -> Cmd {
     command
 }
 
-/// The leader's answer to the last of these commands.
-async fn last_answer<T: FromRedisValue>(lab: &Lab, commands: &[&str]) -> T {
+/// Sends the commands to the leader, and returns the response to the last one.
+async fn last_response<T: FromRedisValue>(lab: &Lab, commands: &[&str]) -> T {
     let mut redis = lab.cluster.redis(lab.leader().await).await;
     let mut answer = redis::Value::Nil;
     for command in commands {
         answer = words(command).query_async(&mut redis).await.expect(command);
     }
-    T::from_redis_value(answer).expect("an answer of this type")
+    T::from_redis_value(answer).expect("a response of the expected type")
 }
 
-/// Stops the third node, makes these commands, and lets the node catch up by snapshot.
+/// Kills the third node, sends the commands, and restarts the node so that it catches up by snapshot.
 async fn miss(lab: &mut Lab, commands: &[&str]) {
     lab.lead(0).await;
     lab.kill(2);
-    let _: redis::Value = last_answer(lab, commands).await;
+    let _: redis::Value = last_response(lab, commands).await;
     lab.write("later", 60).await;
     lab.start(2);
     lab.settle().await;
-    assert!(lab.said(2).contains("installing a snapshot"));
+    assert!(lab.log_since_start(2).contains("installing a snapshot"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stale_read_answers_without_a_majority() {
+async fn stale_read_responds_without_a_majority() {
     shows("stale-read", &[Setup::bare("6f"); 3], async |lab| {
         lab.write("k", 1).await;
         lab.settle().await;
@@ -95,13 +96,13 @@ async fn cleartext_values_are_on_the_disk() {
         lab.kill(0);
         let rows = disk::values(&lab.data_dir(0));
         let mut written = rows.iter().filter(|row| row.key.starts_with(b"sealed"));
-        written.any(|row| row.value[0] != SEALED)
+        written.any(|row| row.value[0] != ENCRYPTED)
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn gate_two_of_three_takes_keys_without_the_flag() {
+async fn gate_two_of_three_accepts_a_bootstrap_without_the_flag() {
     shows("gate-two-of-three", &[WITHOUT_FLAG], async |lab| {
         let call = lab.bootstrap_call().await;
         call.make(&mut lab.admin(0).await).await.is_ok()
@@ -110,33 +111,33 @@ async fn gate_two_of_three_takes_keys_without_the_flag() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn starts_without_flag_serves_beside_a_sidecar() {
+async fn starts_without_flag_serves_despite_a_sidecar() {
     shows("starts-without-flag", &[ALL], async |lab| {
         lab.bootstrap().await;
         lab.settle().await;
         lab.restart_as(0, WITHOUT_FLAG);
-        lab.leads_or_ends(0).await
+        lab.leads_or_exits(0).await
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sidecars_are_not_durable_with_the_bugs_that_a_power_loss_shows() {
+async fn sidecar_sync_bugs_skip_an_fsync() {
     let file = async |lab: &mut Lab| unsynced(lab).await.0;
     shows("sidecar-not-synced", &[ALL], file).await;
     let folder = async |lab: &mut Lab| unsynced(lab).await.1;
     shows("sidecar-dir-not-synced", &[ALL], folder).await;
 }
 
-/// By the system calls of a node that writes its sidecar three times: whether it ever renames a file into
-/// place that is not synced, and whether it ever leaves the folder unsynced after that.
+/// Traces the system calls of a node while it writes its sidecar three times. Returns whether it ever renames an
+/// unsynced file into place, and whether it ever fails to sync the directory after the rename.
 async fn unsynced(lab: &mut Lab) -> (bool, bool) {
     let tracer = Tracer::attach(lab.cluster.pid(0));
     lab.enter_phase_1().await;
     lab.rotate(Purpose::Storage).await;
     let events = tracer.detach();
     let path = lab.sidecar_path(0).canonicalize().expect("a sidecar");
-    let folder = path.parent().expect("a folder");
+    let folder = path.parent().expect("a directory");
     let mut synced = BTreeSet::new();
     let (mut file_unsynced, mut folder_unsynced) = (false, false);
     let (mut written, mut renamed) = (0, false);

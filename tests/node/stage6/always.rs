@@ -1,5 +1,5 @@
-//! "What must work at any moment": restarts, replays, leadership that moves, calls that
-//! end. Catching up by snapshot, late requests and members have files of their own.
+//! What must work at any point of the rollout: restarts, log replays, leadership changes, and termination of every
+//! call. Other files cover catching up by snapshot, late requests and membership.
 
 use std::fs;
 use std::time::Duration;
@@ -8,11 +8,11 @@ use tokio::time::{sleep, timeout};
 
 use crate::kit::envelopes::assert_entries;
 use crate::kit::load::Load;
-use crate::kit::sidecar::copy_folder;
+use crate::kit::sidecar::copy_dir;
 use crate::kit::{Call, Lab, Purpose, Setup, Sidecar, scaled, together};
 
 const ALL: Setup = Setup::all("6f");
-/// The points of a cluster's life at which it is restarted.
+/// The points of the rollout at which the cluster is restarted.
 const POINTS: [&str; 6] = [
     "before bootstrap",
     "after bootstrap",
@@ -22,7 +22,7 @@ const POINTS: [&str; 6] = [
     "after a raft rotation",
 ];
 
-/// Takes the cluster to a point from the one before.
+/// Advances the cluster to `point` from the previous point.
 async fn advance(lab: &mut Lab, point: &str) {
     match point {
         "after bootstrap" => drop(lab.bootstrap().await),
@@ -34,12 +34,13 @@ async fn advance(lab: &mut Lab, point: &str) {
     }
 }
 
-/// A restart has changed nothing in the sidecars but the epochs of the restarted nodes, which are higher.
+/// Asserts that a restart changed nothing in the sidecars, except that it increased the epochs of the restarted
+/// nodes.
 fn assert_kept(before: &[Option<Sidecar>], lab: &Lab, restarted: &[usize]) {
     for (node, before) in before.iter().enumerate() {
         let now = lab.sidecar(node);
         let Some(before) = before else {
-            assert_eq!(now, None, "n{} made a sidecar by itself", node + 1);
+            assert_eq!(now, None, "n{} created a sidecar on its own", node + 1);
             continue;
         };
         let now = now.expect("a sidecar");
@@ -47,7 +48,7 @@ fn assert_kept(before: &[Option<Sidecar>], lab: &Lab, restarted: &[usize]) {
         for (id, key) in &before.keys {
             assert!(
                 now.keys[id].local_epoch >= key.local_epoch,
-                "an epoch went down"
+                "an epoch decreased"
             );
         }
         let later = now.storage_epoch() > before.storage_epoch();
@@ -67,7 +68,7 @@ fn assert_kept(before: &[Option<Sidecar>], lab: &Lab, restarted: &[usize]) {
     }
 }
 
-/// Kills these nodes with SIGKILL, starts them, and looks whether all is as it was.
+/// Kills and restarts these nodes, and checks that the sidecars are intact.
 async fn restart(lab: &mut Lab, nodes: &[usize]) {
     let before: Vec<_> = (0..3).map(|node| lab.sidecar(node)).collect();
     for &node in nodes {
@@ -123,7 +124,7 @@ async fn a_busy_cluster_with_snapshots_restarts_at_every_point() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lone_node_restarts_again_and_again() {
+async fn a_single_node_restarts_repeatedly() {
     let restarts = scaled(4, 40);
     together([false, true].map(|every_50| restart_lone_node(restarts, every_50))).await;
 }
@@ -147,7 +148,7 @@ async fn restart_lone_node(restarts: u16, every_50: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_restarts_and_rotations_use_no_nonce_twice() {
+async fn many_restarts_and_rotations_reuse_no_nonce() {
     let mut lab = Lab::started(1, ALL).await;
     lab.watch = true;
     lab.enter_phase_2().await;
@@ -180,13 +181,13 @@ async fn a_later_release_starts_where_an_earlier_one_stopped() {
     }
 }
 
-/// Kills the node and brings its state back to what it was: what a power loss may do to a
-/// database that was not synced, but not to a sidecar, which is.
+/// Kills the node and restarts it on an older copy of its state database. A power loss can do this to the unsynced
+/// database, but not to the sidecar, which is synced.
 async fn replay(lab: &mut Lab, old_state: &std::path::Path) {
     lab.settle().await;
     let before = lab.keys_of(0);
     lab.kill(0);
-    copy_folder(old_state, &lab.data_dir(0).join("fsm.db"));
+    copy_dir(old_state, &lab.data_dir(0).join("fsm.db"));
     lab.start(0);
     lab.settle().await;
     let now = lab.keys_of(0);
@@ -194,7 +195,7 @@ async fn replay(lab: &mut Lab, old_state: &std::path::Path) {
     for (id, key) in &before.keys {
         assert!(
             now.keys[id].local_epoch >= key.local_epoch,
-            "an epoch went down"
+            "an epoch decreased"
         );
     }
     assert_eq!(now.storage_epoch(), before.storage_epoch() + 1);
@@ -202,13 +203,13 @@ async fn replay(lab: &mut Lab, old_state: &std::path::Path) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn encryption_entries_met_again_change_nothing() {
+async fn replayed_encryption_entries_change_nothing() {
     let mut lab = Lab::started(1, ALL).await;
     lab.watch = true;
     lab.write("before", 3).await;
     lab.cluster.kill(0);
     let state = lab.cluster.dir().join("state");
-    copy_folder(&lab.data_dir(0).join("fsm.db"), &state);
+    copy_dir(&lab.data_dir(0).join("fsm.db"), &state);
     lab.start(0);
     for point in POINTS {
         println!("{point}");
@@ -218,13 +219,13 @@ async fn encryption_entries_met_again_change_nothing() {
             replay(&mut lab, &state).await;
         }
     }
-    // What one replay leaves behind must not trip the next.
+    // A replay must not leave state that breaks the next replay.
     replay(&mut lab, &state).await;
     assert!(lab.nonces.len() > 30);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_killed_right_after_an_answer_starts() {
+async fn a_node_killed_right_after_a_response_restarts() {
     let mut lab = Lab::started(3, ALL).await;
     for point in &POINTS[1..] {
         println!("{point}");
@@ -236,7 +237,7 @@ async fn a_node_killed_right_after_an_answer_starts() {
         lab.settle().await;
         assert!(
             lab.keys_of(0).raft_applied_index > before,
-            "{point} is kept"
+            "{point}: the change was lost"
         );
         lab.write(point, 3).await;
     }
@@ -247,11 +248,11 @@ async fn a_node_killed_right_after_an_answer_starts() {
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Lost {
     Killed,
-    /// It is paused until another leads, and goes on as if it still led.
+    /// The leader is paused until another node is elected, and resumes believing that it is still the leader.
     Paused,
 }
 
-/// Makes the call, loses the leader that has it, and makes it again.
+/// Sends the call, kills or pauses the leader that received it, and sends the call again.
 async fn done_among_elections(lab: &mut Lab, call: &Call, round: u64, how: Lost) {
     let leader = lab.leader().await;
     let mut admin = lab.admin(leader).await;
@@ -270,12 +271,12 @@ async fn done_among_elections(lab: &mut Lab, call: &Call, round: u64, how: Lost)
         Lost::Paused => lab.cluster.resume(leader),
     }
     let answer = timeout(Duration::from_secs(10), pending).await;
-    let answer = answer.expect("an end of the call").expect("a call");
+    let answer = answer.expect("the call completes").expect("a call");
     println!("leader {how:?}: {answer:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leadership_moves_inside_every_operation() {
+async fn leadership_changes_during_every_operation() {
     let lives = scaled(1, 12);
     let mut round = rand::random::<u64>() % 16;
     for _ in 0..lives {
@@ -293,7 +294,8 @@ async fn leadership_moves_inside_every_operation() {
         ] {
             lab.settle().await;
             let call = if cutover {
-                // The gate wants every member up: it is asked while they are.
+                // The cutover's capability check needs every member to be up, so transfer leadership instead of
+                // killing the leader.
                 let call = lab.enable_call(purpose).await;
                 let target = (lab.leader().await + 1) % 3;
                 let (pending, ()) = tokio::join!(lab.done(&call), lab.lead(target));
@@ -364,17 +366,17 @@ async fn keys_are_rotated_under_load_while_leadership_moves() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_call_ends_on_a_leader_that_halts() {
+async fn every_call_completes_on_a_leader_that_halts() {
     let mut lab = Lab::started(3, ALL).await;
     lab.bootstrap().await;
     lab.write("before", 5).await;
     lab.settle().await;
     let leader = lab.leader().await;
     let call = lab.rotate_call(Purpose::Storage).await;
-    // A sidecar that can't be written halts the apply: its folder is gone.
+    // Without its directory the sidecar cannot be written, which halts the apply loop.
     let (folder, aside) = (lab.sidecar_dir(leader), lab.cluster.dir().join("aside"));
-    fs::rename(&folder, &aside).expect("a folder aside");
-    // All connected before the first is sent: the leader won't be there for long.
+    fs::rename(&folder, &aside).expect("the directory is moved");
+    // Connect all clients before sending anything, because the leader exits soon after the first call.
     let mut clients = Vec::new();
     for _ in 0..20 {
         clients.push((lab.cluster.kv(leader).await, lab.admin(leader).await));
@@ -395,14 +397,14 @@ async fn every_call_ends_on_a_leader_that_halts() {
     }
     while let Some(ended) = timeout(Duration::from_secs(10), pending.join_next())
         .await
-        .expect("an end of every call")
+        .expect("every call completes")
     {
         println!("{:?}", ended.expect("a call"));
     }
     assert_eq!(lab.cluster.exit_code(leader).await, Some(1));
-    let said = lab.said(leader);
+    let said = lab.log_since_start(leader);
     assert!(said.contains(crate::kit::HALT), "{said}");
-    fs::rename(&aside, &folder).expect("a folder back");
+    fs::rename(&aside, &folder).expect("the directory is restored");
     lab.start(leader);
     lab.settle().await;
     lab.done(&call).await;
@@ -412,7 +414,7 @@ async fn every_call_ends_on_a_leader_that_halts() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_call_ends_without_a_majority() {
+async fn every_call_completes_without_a_majority() {
     let mut lab = Lab::started(3, ALL).await;
     lab.enter_phase_2().await;
     lab.settle().await;
@@ -428,7 +430,7 @@ async fn every_call_ends_without_a_majority() {
     }
     for call in &calls {
         let answer = timeout(Duration::from_secs(10), call.make(&mut admin)).await;
-        println!("{:?}", answer.expect("an end of the call"));
+        println!("{:?}", answer.expect("the call completes"));
     }
     lab.start_all();
     lab.settle().await;
@@ -440,7 +442,7 @@ mod slow {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn restarts_with_snapshots_idle_and_without_busy() {
+    async fn restarts_idle_with_snapshots_and_busy_without() {
         live(Lab::snapshotting(3, ALL).await, 3, false).await;
         live(Lab::started(3, ALL).await, 3, true).await;
     }

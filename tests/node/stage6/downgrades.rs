@@ -1,9 +1,10 @@
-//! Roll-backs that nothing prevents: a release without guards on a disk that is cut over. Readers have to notice.
+//! Rollbacks that nothing prevents, because a release without startup guards runs on a disk that is past a cutover.
+//! The damage must be visible to readers.
 
 use crate::kit::{Lab, Setup, together};
 
-/// What a reader sees under a rolled-back leader: values that are wrong or missing, and
-/// reads that fail. No value may be another than what was written.
+/// Returns the number of written keys that are missing or fail to read on a rolled-back leader. Panics if a read
+/// returns a value that was not written.
 async fn visible_harm(lab: &Lab, node: usize) -> usize {
     let mut harm = 0;
     for (key, value) in &lab.written {
@@ -23,7 +24,7 @@ async fn visible_harm(lab: &Lab, node: usize) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_roll_back_in_phase_1_is_visible_in_reads() {
+async fn a_rollback_in_phase_1_is_visible_in_reads() {
     together(["5d", "6a", "6b"].map(roll_back_in_phase_1)).await;
 }
 
@@ -34,23 +35,23 @@ async fn roll_back_in_phase_1(release: &'static str) {
     lab.settle().await;
     lab.write("sealed", 5).await;
     lab.restart_as(0, Setup::bare(release));
-    // An encryption entry may be met again before the state is reached: also visible.
-    let up = lab.leads_or_ends(0).await;
+    // The node may halt while it replays an encryption entry, which also counts as visible.
+    let up = lab.leads_or_exits(0).await;
     let harm = if up {
         visible_harm(&lab, 0).await
     } else {
-        usize::from(lab.said(0).contains("halt"))
+        usize::from(lab.log_since_start(0).contains("halt"))
     };
     println!("{release}: up {up}, harm {harm}");
-    assert!(harm > 0, "{release} on sealed values shows nothing");
+    assert!(harm > 0, "{release} shows no damage on encrypted values");
     if release == "5d" && up {
         let read = lab.cluster.get(0, "sealed-0").await;
-        assert_eq!(read.expect("an answer"), None, "5D reads a tombstone");
+        assert_eq!(read.expect("a response"), None, "5D reads a tombstone");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_roll_back_in_phase_2_is_visible() {
+async fn a_rollback_in_phase_2_is_visible() {
     for pair in [&["5d", "6a"][..], &["6b", "6c"], &["6d"]] {
         together(pair.iter().map(|release| roll_back_in_phase_2(release))).await;
     }
@@ -65,12 +66,15 @@ async fn roll_back_in_phase_2(release: &'static str) {
     lab.restart_as(2, Setup::all(release));
     lab.write("more", 5).await;
     let code = lab.cluster.exit_code(2).await;
-    let said = lab.said(2);
+    let said = lab.log_since_start(2);
     assert!(code.is_some_and(|code| code != 0), "{release}: {code:?}");
     let lines: Vec<_> = said.lines().filter(|l| l.contains("ERROR")).collect();
     println!("{release}: {lines:?}");
-    assert!(!lines.is_empty(), "{release} ends without a word: {said}");
-    // Whatever it did, the way back is open: its disk was not harmed.
+    assert!(
+        !lines.is_empty(),
+        "{release} exited without logging an error: {said}"
+    );
+    // The old release must not have damaged the disk, so upgrading again must work.
     lab.restart_as(2, Setup::all("6f"));
     lab.settle().await;
     lab.check_on(2).await;

@@ -1,5 +1,5 @@
-//! A refused start says why in one line with the flag to look at, changes nothing and uses up no epoch. What each guard
-//! refuses is in `docs/plans/rollout` as well.
+//! A node that refuses to start logs one line with the reason and the relevant flag, changes nothing, and consumes no
+//! epoch. The plans in `docs/plans/rollout` also cover each guard.
 
 use std::fs;
 use std::process::Command;
@@ -10,12 +10,12 @@ use crate::kit::{Kek, Lab, Setup, together};
 
 const SIDECAR: &str = "--encryptionSidecarPath";
 
-/// A lone node with every phase of its release, restarted once and stopped.
+/// Returns a single stopped node that has been through every phase of its release and one restart.
 async fn stopped(setup: Setup) -> Lab {
     let mut lab = Lab::snapshotting(1, setup).await;
     lab.write("clear", 3).await;
     let mut last = lab.bootstrap().await.index;
-    if setup.seals() {
+    if setup.registers_epoch() {
         last = lab.enable(crate::kit::Purpose::Storage).await.index;
     }
     if setup.release >= "6e" {
@@ -57,7 +57,7 @@ async fn refuses(release: &'static str) {
         lab.setups.insert(0, setup);
         lab.refuses_to_start(0, error, flag).await;
     }
-    // The missing KEK is named even where the sidecar can't be read.
+    // The missing KEK is reported even if the sidecar is unreadable.
     fs::write(lab.sidecar_path(0), &whole[..40]).expect("a sidecar");
     lab.setups.insert(0, Setup { kek, ..all });
     lab.refuses_to_start(0, no_kek.0, no_kek.1).await;
@@ -70,7 +70,7 @@ async fn refuses(release: &'static str) {
         lab.refuses_to_start(0, error, SIDECAR).await;
         fs::write(lab.sidecar_path(0), &whole).expect("a sidecar");
     }
-    let library = folders_do_not_sync(&lab);
+    let library = build_failing_dir_fsync(&lab);
     lab.cluster.env.push(("LD_PRELOAD".to_owned(), library));
     lab.refuses_to_start(0, "ErrUnsupportedFilesystem", SIDECAR)
         .await;
@@ -85,14 +85,14 @@ async fn refuses(release: &'static str) {
     let epoch = lab.keys_of(0).storage_epoch();
     lab.start(0);
     lab.settle().await;
-    let own = u16::from(all.seals());
+    let own = u16::from(all.registers_epoch());
     assert_eq!(lab.keys_of(0).storage_epoch(), epoch + own);
     lab.check().await;
 }
 
 type Edit = Box<dyn FnOnce(&mut Value)>;
 
-/// Changes of a sidecar that the release has to notice, and the names that it refuses them by.
+/// Returns the sidecar edits that the release must detect, each with the expected error name.
 fn edits(lab: &Lab, release: &str) -> Vec<(&'static str, Edit)> {
     let epoch = |purpose: &'static str, epoch: u16| -> Edit {
         Box::new(move |sidecar| {
@@ -118,8 +118,9 @@ fn edits(lab: &Lab, release: &str) -> Vec<(&'static str, Edit)> {
     edits
 }
 
-/// A library that makes fsync of folders fail, as file systems without it do.
-fn folders_do_not_sync(lab: &Lab) -> String {
+/// Builds a preload library that makes `fsync` fail on directories, as it does on some file systems. Returns its
+/// path.
+fn build_failing_dir_fsync(lab: &Lab) -> String {
     const SOURCE: &str = r"
         #include <errno.h>
         #include <sys/stat.h>
@@ -143,7 +144,7 @@ fn folders_do_not_sync(lab: &Lab) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_refused_start_names_its_flag_and_changes_nothing() {
     together(["6c", "6d", "6e", "6f"].map(refuses)).await;
-    // There need not be a sidecar.
+    // This guard also applies when there is no sidecar.
     let keyless = Setup {
         kek: Kek::None,
         ..Setup::all("6f")

@@ -1,5 +1,5 @@
-//! The stages of the encryption rollout against real processes, as a control without the suite. Rules that an operator's
-//! plan can say are in `docs/plans/rollout`.
+//! Tests the stages of the encryption rollout on real processes, independently of keyquake's checkers. Rules that a
+//! plan can express are tested by the plans in `docs/plans/rollout`.
 
 mod always;
 mod downgrades;

@@ -1,5 +1,5 @@
-//! Requests that no replica could apply are refused by name before they are proposed;
-//! repeated and late ones change nothing.
+//! Requests that no replica could apply are rejected with a specific error before they are proposed. Repeated and
+//! late requests have no effect.
 
 use crate::kit::{Call, Lab, Purpose, Refused, Setup, disk, keys, wait};
 
@@ -10,11 +10,11 @@ const COLLISION: Refused = Refused::precondition(&["ErrNodeIDCollision"]);
 const MISMATCH: Refused = Refused::precondition(&["ErrKEKMismatch"]);
 const REUSED: Refused = Refused::precondition(&["already loaded with different key material"]);
 const SECOND: Refused = Refused::precondition(&["cluster already bootstrapped"]);
-/// The epoch, or the member it should be of, is not one the registry knows.
-const STRANGER: Refused = Refused::precondition(&["registered", "not a member"]);
+/// The registry does not know the epoch or the member.
+const UNREGISTERED: Refused = Refused::precondition(&["registered", "not a member"]);
 
-/// Three nodes in phase 2, each restarted once, so that epochs are above 0.
-async fn grown() -> Lab {
+/// Returns three nodes in phase 2. Each has been restarted once, so that its epoch is above 0.
+async fn restarted_cluster() -> Lab {
     let mut lab = Lab::started(3, ALL).await;
     lab.enter_phase_2().await;
     lab.settle().await;
@@ -34,7 +34,7 @@ async fn all_live(lab: &mut Lab) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn arguments_that_make_no_sense() {
+async fn rejects_invalid_arguments() {
     let mut lab = Lab::started(1, ALL).await;
     let Call::Bootstrap(good) = lab.bootstrap_call().await else {
         panic!("a bootstrap");
@@ -93,7 +93,7 @@ async fn arguments_that_make_no_sense() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_bootstrap_that_no_replica_could_apply() {
+async fn rejects_a_bootstrap_that_no_replica_could_apply() {
     let mut lab = Lab::started(3, ALL).await;
     let call = lab.bootstrap_call().await;
     let Call::Bootstrap(good) = call.clone() else {
@@ -136,8 +136,8 @@ async fn a_bootstrap_that_no_replica_could_apply() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rotation_that_no_replica_could_apply() {
-    let mut lab = grown().await;
+async fn rejects_a_rotation_that_no_replica_could_apply() {
+    let mut lab = restarted_cluster().await;
     for purpose in [Purpose::Storage, Purpose::Raft] {
         let Call::Rotate(good) = lab.rotate_call(purpose).await else {
             panic!("a rotation");
@@ -162,20 +162,20 @@ async fn a_rotation_that_no_replica_could_apply() {
         // Every node's epoch is 1 by now.
         lab.refused(&with(&|r| r.proposer_local_epoch = 0), &ROLLBACK)
             .await;
-        lab.refused(&with(&|r| r.proposer_local_epoch += 1), &STRANGER)
+        lab.refused(&with(&|r| r.proposer_local_epoch += 1), &UNREGISTERED)
             .await;
-        // The 16 bits of a member, in a full id that no member has.
+        // This full ID belongs to no member, but its low 16 bits collide with a member's.
         lab.refused(&with(&|r| r.proposer_node_id ^= 0xff00_0000), &COLLISION)
             .await;
-        lab.refused(&with(&|r| r.proposer_node_id = 77), &STRANGER)
+        lab.refused(&with(&|r| r.proposer_node_id = 77), &UNREGISTERED)
             .await;
     }
     all_live(&mut lab).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn registrations_that_no_replica_could_apply() {
-    let mut lab = grown().await;
+async fn rejects_registrations_that_no_replica_could_apply() {
+    let mut lab = restarted_cluster().await;
     let active = lab.keys_of(0).active;
     let (own, namesake) = (lab.full_node_id(1), lab.full_node_id(1) ^ 0xff00_0000);
     for dek in [active.storage, active.raft] {
@@ -190,7 +190,7 @@ async fn registrations_that_no_replica_could_apply() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cutovers_that_no_replica_could_apply() {
+async fn rejects_cutovers_that_no_replica_could_apply() {
     let mut lab = Lab::started(3, ALL).await;
     lab.bootstrap().await;
     lab.settle().await;
@@ -203,8 +203,8 @@ async fn cutovers_that_no_replica_could_apply() {
         if purpose == Purpose::Storage {
             lab.refused(&call.with_epoch(0), &ROLLBACK).await;
         }
-        lab.refused(&call.with_epoch(7), &STRANGER).await;
-        lab.refused(&call.by(1), &STRANGER).await;
+        lab.refused(&call.with_epoch(7), &UNREGISTERED).await;
+        lab.refused(&call.by(1), &UNREGISTERED).await;
         lab.done(&call).await;
         lab.settle().await;
     }
@@ -225,7 +225,7 @@ async fn repeated_and_late_requests_change_nothing() {
             _ => lab.rotate_call(Purpose::Raft).await,
         };
         let first = lab.done(&call).await;
-        // At once.
+        // Repeat the call immediately.
         let again = lab.done(&call).await;
         println!("{call:?}: {first:?}, again: {again:?}");
         if matches!(call, Call::EnableStorage(_) | Call::EnableRaft(_)) {
@@ -241,7 +241,7 @@ async fn repeated_and_late_requests_change_nothing() {
     }
     lab.settle().await;
     let before: Vec<_> = (0..3).map(|node| lab.keys_of(node)).collect();
-    // Late: each after all the others, in both orders.
+    // Resend each call after all the others, first in the original order and then in reverse.
     let backwards = calls.iter().rev();
     for call in calls.iter().chain(backwards) {
         late(&lab, call).await;
@@ -249,7 +249,7 @@ async fn repeated_and_late_requests_change_nothing() {
     lab.settle().await;
     for (node, before) in before.iter().enumerate() {
         let now = lab.keys_of(node);
-        assert_eq!(now.active, before.active, "an active id went back");
+        assert_eq!(now.active, before.active, "an active key ID was reverted");
         assert_eq!(now.keys, before.keys);
         assert!(now.storage_envelope_active);
         let cutover = before.raft_envelope_cutover_index;
@@ -258,13 +258,13 @@ async fn repeated_and_late_requests_change_nothing() {
     all_live(&mut lab).await;
 }
 
-/// A late request is taken or refused for certain.
+/// Asserts that a late request is either accepted or definitely rejected.
 async fn late(lab: &Lab, call: &Call) {
-    wait("an answer to a late request", async || {
+    wait("a response to a late request", async || {
         let leader = lab.leader().await;
         let answer = call.make(&mut lab.admin(leader).await).await;
         match answer {
-            Ok(done) => println!("late: taken: {done:?}"),
+            Ok(done) => println!("late: accepted: {done:?}"),
             Err(status) if status.message().contains("not leader") => {
                 return Err(status.to_string());
             }
@@ -279,7 +279,7 @@ async fn late(lab: &Lab, call: &Call) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_registration_is_taken_once_and_repeated_for_nothing() {
+async fn registration_is_idempotent() {
     let mut lab = Lab::started(1, ALL).await;
     lab.enter_phase_1().await;
     lab.settle().await;
@@ -295,7 +295,7 @@ async fn a_registration_is_taken_once_and_repeated_for_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_refuses_every_mutator() {
+async fn a_follower_rejects_every_mutator() {
     let mut lab = Lab::started(3, ALL).await;
     let calls = lab.every_mutator().await;
     let leader = lab.leader().await;
@@ -330,7 +330,7 @@ async fn duplicates_in_the_log_itself_change_nothing() {
     lab.settle().await;
     let before = lab.keys_of(0);
     lab.cluster.kill(0);
-    // Bootstrap and the rotation family, each once more, oldest first.
+    // Append the bootstrap and all rotation-type entries a second time, oldest first.
     let entries = disk::payloads(&lab.data_dir(0)).into_iter();
     let again: Vec<_> = entries
         .filter(|(_, data)| [4, 5].contains(&data[0]))
@@ -342,7 +342,7 @@ async fn duplicates_in_the_log_itself_change_nothing() {
     lab.start(0);
     lab.settle().await;
     let after = lab.keys_of(0);
-    assert_eq!(before.active, after.active, "an active id went back");
+    assert_eq!(before.active, after.active, "an active key ID was reverted");
     assert_eq!(before.shared().keys, after.shared().keys);
     assert!(after.storage_envelope_active);
     let cutover = before.storage_envelope_cutover_index;

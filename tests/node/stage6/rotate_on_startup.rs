@@ -1,5 +1,5 @@
-//! What no plan can say of `--encryption-rotate-on-startup`: a leader rotates before it serves, and no node waits for a
-//! leader for ever. The rest is in `docs/plans/rollout/rotate-on-startup-by-all.toml`.
+//! The properties of `--encryption-rotate-on-startup` that a plan cannot express. A leader rotates before it serves,
+//! and no node waits forever for a leader. `docs/plans/rollout/rotate-on-startup-by-all.toml` covers the rest.
 
 use crate::kit::{Lab, Setup, together};
 
@@ -17,14 +17,18 @@ async fn a_leader_rotates_once_before_it_serves() {
     for life in 1..=2 {
         let before = lab.keys_of(0);
         lab.restart_as(0, ROTATING);
-        // Clients are let in once both keys are new.
+        // The node accepts clients only after it has rotated both keys.
         let _redis = lab.cluster.redis(0).await;
         let now = lab.keys_of(0);
         assert_ne!(now.active.storage, before.active.storage);
         assert_ne!(now.active.raft, before.active.raft);
         lab.settle().await;
         lab.write(&format!("life-{life}"), 5).await;
-        assert_eq!(lab.keys_of(0).keys.len(), 2 + 2 * life, "once, both keys");
+        assert_eq!(
+            lab.keys_of(0).keys.len(),
+            2 + 2 * life,
+            "each start rotates both keys once"
+        );
         lab.check().await;
     }
 }

@@ -1,4 +1,4 @@
-//! Catching up by snapshot past encryption entries, and restarting on a log that was cut.
+//! Catching up by snapshot past encryption entries, and restarting on a compacted log.
 
 use elastickv_wire::RaftAdminStatusResponse;
 
@@ -8,7 +8,7 @@ use crate::kit::{Lab, Purpose, Refused, Setup, disk, scaled};
 
 const ALL: Setup = Setup::all("6f");
 
-/// What happens while a follower is away.
+/// A step of the rollout that happens while a follower is down.
 #[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
 enum Until {
     Bootstrap,
@@ -36,8 +36,8 @@ async fn step(lab: &mut Lab, step: Until) {
     lab.settle().await;
 }
 
-/// A follower misses the steps from one on to another, and must come by snapshot. The
-/// cutovers want every member up, so it comes back for them where it is away before.
+/// Makes a follower miss each step from `from` through `to`, and catch up by snapshot. A cutover needs every member
+/// to be up, so the follower is restarted after each step.
 async fn away(from: Until, to: Until) {
     println!("away from {from:?} to {to:?}");
     let mut lab = Lab::snapshotting(3, ALL).await;
@@ -49,7 +49,7 @@ async fn away(from: Until, to: Until) {
             lab.settle().await;
             lab.lead(0).await;
             if cutover {
-                // Gone as soon as the gate has asked it: the entry itself it may not see.
+                // The follower is killed right after the cutover call, so it may never receive the entry itself.
                 let call = match step_ {
                     Until::Phase1 => lab.enable_call(Purpose::Storage).await,
                     _ => lab.enable_call(Purpose::Raft).await,
@@ -62,13 +62,13 @@ async fn away(from: Until, to: Until) {
             step(&mut lab, step_).await;
         }
         if step_ >= from {
-            come_back(&mut lab, &format!("{step_:?}")).await;
+            catch_up_by_snapshot(&mut lab, &format!("{step_:?}")).await;
         }
     }
     finish(&mut lab).await;
 }
 
-async fn come_back(lab: &mut Lab, name: &str) {
+async fn catch_up_by_snapshot(lab: &mut Lab, name: &str) {
     let missed = lab.keys_of(0).raft_applied_index;
     lab.write(name, 120).await;
     let cut = move |s: &RaftAdminStatusResponse| s.last_snapshot_index > missed;
@@ -77,14 +77,15 @@ async fn come_back(lab: &mut Lab, name: &str) {
     }
     lab.start(2);
     lab.settle().await;
-    let said = lab.said(2);
+    let said = lab.log_since_start(2);
     assert!(
         said.contains("installing a snapshot"),
-        "it came by snapshot: {said}"
+        "the follower must have installed a snapshot: {said}"
     );
 }
 
-/// Its own state is whole: it leads, reads and writes; also after another restart.
+/// Checks that the follower's state is complete. It must serve reads and writes as the leader, and survive another
+/// restart.
 async fn finish(lab: &mut Lab) {
     lab.check_on(2).await;
     lab.lead(2).await;
@@ -100,7 +101,7 @@ async fn a_follower_misses_one_step_after_another() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_misses_bootstrap_and_rotations_at_once() {
+async fn a_follower_misses_bootstrap_and_several_rotations() {
     let mut lab = Lab::snapshotting(3, ALL).await;
     lab.write("first", 10).await;
     lab.settle().await;
@@ -110,7 +111,7 @@ async fn a_follower_misses_bootstrap_and_rotations_at_once() {
     for purpose in [Purpose::Storage, Purpose::Raft, Purpose::Storage] {
         lab.rotate(purpose).await;
     }
-    come_back(&mut lab, "missed").await;
+    catch_up_by_snapshot(&mut lab, "missed").await;
     assert_eq!(lab.keys_of(2).keys.len(), 5);
     lab.enable(Purpose::Storage).await;
     lab.enable(Purpose::Raft).await;
@@ -126,9 +127,9 @@ async fn a_follower_misses_rotations_of_both_keys_in_phase_2() {
     lab.cluster.kill(2);
     lab.rotate(Purpose::Storage).await;
     lab.rotate(Purpose::Raft).await;
-    // The leader's epoch moves on, too: entries under keys that n3 has never seen.
+    // The restart also advances an epoch. The log now has entries under keys that n3 has never seen.
     lab.restart(1);
-    come_back(&mut lab, "missed").await;
+    catch_up_by_snapshot(&mut lab, "missed").await;
     finish(&mut lab).await;
     lab.settle().await;
     lab.kill_all();
@@ -138,7 +139,7 @@ async fn a_follower_misses_rotations_of_both_keys_in_phase_2() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_untouched_node_restarts_on_a_log_cut_far_above_its_sidecar() {
+async fn a_node_restarts_on_a_log_compacted_far_past_its_sidecar() {
     let mut lab = Lab::snapshotting(3, ALL).await;
     lab.enter_phase_2().await;
     lab.settle().await;
@@ -159,7 +160,7 @@ async fn an_untouched_node_restarts_on_a_log_cut_far_above_its_sidecar() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_killed_while_it_catches_up_can_still_do_so() {
+async fn a_follower_killed_while_catching_up_recovers() {
     let mut lab = Lab::snapshotting(3, ALL).await;
     lab.enter_phase_2().await;
     lab.settle().await;
@@ -181,7 +182,7 @@ async fn a_follower_killed_while_it_catches_up_can_still_do_so() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_snapshot_brings_an_old_member_past_bootstrap() {
+async fn a_snapshot_does_not_let_an_old_member_skip_the_bootstrap() {
     for old in [Setup::bare("6a"), Setup::bare("6b")] {
         println!("{old:?}");
         let mut lab = Lab::new(&[Setup::all("6b"), Setup::all("6b"), old]);
@@ -194,7 +195,7 @@ async fn no_snapshot_brings_an_old_member_past_bootstrap() {
         for _ in 0..2 {
             lab.start(2);
             let code = lab.cluster.exit_code(2).await;
-            let said = lab.said(2);
+            let said = lab.log_since_start(2);
             assert_eq!(code, Some(1), "{said}");
             assert!(said.contains("halting apply"), "{said}");
             assert!(said.contains("ErrKEKNotConfigured"), "{said}");
@@ -212,7 +213,7 @@ async fn no_snapshot_brings_an_old_member_past_bootstrap() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_5d_member_past_the_bootstrap_is_refused_by_a_release_with_guards() {
+async fn guards_reject_the_disk_of_a_5d_member_past_the_bootstrap() {
     let mut lab = Lab::new(&[Setup::all("6f"), Setup::all("6f"), Setup::bare("5d")]);
     lab.snapshot_often();
     lab.start_all();
@@ -221,14 +222,14 @@ async fn a_5d_member_past_the_bootstrap_is_refused_by_a_release_with_guards() {
     lab.cluster.kill(2);
     let index = lab.bootstrap().await.index;
     lab.write("meanwhile", 120).await;
-    // Its release knows nothing of the new rows; nothing is sealed yet.
+    // Release 5d does not know the new rows, and nothing is encrypted yet.
     lab.start(2);
     lab.cluster
         .until(2, "catching up", move |s| s.applied_index > index)
         .await;
     lab.check_on(2).await;
-    // Its log is past an entry that it could not apply: a release with guards refuses to start. The way
-    // back is that of a lost disk.
+    // The node's log is now past an entry that it could not apply, so a release with guards refuses to start. The
+    // node must be replaced as if it had lost its disk.
     lab.kill(2);
     lab.setups.insert(2, Setup::all("6f"));
     let guard = "ErrSidecarBehindRaftLog";
@@ -243,7 +244,7 @@ async fn a_5d_member_past_the_bootstrap_is_refused_by_a_release_with_guards() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_newcomer_is_registered_before_it_becomes_a_member() {
+async fn a_joining_node_is_registered_before_it_becomes_a_member() {
     let mut lab = Lab::started(3, ALL).await;
     lab.enter_phase_1().await;
     lab.rotate(Purpose::Storage).await;
@@ -256,7 +257,7 @@ async fn a_newcomer_is_registered_before_it_becomes_a_member() {
         added.map(|index| format!("at {index}"))
     })
     .await;
-    // The snapshot that a newcomer gets ends with its membership.
+    // The snapshot that a joining node receives ends at its membership entry.
     let index = lab.join(3, ALL, As::Learner).await;
     let snapshot = format!("fsm-snap/{index:016x}.fsm");
     let snapshot = std::fs::read(lab.data_dir(3).join(snapshot)).expect("a snapshot");
@@ -268,7 +269,7 @@ async fn a_newcomer_is_registered_before_it_becomes_a_member() {
     }
 }
 
-/// Every snapshot file above the cutover says where it is.
+/// Asserts that every snapshot at or above the cutover has the cutover index in its header.
 fn assert_snapshot_header(lab: &Lab, node: usize, cutover: u64) {
     let mut seen = 0;
     for (path, bytes) in bytes_of(&lab.data_dir(node).join("fsm-snap")) {

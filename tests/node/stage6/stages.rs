@@ -1,10 +1,10 @@
-//! What each release does, where no plan can say it: entries put into a log by hand, and what is in the files.
+//! Behavior of each release that a plan cannot test, because it needs crafted log entries or direct access to files.
 
 use std::os::unix::fs::PermissionsExt as _;
 
 use elastickv_wire::{Empty, ResyncSidecarRequest};
 
-use crate::kit::sidecar::copy_folder;
+use crate::kit::sidecar::copy_dir;
 use crate::kit::{Call, Kek, Lab, Purpose, Refused, Setup, disk, together};
 
 const GATE: Refused =
@@ -22,7 +22,7 @@ async fn refuses_every_mutator(setup: Setup) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stages_5d_and_6a_refuse_every_mutator_whatever_the_flags_and_6f_without_them() {
+async fn stages_5d_and_6a_and_6f_without_flags_reject_every_mutator() {
     for release in ["5d", "6a"] {
         let all = Setup::all(release);
         let rotating = Setup {
@@ -83,7 +83,7 @@ async fn stage_6a_registration_inserts_advances_or_halts() {
 
 const WRITER: u64 = 0xabcd_0000_0000_1234;
 
-/// Two registrations that are accepted, and a last one that is not.
+/// Applies two valid registrations, and then one that must halt the node.
 async fn registrations_on_6a(what: &str, last: u64, last_epoch: u16) {
     println!("{what}");
     let dek = 7;
@@ -146,7 +146,7 @@ async fn stage_6b_keeps_the_keys_of_the_request_on_every_node() {
     }
     lab.rotate(Purpose::Storage).await;
     lab.settle().await;
-    assert_answers(&lab).await;
+    assert_reported_keys(&lab).await;
     lab.write("after", 10).await;
     lab.settle().await;
     lab.kill_all();
@@ -155,8 +155,8 @@ async fn stage_6b_keeps_the_keys_of_the_request_on_every_node() {
     }
 }
 
-/// What the nodes say of their keys is what their sidecars hold: wrapped.
-async fn assert_answers(lab: &Lab) {
+/// Asserts that each node reports the same wrapped keys that its sidecar holds.
+async fn assert_reported_keys(lab: &Lab) {
     let leader = lab.leader().await;
     for node in 0..3 {
         let sidecar = lab.keys_of(node);
@@ -187,31 +187,31 @@ async fn assert_answers(lab: &Lab) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stage_6e_halts_at_an_entry_above_the_cutover_that_does_not_open() {
+async fn stage_6e_halts_at_an_undecryptable_entry_above_the_cutover() {
     let mut lab = Lab::started(1, Setup::all("6e")).await;
     lab.enter_phase_2().await;
     lab.write("k", 5).await;
     lab.cluster.kill(0);
     let before = lab.cluster.dir().join("before");
-    copy_folder(&lab.data_dir(0), &before);
-    // A command in the clear, and an envelope under an active key that was tampered with.
+    copy_dir(&lab.data_dir(0), &before);
+    // Try a plaintext command, and a tampered envelope that names an active key.
     let clear = [&[0x00, 0x0a, 0x08, 0x0a, 0x06][..], b"\x0a\x01k\x12\x01v"].concat();
     let key = lab.keys_of(0).active.raft.to_be_bytes();
     let garbage = [&[1, 0][..], &key, &[9; 60]].concat();
     for payload in [clear, garbage] {
-        copy_folder(&before, &lab.data_dir(0));
+        copy_dir(&before, &lab.data_dir(0));
         let index = disk::append(&lab.data_dir(0), &payload);
         for _ in 0..2 {
             lab.start(0);
             assert_eq!(lab.cluster.exit_code(0).await, Some(1));
-            let said = lab.said(0);
+            let said = lab.log_since_start(0);
             assert!(said.contains("ErrRaftUnwrapFailed"), "{said}");
             assert!(said.contains(&format!("entry_index={index}")), "{said}");
             let applied = disk::applied(&lab.data_dir(0));
             assert!(applied < index, "applied {applied}, halted at {index}");
         }
     }
-    copy_folder(&before, &lab.data_dir(0));
+    copy_dir(&before, &lab.data_dir(0));
     lab.start(0);
     lab.check().await;
 }
